@@ -3,6 +3,7 @@
 //! The HTTP API of a node: keys, locks, sessions, commands and feeds.
 
 pub mod auth;
+pub mod feeds;
 pub mod json;
 pub mod limits;
 pub mod link;

@@ -66,4 +66,39 @@ pub const TOKENS_PER_USER_MAX: usize = 1024;
 /// Tokens of all users, and again tickets. More are refused.
 pub const TOKENS_MAX: usize = 65_536;
 
+/// Event streams. The rest of the HTTP connections is left for other requests.
+pub const FOLLOWERS_MAX: usize = 8192;
+
+/// Readers of feeds: one for each feed and login that has followers.
+pub const FEED_READERS_MAX: usize = 512;
+
+/// Names in the filter of an event stream.
+pub(crate) const FEED_FILTER_NAMES_MAX: usize = 64;
+
+/// Bytes of events that a reader keeps besides its newest page.
+pub(crate) const FEED_TAIL_BYTES: usize = MIB;
+
+/// A page of a feed ends with the event that takes it to so many bytes, or with so many entries.
+pub(crate) const FEED_PAGE_BYTES: usize = 128 * KIB;
+pub(crate) const FEED_PAGE_ENTRIES: usize = 512;
+
+/// The same for what a follower takes from its reader at a time.
+pub(crate) const FEED_CHUNK_BYTES: usize = 32 * KIB;
+
+/// Followers that are behind their reader and read a page of their own at a time.
+pub(crate) const FEED_CATCH_UPS_MAX: usize = 8;
+
+/// How long a reader waits for an entry before it checks that its feed is still there.
+pub(crate) const FEED_BLOCK: Duration = Duration::from_secs(1);
+
+/// The time between two attempts to read a feed.
+pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(50);
+
+/// A stream ends if its feed cannot be read for so long, so that its client tries another node.
+pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
+
+/// The time between two signs of life in an event stream.
+pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
+
+const _: () = assert!(FEED_READERS_MAX < EXCLUSIVE_LINKS_MAX);
 const _: () = assert!(EXCLUSIVE_LINKS_MAX < LINKS_MAX && TOKENS_PER_USER_MAX < TOKENS_MAX);

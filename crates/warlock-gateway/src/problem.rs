@@ -124,6 +124,11 @@ impl Problem {
         Self::new(HttpError::Internal, format!("the node's reply to {command} is not as expected"))
     }
 
+    /// The gateway has `limit` of `what`, and takes no more.
+    pub(crate) fn busy(limit: usize, what: &str) -> Self {
+        Self::new(HttpError::GatewayBusy, format!("the gateway is at its limit of {limit} {what}"))
+    }
+
     fn of(code: Cow<'static, str>, status: StatusCode, detail: String) -> Self {
         Self { r#type: "about:blank", title: "", status: 0, code, detail, extras: None }
             .with_status(status)

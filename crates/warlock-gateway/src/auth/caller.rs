@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout};
 use warlock_errors::HttpError;
 
 use super::gateway::Gateway;
-use super::header::Shown;
+use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
 use crate::limits::LOGIN_WAIT_MAX;
 use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
@@ -84,21 +84,13 @@ impl Caller {
         self.noted(self.pool.eval(script, keys, arguments).await)
     }
 
-    /// Completes when the caller's token ends or the node stops, and says which.
+    /// Completes when the caller's token ends, if it has one.
     pub async fn dismissed(&self) -> Problem {
-        let mut is_stopping = self.gateway.0.is_stopping.subscribe();
-        let ended = async {
-            match &self.token {
-                Some(token) => token.ended().await,
-                None => future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = ended => invalid_token(),
-            _ = is_stopping.wait_for(|it| *it) => {
-                Problem::new(HttpError::NodeUnavailable, "the node is stopping")
-            }
+        match &self.token {
+            Some(token) => token.ended().await,
+            None => future::pending().await,
         }
+        invalid_token()
     }
 
     /// Its login, bound to the user that the node now takes it for.
@@ -107,8 +99,31 @@ impl Caller {
         Ok(pin(&self.pool.identity().login, user))
     }
 
-    /// The holder of a token, or of a ticket.
-    pub(super) fn granted(
+    /// The holder of a ticket, which this uses up.
+    pub(crate) fn by_ticket(
+        gateway: &Gateway,
+        parts: &Parts,
+        ticket: &str,
+    ) -> Result<Self, Problem> {
+        let (tickets, peer) = (&gateway.0.tickets, peer(parts)?);
+        let ticket = tickets.find(ticket.as_bytes(), Instant::now()).ok_or_else(|| {
+            let detail = "the ticket is used, has expired, or is not from this node: get a new \
+                          one with POST /v1/tickets";
+            Problem::new(HttpError::InvalidToken, detail)
+        })?;
+        tickets.end(&ticket);
+        if ticket.login.password.is_some() || ticket.login.certificate.is_some() {
+            require_privacy(peer)?;
+        }
+        Ok(Self::granted(gateway, peer, Arc::clone(&ticket.login), ticket.token.clone()))
+    }
+
+    /// Its connections. Pass what they return through [`Self::noted`].
+    pub(crate) const fn pool(&self) -> &Arc<Pool> {
+        &self.pool
+    }
+
+    fn granted(
         gateway: &Gateway,
         peer: &Peer,
         login: Arc<Login>,
@@ -119,7 +134,7 @@ impl Caller {
     }
 
     /// Ends a token that the node has refused, so that it does not return with its password.
-    fn noted<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
+    pub(crate) fn noted<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
         if let (Err(problem), Some(token)) = (&result, &self.token)
             && problem.is(HttpError::InvalidToken)
         {

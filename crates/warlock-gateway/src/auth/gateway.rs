@@ -3,8 +3,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tokio::sync::watch;
-
 use super::gates::Gates;
 use super::tokens::Tokens;
 use crate::link::{Links, Node};
@@ -18,7 +16,6 @@ pub(super) struct Shared {
     pub(super) gates: Gates,
     pub(super) tokens: Tokens,
     pub(super) tickets: Tokens,
-    pub(super) is_stopping: watch::Sender<bool>,
 }
 
 impl Gateway {
@@ -29,13 +26,7 @@ impl Gateway {
             gates: Gates::default(),
             tokens: Tokens::new("warlock-token-"),
             tickets: Tokens::new("warlock-ticket-"),
-            is_stopping: watch::Sender::new(false),
         }))
-    }
-
-    /// Ends all event streams, because the node stops.
-    pub fn stop(&self) {
-        self.0.is_stopping.send_replace(true);
     }
 }
 

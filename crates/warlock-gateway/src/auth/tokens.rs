@@ -64,8 +64,7 @@ impl Tokens {
         let mut table = self.table.lock();
         table.make_room(grant.owner(), now);
         if table.grants.len() == TOKENS_MAX {
-            let detail = format!("the gateway is at its limit of {TOKENS_MAX} tokens or tickets");
-            return Err(Problem::new(HttpError::GatewayBusy, detail));
+            return Err(Problem::busy(TOKENS_MAX, "tokens or tickets"));
         }
         table.by_expiry.insert((expires, key));
         table.by_user.entry(grant.owner().to_owned()).or_default().push_back(key);

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
@@ -71,6 +71,14 @@ impl Peer {
 impl Identity {
     pub(crate) const fn new(peer: &Peer, login: Arc<Login>) -> Self {
         Self { address: peer.address.ip().to_canonical(), is_tls: peer.is_tls, login }
+    }
+
+    /// The same for all identities that the node treats alike once they have logged in: of their
+    /// address, only protected mode asks whether it is one of this machine.
+    pub(crate) fn standing(&self) -> Self {
+        let is_local = self.address.is_loopback();
+        let address = if is_local { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
+        Self { address: address.into(), ..self.clone() }
     }
 
     /// What the node is told of the client.

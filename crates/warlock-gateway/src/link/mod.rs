@@ -8,7 +8,8 @@ mod lane;
 mod pool;
 mod reply;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
+mod weak_map;
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -16,8 +17,9 @@ use std::os::unix::net::UnixStream;
 pub use command::{Access, Command, Script};
 pub use identity::{CertificateNames, Peer};
 pub(crate) use identity::{Identity, Login, Password, User};
-pub(crate) use pool::{Links, Pool};
+pub(crate) use pool::{Exclusive, Links, Pool};
 pub use reply::Reply;
+pub(crate) use weak_map::WeakMap;
 
 /// The node that the gateway runs in.
 pub trait Node: Send + Sync + 'static {

@@ -1,9 +1,7 @@
 //! The connections of each caller, and the limits on all of them.
 
-use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
-use parking_lot::Mutex;
 use tokio::net::UnixStream;
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
@@ -15,6 +13,7 @@ use super::connection::{Connection, Job, Loss, Outcome};
 use super::identity::{Identity, Peer, User};
 use super::lane::Lanes;
 use super::reply::Reply;
+use super::weak_map::WeakMap;
 use crate::limits::{
     ATTEMPTS_MAX, EVICTION_WAIT_MAX, EXCLUSIVE_LINKS_MAX, LINKS_MAX, QUEUED_BYTES_MAX,
     REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
@@ -28,7 +27,7 @@ const JOB_BYTES: usize = 512;
 pub(crate) struct Links {
     node: Arc<dyn Node>,
     /// A pool lives while it has a caller or a connection.
-    pools: Mutex<HashMap<Identity, Weak<Pool>>>,
+    pools: WeakMap<Identity, Pool>,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Semaphore>,
     queued_bytes: Arc<Semaphore>,
@@ -57,7 +56,7 @@ impl Links {
     pub(crate) fn new(node: Arc<dyn Node>) -> Self {
         Self {
             node,
-            pools: Mutex::default(),
+            pools: WeakMap::default(),
             places: Arc::new(Semaphore::new(LINKS_MAX)),
             exclusive_places: Arc::new(Semaphore::new(EXCLUSIVE_LINKS_MAX)),
             queued_bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
@@ -67,24 +66,11 @@ impl Links {
 
     /// The pool of `identity`. Its password, if any, must have passed [`Self::verify`].
     pub(crate) fn pool(self: &Arc<Self>, identity: Identity, peer: &Peer) -> Arc<Pool> {
-        let mut pools = self.pools.lock();
-        if let Some(pool) = pools.get(&identity).and_then(Weak::upgrade) {
-            return pool;
-        }
-        let pool = Arc::new(Pool {
-            links: Arc::clone(self),
-            identity: identity.clone(),
-            port: peer.address.port(),
-            reads: Lanes::default(),
-            writes: Lanes::default(),
-        });
-        if pools.len() == pools.capacity() {
-            pools.retain(|_, pool| pool.strong_count() > 0);
-            let length = pools.len();
-            pools.reserve(length);
-        }
-        pools.insert(identity, Arc::downgrade(&pool));
-        pool
+        self.pools.find(&identity).unwrap_or_else(|| {
+            let (links, port) = (Arc::clone(self), peer.address.port());
+            let (reads, writes) = Default::default();
+            self.pools.insert(identity.clone(), Pool { links, identity, port, reads, writes })
+        })
     }
 
     /// Has the node judge a login as it judges that of any new client, throttling included (A8).
@@ -100,23 +86,19 @@ impl Links {
         port: u16,
         is_verified: bool,
     ) -> Result<(Connection, User), Problem> {
-        let place = self.place().await?;
-        let stream = self.node.connect(&identity.peer(port)).and_then(|stream| {
-            stream.set_nonblocking(true)?;
-            UnixStream::from_std(stream)
-        });
-        let stream = stream.map_err(|error| {
-            let detail = format!("the gateway cannot connect to its node: {error}");
-            Problem::new(HttpError::NodeUnavailable, detail)
-        })?;
-        let mut connection = Connection::new(stream, place);
         let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
         if let Some(password) = &identity.login.password {
             hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
             hello = hello.args(is_verified.then_some("AGAIN"));
         }
-        let replies = connection.exchange(Request::new(&[hello])).await;
-        let user = greeted(replies.map_err(|loss| explain(loss, Access::Read))?);
+        let (request, mut attempts) = (Request::new(&[hello]), 0);
+        let (connection, user) = loop {
+            let mut connection = self.connect(&identity.peer(port)).await?;
+            let outcome = connection.exchange(request.clone()).await;
+            if let Some(replies) = conclude(outcome, Access::Read, &mut attempts) {
+                break (connection, greeted(replies?));
+            }
+        };
         let is_refused = |it: &Problem| it.is(ErrorCode::NoAuth) || it.is(ErrorCode::WrongPass);
         let is_revoked = |expected| user.as_ref().map_or_else(is_refused, |user| user != expected);
         if identity.login.user.as_ref().is_some_and(is_revoked) {
@@ -126,17 +108,35 @@ impl Links {
         Ok((connection, user?))
     }
 
+    async fn connect(&self, peer: &Peer) -> Result<Connection, Problem> {
+        let place = self.place().await?;
+        let stream = self.node.connect(peer).and_then(|stream| {
+            stream.set_nonblocking(true)?;
+            UnixStream::from_std(stream)
+        });
+        let stream = stream.map_err(|error| {
+            let detail = format!("the gateway cannot connect to its node: {error}");
+            Problem::new(HttpError::NodeUnavailable, detail)
+        })?;
+        Ok(Connection::new(stream, place))
+    }
+
     async fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         if self.places.available_permits() == 0 {
             self.eviction.notify_one();
         }
         let place = timeout(EVICTION_WAIT_MAX, Arc::clone(&self.places).acquire_owned()).await;
-        place.ok().and_then(Result::ok).ok_or_else(|| busy(LINKS_MAX, "connections to its node"))
+        place
+            .ok()
+            .and_then(Result::ok)
+            .ok_or_else(|| Problem::busy(LINKS_MAX, "connections to its node"))
     }
 
     fn exclusive_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let place = Arc::clone(&self.exclusive_places).try_acquire_owned();
-        place.map_err(|_| busy(EXCLUSIVE_LINKS_MAX, "waits, feeds, logins and long commands"))
+        place.map_err(|_| {
+            Problem::busy(EXCLUSIVE_LINKS_MAX, "waits, feeds, logins and long commands")
+        })
     }
 }
 
@@ -156,7 +156,8 @@ impl Pool {
         let mut attempts = 0;
         loop {
             let memory = Arc::clone(&self.links.queued_bytes).try_acquire_many_owned(bytes);
-            let memory = memory.map_err(|_| busy(QUEUED_BYTES_MAX, "bytes of waiting commands"))?;
+            let memory =
+                memory.map_err(|_| Problem::busy(QUEUED_BYTES_MAX, "bytes of waiting commands"))?;
             let (job, receipt) = Job::new(request.clone(), Some(memory));
             lanes.send(job, self);
             if let Some(result) = conclude(receipt.outcome().await, access, &mut attempts) {
@@ -296,8 +297,4 @@ fn greeted(mut replies: Vec<Reply>) -> Result<User, Problem> {
     let text = |name| Some(reply.field(name)?.as_str()?.to_owned());
     let user = text("user").zip(text("stamp")).map(|(name, stamp)| User { name, stamp });
     user.ok_or_else(|| Problem::unexpected("HELLO"))
-}
-
-fn busy(limit: usize, what: &str) -> Problem {
-    Problem::new(HttpError::GatewayBusy, format!("the gateway is at its limit of {limit} {what}"))
 }

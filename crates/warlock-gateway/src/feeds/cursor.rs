@@ -1,0 +1,120 @@
+//! Reads a feed page by page, and notices what it has missed.
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+use warlock_errors::HttpError;
+
+use super::event::Event;
+use super::position::{Position, Window};
+use crate::limits::{FEED_BLOCK, FEED_OUTAGE_MAX, FEED_PAGE_BYTES, FEED_PAGE_ENTRIES, FEED_PAUSE};
+use crate::link::{Access, Command, Exclusive, Pool, Reply};
+use crate::problem::Problem;
+
+/// Entries of the first page, before their length is known.
+const FIRST_COUNT: usize = 16;
+
+pub(super) struct Cursor {
+    pool: Arc<Pool>,
+    name: Bytes,
+    /// With a connection of its own, it waits for entries.
+    connection: Option<Exclusive>,
+    /// How many entries to ask for, so that they about fill a page.
+    count: usize,
+    failing_since: Option<Instant>,
+}
+
+/// What follows a position.
+pub(super) enum Page {
+    /// The next entries, if any.
+    Events(Vec<Event>),
+    /// The position is not in this window.
+    Gone(Window),
+}
+
+impl Cursor {
+    pub(super) const fn new(pool: Arc<Pool>, name: Bytes, connection: Option<Exclusive>) -> Self {
+        Self { pool, name, connection, count: FIRST_COUNT, failing_since: None }
+    }
+
+    /// The page after `position`. It waits out an election, but not a node that stays cut off.
+    pub(super) async fn page(&mut self, position: Position) -> Result<Page, Problem> {
+        loop {
+            let problem = match self.attempt(position).await {
+                Ok(page) => {
+                    self.failing_since = None;
+                    return Ok(page);
+                }
+                Err(problem) => problem,
+            };
+            let has_lasted = self.failing_since.get_or_insert_with(Instant::now).elapsed();
+            if problem.is(HttpError::ReplyTooLarge) && self.count > 1 {
+                self.count = 1;
+            } else if problem.status() != StatusCode::SERVICE_UNAVAILABLE
+                || has_lasted > FEED_OUTAGE_MAX
+            {
+                return Err(problem);
+            }
+            sleep(FEED_PAUSE).await;
+        }
+    }
+
+    async fn attempt(&mut self, position: Position) -> Result<Page, Problem> {
+        let reply = self.read(position).await?;
+        let entries = match &reply {
+            Reply::Error(text) if Problem::from_reply(text).status().is_server_error() => {
+                return Err(Problem::from_reply(text));
+            }
+            // Any other refusal is best explained by the window: the feed may have been dropped.
+            reply => entries(reply),
+        };
+        let events = self.encode(entries);
+        let first = events.as_ref().and_then(|it| it.first());
+        // The floor only rises. If it has not passed the position now, it had not during the read.
+        if !first.is_some_and(|it| it.position.follows(position)) {
+            let window = Window::read(&self.pool, &self.name).await?;
+            if !window.holds(position) {
+                return Ok(Page::Gone(window));
+            }
+        }
+        reply.into_result()?;
+        events.map(Page::Events).ok_or_else(|| Problem::unexpected("XREAD"))
+    }
+
+    async fn read(&mut self, position: Position) -> Result<Reply, Problem> {
+        let command = Command::new("XREAD").arg("COUNT").number(self.count);
+        let finish = |it: Command| [it.arg("STREAMS").arg(&self.name).number(position)];
+        let mut replies = match &mut self.connection {
+            Some(connection) => {
+                let command = command.arg("BLOCK").number(FEED_BLOCK.as_millis());
+                connection.send(Access::Read, &finish(command)).await?
+            }
+            None => self.pool.send(Access::Read, &finish(command)).await?,
+        };
+        Ok(replies.pop().unwrap_or(Reply::Null))
+    }
+
+    /// The first entries that fill a page. The rest is read again later.
+    fn encode(&mut self, entries: &[Reply]) -> Option<Vec<Event>> {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for entry in entries {
+            let event = Event::of_entry(entry)?;
+            bytes += event.text.len();
+            events.push(event);
+            if bytes >= FEED_PAGE_BYTES {
+                self.count = events.len();
+                return Some(events);
+            }
+        }
+        self.count = self.count.max(2 * events.len()).min(FEED_PAGE_ENTRIES);
+        Some(events)
+    }
+}
+
+/// The entries in a reply to `XREAD` of one stream.
+fn entries(reply: &Reply) -> &[Reply] {
+    let Reply::Map(streams) = reply else { return &[] };
+    streams.first().and_then(|(_, entries)| entries.as_array()).unwrap_or_default()
+}

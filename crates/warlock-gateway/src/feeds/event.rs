@@ -1,0 +1,118 @@
+//! The text of an event stream. All data is one line of JSON, so no key can forge a field.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::position::Position;
+use crate::link::Reply;
+use crate::problem::Problem;
+
+const RESET: &str = "reset";
+
+/// An entry of a feed, encoded once for all its followers.
+#[derive(Debug)]
+pub(super) struct Event {
+    pub(super) position: Position,
+    name: Box<str>,
+    pub(super) text: Bytes,
+}
+
+/// The data of an event.
+#[derive(Default, Serialize, ToSchema)]
+pub(super) struct Change<'a> {
+    /// The key, if it is UTF-8. It is empty in a `reset`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<&'a str>,
+    /// Any other key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_base64: Option<String>,
+    /// The name of the keyspace notification, or `reset`.
+    event: &'a str,
+    /// The log slot of the change. A `reset` for a position that is gone has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    slot: Option<u64>,
+    /// The new value, if the feed has it and it is UTF-8.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<&'a str>,
+    /// Any other value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+}
+
+impl Event {
+    /// An entry as `XREAD` gives it.
+    pub(super) fn of_entry(entry: &Reply) -> Option<Self> {
+        let [id, fields] = entry.as_array()? else { return None };
+        let position = Position::parse(id.as_str()?)?;
+        let (key, key_base64) = text_or_base64(fields.field("key")?.as_bytes()?);
+        let value = fields.field("value").and_then(Reply::as_bytes);
+        let (value, value_base64) = value.map(text_or_base64).unwrap_or_default();
+        let event = fields.field("event")?.as_str()?;
+        let slot = Some(fields.field("slot")?.as_str()?.parse().ok()?);
+        let change = Change { key, key_base64, event, slot, value, value_base64 };
+        Some(Self { position, name: event.into(), text: encode(position, &change) })
+    }
+
+    /// Whether a follower that has asked for `names` gets it. Nobody may miss a reset.
+    pub(super) fn passes(&self, names: Option<&[String]>) -> bool {
+        &*self.name == RESET || names.is_none_or(|all| all.iter().any(|it| **it == *self.name))
+    }
+}
+
+/// Says that entries up to `position` were missed.
+pub(super) fn reset(position: Position) -> Bytes {
+    encode(position, &Change { key: Some(""), event: RESET, ..Change::default() })
+}
+
+/// Moves the position from which a client resumes. It has no data, and so is not an event.
+pub(super) fn bookmark(position: Position) -> Bytes {
+    format!("id: {position}\n\n").into()
+}
+
+/// A comment that says why the stream ends.
+pub(super) fn farewell(problem: &Problem) -> Bytes {
+    format!(": {}\n\n", problem.to_json()).into()
+}
+
+fn encode(position: Position, change: &Change<'_>) -> Bytes {
+    let kind = if change.event == RESET { "event: reset\n" } else { "" };
+    let data = serde_json::to_string(change).expect("all names are strings");
+    format!("{kind}id: {position}\ndata: {data}\n\n").into()
+}
+
+fn text_or_base64(bytes: &[u8]) -> (Option<&str>, Option<String>) {
+    let text = str::from_utf8(bytes).ok();
+    (text, text.is_none().then(|| STANDARD.encode(bytes)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn event(fields: &[&'static [u8]]) -> Event {
+        let fields = fields.iter().map(|it| Reply::Bulk(Bytes::from_static(it))).collect();
+        Event::of_entry(&Reply::Array(vec![Reply::Bulk("5-1".into()), Reply::Array(fields)]))
+            .unwrap()
+    }
+
+    #[test]
+    fn any_bytes_stay_data() {
+        let event =
+            event(&[b"key", b"\r\nid: 9", b"event", b"set", b"slot", b"7", b"value", b"\xff"]);
+        let data = r#"{"key":"\r\nid: 9","event":"set","slot":7,"value_base64":"/w=="}"#;
+        assert_eq!(event.text, format!("id: 5-1\ndata: {data}\n\n"));
+        assert!(
+            event.passes(Some(&["set".to_owned()])) && !event.passes(Some(&["del".to_owned()]))
+        );
+    }
+
+    #[test]
+    fn a_flush_is_a_reset_that_passes_every_filter() {
+        let event = event(&[b"key", b"", b"event", b"reset", b"slot", b"7"]);
+        assert!(event.text.starts_with(b"event: reset\nid: 5-1\n"));
+        assert!(event.passes(Some(&["del".to_owned()])));
+    }
+}

@@ -1,0 +1,174 @@
+//! One event stream. It holds only a position, so a slow client costs no memory and delays nobody.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+
+use super::cursor::{Cursor, Page};
+use super::event::{self, Event};
+use super::position::{Position, Window};
+use super::reader::{Reader, Readers, Tail};
+use crate::auth::Caller;
+use crate::limits::{FEED_CHUNK_BYTES, FEED_KEEP_ALIVE, FEED_PAGE_BYTES};
+use crate::problem::Problem;
+
+/// The start of every stream: how many milliseconds a browser waits before it reconnects.
+const OPENING: &[u8] = b"retry: 1000\n\n";
+
+const KEEP_ALIVE: &[u8] = b": keep-alive\n\n";
+
+pub(super) struct Follower {
+    caller: Caller,
+    readers: Arc<Readers>,
+    tail: watch::Receiver<Tail>,
+    /// Reads what is no longer in the tail.
+    cursor: Cursor,
+    progress: Progress,
+    _holds: (Arc<Reader>, OwnedSemaphorePermit),
+}
+
+/// How far a follower has come.
+struct Progress {
+    /// The events that it has asked for, unless it wants all.
+    names: Option<Vec<String>>,
+    position: Position,
+    /// The last position that its client has got. A filter makes it fall behind.
+    told: Position,
+}
+
+impl Follower {
+    /// The body of the stream after `start`, or from now on.
+    pub(super) async fn open(
+        (caller, readers): (Caller, Arc<Readers>),
+        name: Bytes,
+        start: Option<Position>,
+        names: Option<Vec<String>>,
+    ) -> Result<Body, Problem> {
+        let (place, pool) = (readers.admit()?, Arc::clone(caller.pool()));
+        let window = caller.noted(Window::read(&pool, &name).await)?;
+        let (position, first) = match start {
+            None => (window.last, event::bookmark(window.last)),
+            Some(position) if window.holds(position) => (position, Bytes::new()),
+            Some(_) => (window.last, event::reset(window.last)),
+        };
+        let reader = readers.join(&pool, &name, window)?;
+        let follower = Self {
+            caller,
+            readers,
+            tail: reader.tail.clone(),
+            cursor: Cursor::new(pool, name, None),
+            progress: Progress { names, position, told: position },
+            _holds: (reader, place),
+        };
+        Ok(follower.into_body([OPENING, &first].concat().into()))
+    }
+
+    fn into_body(self, first: Bytes) -> Body {
+        let caller = self.caller.clone();
+        let dismissed = Box::pin(async move { caller.dismissed().await });
+        let mut pulse = interval_at(Instant::now() + FEED_KEEP_ALIVE, FEED_KEEP_ALIVE);
+        pulse.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let rest = stream::unfold(Some((Box::new(self), dismissed, pulse)), |state| async {
+            let (mut follower, mut dismissed, mut pulse) = state?;
+            let next = tokio::select! {
+                biased;
+                problem = &mut dismissed => Err(problem),
+                _ = pulse.tick() => Ok(follower.progress.keep_alive()),
+                next = follower.next() => next,
+            };
+            Some(match follower.caller.noted(next) {
+                Ok(text) => (text, Some((follower, dismissed, pulse))),
+                Err(problem) => (event::farewell(&problem), None),
+            })
+        });
+        Body::from_stream(stream::iter([first]).chain(rest).map(Ok::<_, Infallible>))
+    }
+
+    /// The next events. To cancel it loses nothing.
+    async fn next(&mut self) -> Result<Bytes, Problem> {
+        loop {
+            let before = self.progress.position;
+            let text = match self.read_tail()? {
+                Some(text) => text,
+                None => self.catch_up().await?,
+            };
+            if !text.is_empty() {
+                return Ok(text);
+            }
+            if self.progress.position == before && self.tail.changed().await.is_err() {
+                // The reader has said why it ends before it ended.
+                return Err(self.tail.borrow().end.clone().unwrap_or(Problem::unexpected("XREAD")));
+            }
+        }
+    }
+
+    /// What the tail has for this follower, or `None` if it does not go back far enough.
+    fn read_tail(&mut self) -> Result<Option<Bytes>, Problem> {
+        let (tail, position) = (self.tail.borrow_and_update(), self.progress.position);
+        if position < tail.start {
+            let is_gone = position != Position::OLDEST && position < tail.floor;
+            return Ok(is_gone.then(|| self.progress.reset(tail.start)));
+        }
+        match &tail.end {
+            Some(problem) if tail.after(position).next().is_none() => Err(problem.clone()),
+            _ => Ok(Some(self.progress.take(tail.after(position), FEED_CHUNK_BYTES))),
+        }
+    }
+
+    async fn catch_up(&mut self) -> Result<Bytes, Problem> {
+        let start = self.tail.borrow().start;
+        let _turn = self.readers.catch_ups.acquire().await;
+        Ok(match self.cursor.page(self.progress.position).await? {
+            Page::Gone(window) => self.progress.reset(window.last),
+            // Only the oldest position has no entries behind it and is intact: the feed is empty.
+            Page::Events(events) if events.is_empty() => {
+                self.progress.position = start;
+                Bytes::new()
+            }
+            Page::Events(events) => self.progress.take(events.iter(), FEED_PAGE_BYTES),
+        })
+    }
+}
+
+impl Progress {
+    /// Moves over the first events, until those that pass the filter have `length` bytes.
+    fn take<'a>(&mut self, events: impl Iterator<Item = &'a Event>, length: usize) -> Bytes {
+        let (mut first, mut joined) = (Bytes::new(), Vec::new());
+        for event in events {
+            self.position = event.position;
+            if !event.passes(self.names.as_deref()) {
+                continue;
+            }
+            self.told = event.position;
+            // A single event is the usual case, and is not copied.
+            if first.is_empty() {
+                first = event.text.clone();
+            } else {
+                if joined.is_empty() {
+                    joined.extend_from_slice(&first);
+                }
+                joined.extend_from_slice(&event.text);
+            }
+            if first.len().max(joined.len()) >= length {
+                break;
+            }
+        }
+        if joined.is_empty() { first } else { joined.into() }
+    }
+
+    fn reset(&mut self, position: Position) -> Bytes {
+        (self.position, self.told) = (position, position);
+        event::reset(position)
+    }
+
+    /// Also keeps the client's position within the history while the filter lets nothing pass.
+    fn keep_alive(&mut self) -> Bytes {
+        let is_told = std::mem::replace(&mut self.told, self.position) == self.position;
+        if is_told { Bytes::from_static(KEEP_ALIVE) } else { event::bookmark(self.position) }
+    }
+}

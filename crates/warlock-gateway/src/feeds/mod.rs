@@ -1,0 +1,119 @@
+//! Feeds as server-sent events.
+
+mod cursor;
+mod event;
+mod follower;
+mod position;
+mod reader;
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::{FromRequestParts, Query, State};
+use axum::http::HeaderName;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+use utoipa::OpenApi;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use warlock_errors::HttpError;
+
+use self::event::Change;
+use self::follower::Follower;
+use self::position::Position;
+use self::reader::Readers;
+use crate::auth::{Caller, Gateway};
+use crate::limits::FEED_FILTER_NAMES_MAX;
+use crate::problem::Problem;
+
+const PATH: &str = "/v1/feeds/";
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Options {
+    after: Option<String>,
+    events: Option<String>,
+    ticket: Option<String>,
+}
+
+#[derive(OpenApi)]
+#[openapi(components(schemas(Change)))]
+struct Description;
+
+/// The route `/v1/feeds/{stream}`.
+pub fn router() -> OpenApiRouter<Gateway> {
+    OpenApiRouter::with_openapi(Description::openapi())
+        .routes(routes!(follow_feed))
+        .route("/v1/feeds/{stream}/{*rest}", get(follow_feed))
+        .layer(Extension(Arc::new(Readers::new())))
+}
+
+/// Follow a feed
+///
+/// Each change is a server-sent event with its position as `id` and a `Change` as `data`. The event
+/// `reset` says that changes were missed or the database was flushed: read the keys again.
+#[utoipa::path(get, path = "/v1/feeds/{stream}", tag = "feeds",
+    params(
+        ("stream" = String, Path, description = "The name given to FEED.CREATE"),
+        ("Last-Event-ID" = Option<String>, Header, nullable = false, example = "0",
+            description = "The position to resume after. It takes precedence over `after`."),
+        ("after" = Option<String>, Query, example = "0",
+            description = "The position to start after, or 0 for the oldest. The default is now."),
+        ("events" = Option<String>, Query, example = "set,del,expired",
+            description = "The events to send, with commas between them. The default is all."),
+        ("ticket" = Option<String>, Query,
+            description = "A ticket from POST /v1/tickets, in place of Authorization")),
+    responses((status = OK, description = "An endless stream of events", body = String,
+        content_type = "text/event-stream")))]
+async fn follow_feed(
+    State(gateway): State<Gateway>,
+    Extension(readers): Extension<Arc<Readers>>,
+    mut parts: Parts,
+) -> Result<Response, Problem> {
+    let options =
+        Query::<Options>::try_from_uri(&parts.uri).map_err(|it| invalid(it.body_text()))?;
+    let name = percent_decode_str(parts.uri.path().strip_prefix(PATH).unwrap_or_default());
+    let name = name.collect::<Vec<u8>>().into();
+    let resumed = parts.headers.get("last-event-id").filter(|it| !it.is_empty());
+    let resumed = resumed.map(|it| String::from_utf8_lossy(it.as_bytes()));
+    let start = resumed.as_deref().or(options.after.as_deref()).map_or(Ok(None), parse_start)?;
+    let names = options.events.as_deref().map(parse_names).transpose()?;
+    let caller = match &options.ticket {
+        Some(ticket) => Caller::by_ticket(&gateway, &parts, ticket)?,
+        None => Caller::from_request_parts(&mut parts, &gateway).await?,
+    };
+    let body = Follower::open((caller, readers), name, start, names).await?;
+    // Without the second header, nginx holds events back until its buffer is full.
+    let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
+    Ok(([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response())
+}
+
+/// `None` is the end of the feed.
+fn parse_start(text: &str) -> Result<Option<Position>, Problem> {
+    match text {
+        "$" | "now" => Ok(None),
+        "-" => Ok(Some(Position::OLDEST)),
+        _ => Position::parse(text).map(Some).ok_or_else(|| {
+            invalid("Last-Event-ID and after must be the id of an event, or 0 for the oldest one")
+        }),
+    }
+}
+
+fn parse_names(text: &str) -> Result<Vec<String>, Problem> {
+    let names: Vec<_> = text.split(',').map(|it| it.trim().to_ascii_lowercase()).collect();
+    let is_letter = |it: u8| it.is_ascii_alphanumeric() || b"-_.".contains(&it);
+    let is_name = |it: &String| !it.is_empty() && it.bytes().all(is_letter);
+    if names.len() > FEED_FILTER_NAMES_MAX || !names.iter().all(is_name) {
+        let most = FEED_FILTER_NAMES_MAX;
+        return Err(invalid(format!("events must be up to {most} names, as in set,del,expired")));
+    }
+    Ok(names)
+}
+
+fn invalid(detail: impl Into<String>) -> Problem {
+    Problem::new(HttpError::InvalidRequest, detail)
+}
