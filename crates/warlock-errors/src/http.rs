@@ -29,6 +29,9 @@ with_statuses! {
     InvalidRequest = 400 "invalid-request" => "Correct what the message names.",
     /// The body is not JSON, is nested too deeply, or does not have the expected members.
     InvalidJson = 400 "invalid-json" => "Correct the body.",
+    /// The command would change the state of its connection, or take it over.
+    CommandRefused = 400 "command-refused" => "Send a list in place of `MULTI`, or use a Redis \
+        client.",
     /// The bearer token or ticket is unknown to this node, has expired, or has ended with its
     /// user's password or rights.
     InvalidToken = 401 "invalid-token" => "Log in again, on the node that gets the requests.",
@@ -36,6 +39,10 @@ with_statuses! {
     TlsRequired = 403 "tls-required" => "Use https://, and replace the secret that was sent.",
     /// The key, lock, feed or other resource does not exist.
     NotFound = 404 "not-found" => "Check its name.",
+    /// The lock was not granted in time.
+    LockHeld = 409 "lock-held" => "Retry later, or wait longer with `wait`.",
+    /// The key is not as `If-Match` or `If-None-Match` asks.
+    PreconditionFailed = 412 "precondition-failed" => "Read the key, and decide again.",
     /// The command is longer than the node accepts.
     CommandTooLarge = 413 "command-too-large" => "Send less, or raise `client.request_bytes_max`.",
     /// The reply to a read is too long or too deeply nested for the gateway.

@@ -45,12 +45,14 @@ macro_rules! catalogue {
 }
 
 mod codes;
+mod effects;
 mod exits;
 mod http;
 mod once;
 mod reply;
 
 pub use codes::ErrorCode;
+pub use effects::{is_raised_by_script, is_refusal, is_refusal_of_script, reason_for_abort};
 pub use exits::{AdminExit, DaemonExit};
 pub use http::HttpError;
 pub use once::{REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown};

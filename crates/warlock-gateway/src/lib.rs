@@ -8,6 +8,7 @@ pub mod json;
 pub mod limits;
 pub mod link;
 pub mod problem;
+pub mod routes;
 
 pub use auth::{Caller, Gateway, Visit};
 pub use link::{Access, CertificateNames, Command, Node, Peer, Reply, Script};

@@ -101,4 +101,38 @@ pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
 
 const _: () = assert!(FEED_READERS_MAX < EXCLUSIVE_LINKS_MAX);
+
+/// The time to live of a lock or a session, unless the request names one, in milliseconds.
+pub const LEASE_TTL_MS: u64 = 30_000;
+
+/// The longest time to live of a key, a lock or a session. The node allows a lock no more.
+pub const TTL_MAX: Duration = Duration::from_secs(3650 * 24 * 3600);
+
+/// The longest wait for a lock.
+pub const LOCK_WAIT_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// Bytes of a body with the parameters of a lock, a session or a listing.
+pub const PARAMETERS_BYTES_MAX: usize = 16 * KIB;
+
+/// How often a write whose conditions the gateway judges is tried, if the key keeps changing.
+pub(crate) const CONDITIONAL_ATTEMPTS_MAX: usize = 16;
+
+/// Keys of a page, unless the request names a limit.
+pub const PAGE_KEYS: usize = 1000;
+
+/// The greatest such limit.
+pub const PAGE_KEYS_MAX: usize = 10_000;
+
+/// Bytes of keys at which a page takes no further step.
+pub(crate) const PAGE_BYTES_MAX: usize = MIB;
+
+/// Keys that one step of a page looks at. A longer step would delay the reads behind it.
+pub(crate) const SCAN_COUNT_MAX: usize = 4096;
+
+/// Steps of a page.
+pub(crate) const SCAN_STEPS_MAX: usize = 256;
+
+/// Names and arguments of all commands in one request.
+pub const COMMAND_WORDS_MAX: usize = 100_000;
+
 const _: () = assert!(EXCLUSIVE_LINKS_MAX < LINKS_MAX && TOKENS_PER_USER_MAX < TOKENS_MAX);

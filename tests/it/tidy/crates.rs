@@ -122,6 +122,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "utoipa-axum",
             "warlock-errors",
             "warlock-resp",
+            "xxhash-rust",
         ],
     ),
     ("warlock-lua", &["itoa", "libm", "memchr", "xxhash-rust"]),

@@ -1,0 +1,62 @@
+//! What an error reply says about the effects of its command. Replies are given without their `-`.
+
+use crate::{ErrorCode, HttpError, split_reply};
+
+/// The errors with which a node turns a command down, whatever the command does.
+const REFUSALS: &[ErrorCode] = &[
+    ErrorCode::Busy,
+    ErrorCode::ClusterBusy,
+    ErrorCode::ClusterDown,
+    ErrorCode::Denied,
+    ErrorCode::FeatureNotEnabled,
+    ErrorCode::LinksTooSlow,
+    ErrorCode::Loading,
+    ErrorCode::Mismatch,
+    ErrorCode::NoAuth,
+    ErrorCode::NoPerm,
+    ErrorCode::OutOfMemory,
+    ErrorCode::Serial,
+    ErrorCode::TooManyClients,
+    ErrorCode::Unknown,
+];
+
+/// The starts of the other errors of a script that has not run, or was rolled back.
+const BEFORE_SCRIPTS: &[&str] = &[
+    "ERR Bad number of keys",
+    "ERR Error compiling script",
+    "ERR Function not found",
+    "ERR Invalid script shebang",
+    "ERR Number of keys can't be",
+    "ERR a script has at most",
+    "ERR the script was stopped, as it needs too much memory: it has had no effect",
+    "ERR the script was stopped, as it would hold up everybody: it has had no effect",
+    "ERR wrong number of arguments for 'eval",
+    "ERR wrong number of arguments for 'fcall",
+];
+
+/// Whether the error is the node's and not the command's: the command was not executed, or the node
+/// says that it cannot tell.
+#[must_use]
+pub fn is_refusal(reply: &str) -> bool {
+    ErrorCode::of_reply(reply).is_some_and(|code| REFUSALS.contains(&code))
+        || HttpError::of_reply(reply).is_some()
+        || split_reply(reply).0 == "NOSCRIPT"
+}
+
+/// Whether the error of a script says that it has had no effect.
+#[must_use]
+pub fn is_refusal_of_script(reply: &str) -> bool {
+    BEFORE_SCRIPTS.iter().any(|start| reply.starts_with(start))
+}
+
+/// Whether a running script has raised the error. Such an error ends with its place.
+#[must_use]
+pub fn is_raised_by_script(reply: &str) -> bool {
+    reply.rsplit_once(" script: ").is_some_and(|(_, place)| place.contains(", on @"))
+}
+
+/// The error for which `EXEC` was refused. Any other reply is returned as it is.
+#[must_use]
+pub fn reason_for_abort(reply: &str) -> &str {
+    reply.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(reply)
+}

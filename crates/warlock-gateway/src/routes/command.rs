@@ -1,0 +1,260 @@
+//! Any command, or a transaction, as JSON.
+//!
+//! The status tells whether the request was executed (G2), not whether it has succeeded. An error
+//! that may follow an effect is therefore in the body of a 200. A used serial is such an effect.
+
+mod call;
+mod outcome;
+mod treatment;
+
+use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::response::Response;
+use bytes::Bytes;
+use utoipa::{IntoParams, ToSchema};
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+use warlock_errors::{
+    ErrorCode, HttpError, expected_serial, is_final_unknown, is_raised_by_script, is_refusal,
+    is_refusal_of_script, reason_for_abort,
+};
+
+use self::call::{Call, Words};
+use self::outcome::Outcome;
+pub use self::treatment::Treatment;
+use self::treatment::{innermost, is_among};
+use super::parameters::{Given, ID_MAX, number};
+use super::text::{Text, shown};
+use super::{invalid, respond};
+use crate::auth::{Caller, Gateway};
+use crate::link::{Access, Command, Reply};
+use crate::problem::Problem;
+
+const PATH: &str = "/v1/command";
+const SESSION: &str = "warlock-session";
+const SERIAL: &str = "warlock-serial";
+
+/// The commands that can fail after they have written.
+const SCRIPTS: &str = "eval evalsha fcall";
+
+/// Makes a request exactly-once.
+#[derive(Clone, Copy, Debug, IntoParams)]
+#[into_params(parameter_in = Header)]
+struct Once {
+    /// With `Warlock-Serial`: execute the request once in this session, however often it is sent.
+    #[param(rename = "Warlock-Session", required = false, minimum = 1)]
+    session: u64,
+    /// 1 for the session's first call. Add 1 after each 200.
+    #[param(rename = "Warlock-Serial", required = false, minimum = 1)]
+    serial: u64,
+}
+
+/// One command, or a list that is executed as a transaction.
+#[derive(ToSchema)]
+#[serde(untagged)]
+#[schema(examples(json!(["INCRBY", "visits", 1]), json!([["SET", "a", "1"], ["GET", "a"]])))]
+#[expect(dead_code, reason = "it only describes the route")]
+enum Commands {
+    One(CommandWords),
+    List(Vec<CommandWords>),
+    NamedOne { command: CommandWords },
+    NamedList { commands: Vec<CommandWords> },
+}
+
+/// The name of a command, and its arguments.
+#[derive(ToSchema)]
+#[schema(min_items = 1)]
+#[expect(dead_code, reason = "it only describes the route")]
+struct CommandWords(Vec<Word>);
+
+/// A name or an argument. A number is sent with the digits that it has in the body.
+#[derive(ToSchema)]
+#[serde(untagged)]
+#[expect(dead_code, reason = "it only describes the route")]
+enum Word {
+    Text(Text),
+    Number(f64),
+}
+
+pub(super) fn router() -> OpenApiRouter<Gateway> {
+    OpenApiRouter::default().routes(routes!(run_command))
+}
+
+/// Refuses the headers of an exactly-once call on a route that would not keep their promise.
+///
+/// # Errors
+/// The request has one, and is not for `/v1/command`.
+pub fn refuse_misplaced_serial(uri: &Uri, headers: &HeaderMap) -> Result<(), Problem> {
+    if uri.path() != PATH && headers.keys().any(|it| [SESSION, SERIAL].contains(&it.as_str())) {
+        return Err(invalid(format!(
+            "only POST {PATH} takes Warlock-Session and Warlock-Serial; to attach a key or a lock \
+             to a session, use ?session="
+        )));
+    }
+    Ok(())
+}
+
+/// Run a command or a transaction
+///
+/// Commands that change the state of a connection are refused.
+#[utoipa::path(post, path = "/v1/command", tag = "commands", params(Once), request_body = Commands,
+    responses(
+        (status = 200, body = Outcome, description = "The request was executed. A script, a list \
+            or a call with a serial may have failed nevertheless, and then there is an `error`."),
+        (status = 404, description = "The script, session or group of the command does not exist."),
+        (status = 409, description = "The command conflicts with the data, or the serial with \
+            those that were used."),
+    ),
+)]
+async fn run_command(
+    caller: Caller,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Result<Response, Problem> {
+    Given::parse(&[], &uri, b"")?;
+    let mut call = Call::parse(&body)?;
+    let once = Once::of_headers(&headers)?.or_else(|| Once::take_from(&mut call));
+    let reply = send(&caller, &call, once).await?;
+    if let Reply::Error(text) = &reply
+        && !has_effect(&caller, &call, once, text).await?
+    {
+        return Err(problem_of(text));
+    }
+    let outcome = match (&call, reply.as_array()) {
+        (Call::List(_), Some(replies)) => Outcome::of_list(replies),
+        _ => Outcome::of_one(&reply),
+    };
+    Ok(respond(StatusCode::OK, &outcome))
+}
+
+impl Once {
+    fn of_headers(headers: &HeaderMap) -> Result<Option<Self>, Problem> {
+        let read = |name| match headers.get_all(name).iter().collect::<Vec<_>>()[..] {
+            [] => Ok(None),
+            [value] => number(value.as_bytes(), ID_MAX)
+                .map(Some)
+                .map_err(|fault| invalid(format!("{name} {} {fault}", shown(value.as_bytes())))),
+            _ => Err(invalid(format!("{name} is given twice"))),
+        };
+        match (read(SESSION)?, read(SERIAL)?) {
+            (Some(session), Some(serial)) => Ok(Some(Self { session, serial })),
+            (None, None) => Ok(None),
+            _ => Err(invalid("send both Warlock-Session and Warlock-Serial, or neither")),
+        }
+    }
+
+    /// Removes `SESSION.ONCE` from the start of a command, where it means the same as the headers.
+    fn take_from(call: &mut Call<'_>) -> Option<Self> {
+        let Call::One(words) = call else { return None };
+        let [name, session, serial, _, ..] = &words[..] else { return None };
+        is_among(name, "session.once").then_some(())?;
+        let (session, serial) = number(session, ID_MAX).ok().zip(number(serial, ID_MAX).ok())?;
+        words.drain(..3);
+        Some(Self { session, serial })
+    }
+}
+
+/// The reply to the command, or to `EXEC`.
+async fn send(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Reply, Problem> {
+    let is_alone = admit(call)? == Treatment::Alone;
+    let plain = |words: &Words<'_>| Command::new(&words[0]).args(&words[1..]);
+    let last = |words: &Words<'_>| match once {
+        Some(it) => Command::new("SESSION.ONCE").number(it.session).number(it.serial).args(words),
+        None => plain(words),
+    };
+    let commands = match call {
+        Call::One(words) => vec![last(words)],
+        Call::List(list) => {
+            let exec = last(&vec![b"EXEC".as_slice().into()]);
+            [Command::new("MULTI")]
+                .into_iter()
+                .chain(list.iter().map(plain))
+                .chain([exec])
+                .collect()
+        }
+    };
+    let mut replies = match is_alone {
+        true => caller.wait(commands).await?,
+        false => caller.pipeline(Access::Write, commands).await?,
+    };
+    let reply = replies.pop().ok_or_else(|| Problem::unexpected("the command"))?;
+    // The node aborts a transaction if it has refused a command, or `MULTI` itself.
+    for (place, queued) in replies.into_iter().enumerate() {
+        queued.into_result().map_err(|problem| match place.checked_sub(1) {
+            Some(index) => problem.with_member("index", index),
+            None => problem,
+        })?;
+    }
+    Ok(reply)
+}
+
+/// The strictest treatment that a command of the call needs, unless one is refused.
+fn admit(call: &Call<'_>) -> Result<Treatment, Problem> {
+    let treated = call.commands().iter().map(|words| (Treatment::of(words), words));
+    match treated.max_by_key(|(treatment, _)| *treatment) {
+        Some((Treatment::Refused, words)) => {
+            let detail = format!(
+                "{} would change or take over a connection, and a request has none of its own",
+                shown(&innermost(words)[0])
+            );
+            Err(Problem::new(HttpError::CommandRefused, detail))
+        }
+        strictest => Ok(strictest.map_or(Treatment::Shared, |(treatment, _)| treatment)),
+    }
+}
+
+/// Whether a call that has failed with `error` may have changed something, or has used its serial.
+async fn has_effect(
+    caller: &Caller,
+    call: &Call<'_>,
+    once: Option<Once>,
+    error: &str,
+) -> Result<bool, Problem> {
+    let script = match call {
+        Call::One(words) => Some(words).filter(|it| is_among(&innermost(it)[0], SCRIPTS)),
+        Call::List(_) => None,
+    };
+    // A script can return any error, also one that looks like the node's.
+    let is_quoted = |word: &[u8]| str::from_utf8(word).is_ok_and(|it| it.contains(error));
+    let is_own = script
+        .is_some_and(|words| is_raised_by_script(error) || words.iter().any(|it| is_quoted(it)));
+    if !is_own && is_refusal(reason_for_abort(error)) {
+        return Ok(false);
+    }
+    if let Some(once) = once {
+        return is_used(caller, call, once, error).await;
+    }
+    Ok(script.is_some_and(|words| {
+        let is_guarded = innermost(words).len() < words.len();
+        let is_fenced = is_guarded && ErrorCode::of_reply(error) == Some(ErrorCode::Fenced);
+        is_own || !(is_fenced || is_refusal_of_script(error))
+    }))
+}
+
+/// Whether a call has used its serial, which its error does not tell. Under the serial 0 the same
+/// call is never executed: it gets the next serial, or the same refusal as before.
+async fn is_used(
+    caller: &Caller,
+    call: &Call<'_>,
+    once: Once,
+    error: &str,
+) -> Result<bool, Problem> {
+    let reply = send(caller, call, Some(Once { serial: 0, ..once })).await;
+    let text = if let Ok(Reply::Error(text)) = &reply { text.as_str() } else { "" };
+    match expected_serial(text) {
+        Some(next) => Ok(next > once.serial),
+        None if text == error => Ok(false),
+        // The session is over, so only the error matters.
+        None if is_final_unknown(text) => Ok(true),
+        None => Err(Problem::new(ErrorCode::Unknown, "the outcome is lost: repeat the request")),
+    }
+}
+
+fn problem_of(error: &str) -> Problem {
+    let problem = Problem::from_reply(reason_for_abort(error));
+    match expected_serial(error) {
+        Some(next) => problem.with_member("expected", next),
+        None if is_final_unknown(error) => problem.with_member("final", true),
+        None => problem,
+    }
+}

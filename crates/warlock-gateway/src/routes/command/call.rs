@@ -1,0 +1,189 @@
+//! The body of `POST /v1/command`.
+
+use std::borrow::Cow;
+use std::fmt;
+
+use serde::Deserialize;
+use serde::de::{Deserializer, Error, SeqAccess, Visitor};
+use serde_json::value::RawValue;
+use warlock_errors::HttpError;
+
+use crate::json;
+use crate::limits::COMMAND_WORDS_MAX;
+use crate::problem::Problem;
+use crate::routes::text;
+
+const FORMS: &str = r#"send a command as ["GET", "key"], or a list as [["GET", "key"], ...]"#;
+
+/// The name of a command, and its arguments.
+pub(super) type Words<'a> = Vec<Cow<'a, [u8]>>;
+
+/// What a client asks for. No command is empty.
+#[derive(Debug, PartialEq)]
+pub(super) enum Call<'a> {
+    One(Words<'a>),
+    /// A transaction.
+    List(Vec<Words<'a>>),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Object<'a> {
+    #[serde(borrow)]
+    command: Option<&'a RawValue>,
+    #[serde(borrow, alias = "arguments")]
+    args: Option<Elements<'a>>,
+    #[serde(borrow)]
+    commands: Option<Elements<'a>>,
+}
+
+/// An array whose elements are not parsed yet, so that numbers keep their digits.
+struct Elements<'a>(Vec<&'a RawValue>);
+
+impl<'a> Call<'a> {
+    pub(super) fn parse(body: &'a [u8]) -> Result<Self, Problem> {
+        let list = match body.trim_ascii_start().first() {
+            Some(b'[') => match json::parse::<Elements<'_>>(body)?.0 {
+                list if list.first().is_some_and(|it| is_array(it)) => list,
+                one => return words(&one).map(Self::One),
+            },
+            Some(b'{') => match json::parse::<Object<'_>>(body)? {
+                Object { command: Some(command), args, commands: None } => {
+                    let mut one =
+                        if is_array(command) { elements(command)? } else { vec![command] };
+                    one.extend(args.into_iter().flat_map(|it| it.0));
+                    return words(&one).map(Self::One);
+                }
+                Object { command: None, args: None, commands: Some(list) } => list.0,
+                _ => return Err(malformed("the body needs either command or commands")),
+            },
+            _ => return Err(malformed("the body is no JSON array or object")),
+        };
+        let (mut commands, mut count) = (Vec::new(), 0);
+        for command in list {
+            let command = elements(command)?;
+            count += command.len();
+            if count > COMMAND_WORDS_MAX {
+                return Err(Problem::new(HttpError::InvalidJson, too_many()));
+            }
+            commands.push(words(&command)?);
+        }
+        Ok(Self::List(commands))
+    }
+
+    pub(super) fn commands(&self) -> &[Words<'a>] {
+        match self {
+            Self::One(words) => std::slice::from_ref(words),
+            Self::List(commands) => commands,
+        }
+    }
+}
+
+impl<'de: 'a, 'a> Deserialize<'de> for Elements<'a> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self(Vec::new()))
+    }
+}
+
+impl<'de: 'a, 'a> Visitor<'de> for Elements<'a> {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an array")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut array: A) -> Result<Self, A::Error> {
+        while let Some(element) = array.next_element::<&'de RawValue>()? {
+            if self.0.len() == COMMAND_WORDS_MAX {
+                return Err(A::Error::custom(too_many()));
+            }
+            self.0.push(element);
+        }
+        Ok(self)
+    }
+}
+
+fn is_array(value: &RawValue) -> bool {
+    value.get().starts_with('[')
+}
+
+fn elements(command: &RawValue) -> Result<Vec<&RawValue>, Problem> {
+    if !is_array(command) {
+        return Err(malformed("a command of the list is no array"));
+    }
+    Ok(json::parse::<Elements<'_>>(command.get().as_bytes())?.0)
+}
+
+fn words<'a>(elements: &[&'a RawValue]) -> Result<Words<'a>, Problem> {
+    let word = |(place, element): (usize, &&'a RawValue)| {
+        text::from_json(element).map_err(|fault| {
+            Problem::new(HttpError::InvalidJson, format!("word {} of a command {fault}", place + 1))
+        })
+    };
+    let words = elements.iter().enumerate().map(word).collect::<Result<Words<'a>, _>>()?;
+    match words.first() {
+        None => Err(malformed("a command is empty")),
+        Some(name) if name.contains(&b' ') => Err(malformed("a command's name has a space")),
+        Some(_) => Ok(words),
+    }
+}
+
+fn too_many() -> String {
+    format!("a request has at most {COMMAND_WORDS_MAX} words")
+}
+
+fn malformed(fault: &str) -> Problem {
+    Problem::new(HttpError::InvalidJson, format!("{fault}: {FORMS}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_forms_mean_the_same() {
+        let words = || ["SET", "k", "1.50"].map(|it| Cow::from(it.as_bytes())).to_vec();
+        for body in [
+            r#" [ "SET", "k", 1.50 ]"#,
+            r#"{"command": ["SET", {"base64": "aw=="}, "1.50"]}"#,
+            r#"{"command": "SET", "args": ["k", 1.50]}"#,
+        ] {
+            assert_eq!(Call::parse(body.as_bytes()), Ok(Call::One(words())), "{body}");
+        }
+        for body in [r#"[ ["SET", "k", 1.50]]"#, r#"{"commands": [["SET", "k", 1.50]]}"#] {
+            assert_eq!(Call::parse(body.as_bytes()), Ok(Call::List(vec![words()])), "{body}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_command_is_refused() {
+        for body in [
+            "",
+            "GET k",
+            "[]",
+            "[[]]",
+            "{}",
+            r#"["GET k"]"#,
+            r#"["GET", null]"#,
+            r#"["GET", ["k"]]"#,
+            r#"[["GET", "k"], "GET"]"#,
+            r#"["PING"] x"#,
+            r#"{"command": ["PING"], "commands": []}"#,
+            r#"{"command": ["PING"], "command": ["PING"]}"#,
+            r#"{"command": ["PING"], "serial": 1}"#,
+        ] {
+            assert!(Call::parse(body.as_bytes()).unwrap_err().is(HttpError::InvalidJson), "{body}");
+        }
+    }
+
+    #[test]
+    fn words_are_limited_in_a_command_and_in_a_list() {
+        for element in ["1", "[1]", "[1,1]"] {
+            let is_taken = |count| {
+                Call::parse(format!("[{}]", vec![element; count].join(",")).as_bytes()).is_ok()
+            };
+            let most = COMMAND_WORDS_MAX / element.matches('1').count();
+            assert!(is_taken(most) && !is_taken(most + 1), "{element}");
+        }
+    }
+}

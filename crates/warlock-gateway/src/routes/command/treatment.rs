@@ -1,0 +1,92 @@
+//! Which commands may share a connection (G1).
+//!
+//! Commands on data change no connection, so only the others are named here. A test compares the
+//! names with the command table of the node, and fails for a new command that is missing.
+
+/// They change the state of their connection, or take it over. The node takes `POST` for HTTP, and
+/// closes the connection.
+const REFUSED: &str = "asking auth discard exec hello host: monitor multi post psubscribe psync \
+    punsubscribe quit readonly readwrite replconf reset select ssubscribe subscribe sunsubscribe \
+    sync unsubscribe unwatch watch";
+
+/// The subcommands of `CLIENT` that set nothing on their own connection.
+const OF_CLIENT: &str = "help kill list pause unblock unpause";
+
+/// They may wait, take long, or concern the node.
+const ALONE: &str = "acl bgrewriteaof bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax \
+    bzpopmin client cluster command config debug info key.prefix key.range keys lastsave latency \
+    lock.force lock.list lolwut memory migrate module randomkey role save sentinel session.close \
+    session.list shutdown slowlog wait waitaof warlock";
+
+/// The same with this option.
+const ALONE_WITH: &[(&str, &str)] =
+    &[("lock.acquire xread xreadgroup", "block"), ("hscan scan sscan zscan", "count")];
+
+/// They run the command that follows their two arguments.
+const WRAPPERS: &str = "lock.guard session.once";
+const WRAPPER_LENGTH: usize = 3;
+
+/// How the gateway sends a command of `POST /v1/command`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Treatment {
+    /// On a connection that other requests use too.
+    Shared,
+    /// On a connection that is closed afterwards.
+    Alone,
+    /// Not at all.
+    Refused,
+}
+
+impl Treatment {
+    /// That of the command with these words.
+    pub fn of(words: &[impl AsRef<[u8]>]) -> Self {
+        let [name, arguments @ ..] = innermost(words) else { return Self::Refused };
+        let has = |option| arguments.iter().any(|it| is_among(it, option));
+        let sets_client =
+            is_among(name, "client") && !arguments.first().is_none_or(|it| is_among(it, OF_CLIENT));
+        if is_among(name, REFUSED) || sets_client {
+            return Self::Refused;
+        }
+        let is_alone = is_among(name, ALONE)
+            || ALONE_WITH.iter().any(|(names, option)| is_among(name, names) && has(option));
+        if is_alone { Self::Alone } else { Self::Shared }
+    }
+}
+
+/// The command without its wrappers.
+pub(super) fn innermost<W: AsRef<[u8]>>(mut words: &[W]) -> &[W] {
+    while words.len() > WRAPPER_LENGTH && is_among(&words[0], WRAPPERS) {
+        words = &words[WRAPPER_LENGTH..];
+    }
+    words
+}
+
+/// Whether `word` is one of the names in a list, in any case.
+pub(super) fn is_among(word: impl AsRef<[u8]>, names: &str) -> bool {
+    names.split(' ').any(|name| name.as_bytes().eq_ignore_ascii_case(word.as_ref()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_command_is_judged_without_its_wrappers() {
+        for (line, treatment) in [
+            ("SET select multi", Treatment::Shared),
+            ("XREAD STREAMS s 0", Treatment::Shared),
+            ("LOCK.GUARD auth 1 GET k", Treatment::Shared),
+            ("LOCK.GUARD a 1", Treatment::Shared),
+            ("xread Block 0 STREAMS s 0", Treatment::Alone),
+            ("CLIENT list", Treatment::Alone),
+            ("SESSION.ONCE 1 1 BLPOP k 0", Treatment::Alone),
+            ("SeLeCt 1", Treatment::Refused),
+            ("CLIENT REPLY OFF", Treatment::Refused),
+            ("CLIENT NEWER", Treatment::Refused),
+            ("SESSION.ONCE 1 1 EXEC", Treatment::Refused),
+            ("SESSION.ONCE 1 1 lock.guard a 1 SUBSCRIBE c", Treatment::Refused),
+        ] {
+            assert_eq!(Treatment::of(&line.split(' ').collect::<Vec<_>>()), treatment, "{line}");
+        }
+    }
+}

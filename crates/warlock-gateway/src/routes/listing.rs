@@ -1,0 +1,189 @@
+//! Pages of keys.
+//!
+//! `SCAN` is the one listing that every backend has and whose work is bounded. Its `COUNT` limits
+//! the keys that it looks at and not those that match, so a page takes several steps.
+
+use axum::http::{StatusCode, Uri};
+use axum::response::Response;
+use bytes::Bytes;
+use serde::Serialize;
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::parameters::{Given, Kind, Parameter, taking};
+use super::text::{Text, shown};
+use super::{invalid, respond};
+use crate::auth::{Caller, Gateway};
+use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
+use crate::link::{Command, Reply};
+use crate::problem::Problem;
+
+const LIST: &[Parameter] = &[
+    Parameter { name: "prefix", kind: Kind::Text, help: "Only keys that start with these bytes." },
+    Parameter { name: "cursor", kind: Kind::Text, help: "The `cursor` of the previous page." },
+    Parameter {
+        name: "limit",
+        kind: Kind::Number(PAGE_KEYS_MAX as u64),
+        help: "The most keys of the page. The default is 1,000.",
+    },
+];
+
+/// Some keys.
+#[derive(Serialize, ToSchema)]
+struct KeyPage {
+    /// Keys of any type, sorted within the page.
+    keys: Vec<Text>,
+    /// Where the next page starts. Only the last page has null.
+    #[schema(required)]
+    cursor: Option<String>,
+}
+
+/// A page in the making.
+#[derive(Debug)]
+struct Search {
+    keys: Vec<Bytes>,
+    bytes: usize,
+    limit: usize,
+    /// `None` after the last key.
+    cursor: Option<u64>,
+    /// How many keys the next step looks at.
+    count: usize,
+    steps_left: usize,
+}
+
+pub(super) fn router() -> OpenApiRouter<Gateway> {
+    OpenApiRouter::default().routes(taking(LIST, routes!(list_keys)))
+}
+
+/// List keys
+///
+/// All pages together have every key that existed throughout.
+#[utoipa::path(get, path = "/v1/keys", tag = "keys", responses(
+    (status = 200, description = "One page.", body = KeyPage),
+))]
+async fn list_keys(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
+    let given = Given::parse(LIST, &uri, &body)?;
+    let pattern = pattern(given.text("prefix").unwrap_or_default());
+    let cursor = match given.text("cursor").unwrap_or_default() {
+        [] => 0,
+        text => parse_cursor(text)
+            .ok_or_else(|| invalid(format!("cursor {} is not that of a page", shown(text))))?,
+    };
+    let limit = given.number("limit").and_then(|it| usize::try_from(it).ok());
+    let mut search = Search::new(cursor, limit.unwrap_or(PAGE_KEYS));
+    while let Some((cursor, count)) = search.next_step() {
+        let scan = Command::new("SCAN").number(cursor).arg("MATCH").arg(&pattern);
+        let reply = caller.read(scan.arg("COUNT").number(count)).await?;
+        let (next, found) = parse_step(reply).ok_or_else(|| Problem::unexpected("SCAN"))?;
+        search.take(next, found);
+    }
+    let Search { mut keys, cursor, .. } = search;
+    keys.sort_unstable();
+    keys.dedup();
+    let keys = keys.iter().map(|key| Text::new(key)).collect();
+    Ok(respond(StatusCode::OK, &KeyPage { keys, cursor: cursor.map(|it| it.to_string()) }))
+}
+
+impl Search {
+    fn new(cursor: u64, limit: usize) -> Self {
+        let (cursor, count) = (Some(cursor), limit.min(SCAN_COUNT_MAX));
+        Self { keys: Vec::new(), bytes: 0, limit, cursor, count, steps_left: SCAN_STEPS_MAX }
+    }
+
+    /// Takes the result of a step. If the page has no room for it, a shorter step is tried.
+    fn take(&mut self, next: u64, found: Vec<Bytes>) {
+        self.steps_left -= 1;
+        let length = found.len();
+        // The shortest step of a backing Redis can return several keys, and cannot be divided.
+        if length <= self.room() || (self.count == 1 && self.keys.is_empty()) {
+            self.cursor = Some(next).filter(|it| *it != 0);
+            self.bytes += found.iter().map(Bytes::len).sum::<usize>();
+            self.keys.extend(found);
+        } else if self.count == 1 {
+            self.steps_left = 0;
+        }
+        let fitting = (self.count * self.room()).checked_div(length).unwrap_or(usize::MAX);
+        self.count = fitting.clamp(1, SCAN_COUNT_MAX.min(4 * self.count));
+    }
+
+    /// The cursor and the count of the next step, unless the page is complete.
+    fn next_step(&self) -> Option<(u64, usize)> {
+        let is_open = self.room() > 0 && self.bytes < PAGE_BYTES_MAX && self.steps_left > 0;
+        self.cursor.filter(|_| is_open).map(|cursor| (cursor, self.count))
+    }
+
+    fn room(&self) -> usize {
+        self.limit.saturating_sub(self.keys.len())
+    }
+}
+
+/// The glob of all keys with a prefix.
+fn pattern(prefix: &[u8]) -> Vec<u8> {
+    let escaped = |byte: &u8| br"*?[]\".contains(byte).then_some(b'\\').into_iter().chain([*byte]);
+    prefix.iter().flat_map(escaped).chain([b'*']).collect()
+}
+
+fn parse_cursor(text: &[u8]) -> Option<u64> {
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+fn parse_step(reply: Reply) -> Option<(u64, Vec<Bytes>)> {
+    let [cursor, keys] = <[Reply; 2]>::try_from(reply.into_array()?).ok()?;
+    let keys = keys.into_array()?.into_iter().map(Reply::into_bytes).collect::<Option<_>>()?;
+    Some((parse_cursor(cursor.as_bytes()?)?, keys))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The lengths of all pages over `total` keys. A step ends at a multiple of `bucket`.
+    fn pages(total: u64, bucket: u64, limit: usize, matches: fn(&u64) -> bool) -> Vec<usize> {
+        let (mut lengths, mut listed, mut start) = (Vec::new(), Vec::new(), Some(0));
+        let key = |place: u64| Bytes::from(place.to_string());
+        while let Some(cursor) = start {
+            let mut search = Search::new(cursor, limit);
+            while let Some((cursor, count)) = search.next_step() {
+                let end = (cursor + count as u64).next_multiple_of(bucket).min(total);
+                search.take(end % total, (cursor..end).filter(matches).map(key).collect());
+            }
+            assert_ne!(search.cursor, start, "a page makes progress");
+            lengths.push(search.keys.len());
+            listed.extend(search.keys);
+            start = search.cursor;
+        }
+        assert_eq!(listed, (0..total).filter(matches).map(key).collect::<Vec<_>>());
+        lengths
+    }
+
+    #[test]
+    fn pages_are_full_however_rare_the_prefix_is() {
+        assert_eq!(pages(250, 1, 100, |_| true), [100, 100, 50]);
+        assert_eq!(pages(250_000, 1, 100, |it| it % 1000 == 7), [100, 100, 50]);
+        assert_eq!(pages(100_000, 1, 100, |it| *it >= 99_750), [100, 100, 50]);
+        assert_eq!(pages(900_000, 1, 1, |it| *it == 899_999), [1]);
+    }
+
+    #[test]
+    fn a_page_looks_at_a_limited_number_of_keys() {
+        let most = (SCAN_STEPS_MAX * SCAN_COUNT_MAX) as u64;
+        assert_eq!(pages(most, 1, PAGE_KEYS_MAX, |_| false), [0]);
+        assert_eq!(pages(most + 1, 1, PAGE_KEYS_MAX, |_| false), [0, 0]);
+    }
+
+    #[test]
+    fn a_page_exceeds_its_limit_only_by_a_step_that_cannot_be_divided() {
+        assert_eq!(pages(24, 4, 10, |_| true), [8, 8, 8]);
+        assert_eq!(pages(8, 4, 1, |_| true), [4, 4]);
+    }
+
+    #[test]
+    fn long_keys_end_a_page() {
+        let mut search = Search::new(0, 10);
+        search.take(1, vec![vec![0; PAGE_BYTES_MAX - 1].into()]);
+        assert!(search.next_step().is_some());
+        search.take(2, vec![vec![0].into()]);
+        assert_eq!((search.next_step(), search.cursor), (None, Some(2)));
+    }
+}

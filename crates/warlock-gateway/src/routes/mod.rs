@@ -1,0 +1,43 @@
+//! The routes of keys, locks, sessions and commands, and the description of the whole API.
+
+#![expect(unused_qualifications, reason = "utoipa writes full paths for the types in `params`")]
+
+mod command;
+mod conditions;
+mod description;
+mod keys;
+mod listing;
+mod locks;
+mod parameters;
+mod sessions;
+mod text;
+
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use serde::Serialize;
+use utoipa_axum::router::OpenApiRouter;
+use warlock_errors::HttpError;
+
+pub use command::{Treatment, refuse_misplaced_serial};
+pub use description::description;
+
+use crate::auth::Gateway;
+use crate::problem::Problem;
+
+/// All routes of this module but the description.
+pub fn router() -> OpenApiRouter<Gateway> {
+    let parts = [keys::router, listing::router, locks::router, sessions::router, command::router];
+    parts.into_iter().fold(OpenApiRouter::default(), |all, part| all.merge(part()))
+}
+
+/// A response with a line of JSON.
+fn respond(status: StatusCode, body: &impl Serialize) -> Response {
+    let mut body = serde_json::to_vec(body).expect("all names are strings");
+    body.push(b'\n');
+    (status, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response()
+}
+
+fn invalid(detail: impl Into<String>) -> Problem {
+    Problem::new(HttpError::InvalidRequest, detail)
+}
