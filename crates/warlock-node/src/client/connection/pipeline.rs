@@ -217,6 +217,10 @@ impl Pipeline {
     /// Answers a request that was not found or not admitted.
     pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
         let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
+        // The gateway sends a transaction in one piece. Without `MULTI`, its commands would run.
+        if self.state.login.origin().is_gateway && spec.is_some_and(|it| it.name == "multi") {
+            self.state.transaction.begin(self.state.database);
+        }
         let text = self.state.transaction.note_refusal(spec, text);
         turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
         self.state.replies.begin();
