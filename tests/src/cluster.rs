@@ -32,6 +32,7 @@ pub struct Builder {
     founders: Option<u16>,
     settings: String,
     namespaces: bool,
+    has_gateway: bool,
     data: Vec<(u16, PathBuf)>,
     name: Option<String>,
     programs: Option<Programs>,
@@ -64,6 +65,13 @@ impl Builder {
     #[must_use]
     pub fn with_network(mut self) -> Self {
         self.namespaces = true;
+        self
+    }
+
+    /// Has every node serve the HTTP API at its [`Node::gateway_address`].
+    #[must_use]
+    pub const fn with_gateway(mut self) -> Self {
+        self.has_gateway = true;
         self
     }
 
@@ -138,10 +146,13 @@ impl Builder {
         }
         let name = self.name.unwrap_or_else(|| format!("test-{}-{base}", process::id()));
         for node in &nodes {
-            let listen = format!(
+            let mut listen = format!(
                 "client.listen = \"{}\"\npeer.listen = \"{}\"\nhttp.listen = \"{}\"\n{}",
                 node.client, node.peer, node.http, self.settings
             );
+            if self.has_gateway {
+                listen += &format!("gateway.listen = \"{}\"\n", node.gateway_address());
+            }
             let start = match node.id {
                 id if id <= founders => format!("[cluster.initial_members]\n{members}"),
                 1 => "start = \"bootstrap\"\n".to_owned(),
@@ -173,6 +184,7 @@ impl Cluster {
             founders: None,
             settings: String::new(),
             namespaces: false,
+            has_gateway: false,
             data: Vec::new(),
             name: None,
             programs: None,

@@ -175,15 +175,15 @@ fn signal(pid: i32, signal: Signal) {
     let _ = kill_process(pid, signal);
 }
 
-/// A base port whose nine ports nobody uses.
+/// A base port whose ports nobody uses.
 fn free_base_port() -> u16 {
     const NODES_MAX: u16 = 7;
     // Below the range from which connections take their ports.
-    let first = 10_000 + u16::try_from(process::id() % 60).expect("below 60") * 300;
-    let candidates = (0..60).map(|step| 10_000 + (first - 10_000 + step * 300) % 18_000);
+    let first = 10_000 + u16::try_from(process::id() % 45).expect("below 45") * 400;
+    let candidates = (0..45).map(|step| 10_000 + (first - 10_000 + step * 400) % 18_000);
     let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let all_free = |base: &u16| {
-        (0..NODES_MAX).all(|node| [0, 100, 200].iter().all(|kind| free(base + kind + node)))
+        (0..NODES_MAX).all(|node| [0, 100, 200, 300].iter().all(|kind| free(base + kind + node)))
     };
     candidates.into_iter().find(all_free).expect("this machine has free ports")
 }

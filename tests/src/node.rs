@@ -15,6 +15,7 @@ use serde_json::Value as Json;
 use warlock_resp::Value;
 
 use crate::client::{Client, text};
+use crate::gateway::Http;
 use crate::http::{self, Page};
 use crate::machine::network::Network;
 use crate::machine::run;
@@ -24,6 +25,9 @@ use crate::wait::eventually;
 
 /// Longest wait for an answer of a node about itself.
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How far the port of a gateway is above that of the metrics.
+const GATEWAY_DISTANCE: u16 = 10_000;
 
 /// One node. Its process is killed when it is dropped.
 #[derive(Debug)]
@@ -414,6 +418,23 @@ impl Node {
     /// It does not answer.
     pub fn page(&self, path: &str) -> io::Result<Page> {
         http::get(self.try_stream(self.http)?, path)
+    }
+
+    /// Where its HTTP API is, in a cluster that was built [with one](crate::Builder::with_gateway).
+    #[must_use]
+    pub const fn gateway_address(&self) -> SocketAddr {
+        SocketAddr::new(self.http.ip(), self.http.port() + GATEWAY_DISTANCE)
+    }
+
+    /// A plain connection to its HTTP API, from inside its network.
+    ///
+    /// # Panics
+    /// If nobody listens there.
+    #[must_use]
+    #[track_caller]
+    pub fn gateway(&self) -> Http {
+        let connected = self.try_stream(self.gateway_address()).and_then(Http::new);
+        connected.unwrap_or_else(|error| panic!("the gateway of n{}: {error}", self.id))
     }
 
     /// The value of a metric without labels.

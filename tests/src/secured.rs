@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use crate::{Cluster, admin};
+use crate::{Cluster, Http, admin};
 
 /// A cluster that requires TLS and a login, and the files of its administrator.
 #[derive(Debug)]
@@ -56,6 +56,18 @@ impl Secured {
         let address = format!("rediss://{name}@{}", self.cluster.node(node).client);
         command.env("WARLOCK_PASSWORD", password).args(["--addr", &address, "--tls-ca", &self.ca]);
         command
+    }
+
+    /// A TLS connection to the gateway of a node. `identity` is a certificate and its key, in PEM.
+    ///
+    /// # Panics
+    /// If nobody listens there.
+    #[must_use]
+    #[track_caller]
+    pub fn gateway(&self, node: u16, identity: Option<&str>) -> Http {
+        let ca = fs::read_to_string(&self.ca).expect("the CA was written");
+        let address = self.cluster.node(node).gateway_address();
+        Http::connect_tls(address, &ca, identity).expect("the gateway listens")
     }
 
     /// What `warlock-admin` prints for something that the administrator must be able to do.

@@ -35,21 +35,38 @@ with_statuses! {
     /// The bearer token or ticket is unknown to this node, has expired, or has ended with its
     /// user's password or rights.
     InvalidToken = 401 "invalid-token" => "Log in again, on the node that gets the requests.",
-    /// A password, token or ticket came from another machine without TLS.
-    TlsRequired = 403 "tls-required" => "Use https://, and replace the secret that was sent.",
+    /// The cluster requires TLS, or a password, token or ticket came from another machine without
+    /// it.
+    TlsRequired = 403 "tls-required" => "Use https://, and replace any secret that was sent.",
+    /// The request comes from a web page whose origin is not allowed.
+    ForeignOrigin = 403 "foreign-origin" => "Add the origin to `gateway.origins`.",
+    /// The gateway has no route with this path.
+    NoRoute = 404 "no-route" => "Check the path against `/openapi.json`.",
     /// The key, lock, feed or other resource does not exist.
     NotFound = 404 "not-found" => "Check its name.",
+    /// The route does not have this method.
+    MethodNotAllowed = 405 "method-not-allowed" => "Use a method from the header `Allow`.",
+    /// The headers or the body of the request did not come in time.
+    RequestTooSlow = 408 "request-too-slow" => "Send the request again, without pauses.",
     /// The lock was not granted in time.
     LockHeld = 409 "lock-held" => "Retry later, or wait longer with `wait`.",
     /// The key is not as `If-Match` or `If-None-Match` asks.
     PreconditionFailed = 412 "precondition-failed" => "Read the key, and decide again.",
+    /// The body is longer than the gateway accepts.
+    BodyTooLarge = 413 "body-too-large" => "Send less, or use a Redis client.",
     /// The command is longer than the node accepts.
     CommandTooLarge = 413 "command-too-large" => "Send less, or raise `client.request_bytes_max`.",
+    /// The name in the header `Host` is not one of the gateway's.
+    UnknownHost = 421 "unknown-host" => "Add the name to `gateway.hosts`.",
     /// The reply to a read is too long or too deeply nested for the gateway.
     ReplyTooLarge = 422 "reply-too-large" => "Read less at a time, or use a Redis client.",
     /// The client's address has failed to log in too often, so its attempts wait too long.
     TooManyLogins = 429 "too-many-logins" => "Retry later. Stop the client that has a wrong \
         password: `ACL LOG` shows it.",
+    /// The client's address has too many connections with a request or stream running.
+    TooManyConnections = 429 "too-many-connections" => "Close some, or use another node.",
+    /// The request line and the headers are too long, or there are too many headers.
+    HeadTooLarge = 431 "head-too-large" => "Shorten them. Send a long key in a command.",
     /// The node's reply does not have the form that the gateway expects.
     Internal = 500 "internal-error" => "Check whether the request took effect, and report the \
         message as a bug.",

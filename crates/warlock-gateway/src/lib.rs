@@ -9,6 +9,7 @@ pub mod limits;
 pub mod link;
 pub mod problem;
 pub mod routes;
+pub mod server;
 
 pub use auth::{Caller, Gateway, Visit};
 pub use link::{Access, CertificateNames, Command, Node, Peer, Reply, Script};

@@ -1,4 +1,5 @@
-//! Every limit of the gateway (G5). A limit is the largest value that is still accepted.
+//! The limits of the gateway (G5). A limit is the largest value that is still accepted. Those of
+//! HTTP connections are in `server::Limits`.
 
 use std::time::Duration;
 
@@ -8,11 +9,9 @@ const MIB: usize = 1024 * KIB;
 /// Arrays and objects inside each other in a JSON body.
 pub const JSON_DEPTH_MAX: usize = 64;
 
-/// Connections to the node. Each takes two open files, and counts as a client.
+/// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
+/// may serve one request or one feed, and the rest is left for short requests.
 pub const LINKS_MAX: usize = 2048;
-
-/// Those of them that serve one request or one feed. The rest is left for short requests.
-pub const EXCLUSIVE_LINKS_MAX: usize = 1536;
 
 /// Shared connections of one caller, for reads and again for writes.
 pub(crate) const LANES_MAX: usize = 4;
@@ -100,7 +99,7 @@ pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 /// The time between two signs of life in an event stream.
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-const _: () = assert!(FEED_READERS_MAX < EXCLUSIVE_LINKS_MAX);
+const _: () = assert!(FEED_READERS_MAX < LINKS_MAX / 2);
 
 /// The time to live of a lock or a session, unless the request names one, in milliseconds.
 pub const LEASE_TTL_MS: u64 = 30_000;
@@ -135,4 +134,4 @@ pub(crate) const SCAN_STEPS_MAX: usize = 256;
 /// Names and arguments of all commands in one request.
 pub const COMMAND_WORDS_MAX: usize = 100_000;
 
-const _: () = assert!(EXCLUSIVE_LINKS_MAX < LINKS_MAX && TOKENS_PER_USER_MAX < TOKENS_MAX);
+const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);

@@ -11,6 +11,7 @@
 //! | `security` | the audit file, `reset-admin`, and new keys for administrative commands |
 //! | `first_release` | a reader for the data directories of the first release |
 //! | `runtime` | the tasks of the roles, the router between them, and the disk threads |
+//! | `gateway` | the thread of the HTTP API, its TLS, and its way to the I/O workers |
 //! | `http` | metrics, health checks and the status page |
 //! | `resp` | client connections and the I/O workers |
 //! | `peer` | connections with other nodes |
@@ -26,6 +27,7 @@ pub mod cli;
 mod cluster;
 mod daemon;
 mod first_release;
+mod gateway;
 mod http;
 mod keyring;
 mod metrics;

@@ -14,8 +14,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     (
         "server",
-        "cli daemon security cluster first_release runtime http resp peer tls keyring backend \
-         metrics process settings",
+        "cli daemon security cluster first_release runtime gateway http resp peer tls keyring \
+         backend metrics process settings",
     ),
     (
         "store",

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::gates::Gates;
 use super::tokens::Tokens;
+use crate::limits::LINKS_MAX;
 use crate::link::{Links, Node};
 
 /// The state of the routers: the connections to the node, and the tokens that it has issued.
@@ -21,8 +22,13 @@ pub(super) struct Shared {
 impl Gateway {
     /// A gateway of `node`. It connects when a request needs it, on the runtime of that request.
     pub fn new(node: Arc<dyn Node>) -> Self {
+        Self::with_links(node, LINKS_MAX)
+    }
+
+    /// The same with at most `links` connections to the node.
+    pub fn with_links(node: Arc<dyn Node>, links: usize) -> Self {
         Self(Arc::new(Shared {
-            links: Arc::new(Links::new(node)),
+            links: Arc::new(Links::new(node, links)),
             gates: Gates::default(),
             tokens: Tokens::new("warlock-token-"),
             tickets: Tokens::new("warlock-ticket-"),

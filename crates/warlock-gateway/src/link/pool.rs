@@ -15,8 +15,8 @@ use super::lane::Lanes;
 use super::reply::Reply;
 use super::weak_map::WeakMap;
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, EXCLUSIVE_LINKS_MAX, LINKS_MAX, QUEUED_BYTES_MAX,
-    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX,
+    SHARED_REQUEST_BYTES_MAX,
 };
 use crate::problem::Problem;
 
@@ -28,6 +28,7 @@ pub(crate) struct Links {
     node: Arc<dyn Node>,
     /// A pool lives while it has a caller or a connection.
     pools: WeakMap<Identity, Pool>,
+    most: usize,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Semaphore>,
     queued_bytes: Arc<Semaphore>,
@@ -53,12 +54,13 @@ pub(crate) struct Exclusive {
 }
 
 impl Links {
-    pub(crate) fn new(node: Arc<dyn Node>) -> Self {
+    pub(crate) fn new(node: Arc<dyn Node>, most: usize) -> Self {
         Self {
             node,
             pools: WeakMap::default(),
-            places: Arc::new(Semaphore::new(LINKS_MAX)),
-            exclusive_places: Arc::new(Semaphore::new(EXCLUSIVE_LINKS_MAX)),
+            most,
+            places: Arc::new(Semaphore::new(most)),
+            exclusive_places: Arc::new(Semaphore::new(exclusive(most))),
             queued_bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
             eviction: Notify::new(),
         }
@@ -129,13 +131,13 @@ impl Links {
         place
             .ok()
             .and_then(Result::ok)
-            .ok_or_else(|| Problem::busy(LINKS_MAX, "connections to its node"))
+            .ok_or_else(|| Problem::busy(self.most, "connections to its node"))
     }
 
     fn exclusive_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let place = Arc::clone(&self.exclusive_places).try_acquire_owned();
         place.map_err(|_| {
-            Problem::busy(EXCLUSIVE_LINKS_MAX, "waits, feeds, logins and long commands")
+            Problem::busy(exclusive(self.most), "waits, feeds, logins and long commands")
         })
     }
 }
@@ -239,6 +241,11 @@ impl Exclusive {
             }
         }
     }
+}
+
+/// How many of `all` connections may serve one request or one feed.
+const fn exclusive(all: usize) -> usize {
+    all - all / 4
 }
 
 /// The result of a request after one more attempt, or `None` if it is to be sent again.

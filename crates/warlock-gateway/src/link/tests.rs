@@ -10,7 +10,7 @@ use warlock_errors::{ErrorCode, HttpError};
 
 use super::command::Request;
 use super::*;
-use crate::limits::{EXCLUSIVE_LINKS_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX};
+use crate::limits::{REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX};
 use crate::problem::Problem;
 
 const FAREWELL: &str = ">1\r\n+farewell\r\n";
@@ -39,7 +39,7 @@ impl Stage {
     fn new() -> Self {
         let (tx, arrivals) = unbounded_channel();
         let peer = Peer { address: ([127, 0, 0, 1], 1).into(), is_tls: false, certificate: None };
-        let links = Arc::new(Links::new(Arc::new(Door(tx))));
+        let links = Arc::new(Links::new(Arc::new(Door(tx)), 400));
         Self { pool: links.pool(Identity::new(&peer, Arc::default()), &peer), arrivals }
     }
 
@@ -192,8 +192,7 @@ async fn a_read_that_times_out_in_the_log_is_not_in_doubt() {
 #[tokio::test]
 async fn waits_are_limited_and_a_dropped_one_closes_its_connection() {
     let mut stage = Stage::new();
-    let mut all: Vec<_> =
-        (0..EXCLUSIVE_LINKS_MAX).map(|_| stage.pool.exclusive().unwrap()).collect();
+    let mut all: Vec<_> = (0..300).map(|_| stage.pool.exclusive().unwrap()).collect();
     assert!(stage.pool.exclusive().is_err_and(|it| it.is(HttpError::GatewayBusy)));
     let mut last = all.pop().unwrap();
     let wait = tokio::spawn(async move { last.send(Access::Write, &commands("BLPOP a 0")).await });

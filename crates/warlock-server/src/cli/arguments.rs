@@ -123,9 +123,10 @@ pub(super) struct Cli {
 pub(super) enum Action {
     /// Run a development cluster on this machine until Ctrl-C
     ///
-    /// Once a master serves, a line that starts with `ready` lists the addresses and process ids.
-    /// Each change of master and each exit of a node then prints a line. Settings given as flags
-    /// apply to every node. Each node reserves 320 MB of disk.
+    /// Once a master serves, a line that starts with `ready` lists the addresses and process ids,
+    /// and one that starts with `gateway` the URLs of the HTTP API. Each change of master and each
+    /// exit of a node then prints a line. Settings given as flags apply to every node. Each node
+    /// reserves 320 MB of disk.
     Dev(dev::DevOptions),
     /// Check a settings file, or convert a redis.conf
     ///

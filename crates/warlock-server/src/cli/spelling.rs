@@ -71,6 +71,9 @@ impl Line {
             let mut flag = OsString::from(format!("--{}", own.get_long().unwrap_or_default()));
             let value = match inline {
                 Some(value) => Some(value.to_owned()),
+                None if own.get_value_names().is_some_and(|names| names[0] == "BOOL") => {
+                    Some(rest.further_word().unwrap_or_else(|| "true".into()))
+                }
                 None if own.get_action().takes_values() => rest.value(name)?,
                 None => None,
             };

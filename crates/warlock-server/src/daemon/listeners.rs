@@ -11,6 +11,7 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use warlock_paxos::Span;
 
 use super::RunError;
+use crate::gateway::GatewayServer;
 use crate::http::HttpServer;
 use crate::process::clock;
 use crate::resp::{self, SocketFile, SocketFileError};
@@ -25,7 +26,8 @@ pub(super) struct Listeners {
     pub(super) client: resp::Listeners,
     pub(super) peer: tokio::net::TcpListener,
     pub(super) http: HttpServer,
-    /// What all three show to TLS clients.
+    pub(super) gateway: Option<GatewayServer>,
+    /// What all of them show to TLS clients.
     pub(super) certificates: Arc<Certificates>,
 }
 
@@ -70,6 +72,20 @@ pub(super) async fn listen_for_clients(
         }
     }
     Ok(opened)
+}
+
+/// Starts the gateway, if `gateway.listen` is set, and has `http` show its metrics.
+pub(super) async fn start_gateway(
+    settings: &Settings,
+    certificates: &Arc<Certificates>,
+    http: &HttpServer,
+) -> Result<Option<GatewayServer>, RunError> {
+    let Some(address) = settings.gateway.listen else { return Ok(None) };
+    let bind = async |address| TcpListener::bind(address);
+    let listener = listen("gateway.listen", address, bind).await?;
+    let gateway = GatewayServer::start(listener, settings, Arc::clone(certificates))?;
+    http.show_gateway(gateway.statistics());
+    Ok(Some(gateway))
 }
 
 /// By default `[::]` also takes the port of every IPv4 address.

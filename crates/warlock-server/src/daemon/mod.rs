@@ -29,7 +29,7 @@ use crate::tls::Certificates;
 use crate::tls::files::Files;
 use crate::{http, resp};
 pub(crate) use error::{Restart, RunError};
-use listeners::{Listeners, listen, listen_for_clients, listen_locally};
+use listeners::{Listeners, listen, listen_for_clients, listen_locally, start_gateway};
 use running::Running;
 
 /// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
@@ -60,11 +60,12 @@ async fn run_node(
     mut watcher: Watcher,
     manager: &Manager,
 ) -> Result<(), RunError> {
-    let certificates = Certificates::start(&settings, Files::open(&settings.tls)?)?;
+    let tls = Certificates::start(&settings, Files::open(&settings.tls)?)?;
     // Liveness probes must get an answer however long the steps below take.
     let bind = async |address| TcpListener::bind(address);
     let http = listen("http.listen", settings.http.listen, bind).await?;
-    let http = http::start(http, Arc::clone(&certificates))?;
+    let http = http::start(http, Arc::clone(&tls))?;
+    let gateway = start_gateway(&settings, &tls, &http).await?;
     http.show_backend_wait(settings.backend.address.is_some());
     redis::await_server(&settings);
     http.show_backend_wait(false);
@@ -77,11 +78,10 @@ async fn run_node(
     let unusable = |error| RunError::Directory(path.clone(), error);
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
     let client = resp::Listeners::new(client, socket.or(listen_locally(&settings, true).await?))?;
-    let listeners = Listeners { client, peer, http, certificates: Arc::clone(&certificates) };
+    let listeners = Listeners { client, peer, http, gateway, certificates: Arc::clone(&tls) };
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
-    let read = read_security(&settings, identity, membership.is_some(), certificates);
-    let access = read.map_err(unusable)?;
+    let access = read_security(&settings, identity, membership.is_some(), tls).map_err(unusable)?;
     let checks = async {
         start::refuse_own_cluster(&settings, &access.0, identity, membership).await?;
         rivals::check(&settings, &listeners.peer, &access.0, identity, membership).await

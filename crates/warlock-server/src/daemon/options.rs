@@ -90,10 +90,15 @@ fn span(duration: Duration) -> Span {
     Span::from_nanos(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
 }
 
-pub(super) fn front_limits(settings: &Settings) -> Limits {
-    let client = &settings.client;
+/// The limits of clients, for whose connections the limit of open files leaves `room`.
+pub(super) fn front_limits(settings: &Settings, room: usize) -> Limits {
+    let (client, wanted) = (&settings.client, settings.client.connections_max);
+    if room < wanted {
+        tracing::warn!(wanted, room, "the limit of open files leaves room for fewer clients");
+    }
     let mut limits = Limits::DEFAULT;
-    limits.connections = client.connections_max;
+    limits.connections = wanted.min(room);
+    limits.connections_room = limits.connections_room.min(room);
     limits.pipeline_depth = client.pipeline_max;
     limits.answer = span(client.request_timeout);
     limits.idle = client.idle_timeout.map(span);

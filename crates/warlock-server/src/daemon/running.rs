@@ -9,7 +9,9 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::spawn_local;
+use warlock_node::api::worker::WorkerRequest;
 use warlock_node::assembly::{Embedder, assemble};
+use warlock_node::client::Identity;
 use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader};
 use warlock_paxos::{BootReport, Membership, Span};
 use warlock_wal::FsDisk;
@@ -24,23 +26,28 @@ use crate::cluster::charter::{Charters, Protection};
 use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
+use crate::gateway::GatewayServer;
 use crate::http::{HttpServer, Omens};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
-use crate::process::clock;
 use crate::process::systemd::{Manager, Reporter, StartWatch, announce_readiness};
+use crate::process::{clock, files};
 use crate::resp::{self, FrontHandle};
 use crate::runtime::applying::ApplyThread;
 use crate::runtime::router::{Outlets, Router};
 use crate::runtime::{VERSION, disk, local_identity, roles, tasks, timing};
 use crate::security;
 use crate::settings::Settings;
+use crate::tls::Certificates;
 
 /// How long a stopping node waits for each step of its leadership transfer.
 const STOP_PATIENCE: Duration = Duration::from_millis(1000);
 
 /// How long a stopping node lets replies go out.
 const REPLY_PATIENCE: Span = Span::from_millis(100);
+
+/// How long a stopping node lets the gateway's running requests go on.
+const REQUEST_PATIENCE: Duration = Duration::from_secs(2);
 
 /// How long closing the log may take. Without `durability.mode = fsync` it flushes a whole file
 /// system, and a log that was not closed counts as lost after a reboot.
@@ -52,6 +59,7 @@ pub(super) struct Running {
     pub(super) router: Rc<Router>,
     front: FrontHandle,
     http: HttpServer,
+    gateway: Option<GatewayServer>,
     pub(super) fatals: UnboundedReceiver<Fatal>,
     hand_overs: UnboundedReceiver<()>,
     /// Set if the node was removed before it started: the message for the operator.
@@ -99,9 +107,8 @@ impl Running {
         let log = disk::start_log(wal, &boots, disk_inbox.clone(), Arc::clone(&metrics))?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
-        let (workers, limits) = (settings.client.workers, front_limits(settings));
-        let (port, tls) = (listeners.client, listeners.certificates);
-        let front = resp::start(port, workers, limits, shown, Arc::clone(&shared), tls, asks)?;
+        let (port, tls, gateway) = (listeners.client, listeners.certificates, listeners.gateway);
+        let front = serve(settings, port, gateway.as_ref(), shown, &shared, tls, asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), omens);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         let machine = equipped(machine, settings);
@@ -128,15 +135,16 @@ impl Running {
         let (clients, data, http) = (front.address, settings.data_dir.display(), listeners.http);
         tracing::info!(version = VERSION, %clients, %data, backend, "started");
         spawn_local(announce_readiness(Arc::clone(&shared), clients));
-        Ok(Self { shared, router, front, http, fatals, hand_overs, removed, _watch })
+        Ok(Self { shared, router, front, http, gateway, fatals, hand_overs, removed, _watch })
     }
 
     /// Stops the node. If `orderly`, it first transfers leadership and sends pending replies.
     pub(super) async fn stop(self, orderly: bool) {
-        let Self { shared, router, front, http, mut hand_overs, .. } = self;
+        let Self { shared, router, front, http, gateway, mut hand_overs, .. } = self;
         // Answers to earlier transfers say nothing about the one that follows.
         while hand_overs.try_recv().is_ok() {}
         shared.stopping.store(true, Ordering::Release);
+        gateway.iter().for_each(GatewayServer::stop);
         if orderly {
             tracing::info!("stopping: transferring leadership");
             (&*router).tell_leader(ToLeader::Transfer(None));
@@ -144,6 +152,7 @@ impl Running {
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, succession(&router)).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
+            finish(gateway.as_ref(), REQUEST_PATIENCE).await;
         }
         shared.lease.publish(None);
         // Role tasks still run meanwhile, so that commands already taken get their replies.
@@ -151,6 +160,9 @@ impl Running {
         if let Err(error) = stopped {
             tracing::error!(%error, "the front end did not stop");
         }
+        // The front end has just answered those that waited.
+        finish(gateway.as_ref(), Duration::from_nanos(REPLY_PATIENCE.nanos())).await;
+        drop(gateway);
         router.close();
         if orderly {
             let _ = tokio::time::timeout(CLOSE_PATIENCE, router.boots.conclude()).await;
@@ -158,6 +170,34 @@ impl Running {
         }
         drop(http);
         tracing::info!("stopped");
+    }
+}
+
+/// Starts the front end, with the files that the gateway leaves, and connects the gateway to it.
+fn serve(
+    settings: &Settings,
+    port: resp::Listeners,
+    gateway: Option<&GatewayServer>,
+    shown: Identity,
+    shared: &Arc<Shared>,
+    tls: Arc<Certificates>,
+    asks: UnboundedSender<WorkerRequest>,
+) -> std::io::Result<FrontHandle> {
+    let room = files::of_clients(shared.store.has_engine())?;
+    let room = room.saturating_sub(gateway.map_or(0, GatewayServer::files));
+    let (workers, limits) = (settings.client.workers, front_limits(settings, room));
+    let front = resp::start(port, workers, limits, shown, Arc::clone(shared), tls, asks)?;
+    if let Some(gateway) = gateway {
+        gateway.open(Arc::clone(shared), &front);
+    }
+    Ok(front)
+}
+
+/// Returns when a stopping gateway has answered its requests, or after `patience`.
+async fn finish(gateway: Option<&GatewayServer>, patience: Duration) {
+    let began = tokio::time::Instant::now();
+    while gateway.is_some_and(GatewayServer::is_running) && began.elapsed() < patience {
+        tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
 

@@ -10,6 +10,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
+use warlock_gateway::server::Statistics;
 use warlock_node::api::status::{NodeStatus, State, Status};
 use warlock_node::{DenialKind, Shared};
 
@@ -66,6 +67,25 @@ impl Collector for CertificateCollector {
             ConstGauge::new(*left).encode(family.encode_family(&[("certificate", *kind)])?)?;
         }
         Ok(())
+    }
+}
+
+/// The requests and connections of the gateway.
+#[derive(Debug)]
+pub(super) struct GatewayCollector(pub(super) Arc<Statistics>);
+
+impl Collector for GatewayCollector {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let (out, it) = (&mut Output(encoder), &self.0);
+        let help = "HTTP requests answered, by class of status. Absent without gateway.listen";
+        let mut family =
+            out.0.encode_descriptor("gateway_requests", help, None, MetricType::Counter)?;
+        for (class, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().zip(&it.responses) {
+            ConstCounter::new(read(count)).encode(family.encode_family(&[("status", class)])?)?;
+        }
+        out.gauge("gateway_connections_open", "Open HTTP connections", read(&it.connections))?;
+        let help = "Idle or stalled HTTP connections that were closed to make room for others";
+        out.counters(&[("gateway_evictions", help, &it.evictions)])
     }
 }
 

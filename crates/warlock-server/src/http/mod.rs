@@ -25,9 +25,10 @@ use axum::routing::get;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
+use warlock_gateway::server::Statistics;
 use warlock_node::Shared;
 
-use self::collector::{CertificateCollector, NodeCollector};
+use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};
 use self::exposition::Format;
 use self::greeting::{GreetingListener, Visitor};
 pub(crate) use self::guard::Omens;
@@ -50,6 +51,7 @@ struct Sources {
     awaits_backend: AtomicBool,
     /// Set once the node has read its disk.
     node: OnceLock<(Arc<Shared>, Arc<Metrics>, Omens)>,
+    gateway: OnceLock<Arc<Statistics>>,
 }
 
 impl Sources {
@@ -74,8 +76,8 @@ pub(crate) fn start(
         LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
     };
     let listener = GreetingListener::new(listener, Arc::clone(&certificates));
-    let (awaits_backend, node) = Default::default();
-    let sources = Arc::new(Sources { certificates, awaits_backend, node });
+    let (awaits_backend, node, gateway) = Default::default();
+    let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway });
     let router = Router::new()
         .route("/", get(status_page))
         .route("/metrics", get(metrics_text))
@@ -101,6 +103,10 @@ pub(crate) fn start(
 impl HttpServer {
     pub(crate) fn show_backend_wait(&self, is_waiting: bool) {
         self.sources.awaits_backend.store(is_waiting, Ordering::Relaxed);
+    }
+
+    pub(crate) fn show_gateway(&self, statistics: Arc<Statistics>) {
+        self.sources.gateway.get_or_init(|| statistics);
     }
 
     /// Shows the running node from now on.
@@ -157,6 +163,9 @@ async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -
     let left = sources.certificates.seconds_left();
     if node.is_some() && !left.is_empty() {
         registry.register_collector(Box::new(CertificateCollector(left)));
+    }
+    if let Some(statistics) = node.and(sources.gateway.get()) {
+        registry.register_collector(Box::new(GatewayCollector(Arc::clone(statistics))));
     }
     let mut starting = String::new();
     let encoded = match node {

@@ -377,6 +377,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("warlock_snapshots", "Snapshots and catching up"),
     ("warlock_commands", "Clients and data"),
     ("warlock_certificate_expiry_seconds", "Security"),
+    ("warlock_gateway_requests", "Gateway"),
     ("warlock_build", "Program"),
     ("warlock_peer_up", "Peer connections"),
     ("warlock_wal_written_bytes", "Write-ahead log"),
@@ -384,7 +385,8 @@ const SECTIONS: &[(&str, &str)] = &[
 
 #[test]
 fn metrics_reference_is_current() {
-    let Node { server: _server, address, shared, mut applier, tls } = Node::running();
+    let Node { server, address, shared, mut applier, tls } = Node::running();
+    server.show_gateway(Arc::default());
     tls.add_authority(&mut applier);
     let mut status = status();
     let own = &mut status.nodes[0];

@@ -1,5 +1,5 @@
-//! Divides the limit on open files between peers, HTTP, the log, the engine and clients, and writes
-//! small private files.
+//! Divides the limit on open files between peers, HTTP, the log, the engine, the gateway and
+//! clients, and writes small private files.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -44,7 +44,11 @@ const _: () = assert!(RESERVED + 128 <= LIMIT_MIN);
 )]
 pub(crate) struct TooFewFiles(u64);
 
-/// The share of client connections. Fails with [`TooFewFiles`].
+/// What the gateway gets even if clients then get less than they want: room for 1,000 followers of
+/// a feed.
+const GATEWAY_MIN: usize = 2048;
+
+/// The share of client connections and the gateway together. Fails with [`TooFewFiles`].
 pub(crate) fn of_clients(has_engine: bool) -> io::Result<usize> {
     let limit = limit();
     if limit < LIMIT_MIN {
@@ -52,6 +56,12 @@ pub(crate) fn of_clients(has_engine: bool) -> io::Result<usize> {
     }
     let room = limit - RESERVED - if has_engine { of_engine() } else { 0 };
     Ok(usize::try_from(room).unwrap_or(usize::MAX))
+}
+
+/// The part of that `room` for a gateway that wants `wanted` files: what the `clients` leave, but
+/// enough to be of use, which is never more than half.
+pub(crate) fn of_gateway(room: usize, clients: usize, wanted: usize) -> usize {
+    room.saturating_sub(clients).max(GATEWAY_MIN.min(room / 2)).min(wanted)
 }
 
 /// The share of an engine. Clients must leave it: a node stops if its engine cannot read.
@@ -76,4 +86,15 @@ fn limit() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_gateway_takes_files_from_clients_only_to_be_of_use() {
+        let shares = [1_000_000, 19_000, 11_000, 200].map(|room| of_gateway(room, 10_000, 18_000));
+        assert_eq!(shares, [18_000, 9000, GATEWAY_MIN, 100]);
+    }
 }

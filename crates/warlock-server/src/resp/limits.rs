@@ -40,7 +40,7 @@ pub(super) const SEALINGS_PER_TURN: usize = 8;
 pub(super) const SESSION_MEMORY: usize = 7 * 1024;
 
 /// Clients that may wait to be accepted; the kernel lowers it to its own limit.
-pub(super) const BACKLOG: i32 = 4096;
+pub(crate) const BACKLOG: i32 = 4096;
 
 /// Clients beyond the limit that are being refused at the same time.
 pub(super) const REFUSALS_MAX: usize = 8;

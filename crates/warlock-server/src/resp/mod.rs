@@ -15,6 +15,7 @@ mod listeners;
 mod passer;
 mod process;
 mod refusals;
+mod relay;
 mod session;
 mod socket;
 mod sockets;
@@ -44,7 +45,9 @@ use crate::process::clock;
 use crate::tls::Certificates;
 
 pub(crate) use answers::AnswerQueue;
+pub(crate) use limits::BACKLOG;
 pub(crate) use listeners::Listeners;
+pub(crate) use relay::Relay;
 pub(crate) use unix::{SocketFile, SocketFileError};
 
 use accept::Acceptor;
@@ -82,14 +85,13 @@ impl Halt {
 pub(crate) fn start(
     listeners: Listeners,
     workers: usize,
-    mut limits: Limits,
+    limits: Limits,
     identity: Identity,
     shared: Arc<Shared>,
     certificates: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
 ) -> io::Result<FrontHandle> {
     let address = listeners.address()?;
-    afford_connections(&mut limits, shared.store.has_engine())?;
     let mut front = Front::new(limits, identity, address.port(), workers, Box::new(Process));
     front.unix_socket = listeners.unix_socket();
     let front = Arc::new(front);
@@ -118,6 +120,11 @@ pub(crate) fn start(
 }
 
 impl FrontHandle {
+    /// What makes connections for the gateway at `local`.
+    pub(crate) fn relay(&self, local: SocketAddr) -> Relay {
+        Relay::new(self.queues.clone(), Arc::clone(&self.halt), local)
+    }
+
     /// Stops accepting connections and commands, lets replies of commands that were taken go out
     /// for at most `patience`, then closes all connections and waits for the threads to end.
     pub(crate) fn stop(mut self, patience: Span) {
@@ -151,15 +158,4 @@ impl Drop for FrontHandle {
             self.signal(clock::now());
         }
     }
-}
-
-/// Lowers the limits on connections to what the limit of open files leaves room for.
-fn afford_connections(limits: &mut Limits, has_engine: bool) -> io::Result<()> {
-    let (wanted, room) = (limits.connections, crate::process::files::of_clients(has_engine)?);
-    if room < wanted {
-        tracing::warn!(wanted, room, "the limit of open files leaves room for fewer clients");
-    }
-    limits.connections = wanted.min(room);
-    limits.connections_room = limits.connections_room.min(room);
-    Ok(())
 }

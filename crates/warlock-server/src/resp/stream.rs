@@ -26,7 +26,8 @@ enum Layer {
 
 impl Stream {
     pub(super) const fn new(wire: Wire, peer: Endpoint) -> Self {
-        Self { wire, peer, layer: Layer::Unknown }
+        let layer = if matches!(wire, Wire::Relayed(..)) { Layer::Plain } else { Layer::Unknown };
+        Self { wire, peer, layer }
     }
 
     /// Takes the next step towards an open stream, and returns its origin if that was the last. The
@@ -96,8 +97,11 @@ impl Stream {
         let _ = self.wire.shut_down();
     }
 
-    /// Its origin if it does not use TLS.
-    pub(super) const fn plain_origin(&self) -> Origin {
+    /// Its origin if its own bytes are not encrypted.
+    pub(super) fn plain_origin(&self) -> Origin {
+        if let Wire::Relayed(_, relayed) = &self.wire {
+            return relayed.origin.clone();
+        }
         let (is_local, is_unix) = (self.peer.is_local(), self.peer.is_unix());
         Origin { is_local, is_unix, is_tls: false, is_gateway: false, certificate: None }
     }

@@ -1,18 +1,27 @@
 //! A connected socket of a client, whichever family it has.
 
 use std::io::{self, IoSlice, Read, Write};
-use std::net::{Ipv4Addr, Shutdown};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use mio::event::Source;
 use mio::net::{TcpStream, UnixStream};
 use mio::{Interest, Registry, Token};
 use rustix::net::RecvFlags;
-use warlock_node::client::Endpoint;
+use warlock_node::client::{Endpoint, Origin};
 
 pub(super) enum Wire {
     Tcp(TcpStream),
     Unix(UnixStream),
+    /// One end of a socket pair. The gateway has the other.
+    Relayed(UnixStream, Box<Relayed>),
+}
+
+/// How the HTTP client has come on whose behalf the gateway speaks.
+pub(super) struct Relayed {
+    pub(super) origin: Origin,
+    /// The address of the gateway.
+    pub(super) local: SocketAddr,
 }
 
 /// Evaluates the same expression for either family.
@@ -20,7 +29,7 @@ macro_rules! either {
     ($wire:expr, $socket:ident => $body:expr) => {
         match $wire {
             Wire::Tcp($socket) => $body,
-            Wire::Unix($socket) => $body,
+            Wire::Unix($socket) | Wire::Relayed($socket, _) => $body,
         }
     };
 }
@@ -42,7 +51,13 @@ impl Wire {
             // A client that is already gone has none; the first read will tell.
             Self::Tcp(tcp) => tcp.local_addr().unwrap_or((Ipv4Addr::UNSPECIFIED, 0).into()).into(),
             Self::Unix(_) => peer,
+            Self::Relayed(_, relayed) => Endpoint::Tcp(relayed.local),
         }
+    }
+
+    /// Whether it counts against `client.connections_max`.
+    pub(super) const fn is_counted(&self) -> bool {
+        !matches!(self, Self::Relayed(..))
     }
 }
 

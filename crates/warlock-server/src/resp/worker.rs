@@ -209,10 +209,10 @@ impl Worker {
 
     fn adopt(&mut self) {
         for arrival in self.queue.take_arrivals() {
-            let peer = arrival.peer;
+            let (peer, is_counted) = (arrival.peer, arrival.wire.is_counted());
             if let Err(error) = self.open(arrival) {
                 tracing::warn!(%error, %peer, "cannot serve a client");
-                self.turn.shared.connections.fetch_sub(1, Ordering::Relaxed);
+                self.turn.shared.connections.fetch_sub(is_counted.into(), Ordering::Relaxed);
             }
         }
     }
@@ -531,6 +531,7 @@ impl Worker {
         if let Err(error) = self.poll.registry().deregister(&mut socket.stream.wire) {
             tracing::debug!(%error, "cannot deregister a socket that is being closed");
         }
-        self.turn.shared.connections.fetch_sub(1, Ordering::Relaxed);
+        let is_counted = socket.stream.wire.is_counted();
+        self.turn.shared.connections.fetch_sub(is_counted.into(), Ordering::Relaxed);
     }
 }

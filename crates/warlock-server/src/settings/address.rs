@@ -22,6 +22,7 @@ pub(super) enum Service {
     Clients,
     Peers,
     Http,
+    Gateway,
 }
 
 /// One address to listen on.
@@ -191,7 +192,7 @@ pub(super) fn server(word: &str) -> Result<String, String> {
     })
 }
 
-fn is_host_name(host: &str) -> bool {
+pub(super) fn is_host_name(host: &str) -> bool {
     let of_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
     (1..=253).contains(&host.len()) && host.bytes().all(of_name)
 }
@@ -224,7 +225,9 @@ fn split(word: &str, service: Service) -> Result<Parts<'_>, String> {
 fn without_scheme(word: &str, service: Service) -> Result<&str, String> {
     let Some((scheme, rest)) = word.split_once("://") else { return Ok(word) };
     match (&*scheme.to_ascii_lowercase(), service) {
-        ("tcp", _) | ("redis" | "rediss", Service::Clients) | ("http", Service::Http) => {}
+        ("tcp", _)
+        | ("redis" | "rediss", Service::Clients)
+        | ("http", Service::Http | Service::Gateway) => {}
         ("redis" | "rediss", Service::Peers) => {
             return Err("is a client address: give the peer address, as \"host:7379\"".to_owned());
         }

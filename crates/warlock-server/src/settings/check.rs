@@ -8,7 +8,7 @@ use super::number::plain;
 use super::password::Password;
 use super::problem::{Place, Problem};
 use super::value::Values;
-use super::{BackendKind, ClusterStart, Durability, Settings, security};
+use super::{BackendKind, ClusterStart, Durability, Settings, gateway, security};
 
 /// Heartbeats that must fit into a lease, so that one lost message does not end it.
 const HEARTBEATS_PER_LEASE_MIN: u64 = 4;
@@ -31,6 +31,7 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
     }
     listeners(values, &mut problems);
     problems.extend(security::relations(values));
+    problems.extend(gateway::relations(values));
     if (1..=DATA_USELESS).contains(&values.number("backend.memory_max")) {
         let complaint = lacks_unit(values, "backend.memory_max");
         let complaint = complaint.unwrap_or_else(|| "write a larger size, such as 512mb".into());
@@ -158,11 +159,11 @@ fn listeners(values: &Values, problems: &mut Vec<Problem>) {
         );
         problems.push(values.problem("client.unix_socket", complaint));
     }
-    let paths = ["client.listen", "peer.listen", "http.listen"];
+    let paths = ["client.listen", "peer.listen", "http.listen", "gateway.listen"];
     for (position, later) in paths.iter().enumerate() {
+        let Some(own) = values.listen(later).first() else { continue };
         for earlier in &paths[..position] {
-            let later_address = values.socket(later);
-            if values.listen(earlier).iter().any(|it| collide(it.address, later_address)) {
+            if values.listen(earlier).iter().any(|it| collide(it.address, own.address)) {
                 let complaint =
                     format!("{earlier} already takes that address: choose another port");
                 problems.push(values.problem(later, complaint));
@@ -220,6 +221,7 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     if settings.tls.own.is_some() && !settings.tls.names.is_empty() {
         doubts.push("tls.names has no effect: clients get the certificate of tls.cert_file".into());
     }
+    doubts.extend(settings.gateway.doubt().map(str::to_owned));
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));
     if !elsewhere.is_empty() && settings.peer.listen.ip().is_loopback() {

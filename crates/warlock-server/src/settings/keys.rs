@@ -2,8 +2,8 @@
 
 use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 
-use super::address::Service::{self, Clients, Http, Peers};
-use super::number::TimeUnit::{self, Microseconds, Milliseconds};
+use super::address::Service::{self, Clients, Gateway, Http, Peers};
+use super::number::TimeUnit::{self, Microseconds, Milliseconds, Seconds};
 
 /// One setting.
 #[derive(Debug)]
@@ -37,11 +37,17 @@ pub(super) enum Kind {
     Mode,
     /// Host names and IP addresses.
     Hosts,
+    /// The names in a `Host` header, or `*`.
+    Sites,
+    /// The origins of web pages, or `*`.
+    Origins,
+    /// True or false.
+    Switch,
     /// Any text, or none.
     Text,
     /// A password or its hash, or nothing. It is never shown.
     Password,
-    /// Where to listen: one address, or for clients several.
+    /// Where to listen: one address, for clients several, and for the gateway perhaps none.
     Listen(Service),
     /// `host:port` to connect to, or nothing.
     Advertise(Service),
@@ -116,11 +122,13 @@ impl Key {
             Kind::Path => "DIR",
             Kind::File => "FILE",
             Kind::Mode => "OCTAL",
-            Kind::Hosts => "HOST,...",
+            Kind::Hosts | Kind::Sites => "HOST,...",
+            Kind::Origins => "URL,...",
+            Kind::Switch => "BOOL",
             Kind::Text => "TEXT",
             Kind::Password => "PASSWORD",
             Kind::Listen(Clients) => "HOST:PORT,...",
-            Kind::Listen(Peers | Http) | Kind::Advertise(_) => "HOST:PORT",
+            Kind::Listen(Peers | Http | Gateway) | Kind::Advertise(_) => "HOST:PORT",
             Kind::Server => "HOST:PORT|PATH",
             Kind::Choice(_) | Kind::Preset(_) => "WORD",
             Kind::Members => "ID=HOST:PORT,...",
@@ -337,6 +345,37 @@ const DEFAULTS: &[Key] = &[
         comment: "Address for /metrics, /healthz, /readyz and the status page.",
         kind: Kind::Listen(Http),
         standard: Standard::Default("\"127.0.0.1:9379\""),
+    },
+    Key {
+        path: "gateway.listen",
+        comment: "Address of the HTTP API, such as 127.0.0.1:8379. Empty means off.",
+        kind: Kind::Listen(Gateway),
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "gateway.hosts",
+        comment: "Host names under which the API answers, besides localhost and the advertised \
+                  names.",
+        kind: Kind::Sites,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "gateway.origins",
+        comment: "Origins of the web pages that may call the API, such as https://app.example.com.",
+        kind: Kind::Origins,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "registry.enabled",
+        comment: "Whether the gateway serves the domain registry.",
+        kind: Kind::Switch,
+        standard: Standard::Default("false"),
+    },
+    Key {
+        path: "registry.expires_max",
+        comment: "Longest expiry of a registration in seconds. A longer one is lowered to it.",
+        kind: Kind::Time(1, 365 * 24 * 3600, Seconds),
+        standard: Standard::Default("3600"),
     },
     Key {
         path: "security.protected",

@@ -7,6 +7,7 @@
 mod address;
 mod cgroup;
 mod check;
+mod gateway;
 mod given;
 mod home;
 mod keys;
@@ -31,6 +32,7 @@ use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
 pub use address::{Listen, Resolver};
+pub use gateway::{GatewaySettings, RegistrySettings};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
 pub use password::Password;
@@ -58,6 +60,10 @@ pub struct Settings {
     pub peer: PeerSettings,
     /// Metrics, health and the status page.
     pub http: HttpSettings,
+    /// The HTTP API.
+    pub gateway: GatewaySettings,
+    /// The domain registry.
+    pub registry: RegistrySettings,
     /// How a new cluster is protected.
     pub security: SecuritySettings,
     /// The certificates of this node, and whose it accepts.
@@ -332,6 +338,8 @@ impl Settings {
                 ),
             },
             http: HttpSettings { listen: values.socket("http.listen") },
+            gateway: GatewaySettings::of(values),
+            registry: RegistrySettings::of(values),
             security: SecuritySettings::of(values),
             tls: TlsSettings::of(values),
             audit: AuditSettings { file: values.file("audit.file") },
@@ -370,6 +378,14 @@ impl Settings {
             ClusterStart::Members | ClusterStart::Bootstrap => None,
         };
         listed.chain(joined).filter(|address| *address != self.peer.advertise).collect()
+    }
+
+    /// The hosts of `client.advertise` and `peer.advertise`.
+    pub(crate) fn advertised_hosts(&self) -> [String; 2] {
+        [&self.client.advertise, &self.peer.advertise].map(|address| {
+            let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
+            host.trim_matches(['[', ']']).to_owned()
+        })
     }
 
     /// How many nodes may fail while the others go on.

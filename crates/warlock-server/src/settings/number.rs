@@ -12,6 +12,7 @@ const SIZE_UNITS: [(&str, u32); 4] = [("tb", 40), ("gb", 30), ("mb", 20), ("kb",
 /// The unit of a time that is given without one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeUnit {
+    Seconds,
     Milliseconds,
     Microseconds,
 }
@@ -19,6 +20,7 @@ pub(super) enum TimeUnit {
 impl TimeUnit {
     const fn length(self) -> Duration {
         match self {
+            Self::Seconds => Duration::from_secs(1),
             Self::Milliseconds => Duration::from_millis(1),
             Self::Microseconds => Duration::from_micros(1),
         }
@@ -26,6 +28,7 @@ impl TimeUnit {
 
     pub(super) const fn name(self) -> &'static str {
         match self {
+            Self::Seconds => "seconds",
             Self::Milliseconds => "milliseconds",
             Self::Microseconds => "microseconds",
         }
@@ -68,6 +71,9 @@ pub(super) fn time(given: &Given, min: u64, max: u64, unit: TimeUnit) -> Result<
         Ok(count) if (min..=max).contains(&count) => Ok(count),
         Ok(count) if plain(given).is_some() && count < min && count * 1000 >= min => {
             Err(format!("{allowed}; for seconds, write {count}s"))
+        }
+        Err(UnitError::Fraction) if unit == TimeUnit::Seconds => {
+            Err(format!("{allowed}, without a part of one"))
         }
         Err(UnitError::Fraction) => {
             Err(format!("{allowed}, without a part of one; for seconds, add the unit, as in 1.5s"))

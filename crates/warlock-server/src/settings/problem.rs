@@ -88,6 +88,7 @@ pub fn counterpart(name: &str) -> Option<&'static str> {
     Some(match name.rsplit_once('.').unwrap_or(("", name)) {
         ("peer", "port" | "bind") => "peer.listen",
         ("http", "port" | "bind") => "http.listen",
+        ("gateway", "port" | "bind" | "enabled") => "gateway.listen",
         (_, "appendonly") => "durability.mode",
         (_, "password") => "security.password",
         (_, name) => setting_of(&name.replace('_', "-"))?,

@@ -62,7 +62,7 @@ impl TlsSettings {
         let own = values.file("tls.cert_file").zip(values.file("tls.key_file"));
         Self {
             own: own.map(|(cert_file, key_file)| CertificateFiles { cert_file, key_file }),
-            names: values.text("tls.names").split_terminator(',').map(str::to_owned).collect(),
+            names: values.list("tls.names"),
             ca_file: values.file("tls.ca_file"),
             peer_ca_file: values.file("tls.peer_ca_file"),
         }

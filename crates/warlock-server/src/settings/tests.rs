@@ -569,7 +569,11 @@ fn type_of(key: &Key) -> String {
         Kind::Name => "1 to 64 letters, digits, `.`, `_` or `-`".to_owned(),
         Kind::Path | Kind::File => "path".to_owned(),
         Kind::Mode => "permissions in octal".to_owned(),
-        Kind::Hosts => format!("up to {} names, as text or an array", value::HOSTS_MAX),
+        Kind::Switch => "`true`, `false`".to_owned(),
+        Kind::Origins => format!("up to {} origins, as text or an array", value::HOSTS_MAX),
+        Kind::Hosts | Kind::Sites => {
+            format!("up to {} names, as text or an array", value::HOSTS_MAX)
+        }
         Kind::Text | Kind::Password => "text".to_owned(),
         Kind::Preset(name) => format!("a value of `{name}`"),
         Kind::Listen(_) | Kind::Advertise(_) => format!("`{}`", key.value_name()),

@@ -11,13 +11,13 @@ use warlock_paxos::NodeId;
 use super::address::{self, Listen, Resolver, Service};
 use super::given::Given;
 use super::keys::{Key, Kind, Standard, keys};
-use super::number;
 use super::problem::{Place, Problem, suggestion};
+use super::{gateway, number};
 
 /// The most members of a cluster.
 pub(super) const MEMBERS_MAX: usize = 7;
 
-/// The most entries of `tls.names`.
+/// The most entries of a list of names, such as `tls.names`.
 pub(super) const HOSTS_MAX: usize = 64;
 
 /// Words that Redis and other programs have for one of a choice.
@@ -40,7 +40,7 @@ pub(super) enum Value {
     Text(String),
     Number(u64),
     PerMille(u64),
-    /// Never empty.
+    /// Empty only for a gateway that is off.
     Listen(Vec<Listen>),
     Members(BTreeMap<NodeId, String>),
 }
@@ -73,7 +73,15 @@ impl Kind {
                 text().map(Value::Text).ok_or_else(|| "must be text in quotes".to_owned())
             }
             Self::Mode => mode(given),
-            Self::Hosts => hosts(given),
+            Self::Hosts => list(given, host),
+            Self::Sites => list(given, gateway::host),
+            Self::Origins => list(given, gateway::origin),
+            Self::Switch => switch(&given.word().unwrap_or_default().to_lowercase())
+                .map(|is_on| Value::Text(is_on.to_string()))
+                .ok_or_else(|| "must be true or false".to_owned()),
+            Self::Listen(Service::Gateway) => {
+                gateway::listen(given, below, resolver).map(Value::Listen)
+            }
             Self::Listen(service) => {
                 address::listen(given, service, below, resolver).map(Value::Listen)
             }
@@ -125,16 +133,21 @@ fn mode(given: &Given) -> Result<Value, String> {
 }
 
 /// Takes an array, or a text with commas. The value is always the text.
-fn hosts(given: &Given) -> Result<Value, String> {
-    let hosts = given.words().filter(|_| is_quoted(given));
-    let hosts = hosts.ok_or("must be host names and IP addresses in quotes")?;
-    let hosts: Vec<&str> = hosts.into_iter().filter(|it| !it.is_empty()).collect();
-    let is_host =
-        |host: &str| ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)).is_ok();
-    match hosts.iter().find(|host| !is_host(host)) {
-        Some(other) => Err(format!("{other:?} must be a host name or IP address, without a port")),
-        None if hosts.len() > HOSTS_MAX => Err(format!("must have at most {HOSTS_MAX} names")),
-        None => Ok(Value::Text(hosts.join(","))),
+fn list(given: &Given, take: fn(&str) -> Result<String, String>) -> Result<Value, String> {
+    let words = given.words().filter(|_| is_quoted(given));
+    let words = words.ok_or("must be names in quotes")?.into_iter().filter(|it| !it.is_empty());
+    let names: Vec<String> = words.map(take).collect::<Result<_, _>>()?;
+    if names.len() > HOSTS_MAX {
+        return Err(format!("must have at most {HOSTS_MAX} names"));
+    }
+    Ok(Value::Text(names.join(",")))
+}
+
+/// A name in a certificate.
+fn host(host: &str) -> Result<String, String> {
+    match ServerName::try_from(host.strip_prefix("*.").unwrap_or(host)) {
+        Ok(_) => Ok(host.to_owned()),
+        Err(_) => Err(format!("{host:?} must be a host name or IP address, without a port")),
     }
 }
 
@@ -274,6 +287,10 @@ impl Values {
     pub(super) fn text(&self, path: &'static str) -> &str {
         let Value::Text(text) = self.value(path) else { unexpected(path) };
         text
+    }
+
+    pub(super) fn list(&self, path: &'static str) -> Vec<String> {
+        self.text(path).split_terminator(',').map(str::to_owned).collect()
     }
 
     pub(super) fn file(&self, path: &'static str) -> Option<PathBuf> {

@@ -23,6 +23,8 @@ pub(crate) struct Current {
     pub(crate) for_clients: Arc<ServerConfig>,
     /// For the HTTP port. It asks for no certificate, which would make browsers prompt for one.
     pub(crate) for_http: Arc<ServerConfig>,
+    /// For the gateway. It asks for a certificate as the client port does, and offers HTTP/1.1.
+    pub(crate) for_gateway: Arc<ServerConfig>,
     /// The node's certificate from the built-in authority, followed by that of the authority.
     pub(crate) built_in: Option<Arc<CertifiedKey>>,
     /// The chain in `tls.cert_file`.
@@ -57,9 +59,13 @@ impl Current {
             ("peer_ca_file", &files.peer_authorities[..]),
         ];
         let expiries = expiries.iter().filter_map(|(kind, it)| Some((*kind, subject::expiry(it)?)));
+        let for_clients = server(verifier, Arc::clone(&shown));
+        let mut for_gateway = ServerConfig::clone(&for_clients);
+        for_gateway.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         Self {
             expiries: expiries.collect(),
-            for_clients: server(verifier, Arc::clone(&shown)),
+            for_clients,
+            for_gateway: Arc::new(for_gateway),
             for_http: server(WebPkiClientVerifier::no_client_auth(), shown),
             built_in,
             own: files.own.clone(),

@@ -1,6 +1,7 @@
 //! The processes of a development cluster.
 
 use std::fs::OpenOptions;
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -15,7 +16,7 @@ use tokio::process::{Child as Process, ChildStdin, Command};
 use tokio::time::Instant;
 use warlock_errors::DaemonExit;
 
-use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
+use super::{DevError, DevOptions, GATEWAY, OWN_SETTINGS, Ports, complain, directory, loopback};
 use crate::process::{program, systemd};
 use crate::settings::redis::setting_of;
 use crate::settings::{Password, keys};
@@ -40,6 +41,8 @@ pub(super) struct Child {
     pub(super) node: u16,
     pub(super) ports: Ports,
     pub(super) unix_socket: Option<String>,
+    /// Where it serves the HTTP API, if it does.
+    pub(super) gateway: Option<SocketAddr>,
     /// Of the latest process.
     pub(super) pid: u32,
     /// When to start it again, if at all.
@@ -82,9 +85,14 @@ impl fmt::Display for Exit {
 
 impl Child {
     pub(super) fn start(options: &DevOptions, node: u16, data: &Path) -> Result<Self, DevError> {
+        let (ports, is_wanted) = (Ports::of(options.base_port, node), wants_gateway(options));
+        if is_wanted && ports.gateway.is_none() {
+            complain(&format!("node {node} has no gateway: choose a lower --base-port for one"));
+        }
         let mut child = Self {
             node,
-            ports: Ports::of(options.base_port, node),
+            ports,
+            gateway: ports.gateway.filter(|_| is_wanted).map(loopback),
             unix_socket: unix_socket(options, node),
             pid: 0,
             due: None,
@@ -141,6 +149,25 @@ impl Child {
         }
     }
 
+    pub(super) fn gateway_url(&self) -> String {
+        self.gateway.map_or_else(|| "off".to_owned(), |address| format!("http://{address}"))
+    }
+
+    /// Goes without the gateway from now on if its port is taken. The node is of use without it.
+    fn check_gateway(&mut self) {
+        let Some(address) = self.gateway else { return };
+        let Err(error) = TcpListener::bind(address) else { return };
+        let (node, port, flag) = (self.node, address.port(), format!("--{GATEWAY}"));
+        complain(&format!(
+            "node {node} has no gateway, because port {port} cannot be used: {error}; stop what \
+             uses it or choose another --base-port"
+        ));
+        if let Some(at) = self.arguments.iter().position(|it| *it == flag) {
+            self.arguments.drain(at..at + 2);
+        }
+        self.gateway = None;
+    }
+
     /// What starts the node by hand.
     pub(super) fn command_line(&self) -> String {
         let flags = self.arguments.iter().skip(1);
@@ -158,6 +185,7 @@ impl Child {
     }
 
     pub(super) fn launch(&mut self) -> Result<(), DevError> {
+        self.check_gateway();
         let failed = |error| DevError::System(format!("cannot start node {}", self.node), error);
         let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
         let mut command = program::command();
@@ -203,8 +231,11 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
         ("peer.listen", loopback(ports.peer).to_string()),
         ("http.listen", loopback(ports.http).to_string()),
     ];
-    let own = own.into_iter().map(|(path, value)| (path.to_owned(), value));
-    let shared = options.settings.iter().filter(|(flag, _)| !gives(flag, UNIX_SOCKET));
+    let gateway = ports.gateway.filter(|_| wants_gateway(options));
+    let gateway = gateway.map(|port| (GATEWAY, loopback(port).to_string()));
+    let own = own.into_iter().chain(gateway).map(|(path, value)| (path.to_owned(), value));
+    let is_shared = |flag: &str| !gives(flag, UNIX_SOCKET) && flag != GATEWAY;
+    let shared = options.settings.iter().filter(|(flag, _)| is_shared(flag));
     // The command lines of the nodes are printed.
     let shared = shared.cloned().map(|(flag, value)| match gives(&flag, "security.password") {
         true => (flag, Password::parse(value.as_bytes()).map(Password::hashed).unwrap_or_default()),
@@ -212,6 +243,10 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     });
     let socket = unix_socket(options, node).map(|path| (UNIX_SOCKET.to_owned(), path));
     own.chain(shared).chain(socket).collect()
+}
+
+fn wants_gateway(options: &DevOptions) -> bool {
+    options.settings.iter().all(|(flag, _)| flag != GATEWAY)
 }
 
 /// Whether a flag gives the setting with this path.

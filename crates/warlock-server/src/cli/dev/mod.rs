@@ -20,13 +20,13 @@ use warlock_paxos::Ballot;
 
 use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
-use crate::settings::Layers;
 use crate::settings::redis::setting_of;
+use crate::settings::{GatewaySettings, Layers};
 
 use children::{Child, Exit};
 use watch::Watcher;
 
-/// Distance between the ports of clients, peers and HTTP; also the most nodes' worth of ports.
+/// Distance between the ports of clients, peers, HTTP and the gateway.
 const PORT_SPAN: u16 = 100;
 
 pub(crate) const NODES_MAX: u16 = 7;
@@ -60,14 +60,18 @@ pub(crate) const OWN_SETTINGS: &[&str] = &[
     "peer.listen",
     "peer.advertise",
     "http.listen",
+    GATEWAY,
 ];
+
+/// The only one of them that may be given, to turn it off.
+const GATEWAY: &str = "gateway.listen";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct DevOptions {
     /// Number of nodes, 1 to 7
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     nodes: u16,
-    /// Client port of node 1. Its peer port is 100 higher, and its HTTP port 200
+    /// Client port of node 1. Its peer port is 100 higher, its HTTP port 200, and its gateway 300
     #[arg(long, value_name = "PORT", default_value_t = 7001)]
     base_port: u16,
     /// Keep data and logs here [default: a temporary directory, removed at the end]
@@ -98,12 +102,15 @@ struct Ports {
     client: u16,
     peer: u16,
     http: u16,
+    /// The highest base ports leave no room for it.
+    gateway: Option<u16>,
 }
 
 impl Ports {
     fn of(base: u16, node: u16) -> Self {
         let client = base + node - 1;
-        Self { client, peer: client + PORT_SPAN, http: client + 2 * PORT_SPAN }
+        let gateway = client.checked_add(3 * PORT_SPAN);
+        Self { client, peer: client + PORT_SPAN, http: client + 2 * PORT_SPAN, gateway }
     }
 }
 
@@ -147,12 +154,15 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         let text = format!("--base-port {}: must be 1 to {base_max}", options.base_port);
         return Err(DevError::Usage(text));
     }
-    let is_own =
-        |(flag, _): &&(String, String)| OWN_SETTINGS.contains(&setting_of(flag).unwrap_or(flag));
+    let is_own = |(flag, value): &&(String, String)| {
+        let turns_off = flag == GATEWAY && GatewaySettings::is_off(value);
+        OWN_SETTINGS.contains(&setting_of(flag).unwrap_or(flag)) && !turns_off
+    };
     if let Some((own, _)) = options.settings.iter().find(is_own) {
         let hint = match &**own {
             "data_dir" | "dir" => "write --data-dir after dev",
             "port" => "write --base-port after dev",
+            GATEWAY => "it is --base-port + 300. Leave it out, or write off",
             _ => "leave it out",
         };
         let text = format!("--{own}: dev gives every node its own; {hint}");
@@ -178,8 +188,9 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         for (what, port) in uses {
             if let Err(error) = TcpListener::bind(loopback(port)) {
                 return Err(DevError::Cluster(format!(
-                    "port {port} ({what} of node {node}) cannot be used: {error}; \
-                     stop what uses it or choose another --base-port"
+                    "port {port} ({what} of node {node}) cannot be used: {error}; stop what uses \
+                     it (a development cluster uses 400 ports, or 300 with --gateway.listen off) \
+                     or choose another --base-port"
                 )));
             }
         }
@@ -324,43 +335,49 @@ impl Cluster {
 
     /// What people see when the cluster is ready: where everything is, and what to try.
     fn introduction(&self) -> String {
-        let mut text = format!("\n  {:<6}{:<18}{:<26}PROCESS\n", "NODE", "CLIENTS", "STATUS PAGE");
-        for Child { node, ports, pid, .. } in &self.children {
-            let (client, http) = (loopback(ports.client), loopback(ports.http));
-            let page = format!("http://{http}/");
-            let _ = writeln!(text, "  n{node:<5}{:<18}{page:<26}{pid}", client.to_string());
+        let row = |[node, client, gateway, page, process]: [&str; 5]| {
+            format!("  {node:<6}{client:<17}{gateway:<24}{page:<25}{process}\n")
+        };
+        let mut text = "\n".to_owned() + &row(["NODE", "CLIENTS", "GATEWAY", "STATUS PAGE", "PID"]);
+        for child @ Child { node, ports, pid, .. } in &self.children {
+            let (node, client) = (format!("n{node}"), loopback(ports.client).to_string());
+            let page = format!("http://{}/", loopback(ports.http));
+            text += &row([&node, &client, &child.gateway_url(), &page, &pid.to_string()]);
         }
         for Child { node, unix_socket, .. } in &self.children {
             text.extend(unix_socket.as_ref().map(|path| format!("  n{node:<5}{path}\n")));
         }
         let Some(first) = self.children.first() else { return text };
         let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
+        let curl = first.gateway.map(|it| format!("curl http://{it}/v1/keys/lock:demo\n    "));
         let _ = write!(
             text,
             "\n  Data and logs are in {}{}.\n\n  Try in another terminal:\n    \
              redis-cli -p {port} SET lock:demo me NX PX 30000\n    \
              redis-cli -p {} GET lock:demo\n    \
-             {} --addr 127.0.0.1:{port} status\n\n  Ctrl-C stops everything.\n",
+             {}{} --addr 127.0.0.1:{port} status\n\n  Ctrl-C stops everything.\n",
             self.data.display(),
             if self.is_kept { "" } else { ", until Ctrl-C; --data-dir DIR keeps them" },
             last.ports.client,
+            curl.unwrap_or_default(),
             admin()
         );
         text
     }
 
-    /// The same in one line for programs.
+    /// The same for programs: the `ready` line, and one for the gateways.
     fn ready_line(&self) -> String {
         let list = |item: fn(&Child) -> String| {
             self.children.iter().map(item).collect::<Vec<_>>().join(",")
         };
         format!(
-            "ready nodes={} clients={} http={} pids={} data={}",
+            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}",
             self.children.len(),
             list(|child| loopback(child.ports.client).to_string()),
             list(|child| loopback(child.ports.http).to_string()),
             list(|child| child.pid.to_string()),
-            self.data.display()
+            self.data.display(),
+            list(Child::gateway_url)
         )
     }
 

@@ -1,0 +1,142 @@
+//! What every request passes before and after its route.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::DefaultBodyLimit;
+use axum::http::header::{
+    ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
+    ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
+    ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, TRANSFER_ENCODING,
+    VARY, X_CONTENT_TYPE_OPTIONS,
+};
+use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use axum::response::IntoResponse as _;
+use hyper::body::{Body as _, Incoming};
+use tower::Service as _;
+
+use super::body::{self, Outgoing};
+use super::limits::SMALL_BODY;
+use super::lobby::{Phase, Seat};
+use super::refusal::Refusal;
+use super::sites::Sites;
+use super::{Site, Standing};
+use crate::link::Peer;
+
+/// The header fields that a page of another origin may read. `*` is for those of applications.
+const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
+
+pub(super) struct Front<S> {
+    pub(super) site: Arc<S>,
+    router: Router,
+    sites: Sites,
+}
+
+impl<S: Site> Front<S> {
+    pub(super) fn new(site: Arc<S>, router: Router, sites: Sites) -> Self {
+        let router = router
+            .fallback(async |uri: Uri| Refusal::NoRoute(uri))
+            .method_not_allowed_fallback(async |method: Method| Refusal::WrongMethod(method));
+        Self { site, router, sites }
+    }
+
+    pub(super) async fn answer(
+        &self,
+        request: Request<Incoming>,
+        peer: Peer,
+        seat: Arc<Seat>,
+    ) -> Response<Outgoing> {
+        let has_body = !request.body().is_end_stream();
+        let (origin, answer) = match self.sites.judge(&request, peer.is_tls) {
+            Ok(Some(origin)) if is_preflight(&request) && seat.refusal.is_none() => {
+                (Some(origin), Ok(preflight(request.headers())))
+            }
+            Ok(origin) => (origin, self.route(request, peer, &seat).await),
+            Err(refusal) => (None, Err(refusal)),
+        };
+        let mut response = answer.unwrap_or_else(|refusal| {
+            let mut response = refusal.into_response();
+            if has_body || seat.refusal.is_some() {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+            }
+            if has_body {
+                seat.activity().has_unread_input = true;
+                seat.release();
+            }
+            response
+        });
+        finish(response.headers_mut(), origin);
+        let status = response.status();
+        seat.count(status.as_u16());
+        response.map(|body| Outgoing::new(body, seat, status == StatusCode::SWITCHING_PROTOCOLS))
+    }
+
+    /// An error is a refusal that may have left a part of the body unread.
+    async fn route(
+        &self,
+        request: Request<Incoming>,
+        peer: Peer,
+        seat: &Seat,
+    ) -> Result<Response<Body>, Refusal> {
+        seat.refusal.clone().map_or(Ok(()), Err)?;
+        match self.site.standing(peer.is_tls) {
+            Standing::Open => {}
+            Standing::Starting => return Err(Refusal::Starting),
+            Standing::NeedsTls(setting) => return Err(Refusal::NeedsTls(setting)),
+        }
+        let (head, incoming) = request.into_parts();
+        let (mut request, mut length) = (Request::from_parts(head, Body::empty()), 0);
+        if !incoming.is_end_stream() {
+            // Hyper undoes only the last coding.
+            let mut codings = request.headers().get_all(TRANSFER_ENCODING).iter();
+            let is_chunked = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"chunked");
+            if !codings.next().is_none_or(is_chunked) || codings.next().is_some() {
+                return Err(Refusal::Coding);
+            }
+            let bytes = body::read(incoming, seat).await?;
+            seat.activity().phase = Phase::Running;
+            (length, *request.body_mut()) = (bytes.len(), bytes.into());
+            DefaultBodyLimit::disable().apply(&mut request);
+        }
+        request.extensions_mut().insert(peer);
+        let Ok(response) = self.router.clone().call(request).await;
+        if length > SMALL_BODY {
+            seat.release();
+        }
+        Ok(if is_rejection(&response) { Refusal::of_rejection(response).await } else { response })
+    }
+}
+
+fn is_preflight<B>(request: &Request<B>) -> bool {
+    request.method() == Method::OPTIONS
+        && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD)
+}
+
+/// An allowed origin may send whatever any client may.
+fn preflight(asked: &HeaderMap) -> Response<Body> {
+    let methods = [(ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, POST, PUT, PATCH, DELETE")];
+    let mut response =
+        (StatusCode::NO_CONTENT, methods, [(ACCESS_CONTROL_MAX_AGE, "600")]).into_response();
+    for names in asked.get_all(ACCESS_CONTROL_REQUEST_HEADERS) {
+        response.headers_mut().append(ACCESS_CONTROL_ALLOW_HEADERS, names.clone());
+    }
+    response
+}
+
+/// Whether one of axum's extractors has refused the request, which they do in plain text.
+fn is_rejection(response: &Response<Body>) -> bool {
+    let is_text = |it: &HeaderValue| it.as_bytes().starts_with(b"text/plain");
+    response.status().is_client_error() && response.headers().get(CONTENT_TYPE).is_some_and(is_text)
+}
+
+/// Adds what every response has, and what a page of another `origin` needs to read it.
+fn finish(headers: &mut HeaderMap, origin: Option<HeaderValue>) {
+    headers.insert(X_CONTENT_TYPE_OPTIONS, const { HeaderValue::from_static("nosniff") });
+    headers.entry(CACHE_CONTROL).or_insert(const { HeaderValue::from_static("no-store") });
+    if let Some(origin) = origin {
+        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+        headers.insert(ACCESS_CONTROL_EXPOSE_HEADERS, HeaderValue::from_static(EXPOSED));
+        headers.append(VARY, HeaderValue::from_static("Origin"));
+    }
+}

@@ -1,0 +1,293 @@
+//! The open connections, and what they share: places, and memory for bodies.
+//!
+//! When either runs out, a connection that does nothing with it gives way. So clients that connect
+//! and then stall cannot keep others out.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
+
+use super::refusal::Refusal;
+use super::{Limits, Statistics};
+
+/// How many connections without a running request are compared to find an old one.
+const CANDIDATES: usize = 64;
+
+pub(super) struct Lobby {
+    limits: Limits,
+    statistics: Arc<Statistics>,
+    is_stopping: AtomicBool,
+    /// Told when a connection ends while the gateway stops.
+    departures: Notify,
+    /// It is locked before an [`Activity`], never after one.
+    rooms: Mutex<Rooms>,
+}
+
+#[derive(Default)]
+struct Rooms {
+    guests: BTreeMap<u64, Guest>,
+    next: u64,
+    /// The search for a connection that gives way goes round, and goes on at this number.
+    hand: u64,
+    by_address: HashMap<IpAddr, usize>,
+    /// The bytes of the connections that hold any, and their sum.
+    holders: BTreeMap<u64, usize>,
+    held: usize,
+    /// The tasks that tell their clients that there is no room, the oldest first.
+    refusals: VecDeque<AbortHandle>,
+}
+
+struct Guest {
+    address: IpAddr,
+    activity: Arc<Mutex<Activity>>,
+    task: AbortHandle,
+}
+
+/// What a connection is doing.
+pub(super) struct Activity {
+    pub(super) phase: Phase,
+    /// When the phase began, or an upload last made real progress.
+    pub(super) since: Instant,
+    /// Since when the client has taken no byte of a response that waits for it.
+    pub(super) blocked: Option<Instant>,
+    /// Bytes of the latest response.
+    pub(super) response_bytes: usize,
+    /// The client may still be sending a request that was refused.
+    pub(super) has_unread_input: bool,
+    /// Wakes the connection's task.
+    pub(super) waker: Option<Waker>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// No byte of a request has come yet.
+    New,
+    /// The same after a response.
+    Idle,
+    /// A part of a head has come.
+    Head,
+    /// A body is coming.
+    Upload,
+    /// A handler runs, or its response is being produced.
+    Running,
+    /// All of the response is produced, and not all has been sent.
+    Sending,
+    /// The connection speaks another protocol, such as WebSocket.
+    Upgraded,
+}
+
+/// The place of one connection, which is free again when this is dropped.
+pub(super) struct Seat {
+    lobby: Arc<Lobby>,
+    number: u64,
+    activity: Arc<Mutex<Activity>>,
+    /// The answer to its request if there is no room for the connection.
+    pub(super) refusal: Option<Refusal>,
+}
+
+impl Lobby {
+    pub(super) fn new(limits: Limits, statistics: Arc<Statistics>) -> Self {
+        let (is_stopping, departures, rooms) = Default::default();
+        Self { limits, statistics, is_stopping, departures, rooms }
+    }
+
+    /// Starts the task of a new connection. Returns whether another was ended for it.
+    pub(super) fn admit<F: Future<Output = ()> + Send + 'static>(
+        self: &Arc<Self>,
+        address: IpAddr,
+        run: impl FnOnce(Seat) -> F,
+    ) -> bool {
+        let (address, mut rooms) = (address.to_canonical(), self.rooms.lock());
+        let own = rooms.by_address.get(&address).copied().unwrap_or(0);
+        let lack = if rooms.guests.len() >= self.limits.connections {
+            Some(Refusal::Crowded(self.limits.connections))
+        } else {
+            (own >= self.limits.connections_of_address()).then_some(Refusal::Greedy(own))
+        };
+        let among = (own >= self.limits.connections_of_address()).then_some(address);
+        let resting = lack.as_ref().and_then(|_| rooms.resting(among));
+        resting.into_iter().for_each(|number| self.evict(&mut rooms, number));
+        let (number, activity) = (rooms.next, Arc::new(Mutex::new(Activity::new())));
+        rooms.next += 1;
+        let refusal = lack.filter(|_| resting.is_none());
+        let is_refused = refusal.is_some();
+        let seat =
+            Seat { lobby: Arc::clone(self), number, activity: Arc::clone(&activity), refusal };
+        let task = tokio::spawn(run(seat)).abort_handle();
+        if is_refused {
+            return rooms.refuse(task, self.limits.refusals);
+        }
+        rooms.guests.insert(number, Guest { address, activity, task });
+        *rooms.by_address.entry(address).or_default() += 1;
+        self.statistics.connections.store(rooms.guests.len() as u64, Ordering::Relaxed);
+        resting.is_some()
+    }
+
+    /// Tells every connection to end after its running request.
+    pub(super) fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        for guest in self.rooms.lock().guests.values() {
+            let mut activity = guest.activity.lock();
+            match activity.waker.take().filter(|_| activity.phase != Phase::Upgraded) {
+                Some(waker) => waker.wake(),
+                None => guest.task.abort(),
+            }
+        }
+    }
+
+    /// Returns when no HTTP connection is left, after [`Self::stop`].
+    pub(super) async fn emptied(&self) {
+        let is_http = |guest: &Guest| guest.activity.lock().phase != Phase::Upgraded;
+        while self.rooms.lock().guests.values().any(is_http) {
+            self.departures.notified().await;
+        }
+    }
+
+    fn evict(&self, rooms: &mut Rooms, number: u64) {
+        if let Some(guest) = self.remove(rooms, number) {
+            tracing::debug!(client = %guest.address, "closing an HTTP connection to make room");
+            self.statistics.evictions.fetch_add(1, Ordering::Relaxed);
+            guest.task.abort();
+        }
+    }
+
+    fn remove(&self, rooms: &mut Rooms, number: u64) -> Option<Guest> {
+        rooms.release(number);
+        let guest = rooms.guests.remove(&number)?;
+        let own = rooms.by_address.entry(guest.address).or_insert(1);
+        *own -= 1;
+        if *own == 0 {
+            rooms.by_address.remove(&guest.address);
+        }
+        self.statistics.connections.store(rooms.guests.len() as u64, Ordering::Relaxed);
+        Some(guest)
+    }
+}
+
+impl Rooms {
+    /// A connection that has long had no request running, from `address` if there is one.
+    fn resting(&mut self, address: Option<IpAddr>) -> Option<u64> {
+        let round = self.guests.range(self.hand..).chain(self.guests.range(..self.hand));
+        let own = round.filter(|(_, guest)| address.is_none_or(|it| it == guest.address));
+        let resting = own.filter_map(|(number, guest)| {
+            let activity = guest.activity.lock();
+            activity.is_resting().then_some((activity.since, *number))
+        });
+        let hand = &mut self.hand;
+        let compared = resting.take(CANDIDATES).inspect(|(_, number)| *hand = number + 1);
+        compared.min().map(|(_, number)| number)
+    }
+
+    /// The holder of bytes that has made no progress for longest, and since when.
+    fn stalled(&self) -> Option<(Instant, u64)> {
+        let since = |number: &u64| {
+            let activity = self.guests.get(number)?.activity.lock();
+            let upload = (activity.phase == Phase::Upload).then_some(activity.since);
+            Some((activity.blocked.or(upload)?, *number))
+        };
+        self.holders.keys().filter_map(since).min()
+    }
+
+    fn release(&mut self, number: u64) {
+        self.held -= self.holders.remove(&number).unwrap_or(0);
+    }
+
+    /// Keeps the task of a refusal. Returns whether the oldest was ended for it.
+    fn refuse(&mut self, task: AbortHandle, most: usize) -> bool {
+        self.refusals.retain(|task| !task.is_finished());
+        self.refusals.push_back(task);
+        let oldest = (self.refusals.len() > most).then(|| self.refusals.pop_front()).flatten();
+        oldest.inspect(AbortHandle::abort).is_some()
+    }
+}
+
+impl Activity {
+    fn new() -> Self {
+        Self {
+            phase: Phase::New,
+            since: Instant::now(),
+            blocked: None,
+            response_bytes: 0,
+            has_unread_input: false,
+            waker: None,
+        }
+    }
+
+    pub(super) fn enter(&mut self, phase: Phase) {
+        (self.phase, self.since) = (phase, Instant::now());
+    }
+
+    /// Whether closing the connection cuts off no handler and no response.
+    const fn is_resting(&self) -> bool {
+        matches!(self.phase, Phase::New | Phase::Idle | Phase::Head | Phase::Upload)
+    }
+}
+
+impl Seat {
+    /// Counts `bytes` of a request's body in place of what the connection held. Returns whether
+    /// there is room for them.
+    pub(super) fn hold_input(&self, bytes: usize) -> bool {
+        let stalled_before = Instant::now().checked_sub(self.limits().stall_time);
+        let fits = self.hold(bytes, |since| Some(since) <= stalled_before);
+        if !fits {
+            self.release();
+        }
+        fits
+    }
+
+    /// The same for a response that the client does not take. It exists already, so it stays.
+    pub(super) fn hold_output(&self, bytes: usize) {
+        self.hold(bytes, |_| true);
+    }
+
+    pub(super) fn release(&self) {
+        self.lobby.rooms.lock().release(self.number);
+    }
+
+    pub(super) fn count(&self, status: u16) {
+        let class = usize::from(status / 100).clamp(1, 5);
+        self.lobby.statistics.responses[class - 1].fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
+        self.activity.lock()
+    }
+
+    pub(super) fn limits(&self) -> &Limits {
+        &self.lobby.limits
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.lobby.is_stopping.load(Ordering::Relaxed)
+    }
+
+    /// Makes room by closing stalled connections for whose last progress `gives_way` holds.
+    fn hold(&self, bytes: usize, gives_way: impl Fn(Instant) -> bool) -> bool {
+        let mut rooms = self.lobby.rooms.lock();
+        rooms.release(self.number);
+        while rooms.held + bytes > self.limits().held_bytes
+            && let Some((_, number)) = rooms.stalled().filter(|(since, _)| gives_way(*since))
+        {
+            self.lobby.evict(&mut rooms, number);
+        }
+        rooms.holders.insert(self.number, bytes);
+        rooms.held += bytes;
+        rooms.held <= self.limits().held_bytes
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.lobby.remove(&mut self.lobby.rooms.lock(), self.number);
+        if self.is_stopping() {
+            self.lobby.departures.notify_one();
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! Serves HTTP connections, and guards the routes against foreign pages (G4) and against requests
+//! that are too many, too large or too slow (G5).
+//!
+//! Everything here runs on one thread. A connection is one task, which `lobby` admits and
+//! `connection` drives. Each request passes `front`, the only middleware.
+
+mod body;
+mod connection;
+mod front;
+mod limits;
+mod lobby;
+mod refusal;
+mod sites;
+mod stream;
+
+#[cfg(test)]
+mod tests;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use axum::Router;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use utoipa_axum::router::OpenApiRouter;
+
+use self::front::Front;
+pub use self::limits::Limits;
+use self::lobby::Lobby;
+use self::sites::Sites;
+use crate::auth::{self, Gateway};
+use crate::link::CertificateNames;
+use crate::{feeds, routes};
+
+/// How long to wait after an error that the next `accept` would meet again.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+
+/// What the node does for the connections of its gateway.
+pub trait Site: Send + Sync + 'static {
+    /// A connection with TLS.
+    type Encrypted: AsyncRead + AsyncWrite + Send + Unpin + 'static;
+
+    /// Does the server's side of a TLS handshake, and returns the names in the client's verified
+    /// certificate. It reports a failure itself.
+    fn shake_hands(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+    ) -> impl Future<Output = Option<(Self::Encrypted, Option<CertificateNames>)>> + Send;
+
+    /// Whether the node takes a request now that comes with or without TLS.
+    fn standing(&self, is_tls: bool) -> Standing;
+}
+
+/// Whether a node takes a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// It does.
+    Open,
+    /// It is still reading its disk.
+    Starting,
+    /// The replicated setting of this name requires TLS.
+    NeedsTls(&'static str),
+}
+
+/// What the node wants of its gateway.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// To serve.
+    Serving,
+    /// To finish the running requests, and to end streams.
+    Stopping,
+    /// To return at once.
+    Stopped,
+}
+
+/// The settings of [`serve`].
+#[derive(Debug)]
+pub struct Options {
+    /// The names allowed in `Host`, besides IP addresses and `localhost`. `*` stands for any name,
+    /// and `*.example.com` for any below that domain.
+    pub hosts: Vec<String>,
+    /// The other origins whose pages may send requests, with the same wildcards.
+    pub origins: Vec<String>,
+    /// The limits on connections and requests.
+    pub limits: Limits,
+    /// Where it counts.
+    pub statistics: Arc<Statistics>,
+}
+
+/// The counts of a gateway.
+#[derive(Debug, Default)]
+pub struct Statistics {
+    /// Responses by the first digit of their status, from 1 to 5.
+    pub responses: [AtomicU64; 5],
+    /// Connections that are open.
+    pub connections: AtomicU64,
+    /// Connections that were closed to make room for others.
+    pub evictions: AtomicU64,
+}
+
+/// The gateway's own routes, and those of `applications`.
+pub fn router(gateway: Gateway, applications: Vec<OpenApiRouter<Gateway>>) -> Router {
+    let own = routes::router().merge(auth::router()).merge(feeds::router());
+    routes::description(applications.into_iter().fold(own, OpenApiRouter::merge))
+        .with_state(gateway)
+}
+
+/// Serves `router` until the gateway has stopped. It needs a runtime with a single thread.
+pub async fn serve<S: Site>(
+    listener: TcpListener,
+    site: Arc<S>,
+    router: Router,
+    options: Options,
+    mut stage: watch::Receiver<Stage>,
+) {
+    let Options { hosts, origins, limits, statistics } = options;
+    let lobby = Arc::new(Lobby::new(limits, statistics));
+    let front = Arc::new(Front::new(site, router, Sites::new(hosts, origins)));
+    tokio::select! {
+        () = accept(listener, &lobby, &front) => {}
+        _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
+    }
+    lobby.stop();
+    tokio::select! {
+        () = lobby.emptied() => {}
+        _ = stage.wait_for(|stage| *stage == Stage::Stopped) => {}
+    }
+}
+
+/// Never returns: no error of one connection, and no lack of files, ends the gateway.
+async fn accept<S: Site>(listener: TcpListener, lobby: &Arc<Lobby>, front: &Arc<Front<S>>) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, address)) => {
+                let front = Arc::clone(front);
+                let made_room =
+                    lobby.admit(address.ip(), |seat| connection::run(stream, address, seat, front));
+                if made_room {
+                    // The connection that gave way closes its socket when its task runs.
+                    tokio::task::yield_now().await;
+                }
+            }
+            Err(error) => {
+                tracing::debug!(%error, "the gateway cannot accept a connection");
+                tokio::time::sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}

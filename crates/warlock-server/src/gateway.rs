@@ -1,0 +1,203 @@
+//! Runs the HTTP API of `warlock-gateway` on a thread of its own, and gives it what only the node
+//! has: certificates, the cluster's TLS policy, and connections to the I/O workers.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixStream;
+use std::sync::{Arc, OnceLock};
+use std::thread::JoinHandle;
+
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use warlock_gateway::limits::LINKS_MAX;
+use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Statistics};
+use warlock_gateway::{CertificateNames, Gateway, Node, Peer};
+use warlock_node::Shared;
+
+use crate::process::files;
+use crate::resp::{BACKLOG, FrontHandle, Relay};
+use crate::settings::{BackendKind, Settings};
+use crate::tls::Certificates;
+
+/// Files of the runtime, the listener, and the connections that are being refused.
+const FILES_SPARE: usize = 8 + Limits::DEFAULT.refusals;
+
+/// The thread of the gateway. Dropping it closes all connections.
+pub(crate) struct GatewayServer {
+    host: Arc<Host>,
+    address: SocketAddr,
+    share: Share,
+    statistics: Arc<Statistics>,
+    stage: watch::Sender<Stage>,
+    thread: Option<JoinHandle<()>>,
+}
+
+/// The node as the gateway sees it.
+struct Host {
+    certificates: Arc<Certificates>,
+    /// Set once the node takes clients.
+    node: OnceLock<(Arc<Shared>, Relay)>,
+}
+
+/// How the gateway uses its part of the limit on open files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Share {
+    connections: usize,
+    /// Connections to the node. Each takes two files.
+    links: usize,
+}
+
+impl GatewayServer {
+    /// Starts serving on `listener`, for a node that is still starting.
+    pub(crate) fn start(
+        listener: TcpListener,
+        settings: &Settings,
+        certificates: Arc<Certificates>,
+    ) -> io::Result<Self> {
+        let room = files::of_clients(settings.backend.kind == BackendKind::Disk)?;
+        let (clients, wanted) = (settings.client.connections_max, Share::FULL.files());
+        let share = Share::of(files::of_gateway(room, clients, wanted));
+        let (address, Share { connections, links }) = (listener.local_addr()?, share);
+        tracing::info!(%address, connections, links, "the gateway listens");
+        listener.set_nonblocking(true)?;
+        rustix::net::listen(&listener, BACKLOG)?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = {
+            let _entered = runtime.enter();
+            tokio::net::TcpListener::from_std(listener)?
+        };
+        let (host, statistics) =
+            (Arc::new(Host { certificates, node: OnceLock::new() }), Arc::default());
+        let options = Options {
+            hosts: [settings.gateway.hosts.as_slice(), &settings.advertised_hosts()].concat(),
+            origins: settings.gateway.origins.clone(),
+            limits: Limits { connections, ..Limits::DEFAULT },
+            statistics: Arc::clone(&statistics),
+        };
+        let (site, (stage, stages)) = (Arc::clone(&host), watch::channel(Stage::Serving));
+        let serve = async move {
+            let gateway = Gateway::with_links(Arc::<Host>::clone(&site), links);
+            let router = server::router(gateway, Vec::new());
+            server::serve(listener, site, router, options, stages).await;
+        };
+        let thread = std::thread::Builder::new().name("gateway".into());
+        let thread = Some(thread.spawn(move || runtime.block_on(serve))?);
+        Ok(Self { host, address, share, statistics, stage, thread })
+    }
+
+    /// Passes requests on to the node from now on.
+    pub(crate) fn open(&self, shared: Arc<Shared>, front: &FrontHandle) {
+        self.host.node.get_or_init(|| (shared, front.relay(self.address)));
+    }
+
+    /// Closes the port and the idle connections, and ends streams. Running requests go on.
+    pub(crate) fn stop(&self) {
+        self.stage.send_replace(Stage::Stopping);
+    }
+
+    /// After [`Self::stop`], whether a request still runs.
+    pub(crate) fn is_running(&self) -> bool {
+        !self.stage.is_closed()
+    }
+
+    /// The most files that it opens.
+    pub(crate) const fn files(&self) -> usize {
+        self.share.files()
+    }
+
+    pub(crate) fn statistics(&self) -> Arc<Statistics> {
+        Arc::clone(&self.statistics)
+    }
+}
+
+impl Drop for GatewayServer {
+    fn drop(&mut self) {
+        self.stage.send_replace(Stage::Stopped);
+        if let Some(thread) = self.thread.take()
+            && thread.join().is_err()
+        {
+            tracing::error!("the gateway's thread panicked");
+        }
+    }
+}
+
+impl Share {
+    const FULL: Self = Self { connections: Limits::DEFAULT.connections, links: LINKS_MAX };
+
+    /// Two thirds are for HTTP connections.
+    fn of(files: usize) -> Self {
+        let files = files.saturating_sub(FILES_SPARE);
+        let connections = (files * 2 / 3).clamp(1, Self::FULL.connections);
+        Self { connections, links: (files.saturating_sub(connections) / 2).clamp(1, LINKS_MAX) }
+    }
+
+    const fn files(self) -> usize {
+        self.connections + 2 * self.links + FILES_SPARE
+    }
+}
+
+impl Node for Host {
+    fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
+        let (_, relay) = self.node.get().ok_or_else(|| io::Error::other("the node is starting"))?;
+        let certificate =
+            peer.certificate.as_ref().map(|it| warlock_node::client::CertificateNames {
+                common_name: it.common_name.clone(),
+                uris: it.uris.clone(),
+            });
+        relay.connect(peer.address, peer.is_tls, certificate)
+    }
+}
+
+impl Site for Host {
+    type Encrypted = TlsStream<TcpStream>;
+
+    async fn shake_hands(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
+        let current = self.certificates.current();
+        let handshake = TlsAcceptor::from(Arc::clone(&current.for_gateway)).accept(stream).await;
+        let stream =
+            handshake.inspect_err(|it| self.certificates.note_failure(address, it)).ok()?;
+        let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
+        let names = names.map(|it| CertificateNames { common_name: it.common_name, uris: it.uris });
+        Some((stream, names))
+    }
+
+    fn standing(&self, is_tls: bool) -> Standing {
+        let Some((shared, _)) = self.node.get() else { return Standing::Starting };
+        if is_tls {
+            return Standing::Open;
+        }
+        // Before the policy is read: the replay may reach it in between.
+        let is_behind = shared.replays_http_policy();
+        let access = shared.store.access();
+        if access.policy.tls_clients.is_required() {
+            Standing::NeedsTls("tls-clients")
+        } else if access.policy.tls_http.is_required() {
+            Standing::NeedsTls("tls-http")
+        } else if is_behind {
+            Standing::Starting
+        } else {
+            Standing::Open
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_of_files_is_never_exceeded() {
+        assert_eq!(Share::of(Share::FULL.files()), Share::FULL);
+        for files in [44, 85, 2048, 9001] {
+            assert!((files - 1..=files).contains(&Share::of(files).files()), "{files}");
+        }
+        let limits = Limits { connections: Share::of(2048).connections, ..Limits::DEFAULT };
+        assert!(limits.connections_of_address() > 1000);
+    }
+}

@@ -1,0 +1,241 @@
+//! The sections `[gateway]` and `[registry]`.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::time::Duration;
+
+use super::address::{self, Listen, Resolver, Service, is_host_name};
+use super::given::{Given, without_login};
+use super::problem::Problem;
+use super::value::{Values, switch};
+
+/// Supplies the host or the port that `gateway.listen` leaves out.
+const USUAL: Listen = Listen {
+    address: SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 8379)),
+    is_optional: false,
+};
+
+/// Section `[gateway]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GatewaySettings {
+    /// Where the HTTP API is served, if at all.
+    pub listen: Option<SocketAddr>,
+    /// Further names that a request may have in `Host`, in lower case. `*` stands for any name, and
+    /// `*.example.com` for any below that domain.
+    pub hosts: Vec<String>,
+    /// The origins whose pages may call the API, as browsers write them, with the same wildcards.
+    pub origins: Vec<String>,
+}
+
+/// Section `[registry]`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RegistrySettings {
+    /// The gateway serves the registry.
+    pub is_enabled: bool,
+    /// The longest expiry of a registration, in whole seconds.
+    pub expires_max: Duration,
+}
+
+impl GatewaySettings {
+    pub(super) fn of(values: &Values) -> Self {
+        Self {
+            listen: values.listen("gateway.listen").first().map(|it| it.address),
+            hosts: values.list("gateway.hosts"),
+            origins: values.list("gateway.origins"),
+        }
+    }
+
+    /// Whether this value of `gateway.listen` turns the gateway off.
+    pub(crate) fn is_off(value: &str) -> bool {
+        listen(&Given::Text(value.to_owned()), &[], None).is_ok_and(|it| it.is_empty())
+    }
+
+    /// What is allowed but probably not meant.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
+        let mut names = self.hosts.iter().chain(&self.origins);
+        match self.listen {
+            None => names.next().map(|_| "[gateway] has no effect without gateway.listen"),
+            Some(_) => names.any(|it| it == "*").then_some(
+                "with \"*\" in gateway.hosts or gateway.origins, any web page can use the gateway \
+                 from a browser that reaches it: require a login",
+            ),
+        }
+    }
+}
+
+impl RegistrySettings {
+    pub(super) fn of(values: &Values) -> Self {
+        Self {
+            is_enabled: values.text("registry.enabled") == "true",
+            expires_max: Duration::from_secs(values.number("registry.expires_max")),
+        }
+    }
+}
+
+/// The relations that do not hold.
+pub(super) fn relations(values: &Values) -> impl Iterator<Item = Problem> {
+    let lacks = [
+        (
+            values.listen("gateway.listen").is_empty(),
+            "the gateway serves the registry: also set gateway.listen, such as \"127.0.0.1:8379\"",
+        ),
+        (
+            values.text("backend.kind") == "redis",
+            "the registry needs feeds, and backend.kind = \"redis\" has none: choose another \
+             backend",
+        ),
+    ];
+    let is_enabled = RegistrySettings::of(values).is_enabled;
+    let unmet = lacks.into_iter().filter(move |(is_lacking, _)| is_enabled && *is_lacking);
+    unmet.map(|(_, complaint)| values.problem("registry.enabled", complaint.to_owned()))
+}
+
+/// The address of `gateway.listen`, or none. A switch turns it on or off.
+pub(super) fn listen(
+    given: &Given,
+    below: &[Listen],
+    resolver: Option<Resolver>,
+) -> Result<Vec<Listen>, String> {
+    let below = if below.is_empty() { &[USUAL] } else { below };
+    let words = given.words().map(|words| words.join(",").to_lowercase());
+    match words.as_deref().map(|word| (word, switch(word))) {
+        Some(("" | "none", _) | (_, Some(false))) => Ok(Vec::new()),
+        Some((_, Some(true))) => Ok(below.to_vec()),
+        Some((_, None)) | None => address::listen(given, Service::Gateway, below, resolver),
+    }
+}
+
+/// One entry of `gateway.hosts`. Only the name counts, so a scheme and a port are dropped.
+pub(super) fn host(word: &str) -> Result<String, String> {
+    let lower = word.to_ascii_lowercase();
+    let rest = lower.strip_prefix("http://").or_else(|| lower.strip_prefix("https://"));
+    let rest = rest.unwrap_or(&lower).trim_end_matches('/');
+    if rest == "*" || rest.parse::<Ipv6Addr>().is_ok() {
+        return Ok(rest.to_owned());
+    }
+    let host = authority(rest).map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
+    host.ok_or_else(|| {
+        let word = without_login(word);
+        format!("{word:?} must be a host name like \"api.example.com\" or \"*.example.com\"")
+    })
+}
+
+/// One entry of `gateway.origins`, as a browser would send it.
+pub(super) fn origin(word: &str) -> Result<String, String> {
+    let (lower, shown) = (word.to_ascii_lowercase(), without_login(word));
+    let (scheme, rest) = match (&*lower, lower.split_once("://")) {
+        ("*", _) => return Ok("*".to_owned()),
+        ("null", _) | (_, Some(("file", _))) => {
+            let why = "any site can send the origin of a local file: serve the page over HTTP";
+            return Err(format!("{shown:?} is not allowed, because {why}"));
+        }
+        (_, None) => {
+            return Err(format!("{shown:?} needs its scheme: put https:// or http:// before it"));
+        }
+        (_, Some(parts)) => parts,
+    };
+    let of_scheme = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
+    let is_scheme = !scheme.is_empty() && scheme.bytes().all(of_scheme);
+    let Some((host, port)) = authority(rest.trim_end_matches('/')).filter(|_| is_scheme) else {
+        return Err(format!(
+            "{shown:?} must be a scheme, a host and perhaps a port, without a path, like \
+             \"https://app.example.com\""
+        ));
+    };
+    Ok(match (scheme, port) {
+        (_, None) | ("http", Some(80)) | ("https", Some(443)) => format!("{scheme}://{host}"),
+        (_, Some(port)) => format!("{scheme}://{host}:{port}"),
+    })
+}
+
+/// The host, in brackets if it is an IPv6 address, and the port.
+fn authority(text: &str) -> Option<(String, Option<u16>)> {
+    let (host, port) = match text.rsplit_once(':').filter(|_| !text.ends_with(']')) {
+        Some((host, port)) => (host, Some(port.parse().ok()?)),
+        None => (text, None),
+    };
+    if let Some(six) = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+        return Some((format!("[{}]", six.parse::<Ipv6Addr>().ok()?), port));
+    }
+    let host = host.trim_end_matches('.');
+    is_host_name(host.strip_prefix("*.").unwrap_or(host)).then(|| (host.to_owned(), port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Layers, Settings};
+    use super::*;
+
+    fn read(lines: &str) -> Result<Settings, String> {
+        let text = format!("node_id = 1\ncluster.start = \"bootstrap\"\n{lines}");
+        let layers = Layers { file: Some(("w.toml".into(), text)), ..Layers::default() };
+        layers.settings().map_err(|problems| problems.to_string())
+    }
+
+    #[test]
+    fn the_gateway_is_off_unless_it_has_an_address() {
+        assert_eq!(read("").unwrap().gateway.listen, None);
+        for (given, meant) in [
+            ("\"\"", None),
+            ("false", None),
+            ("\"Off\"", None),
+            ("[]", None),
+            ("true", Some("127.0.0.1:8379")),
+            ("8080", Some("127.0.0.1:8080")),
+            ("\":8080\"", Some("0.0.0.0:8080")),
+            ("\"0.0.0.0\"", Some("0.0.0.0:8379")),
+            ("\"http://localhost:80/\"", Some("127.0.0.1:80")),
+            ("\"[::1]:80\"", Some("[::1]:80")),
+        ] {
+            let listen = read(&format!("gateway.listen = {given}")).unwrap().gateway.listen;
+            assert_eq!(listen.map(|it| it.to_string()).as_deref(), meant, "{given}");
+        }
+    }
+
+    #[test]
+    fn hosts_and_origins_are_written_as_requests_have_them() {
+        let lines = "gateway.hosts = \"API.test., https://b.test:8443/ *.c.test [::1]:80\"\n\
+                     gateway.origins = [\"HTTPS://App.test:443/\", \"http://[0::1]:3000\", \
+                     \"https://*.c.test\", \"tauri://localhost\"]";
+        let gateway = read(lines).unwrap().gateway;
+        assert_eq!(gateway.hosts, ["api.test", "b.test", "*.c.test", "::1"]);
+        let origins =
+            ["https://app.test", "http://[::1]:3000", "https://*.c.test", "tauri://localhost"];
+        assert_eq!(gateway.origins, origins);
+        assert!(gateway.doubt().unwrap().contains("without gateway.listen"));
+        let open = read("gateway.listen = 80\ngateway.origins = \"*\"").unwrap();
+        assert!(open.doubts().iter().any(|doubt| doubt.contains("any web page")));
+    }
+
+    #[test]
+    fn the_registry_takes_a_switch_and_a_time() {
+        let lines =
+            "gateway.listen = 80\nregistry.enabled = \"yes\"\nregistry.expires_max = \"2h\"";
+        let expected =
+            RegistrySettings { is_enabled: true, expires_max: Duration::from_secs(7200) };
+        assert_eq!(read(lines).unwrap().registry, expected);
+    }
+
+    #[test]
+    fn what_cannot_work_is_refused_with_its_remedy() {
+        for (lines, remedy) in [
+            ("gateway.listen = 9379", "http.listen already takes that address"),
+            ("gateway.listen = \"0.0.0.0:6379\"", "client.listen already takes that address"),
+            ("gateway.listen = \"80, 81\"", "must be one address"),
+            ("gateway.port = 80", "did you mean \"gateway.listen\"?"),
+            ("gateway.hosts = \"a.test/api\"", "must be a host name like"),
+            ("gateway.origins = \"app.test\"", "put https:// or http:// before it"),
+            ("gateway.origins = \"https://app.test/page\"", "without a path"),
+            ("gateway.origins = \"null\"", "serve the page over HTTP"),
+            ("registry.enabled = \"perhaps\"", "must be true or false"),
+            ("registry.expires_max = 0", "must be a time from 1 to"),
+            ("registry.enabled = true", "also set gateway.listen"),
+            (
+                "registry.enabled = true\ngateway.listen = 80\nbackend.kind = \"redis\"",
+                "choose another backend",
+            ),
+        ] {
+            let complaint = read(lines).unwrap_err();
+            assert!(complaint.contains(remedy), "{lines}: {complaint}");
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! The HTTP API and its applications, with real nodes.
+
+mod server;
