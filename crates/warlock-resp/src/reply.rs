@@ -23,13 +23,39 @@ pub struct ReplyWriter<'a> {
     /// Where everything that is written ends in `out`, at the latest.
     end: usize,
     is_out_of_bounds: bool,
+    /// The furthest that a string has reached in `out`, or would have.
+    longest: usize,
 }
 
 impl<'a> ReplyWriter<'a> {
     /// A writer that appends to `out`.
     pub fn new(out: &'a mut Vec<u8>, protocol: Protocol) -> Self {
         let (room, end) = (usize::MAX, usize::MAX);
-        Self { out, protocol, start: 0, room, is_cut: false, end, is_out_of_bounds: false }
+        Self {
+            out,
+            protocol,
+            start: 0,
+            room,
+            is_cut: false,
+            end,
+            is_out_of_bounds: false,
+            longest: 0,
+        }
+    }
+
+    /// A RESP3 writer for a reply that is passed on to this one later. It is [bound](Self::bound)
+    /// to the room that this one has left, or to `least` bytes if that is more.
+    pub fn aside<'b>(&self, out: &'b mut Vec<u8>, least: usize) -> ReplyWriter<'b> {
+        let mut aside = ReplyWriter::new(out, Protocol::Resp3);
+        aside.bound(self.end.saturating_sub(self.out.len()).min(self.room).max(least));
+        aside
+    }
+
+    /// The most bytes that its buffer has had, or would have had, counting strings that were left
+    /// out or taken back.
+    #[must_use]
+    pub fn longest(&self) -> usize {
+        self.longest.max(self.out.len())
     }
 
     /// Leaves strings out once all replies together would be longer than `room` bytes, whatever
@@ -162,7 +188,9 @@ impl<'a> ReplyWriter<'a> {
     /// Whether a string of so many bytes is to be written; takes note if it is left out.
     #[inline]
     fn admits(&mut self, length: usize) -> bool {
-        self.is_out_of_bounds |= self.out.len().saturating_add(length) > self.end;
+        let end = self.out.len().saturating_add(length);
+        self.longest = self.longest.max(end);
+        self.is_out_of_bounds |= end > self.end;
         if self.is_out_of_bounds || self.is_cut {
             self.is_cut = true;
         } else if !self.has_room_for(length) {

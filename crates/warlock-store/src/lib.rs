@@ -72,7 +72,7 @@ pub use keyspace::state::Replaced;
 pub use keyspace::usage::Sampler;
 pub use log::directive::Directive;
 pub use log::entry;
-pub use log::transaction::{Stop, Transaction};
+pub use log::transaction::{Serial, Stop, Transaction};
 pub use snapshot::install::Restored;
 pub use snapshot::restore::{Audit, Contents, Restore};
 pub use snapshot::write::{SnapshotStep, SnapshotStream};

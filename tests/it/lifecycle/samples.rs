@@ -141,6 +141,7 @@ impl Generator {
         self.holdings.last = Some((session, token));
         for line in [
             format!("SET session:{round} value SESSION {session}"),
+            format!("SESSION.ONCE {session} 1 INCR once:{round}"),
             format!("LOCK.ACQUIRE held:{round} second PX {ttl} QUEUE 0 NOTIFY grants"),
             format!("LOCK.ACQUIRE held:{round} third SESSION {session} QUEUE {ttl}"),
             format!("LOCK.ACQUIRE held:{round} fourth PX {ttl} QUEUE 0"),
@@ -245,6 +246,10 @@ impl Generator {
             "LOCK.FORCE permits test".to_owned(),
         ] {
             self.run(&line);
+        }
+        for serial in [1, 2] {
+            let call = format!("SESSION.ONCE {session} {serial} INCR once:{round}");
+            assert_eq!(self.run(&call), Value::Integer(serial), "{call}");
         }
         self.new_token(&format!("LOCK.CANCEL held:{round} second"));
         if round.is_multiple_of(2) {

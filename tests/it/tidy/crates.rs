@@ -242,6 +242,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "smallvec",
             "subtle",
             "thiserror",
+            "warlock-errors",
             "warlock-lua",
             "warlock-rdb",
             "warlock-resp",

@@ -445,6 +445,8 @@ pub const MUTANTS: &[Mutant] = &[
     stored("locks", "LargeSessionFirst", "closing a large session delays all expiry", LOCKS),
     simulated("locks", "OnePermitTooMany", "a lock has one holder more than it has permits"),
     simulated("locks", "GuardAsksNothing", "a guarded command runs with any token"),
+    simulated("once", "OnceRunsAgain", "the newest call of a session is executed again"),
+    simulated("once", "OnceRepeatsLastReply", "every repeated call gets the newest reply"),
     stored("locks", "LocksOutliveSession", "the end of a session frees nothing", LOCKS),
     stored("locks", "LateDuplicateGranted", "a released request is granted again", LOCKS),
     stored("locks", "EndingsOutlived", "a request may be older than what is remembered", LOCKS),

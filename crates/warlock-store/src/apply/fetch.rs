@@ -38,6 +38,8 @@ impl Fetch {
     /// Adds the keys that `request` names in database `db` of the store of `reader`.
     pub fn add(&mut self, reader: &Reader, db: u8, request: &Request<'_>) {
         let spec = lookup(request.name()).filter(|_| usize::from(db) < DATABASES);
+        let inner = spec.and_then(|spec| spec.innermost(request));
+        let (spec, request) = inner.as_ref().map_or((spec, request), |it| (Some(it.0), &it.1));
         let (shared, edition) = (&reader.shared, self.disk.edition());
         let (hasher, table) = (shared.hasher(), shared.order().table(db.into()));
         let room = self.disk.cache_capacity().saturating_sub(self.keys.len());

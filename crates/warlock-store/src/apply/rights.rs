@@ -94,8 +94,11 @@ pub(super) fn judge_transaction(
     })
 }
 
-/// Checks an act in a transaction. The client's node judges the commands of other stops.
+/// Checks an act or a serial of a transaction. The client's node judges the other stops.
 fn judge_stop(state: &State, stop: Option<Stop<'_>>) -> Result<(), Denial> {
+    if let Some(Stop::Once(_)) = stop {
+        return judge_words(&state.access, (state.user, 0), &[b"session.once"]);
+    }
     let Some(Stop::Act(act)) = stop else { return Ok(()) };
     let Some(command) = Act::decode(act).and_then(|act| act.command) else { return Ok(()) };
     authorize_name(state.access.users.acting(state.user)?, &command)

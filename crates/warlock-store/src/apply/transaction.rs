@@ -6,13 +6,14 @@ use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 
 use super::rights::{judge_migration_step, judge_transaction};
 use crate::access::{Act, Change};
-use crate::base::error::OVERFULL;
+use crate::base::error::{OVERFULL, Outcome};
 use crate::base::limits::TRANSACTION_WORK_MAX;
 use crate::base::placement::ODD;
 use crate::commands::Step;
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::legacy::Version;
+use crate::commands::once::{self, Call};
 use crate::commands::table::{Class, CommandSpec, ConnectionCommand, lookup};
 use crate::features::clients::blocked::BlockMode;
 use crate::features::{clients, watches};
@@ -22,7 +23,7 @@ use crate::keyspace::events::KeyCounts;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::log::entry::Entries;
-use crate::log::transaction::{self, Part, Stop};
+use crate::log::transaction::{self, Part, Serial, Stop};
 
 /// What is left to do for a [`Stop`] once its transaction has taken effect.
 #[derive(Debug)]
@@ -59,7 +60,7 @@ fn execute_all(
     let (bytes, scope) = (request.arg(1).unwrap_or_default(), &mut keyspace.scope(0));
     let has_stops = Version(scope.shared.version()).has_stops();
     let Some(parts) = transaction::parts(bytes, has_stops) else {
-        reply.error("ERR the transaction was damaged on its way into the log");
+        reply.error(DAMAGED);
         return Vec::new();
     };
     scope.seed = executor.seed;
@@ -71,6 +72,63 @@ fn execute_all(
         reply.error(&text);
         return Vec::new();
     }
+    let Some((Some(Stop::Once(serial)), parts)) = parts.split_last().map(|it| (it.0.stop(), it.1))
+    else {
+        return perform(scope, executor, (request, &parts), reply);
+    };
+    if let Err(error) = perform_once(scope, executor, (request, parts), serial, reply) {
+        reply.error(&error.text(CommandSpec::ONCE));
+    }
+    Vec::new()
+}
+
+/// Performs a transaction that was judged, unless its serial was used.
+fn perform_once(
+    scope: &mut Scope<'_>,
+    executor: &mut Executor,
+    (request, parts): (&Request<'_>, &[Part<'_>]),
+    serial: &[u8],
+    reply: &mut ReplyWriter<'_>,
+) -> Outcome {
+    let mut is_performed = false;
+    let outcome = admit_once(scope, executor, parts).and_then(|commands| {
+        let serial = Serial::decode(serial).ok_or(DAMAGED)?;
+        let call = Call { serial, commands: &commands, is_transaction: true };
+        call.answer(scope, executor, reply, |scope, executor, reply| {
+            is_performed = true;
+            perform(scope, executor, (request, parts), reply);
+        })
+    });
+    if !is_performed {
+        watches::conclude(scope, request.args().skip(2));
+    }
+    outcome
+}
+
+/// The commands of a transaction with their databases, if all their replies can be kept.
+fn admit_once<'p>(
+    scope: &Scope<'_>,
+    executor: &Executor,
+    parts: &'p [Part<'_>],
+) -> Outcome<Vec<(usize, Request<'p>)>> {
+    let mut commands = Vec::with_capacity(parts.len());
+    for part in parts {
+        let (db, request) = part.command().ok_or(CommandSpec::NOT_ALL_ONCE)?;
+        let spec = executor.commands.check_decided(scope.shared, &request)?;
+        once::admit(scope, executor, (spec, request))?;
+        commands.push((db.into(), request));
+    }
+    Ok(commands)
+}
+
+/// Checks the watched keys of a transaction that was judged, and executes its parts.
+fn perform(
+    scope: &mut Scope<'_>,
+    executor: &mut Executor,
+    (request, parts): (&Request<'_>, &[Part<'_>]),
+    reply: &mut ReplyWriter<'_>,
+) -> Vec<Passed> {
+    let has_stops = Version(scope.shared.version()).has_stops();
     // The writes of a first try would count as changes, on this replica only.
     let has_passed = mem::take(&mut executor.is_resuming);
     if !has_passed && watches::conclude(scope, request.args().skip(2)) && !mutant!(ConflictMissed) {
@@ -95,7 +153,7 @@ fn execute_all(
     scope.begin_changes();
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
     let step = &mut Step::new(scope, Some(executor), first.request(), reply);
-    let outcome = run(step, &parts, subscriber.is_some());
+    let outcome = run(step, parts, subscriber.is_some());
     step.scope.state_mut().settings.notified = notified;
     step.scope.state_mut().events.has_new_tracker = false;
     match outcome {
@@ -124,7 +182,8 @@ fn run<'s>(
             passed.extend(part.stop().map(|stop| pass(step, stop, may_subscribe)));
             continue;
         };
-        if has_redis && step.executor().pipeline.is_empty() {
+        // Which protocol a kept reply is asked for in depends on its command.
+        if has_redis && !step.scope.is_kept && step.executor().pipeline.is_empty() {
             let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
             let protocol =
                 step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
@@ -150,6 +209,8 @@ fn run<'s>(
     }
     Ok(passed)
 }
+
+const DAMAGED: &str = "ERR the transaction was damaged on its way into the log";
 
 const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elements, and hold up \
                                  everybody: it was not executed";
@@ -196,7 +257,7 @@ fn pass(step: &mut Step<'_, '_, '_>, stop: Stop<'_>, may_subscribe: bool) -> Pas
         Stop::Count if state.author.is_some() => {
             Passed::Look(Some(Box::new(key_counts(step.scope))), subscriptions)
         }
-        Stop::Look | Stop::Count => Passed::Look(None, subscriptions),
+        Stop::Look | Stop::Count | Stop::Once(_) => Passed::Look(None, subscriptions),
         Stop::Speak(protocol) => {
             state.caller.iter_mut().for_each(|caller| caller.protocol = protocol);
             step.reply.set_protocol(protocol);

@@ -244,6 +244,25 @@ pub const CLAIMS_PER_NAME: u64 = 10_000;
 /// Milliseconds that a lock or a session may be given to live: ten years.
 pub const LOCK_TTL_MS_MAX: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
+/// Bytes, in RESP3, of the longest reply that `SESSION.ONCE` keeps.
+pub const KEPT_REPLY_LENGTH: usize = 256 * 1024;
+
+/// Bytes that a kept reply counts as beside its own. This also bounds the number of all of them.
+pub const KEPT_OVERHEAD: u64 = 64;
+
+/// Replies that one session keeps: those of a long pipeline.
+pub const KEPT_PER_SESSION: u64 = 4096;
+
+/// Bytes of the replies that one session keeps.
+pub const KEPT_BYTES_PER_SESSION: u64 = 4 * 1024 * 1024;
+
+/// Bytes of the replies that all sessions keep.
+pub const KEPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// Under a memory limit they take at most one part in so many of it, or so many bytes.
+pub(crate) const KEPT_MEMORY_SHARE: u64 = 16;
+pub(crate) const KEPT_BYTES_LEAST: u64 = 1024 * 1024;
+
 /// Locks, sessions and keys of sessions that one batch removes when their time is up.
 pub const LOCKS_EXPIRED_PER_BATCH: usize = 250;
 

@@ -50,7 +50,7 @@ impl CommandSet {
         let account = access.users.acting(user)?;
         authorize(account, spec, request, db)?;
         // That includes a guarded command, unless it is of a module.
-        let guarded = spec.is_guard.then(|| request.skip(CommandSpec::GUARD_LENGTH));
+        let guarded = spec.all_guarded_words(request).last();
         let guarded = guarded.and_then(|it| Some((self.lookup(it.name())?, it)));
         let guarded = guarded.filter(|(spec, _)| spec.is_of_module());
         guarded.map_or(Ok(()), |(spec, request)| authorize(account, spec, &request, db))

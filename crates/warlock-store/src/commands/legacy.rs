@@ -51,6 +51,7 @@ static EARLIER: &[Differences] = &[
             "increx",
             "msetex",
             "script|show",
+            "session.once",
             "warlock|upgrade",
             "xackdel",
             "xdelex",

@@ -338,7 +338,8 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let spec = executor.commands.check(scope.shared, &request);
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
-    if !is_on_data || spec.is_subscription() || spec.guarded(&request).is_some() {
+    let wraps = spec.guarded(&request).is_some() || spec.name == CommandSpec::ONCE;
+    if !is_on_data || spec.is_subscription() || wraps {
         return refuse("ERR only a command on data, or a script, can be guarded");
     }
     if !mutant!(GuardAsksNothing) {

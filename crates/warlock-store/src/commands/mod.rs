@@ -26,6 +26,7 @@ pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
 pub(crate) mod observer;
+pub(crate) mod once;
 pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;
@@ -102,7 +103,8 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         request: Request<'s>,
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
-        let (reply_max, reads) = (scope.shared.reply_max(), Budget::of(scope.shared.work_max()));
+        let reply_max = scope.shared.reply_max().max(if scope.is_kept { once::ROOM } else { 0 });
+        let reads = Budget::of(scope.shared.work_max());
         let (is_read, block_mode) = (false, BlockMode::Never);
         Self { scope, executor, request, reply, reply_max, reads, is_read, block_mode, wait: None }
     }

@@ -15,7 +15,7 @@ use std::mem;
 use smallvec::SmallVec;
 use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
 
-pub(crate) use self::rewrite::{Rewritten, rewrite};
+pub(crate) use self::rewrite::{Rewritten, admit_kept, rewrite};
 
 use self::catalog::Catalog;
 use self::pipeline::Run;
@@ -161,10 +161,10 @@ pub(crate) fn show(
             }
         }
         "keys" if answer.starts_with(b"*") => match shown(answer, &scope.sight()) {
-            keys if scope.is_scripted => sorted(&keys, 1, reply),
+            keys if scope.is_reply_shared() => sorted(&keys, 1, reply),
             keys => reply.encoded(&keys),
         },
-        _ if !scope.is_scripted || gist(answer) != b"+" => reply.encoded(answer),
+        _ if !scope.is_reply_shared() || gist(answer) != b"+" => reply.encoded(answer),
         "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
         "hgetall" => sorted(answer, 2, reply),
         "hvals" => {
@@ -250,7 +250,7 @@ impl Step<'_, '_, '_> {
         if compares_deadlines(spec, &request, Version(self.scope.shared.version())) {
             self.compare_deadlines(spec, &mut rewritten)?;
         }
-        if spec.class == Class::Write || self.scope.is_scripted {
+        if spec.class == Class::Write || self.scope.is_reply_shared() {
             self.refuse_unordered(spec)?;
         }
         let may_wait = !matches!(self.block_mode, BlockMode::Never);
@@ -371,8 +371,12 @@ impl Step<'_, '_, '_> {
 
     fn send(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Run {
         // A module may answer otherwise in RESP3, and all replicas must get the same.
-        let caller = self.scope.state().caller.filter(|_| !self.scope.is_scripted);
-        #[expect(clippy::disallowed_methods, reason = "without a caller, the reply is a script's")]
+        let is_for_caller = !self.scope.is_scripted && (!self.scope.is_kept || spec.is_of_module());
+        let caller = self.scope.state().caller.filter(|_| is_for_caller);
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "without a caller, all replicas have this writer"
+        )]
         let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
         Run::of_one(self.scope, (spec, &self.request), rewritten, protocol)
     }

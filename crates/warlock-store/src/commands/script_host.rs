@@ -54,6 +54,8 @@ pub(crate) struct Scripts {
     trial: Option<u64>,
     /// It was not enough.
     is_deferred: bool,
+    /// A script has called a write since this was cleared, and was not taken back.
+    pub(super) has_written: bool,
 }
 
 /// The SHA-1 of a source, in hexadecimal digits.
@@ -95,6 +97,11 @@ impl Scripts {
     /// Ends a trial without success, if one runs. Returns whether the entry has to come again.
     pub(crate) const fn refuse_trial(&mut self) -> bool {
         self.is_deferred = self.trial.is_some();
+        self.is_deferred
+    }
+
+    /// Whether the trial of the current entry has failed.
+    pub(crate) const fn is_deferred(&self) -> bool {
         self.is_deferred
     }
 
@@ -175,7 +182,10 @@ impl Step<'_, '_, '_> {
         });
         let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
         match (&result, is_alone) {
-            (Err(Failure::Exhausted(_)), true) if can_undo => self.scope.undo_changes(),
+            (Err(Failure::Exhausted(_)), true) if can_undo => {
+                self.scope.undo_changes();
+                self.executor().scripts.has_written = false;
+            }
             (_, true) => self.scope.end_changes(),
             (_, false) => {}
         }
@@ -387,7 +397,7 @@ impl Commands<'_, '_> {
             Class::Write if !self.may_grow && self.scope.lacks_room() && grows() => {
                 return Err(NO_ROOM.into());
             }
-            Class::Write => self.may_grow = true,
+            Class::Write => (self.may_grow, self.executor.scripts.has_written) = (true, true),
         }
         Ok(spec)
     }

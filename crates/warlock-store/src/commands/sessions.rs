@@ -68,18 +68,27 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let claims = Locks::with(step.scope, |locks| {
         locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
     })?;
-    begin_info(&session, step.scope.moment.now_ms(), step.reply);
+    let last_serial = Locks::with(step.scope, |locks| locks.last_serial(id))?;
+    begin_info((&session, last_serial), step.scope.moment.now_ms(), step.reply);
     describe(step, &claims)
 }
 
-/// Writes the description of a session, up to the array of its claims.
-pub(super) fn begin_info(session: &Session, now_ms: u64, reply: &mut ReplyWriter<'_>) {
-    reply.map(5);
+/// Writes the description of a session, up to the array of its claims. One that has used no serial
+/// has the fields of the first release.
+pub(super) fn begin_info(
+    (session, last_serial): (&Session, u64),
+    now_ms: u64,
+    reply: &mut ReplyWriter<'_>,
+) {
+    reply.map(5 + usize::from(last_serial > 0));
     reply.bulk(b"name");
     reply.bulk(&session.name);
     reply_entry_number("timeout", session.ttl_ms, reply);
     reply_entry_number("age", now_ms.saturating_sub(session.since_ms), reply);
     reply_entry_number("ttl", session.deadline_ms.saturating_sub(now_ms), reply);
+    if last_serial > 0 {
+        reply_entry_number("next-serial", last_serial + 1, reply);
+    }
     reply.bulk(b"locks");
 }
 

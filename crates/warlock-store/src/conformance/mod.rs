@@ -6,6 +6,7 @@
 mod dialects;
 mod draw;
 mod engine;
+mod once;
 mod permissions;
 mod redis;
 mod redis_rules;
@@ -42,6 +43,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     let make = || with_backend(SHARDS, backend());
     watches::check(&make);
     permissions::check(&make);
+    once::check(&make);
     if make().1.has_redis() {
         return redis::check(&make);
     }

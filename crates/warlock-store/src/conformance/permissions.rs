@@ -24,8 +24,8 @@ const LISTING: &str = "feed.list key.prefix key.range keys lock.list randomkey s
 
 /// They reach no key and no lock by its name, and neither do the subcommands of the families.
 const WITHOUT_KEYS: &str = "dbsize function psubscribe publish pubsub punsubscribe script \
-                            session.close session.list session.open session.renew spublish \
-                            ssubscribe subscribe sunsubscribe time unsubscribe";
+                            session.close session.list session.once session.open session.renew \
+                            spublish ssubscribe subscribe sunsubscribe time unsubscribe";
 
 /// The first user that is created.
 const ALICE: User = User(2);

@@ -21,10 +21,15 @@
 //! 'R' number   a `Claim`, and its user
 //! 'S' number   a `Session`, and its user
 //! 'B' number   sorted set: the claims of that session
+//! 'O' number   the last serial of that session, and what it keeps
+//! 'K' number   list: the kept replies of that session, oldest first
+//! 'A'          sorted set: sessions, by the log time of their oldest kept reply
+//! 'U'          the bytes of all kept replies
 //! 'T'          the `Reprieve`
 //! 'W' number   sorted set: the clients that wait for the end of that sweep
 //! ```
 
+mod calls;
 mod endings;
 mod records;
 mod reprieve;
@@ -38,6 +43,7 @@ use smallvec::SmallVec;
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
+pub(crate) use self::calls::Kept;
 use self::records::{line_of, number_of, numbered};
 use self::reprieve::Reprieve;
 pub(crate) use self::reprieve::{Delay, weigh_delay};

@@ -86,6 +86,8 @@ pub(crate) struct Scope<'a> {
     pub(crate) is_scripted: bool,
     /// A command looks up the keys that it names, for a user who may lack the right to a feed.
     pub(crate) judges_feeds: bool,
+    /// The reply becomes part of the state.
+    pub(crate) is_kept: bool,
     /// Bytes that the scripts of this step have left in memory; `u64::MAX` if one ran out of it.
     pub(crate) script_bytes: u64,
     /// Hits and misses, for the statistics of this node.
@@ -170,6 +172,7 @@ impl<'a> Scope<'a> {
             notification: Notification::NONE,
             is_scripted: false,
             judges_feeds: false,
+            is_kept: false,
             script_bytes: 0,
             lookups: LookupCounter::default(),
             has_changed: false,
@@ -477,6 +480,11 @@ impl<'a> Scope<'a> {
             self.note_due(first_due_us);
         }
         self.has_changed || now_us >= first_due_us
+    }
+
+    /// Whether the reply may get into the state, so that all replicas must give the same.
+    pub(crate) const fn is_reply_shared(&self) -> bool {
+        self.is_scripted || self.is_kept
     }
 
     /// Whether replicas may answer this command differently: no other one executes it.

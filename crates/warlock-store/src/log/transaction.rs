@@ -89,6 +89,11 @@ impl Transaction {
         self.count += 1;
     }
 
+    /// Has the commands so far executed once under `serial`. Nothing may be added afterwards.
+    pub fn execute_once(&mut self, serial: Serial) {
+        self.push_stop(Stop::Once(serial.0.as_flattened()));
+    }
+
     /// Whether there is nothing to execute and nothing to check.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
@@ -133,6 +138,31 @@ pub enum Stop<'a> {
     Act(&'a [u8]),
     /// A [`Directive::Track`](crate::Directive::Track), likewise.
     Track,
+    /// As the last part: all the others are executed once under this [`Serial`].
+    Once(&'a [u8]),
+}
+
+/// Names an exactly-once call: the number of its session, and its number there.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Serial([[u8; 8]; 2]);
+
+impl Serial {
+    pub(crate) const fn new(session: u64, number: u64) -> Self {
+        Self([session.to_le_bytes(), number.to_le_bytes()])
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (session, rest) = split_number(bytes)?;
+        Some(Self::new(session, u64::from_le_bytes(rest.try_into().ok()?)))
+    }
+
+    pub(crate) const fn session(self) -> u64 {
+        u64::from_le_bytes(self.0[0])
+    }
+
+    pub(crate) const fn number(self) -> u64 {
+        u64::from_le_bytes(self.0[1])
+    }
 }
 
 impl<'a> Stop<'a> {
@@ -144,6 +174,7 @@ impl<'a> Stop<'a> {
             Self::Speak(Protocol::Resp3) => [b"SPEAK", b"3"],
             Self::Act(act) => [b"ADMIN", act],
             Self::Track => [b"TRACK", b""],
+            Self::Once(serial) => [b"ONCE", serial],
         }
     }
 
@@ -155,6 +186,7 @@ impl<'a> Stop<'a> {
             (b"SPEAK", b"3") => Self::Speak(Protocol::Resp3),
             (b"ADMIN", act) => Self::Act(act),
             (b"TRACK", _) => Self::Track,
+            (b"ONCE", serial) => Self::Once(serial),
             _ => return None,
         })
     }

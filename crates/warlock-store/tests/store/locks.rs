@@ -1,6 +1,7 @@
 //! Native locks and sessions: against a model that knows one rule, and at their edges.
 
 mod delays;
+mod once;
 mod sweeps;
 mod users;
 

@@ -6,7 +6,7 @@ use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind, User};
-use warlock_store::{Addressee, Directive, Event, Process, Transaction};
+use warlock_store::{Addressee, Directive, Event, Process, Serial, Transaction};
 
 use crate::oracle::parsed;
 
@@ -60,10 +60,19 @@ impl Trio {
     }
 
     pub(crate) fn transact(&mut self, who: Who, lines: &[&str]) -> String {
+        self.transact_once(who, "", lines)
+    }
+
+    /// The same with `once`, the first three words of `SESSION.ONCE`, before its `EXEC`.
+    pub(crate) fn transact_once(&mut self, who: Who, once: &str, lines: &[&str]) -> String {
         let mut transaction = Transaction::default();
         for line in lines {
             let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
             with_request(&words, |request| transaction.push(0, request));
+        }
+        if !once.is_empty() {
+            let words: Vec<&[u8]> = once.split(' ').map(str::as_bytes).collect();
+            transaction.execute_once(with_request(&words, |it| Serial::parse(*it)).unwrap());
         }
         self.apply(who, Kind::Transaction, &transaction.words().collect::<Vec<_>>())
     }

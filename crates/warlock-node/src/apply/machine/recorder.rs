@@ -178,7 +178,8 @@ impl Recorder {
     fn note_time(&mut self, command: &Observed<'_>, name: &'static str, took: Span) {
         let Observed { spec, request, context, client, .. } = *command;
         self.entry.note_time(name, took, 1);
-        let runs_others = spec.group == "scripting" || matches!(name, "exec" | "lock.guard");
+        let runs_others =
+            spec.group == "scripting" || matches!(name, "exec" | "lock.guard" | "session.once");
         if !runs_others && !spec.is_heavy(&request) && !times_all(self.remarks.slow_from) {
             let new = Sample { name, took, left: CALLS_PER_SAMPLE, calls: 0 };
             let old = match self.samples.iter().position(|it| is_same(it.name, name)) {

@@ -36,6 +36,7 @@ pub(super) use migrate::Migrate;
 pub(super) use row::Needs;
 pub use table::command_table;
 pub(super) use table::{Command, Route, Sensitivity, find, is_connection_command, look_up};
+pub(super) use transactions::is_exec_once;
 
 /// The rows of all files, in the order in which `COMMAND` lists them.
 const ROWS: &[&[row::Row]] = &[

@@ -10,6 +10,7 @@ use warlock_store::{Args, Bond, COMMANDS, Class, CommandSpec, Reader};
 use super::ROWS;
 use super::call::{Call, Next, NodeView};
 use super::row::{Needs, Row};
+use super::transactions::{EXEC_ONCE, is_exec_once};
 use crate::client::state::ConnectionState;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
@@ -90,7 +91,7 @@ pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, S
             return Ok(Command { spec: &family.spec, row: Some(row) });
         }
     }
-    in_store.map(|spec| Command { spec, row: None })
+    in_store.map(|spec| Command { spec, row: is_exec_once(spec, request).then_some(&EXEC_ONCE) })
 }
 
 /// The command called `name`, in any case.

@@ -1,15 +1,19 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
+use warlock_resp::Request;
+use warlock_store::{CommandSpec, Serial};
+
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Needs, Row, command};
 
 const TRANSACTION: &str = "noscript loading stale fast allow_busy";
+const EXECUTION: &str = "noscript loading stale skip_slowlog";
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
     command("multi", 1, multi, TRANSACTION, "transactions").never_queued()
         .docs("1.2.0", "O(1)", "Begin a transaction"),
-    command("exec", 1, exec, "noscript loading stale skip_slowlog", "transactions")
+    command("exec", 1, exec, EXECUTION, "transactions")
         .needs(Needs::Transaction)
         .docs("1.2.0", "O(N) for N commands", "Execute the commands of a transaction"),
     command("discard", 1, discard, TRANSACTION, "transactions").never_queued()
@@ -21,6 +25,20 @@ pub(super) const COMMANDS: &[Row] = &[
     command("unwatch", 1, unwatch, TRANSACTION, "transactions")
         .docs("2.2.0", "O(1)", "Forget what WATCH said"),
 ];
+
+/// Stands in for the row of `EXEC` where that is the command of `SESSION.ONCE`.
+pub(super) static EXEC_ONCE: Row =
+    command("exec", 4, exec_once, EXECUTION, "transactions").needs(Needs::Transaction);
+
+/// Whether a request is `SESSION.ONCE session serial EXEC`.
+#[inline]
+pub(crate) fn is_exec_once(spec: &CommandSpec, request: Request<'_>) -> bool {
+    spec.guarded_words(&request).is_some_and(|inner| {
+        spec.name == CommandSpec::ONCE
+            && inner.len() == 1
+            && inner.name().eq_ignore_ascii_case(b"exec")
+    })
+}
 
 fn multi(call: &mut Call<'_>) -> Outcome {
     if call.connection.transaction.is_open() {
@@ -37,6 +55,18 @@ fn exec(call: &mut Call<'_>) -> Outcome {
         call.reply.array(0);
         return DONE;
     }
+    Ok(Next::Execute { transaction, agenda, value_bytes })
+}
+
+fn exec_once(call: &mut Call<'_>) -> Outcome {
+    let state = &mut call.connection.transaction;
+    let serial = match Serial::parse(call.request) {
+        Ok(_) if state.has_agenda() => Err(CommandSpec::NOT_ALL_ONCE.into()),
+        serial => serial,
+    };
+    let serial = serial.inspect_err(|_| state.discard())?;
+    let (mut transaction, agenda, value_bytes) = state.end(call.connection.database)?;
+    transaction.execute_once(serial);
     Ok(Next::Execute { transaction, agenda, value_bytes })
 }
 

@@ -9,7 +9,7 @@ use warlock_store::{Class, CommandSpec, key_slot};
 
 use crate::api::opening::{Closure, Until};
 use crate::api::words::first_secret;
-use crate::client::commands::{Command, NodeView, master};
+use crate::client::commands::{Command, NodeView, is_connection_command, master};
 use crate::client::front::Pose;
 use crate::client::state::login::{Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
@@ -68,8 +68,14 @@ pub(super) fn admit(
         return Err(moved.into());
     }
     // The state machine would refuse it too, but only when the password is in the log (A7).
-    if spec.guarded_words(&request).is_some_and(|inner| first_secret(inner) < inner.len()) {
-        return Err(UNGUARDABLE.to_owned().into());
+    if let Some(inner) = spec.all_guarded_words(&request).last() {
+        let is_once = spec.name == CommandSpec::ONCE;
+        if is_once && command.is_on_data() && is_connection_command(inner) {
+            return Err(CommandSpec::NOT_ONCE.to_owned().into());
+        }
+        if first_secret(inner) < inner.len() {
+            return Err(UNGUARDABLE.to_owned().into());
+        }
     }
     turn.conditions.check_version(spec, &request, &turn.shared)?;
     turn.conditions.check_room(spec, &request, &turn.shared)?;

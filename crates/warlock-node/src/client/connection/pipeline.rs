@@ -221,7 +221,9 @@ impl Pipeline {
         if self.state.login.origin().is_gateway && spec.is_some_and(|it| it.name == "multi") {
             self.state.transaction.begin(self.state.database);
         }
-        let text = self.state.transaction.note_refusal(spec, text);
+        let is_exec =
+            spec.is_some_and(|it| it.name == "exec" || commands::is_exec_once(it, request));
+        let text = self.state.transaction.note_refusal(is_exec, text);
         turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
         self.state.replies.begin();
         self.reply().error(&text);
@@ -340,7 +342,9 @@ impl Pipeline {
         turn: &Turn,
     ) -> bool {
         let writes = match (route, spec.class_of(&request)) {
-            (Route::Here(Needs::Transaction), _) => self.state.transaction.has_writes(),
+            (Route::Here(Needs::Transaction), Class::Connection(_)) => {
+                self.state.transaction.has_writes()
+            }
             (Route::Here(Needs::Target), _) => true,
             (_, Class::Connection(_)) => return false,
             _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,

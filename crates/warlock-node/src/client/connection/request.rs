@@ -110,7 +110,10 @@ impl Pipeline {
             _ if self.awaits_log() && !mutant!(RepliesOutOfOrder) => Step::Blocked,
             Route::Read => self.read(spec, request, turn),
             Route::Log => self.read_script(spec, request, turn),
-            Route::Here(Needs::Transaction) if self.state.transaction.as_read().is_some() => {
+            // A serial is used in the log, also by a transaction of reads.
+            Route::Here(Needs::Transaction)
+                if spec.name == "exec" && self.state.transaction.as_read().is_some() =>
+            {
                 self.read_transaction(command, request, turn)
             }
             Route::Here(needs) if self.lacks_read_index(needs, turn) => self.await_read_index(turn),

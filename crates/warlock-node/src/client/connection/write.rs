@@ -101,7 +101,8 @@ impl Pipeline {
         let weight = self.weight(spec, request, turn);
         self.in_flight.note_weight(weight);
         // Both an arrival and the directive need feature version 2.
-        if head.arrival.is_some() && weight == 0 && spec.name == "lock.force" {
+        let forces = || spec.innermost(&request).map_or(spec, |it| it.0).name == "lock.force";
+        if head.arrival.is_some() && weight == 0 && forces() {
             let address = self.state.client.peer().to_string();
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }

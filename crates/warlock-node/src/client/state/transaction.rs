@@ -223,8 +223,8 @@ impl TransactionState {
 
     /// Records that a request was refused, which dooms an open transaction, and returns the error
     /// reply. A refused `EXEC` still ends the transaction.
-    pub(crate) fn note_refusal(&mut self, spec: Option<&CommandSpec>, text: String) -> String {
-        if spec.is_some_and(|spec| spec.name == "exec") {
+    pub(crate) fn note_refusal(&mut self, is_exec: bool, text: String) -> String {
+        if is_exec {
             self.discard();
             let reason = text.strip_prefix("ERR ").unwrap_or(&text);
             return format!("EXECABORT Transaction discarded because of: {reason}");
@@ -290,6 +290,11 @@ impl TransactionState {
 
     pub(crate) fn has_writes(&self) -> bool {
         self.open.is_some_and(|open| open.effect == Effect::Writes)
+    }
+
+    /// Whether it has commands that the node runs itself, or subscriptions.
+    pub(crate) fn has_agenda(&self) -> bool {
+        !self.agenda.is_empty()
     }
 
     /// Whether the database of the next command depends on a transaction in the log.

@@ -323,6 +323,7 @@ fn no_password_reaches_the_log_the_monitors_or_the_slow_log() {
         "ACL DRYRUN bob AUTH hunter2",
         "MULTI\r\nAUTH hunter2\r\nHELLO 2 AUTH bob hunter2\r\nACL SETUSER bob >hunter2\r\nEXEC",
         "LOCK.GUARD lock 1 AUTH hunter2\r\nLOCK.GUARD lock 1 CONFIG SET requirepass hunter2",
+        "SESSION.ONCE 1 1 AUTH hunter2\r\nSESSION.ONCE 1 1 LOCK.GUARD lock 1 AUTH hunter2",
         "SLOWLOG GET -1\r\nACL LOG",
     ] {
         seen.extend(desk.ask(line).bytes());

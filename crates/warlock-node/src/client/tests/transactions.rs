@@ -1,5 +1,7 @@
 //! Connection commands between `MULTI` and `EXEC`.
 
+mod once;
+
 use warlock_store::Process;
 
 use super::*;

@@ -103,7 +103,8 @@ impl Conditions {
         request: &Request<'_>,
         shared: &Shared,
     ) -> Result<(), String> {
-        if !self.lacks_room {
+        // A repeated call must get its reply, so the state machine refuses those that are new.
+        if !self.lacks_room || spec.name == CommandSpec::ONCE {
             return Ok(());
         }
         let (spec, request) = spec.guarded(request).unwrap_or((spec, *request));

@@ -46,6 +46,7 @@ enum Subject {
     /// The numbers of the claims that are left, the next one last.
     Claims {
         session: Session,
+        last_serial: u64,
         now_ms: u64,
         numbers: Vec<u64>,
     },
@@ -104,8 +105,8 @@ impl LockListing {
         if self.is_too_long() {
             return reply.error(REPLY_TOO_LONG);
         }
-        if let Subject::Claims { session, now_ms, .. } = &self.subject {
-            begin_info(session, *now_ms, reply);
+        if let Subject::Claims { session, last_serial, now_ms, .. } = &self.subject {
+            begin_info((session, *last_serial), *now_ms, reply);
         }
         reply.array(self.count);
         reply.encoded(&self.encoded);
@@ -191,7 +192,8 @@ fn claims_of(shared: &Shared, id: u64, now_us: u64) -> Option<Subject> {
         let session = locks.session_record(id).ok()??;
         unless_ended(locks.lasts_until(session.deadline_ms)).ok()?.then_some(session)
     })?;
-    Some(Subject::Claims { session, now_ms: scope.moment.now_ms(), numbers })
+    let last_serial = Locks::with(&mut scope, |locks| locks.last_serial(id)).ok()?;
+    Some(Subject::Claims { session, last_serial, now_ms: scope.moment.now_ms(), numbers })
 }
 
 /// Without an estimate of log time, it reads at that of the last batch.

@@ -17,13 +17,18 @@ use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::ModuleCommands;
 
 /// Refuses a request that all servers would execute, unless they are known to agree on it.
-pub(super) fn admit(spec: &CommandSpec, request: &Request<'_>, scope: &Scope<'_>) -> Outcome {
-    if spec.class == Class::Read && !scope.is_scripted {
+pub(super) fn admit(
+    spec: &CommandSpec,
+    request: &Request<'_>,
+    is_scripted: bool,
+    scope: &Scope<'_>,
+) -> Outcome {
+    if spec.class == Class::Read && !is_scripted {
         return Ok(());
     }
     let admitted = match spec.is_of_module() {
         true => of_module(spec.name, request, &scope.state().settings.module_commands),
-        false => of_server(spec.name, request, scope.is_scripted),
+        false => of_server(spec.name, request, is_scripted),
     };
     admitted.map_err(|why| Catalog::refused(spec, &why))
 }

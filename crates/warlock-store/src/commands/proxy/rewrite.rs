@@ -8,6 +8,7 @@ use smallvec::SmallVec;
 use warlock_resp::{Request, decimal};
 
 use super::catalog::Catalog;
+use super::fingerprint::is_comparable;
 use super::known;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::limits::STEP_WORK_MAX;
@@ -47,7 +48,7 @@ pub(crate) fn rewrite<'r>(
         return Err(Catalog::refused(spec, why));
     }
     if Version(scope.shared.version()).admits_only_known_to_redis() {
-        known::admit(spec, request, scope)?;
+        known::admit(spec, request, scope.is_scripted, scope)?;
     }
     match spec.name {
         "set" => it.time_options(spec, 3, request, scope)?,
@@ -71,7 +72,7 @@ pub(crate) fn rewrite<'r>(
         "ttl" | "pttl" | "expiretime" => it.put(0, "PEXPIRETIME"),
         // With one key it would write what it has counted into the value, on this node only.
         "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
-        "hvals" if scope.is_scripted => it.put(0, "HGETALL"),
+        "hvals" if scope.is_reply_shared() => it.put(0, "HGETALL"),
         // The backing Redis would choose among all keys, also those that the user must not see.
         "randomkey" if scope.sight().is_restricted() => {
             it.put(0, "KEYS");
@@ -98,6 +99,17 @@ pub(crate) fn rewrite<'r>(
         _ => {}
     }
     Ok(it)
+}
+
+/// Refuses a command whose reply is to be kept, unless all backing Redis servers give the same.
+pub(crate) fn admit_kept(spec: &CommandSpec, request: &Request<'_>, scope: &Scope<'_>) -> Outcome {
+    let differs = refusal(spec, request, true).is_some()
+        || (spec.is_of_module() && !is_comparable(spec, true));
+    let why = "SESSION.ONCE cannot keep its reply, as each side server would give another";
+    match refusal(spec, request, false).or(differs.then_some(why)) {
+        Some(why) => Err(Catalog::refused(spec, why)),
+        None => known::admit(spec, request, true, scope),
+    }
 }
 
 /// Where the options of `MSETEX` begin. It has none if its number of keys is wrong.

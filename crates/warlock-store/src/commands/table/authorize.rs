@@ -8,14 +8,14 @@ mod profile;
 use warlock_resp::{Request, decimal};
 
 use self::profile::{Extra, Profile};
-use super::{CommandSpec, Place, migrated_keys};
+use super::{CommandSpec, Place, lookup, migrated_keys};
 use crate::access::{Account, Denial, Rights, Selector};
 use crate::commands::executor::parse_database;
 
 pub use profile::acl_categories;
 
 /// Checks the command, keys, channels and databases of a request in database `db`. Of `LOCK.GUARD`
-/// it also checks the guarded command, unless that belongs to a module.
+/// and `SESSION.ONCE` it also checks the commands inside, except those of modules.
 ///
 /// # Errors
 /// The first right that the user lacks.
@@ -30,12 +30,9 @@ pub fn authorize(
         return Ok(());
     }
     authorize_one(account, spec, *request, db)?;
-    if request.len() > CommandSpec::GUARD_LENGTH
-        && let Some((inner, request)) = spec.guarded(request)
-    {
-        return authorize_one(account, inner, request, db);
-    }
-    Ok(())
+    spec.all_guarded_words(request).try_for_each(|inner| {
+        lookup(inner.name()).map_or(Ok(()), |spec| authorize_one(account, spec, inner, db))
+    })
 }
 
 /// Checks the right to the connection command with this name, such as `acl|setuser`.

@@ -149,7 +149,7 @@ pub struct CommandSpec {
 }
 
 impl CommandSpec {
-    /// Words before the command that `LOCK.GUARD` executes.
+    /// Words before the command that `LOCK.GUARD` or `SESSION.ONCE` executes.
     pub(crate) const GUARD_LENGTH: usize = 3;
 
     /// A command of a module of the backing Redis. `place` is behind those of the table.
@@ -319,7 +319,7 @@ impl CommandSpec {
     /// Whether `request` may look at, or change, much more than its words name.
     #[must_use]
     pub fn is_heavy(&self, request: &Request<'_>) -> bool {
-        if let Some((spec, request)) = self.guarded(request) {
+        if let Some((spec, request)) = self.innermost(request) {
             return !spec.is_guard && spec.is_heavy(&request);
         }
         let is_long =
@@ -345,6 +345,24 @@ impl CommandSpec {
     #[must_use]
     pub fn guarded_words<'a>(&self, request: &Request<'a>) -> Option<Request<'a>> {
         self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))
+    }
+
+    /// The words of the command that `request` guards, of the one that this guards, and so on.
+    #[inline]
+    pub fn all_guarded_words<'a>(
+        &self,
+        request: &Request<'a>,
+    ) -> impl Iterator<Item = Request<'a>> + use<'a> {
+        let next = |inner: &Request<'a>| lookup(inner.name())?.guarded_words(inner);
+        std::iter::successors(self.guarded_words(request), next).filter(|inner| !inner.is_empty())
+    }
+
+    /// The last of those commands.
+    #[must_use]
+    #[inline]
+    pub fn innermost<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
+        let inner = self.all_guarded_words(request).last()?;
+        Some((lookup(inner.name())?, inner))
     }
 
     /// Marks a command that may be delayed by some milliseconds.
@@ -435,10 +453,8 @@ impl CommandSpec {
     /// Whether it may bring a value of any size to a key at no cost.
     #[must_use]
     pub fn moves_value(&self) -> bool {
-        matches!(
-            self.name,
-            "copy" | "exec" | "lock.guard" | "move" | "rename" | "renamenx" | "swapdb"
-        )
+        self.is_guard
+            || matches!(self.name, "copy" | "exec" | "move" | "rename" | "renamenx" | "swapdb")
     }
 
     /// Whether `request` changes a key and replies what that was.
@@ -603,6 +619,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::locks::COMMANDS,
     commands::memory::COMMANDS,
     commands::numbers::COMMANDS,
+    commands::once::COMMANDS,
     commands::pubsub::COMMANDS,
     commands::ranges::COMMANDS,
     commands::scan::COMMANDS,

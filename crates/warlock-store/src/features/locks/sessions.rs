@@ -75,6 +75,7 @@ impl Locks<'_, '_> {
             } else {
                 let Some(&number) = self.claims_of(id, 1)?.first() else {
                     self.scope.remove(self.scope.key(&key));
+                    self.forget_calls(id)?;
                     self.finish_sweep(id)?;
                     return self.schedule(&key, None).map(|()| true);
                 };

@@ -25,7 +25,7 @@ impl Scope<'_> {
     /// Has the keys that are accessed from here on count as used by another command.
     #[inline]
     pub(crate) fn begin_uses(&mut self, is_read: bool) {
-        let is_news = is_read && (!self.is_scripted || self.is_outside_log());
+        let is_news = is_read && (!self.is_reply_shared() || self.is_outside_log());
         let noting = &mut self.noting;
         (noting.is_on, noting.is_news) = (!noting.is_declined, is_news);
         noting.last.set(None);
@@ -45,7 +45,7 @@ impl Scope<'_> {
     ///
     /// A script runs on all replicas, and may store the answer. To it every key seems new.
     pub(crate) fn use_of(&mut self, key: Key<'_>) -> Outcome<Use> {
-        if self.is_scripted {
+        if self.is_reply_shared() {
             return Ok(Use::NEW);
         }
         let lock = self.lock(self.hasher.shard(key.hash))?;

@@ -2,7 +2,7 @@
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
-use warlock_store::{Class, ConnectionCommand, Stop};
+use warlock_store::{Class, CommandSpec, ConnectionCommand, Stop};
 
 use crate::client::commands::{Command, Needs, Next};
 use crate::client::connection::pipeline::Pipeline;
@@ -36,7 +36,7 @@ impl Pipeline {
         match queued {
             Ok(()) => self.reply().simple("QUEUED"),
             Err(text) => {
-                let text = self.state.transaction.note_refusal(None, text.to_owned());
+                let text = self.state.transaction.note_refusal(false, text.to_owned());
                 self.reply().error(&text);
             }
         }
@@ -52,6 +52,9 @@ impl Pipeline {
         let store = &turn.shared.store;
         if spec.is_subscription() && !store.has_stops() {
             return Err(NOT_UPGRADED);
+        }
+        if spec.name == CommandSpec::ONCE {
+            return Err(CommandSpec::ONCE_QUEUED);
         }
         let value_bytes = self.value_bytes(spec, request, turn);
         let transaction = &mut self.state.transaction;

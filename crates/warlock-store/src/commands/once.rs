@@ -1,0 +1,223 @@
+//! `SESSION.ONCE`: executes a command or a transaction once, however often it is sent.
+//!
+//! The reply becomes part of the state. Every replica therefore writes it, in RESP3 and with the
+//! same room, also if no client of its node waits. [`protocols`] turns it into what an asker gets.
+
+mod protocols;
+
+use warlock_errors::{REPLY_DROPPED, SESSION_ENDED};
+use warlock_resp::{ReplyWriter, Request, mutant};
+use xxhash_rust::xxh3::Xxh3;
+
+use super::executor::Executor;
+use super::locks::parse_number;
+use super::{CommandError, NO_ROOM, Outcome, Step, parse_count, proxy, refuse};
+use crate::base::limits::KEPT_REPLY_LENGTH;
+use crate::commands::table::{Class, CommandSpec, lookup, write};
+use crate::features::locks::{Kept, Locks};
+use crate::keyspace::events::LOST_REPLY;
+use crate::keyspace::scope::Scope;
+use crate::log::entry::User;
+use crate::log::transaction::Serial;
+
+pub(crate) const COMMANDS: &[CommandSpec] =
+    &[write(CommandSpec::ONCE, -4, once, "noscript", "lock")
+        .guards()
+        .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
+        .usage("session-id serial command [arg [arg ...]]")];
+
+/// The room for a kept reply on any node. No string is left out before the reply is too long to be
+/// kept, so all replicas agree on whether it is.
+pub(crate) const ROOM: usize = 2 * KEPT_REPLY_LENGTH;
+
+impl Serial {
+    /// Reads the session and the serial of a request for `SESSION.ONCE`.
+    ///
+    /// # Errors
+    /// One of them is no number.
+    pub fn parse(request: Request<'_>) -> Result<Self, CommandError> {
+        let session = parse_number(request.arg(1).unwrap_or_default())?;
+        let number = parse_count(request.arg(2).unwrap_or_default());
+        Ok(Self::new(session, number.map_err(|_| "ERR a serial is a number, counted from 1")?))
+    }
+}
+
+impl CommandSpec {
+    /// The name of `SESSION.ONCE`.
+    pub const ONCE: &str = "session.once";
+
+    /// The error for a command that `SESSION.ONCE` does not take.
+    pub const NOT_ONCE: &str = "ERR SESSION.ONCE takes a command on data, a script or EXEC, and no \
+                                subscription or other SESSION.ONCE: send this command by itself";
+
+    /// The error for `SESSION.ONCE` with another command than `EXEC` in a transaction.
+    pub const ONCE_QUEUED: &str = "ERR SESSION.ONCE cannot be queued: queue the plain commands, \
+                                   and send SESSION.ONCE session serial EXEC in place of EXEC";
+
+    /// The error for `SESSION.ONCE` with a transaction that is not all about data.
+    pub const NOT_ALL_ONCE: &str = "EXECABORT Transaction discarded because of: SESSION.ONCE \
+                                    covers no subscription, and no command about the connection or \
+                                    the server";
+}
+
+fn once(step: &mut Step<'_, '_, '_>) -> Outcome {
+    if step.scope.state().undo.is_some() {
+        return refuse(CommandSpec::ONCE_QUEUED);
+    }
+    let serial = Serial::parse(step.request)?;
+    let request = step.request.skip(CommandSpec::GUARD_LENGTH);
+    let commands = [(step.scope.db, request)];
+    let executor = step.executor.as_deref_mut().expect(super::IN_LOG);
+    let spec = executor.commands.check(step.scope.shared, &request)?;
+    let (last, words) = admit(step.scope, executor, (spec, request))?;
+    if matches!(last.class_of(&words), Class::Connection(_)) {
+        return refuse(CommandSpec::NOT_ONCE);
+    }
+    let call = Call { serial, commands: &commands, is_transaction: false };
+    call.answer(step.scope, executor, step.reply, |scope, executor, reply| {
+        // The node lets every call pass when it is full, because a repeat must get its reply.
+        let state = scope.state();
+        let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
+        if last.has_flag("denyoom") && !last.renews(&words) && scope.lacks_room_for(need) {
+            return reply.error(NO_ROOM);
+        }
+        Step::new(scope, Some(executor), request, reply).run(spec);
+    })
+}
+
+/// Refuses a valid command whose reply cannot be kept. Returns it, or the one that it guards.
+pub(crate) fn admit<'r>(
+    scope: &Scope<'_>,
+    executor: &Executor,
+    (mut spec, mut request): (&'static CommandSpec, Request<'r>),
+) -> Outcome<(&'static CommandSpec, Request<'r>)> {
+    if let Some(inner) = spec.guarded_words(&request).filter(|_| spec.name != CommandSpec::ONCE) {
+        (spec, request) = (executor.commands.check(scope.shared, &inner)?, inner);
+    }
+    if spec.is_guard || spec.is_subscription() {
+        return refuse(CommandSpec::NOT_ONCE);
+    }
+    // A replica without an index of its keys may refuse what the others list.
+    if matches!(spec.name, "key.prefix" | "key.range") {
+        return refuse("ERR SESSION.ONCE cannot keep a listing of keys: send this read by itself");
+    }
+    if scope.shared.redis.is_some() && spec.is_proxied() {
+        proxy::admit_kept(spec, &request, scope)?;
+    }
+    Ok((spec, request))
+}
+
+/// A request to execute some commands under a serial.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Call<'c> {
+    pub(crate) serial: Serial,
+    /// Each with its database.
+    pub(crate) commands: &'c [(usize, Request<'c>)],
+    pub(crate) is_transaction: bool,
+}
+
+impl Call<'_> {
+    /// Has `execute` write the reply if the serial is the next one, and else repeats the kept one.
+    pub(crate) fn answer<'a>(
+        self,
+        scope: &mut Scope<'a>,
+        executor: &mut Executor,
+        reply: &mut ReplyWriter<'_>,
+        execute: impl FnOnce(&mut Scope<'a>, &mut Executor, &mut ReplyWriter<'_>),
+    ) -> Outcome {
+        let (id, fingerprint) = (self.serial.session(), self.fingerprint(scope));
+        if let Some(kept) = Locks::with(scope, |locks| self.look_up(locks, fingerprint))? {
+            protocols::write(&kept, self, reply);
+            return Ok(());
+        }
+        let mut bytes = Vec::new();
+        let mut aside = reply.aside(&mut bytes, ROOM);
+        (scope.is_kept, executor.scripts.has_written) = (true, false);
+        execute(scope, executor, &mut aside);
+        scope.is_kept = false;
+        let is_short = aside.longest() <= KEPT_REPLY_LENGTH;
+        #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
+        let is_lost = aside.is_out_of_bounds();
+        // A transaction that fails as a whole is taken back.
+        let may_be_refused = self.is_transaction || !executor.scripts.has_written;
+        let is_used = !(executor.scripts.is_deferred() || (may_be_refused && is_refusal(&bytes)));
+        if is_short && scope.shared.redis.is_some() {
+            bytes = protocols::with_own_digits(&bytes);
+        }
+        match is_lost {
+            true => reply.error(LOST_REPLY),
+            false => protocols::write(&bytes, self, reply),
+        }
+        let reply = if is_short { bytes } else { Vec::new() };
+        // The call may have closed its own session.
+        Locks::with(scope, |locks| match is_used && locks.session(id)?.is_some() {
+            true => locks.keep(id, &Kept { fingerprint, reply }),
+            false => Ok(()),
+        })
+    }
+
+    /// The reply to repeat, or `None` if the serial is the next one.
+    fn look_up(self, locks: &mut Locks<'_, '_>, fingerprint: u128) -> Outcome<Option<Vec<u8>>> {
+        let (id, serial) = (self.serial.session(), self.serial.number());
+        locks.own_session(id)?.ok_or(SESSION_ENDED)?;
+        let last = locks.last_serial(id)?;
+        if serial == last + 1 || (serial == last && mutant!(OnceRunsAgain)) {
+            return Ok(None);
+        }
+        if !(1..=last).contains(&serial) {
+            let next = last + 1;
+            return refuse(format!(
+                "SERIAL expected {next} and got {serial}: nothing was executed"
+            ));
+        }
+        let before_last = if mutant!(OnceRepeatsLastReply) { 0 } else { last - serial };
+        let kept = locks.kept(id, before_last)?.ok_or(REPLY_DROPPED)?;
+        if kept.fingerprint != fingerprint && !mutant!(OnceRepeatsLastReply) {
+            return refuse(format!(
+                "MISMATCH serial {serial} was used with other arguments, or by another user or in \
+                 another database: nothing was executed. The next serial is {}",
+                last + 1
+            ));
+        }
+        if kept.reply.is_empty() { refuse(REPLY_DROPPED) } else { Ok(Some(kept.reply)) }
+    }
+
+    /// A hash of the commands, their databases and the user, who may be one of several that share a
+    /// session of user 0. The case of the names of commands does not count.
+    fn fingerprint(self, scope: &Scope<'_>) -> u128 {
+        let user = Some(scope.state().user).filter(|it| *it != User::ANONYMOUS);
+        let mut hasher = Xxh3::new();
+        hasher.update(&(user.unwrap_or(User::DEFAULT).0 as u64).to_le_bytes());
+        hasher.update(&[self.is_transaction.into()]);
+        for (db, request) in self.commands {
+            hasher.update([*db as u64, request.len() as u64].map(u64::to_le_bytes).as_flattened());
+            let (first, has_subcommands) = last_command(*request);
+            let names = [0, first, first + usize::from(has_subcommands)];
+            for (place, word) in request.args().enumerate() {
+                hasher.update(&(word.len() as u64).to_le_bytes());
+                match names.contains(&place) {
+                    true => hasher.update(&word.to_ascii_lowercase()),
+                    false => hasher.update(word),
+                }
+            }
+        }
+        hasher.digest128()
+    }
+}
+
+/// The place of the name of the command that does the work of a request, and whether that is a
+/// family.
+fn last_command(request: Request<'_>) -> (usize, bool) {
+    let inner = lookup(request.name()).and_then(|spec| spec.guarded_words(&request));
+    let last = inner.unwrap_or(request);
+    let is_family = lookup(last.name()).is_some_and(|spec| !spec.subcommands.is_empty());
+    (request.len() - last.len(), is_family)
+}
+
+/// Whether the reply of a command that has changed nothing tells its client to remove the cause and
+/// to send it again. The serial then stays free for that.
+fn is_refusal(reply: &[u8]) -> bool {
+    const REFUSALS: [&str; 6] =
+        ["-BUSY ", "-NOPERM ", "-NOSCRIPT ", "-OOM ", "-TRYAGAIN ", "-ERR wrong number of arg"];
+    REFUSALS.iter().any(|start| reply.starts_with(start.as_bytes()))
+}
