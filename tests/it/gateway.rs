@@ -1,3 +1,5 @@
 //! The HTTP API and its applications, with real nodes.
 
+mod description;
+mod routes;
 mod server;

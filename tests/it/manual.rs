@@ -4,6 +4,7 @@
 //! Kubernetes manifest, and `scripts/install-check` and `scripts/package --check` the installation.
 
 mod compatibility;
+mod curl;
 mod machines;
 mod operating;
 pub(crate) mod page;

@@ -80,10 +80,7 @@ pub(super) fn router() -> OpenApiRouter<Gateway> {
 }
 
 /// Refuses the headers of an exactly-once call on a route that would not keep their promise.
-///
-/// # Errors
-/// The request has one, and is not for `/v1/command`.
-pub fn refuse_misplaced_serial(uri: &Uri, headers: &HeaderMap) -> Result<(), Problem> {
+pub(crate) fn refuse_misplaced_serial(uri: &Uri, headers: &HeaderMap) -> Result<(), Problem> {
     if uri.path() != PATH && headers.keys().any(|it| [SESSION, SERIAL].contains(&it.as_str())) {
         return Err(invalid(format!(
             "only POST {PATH} takes Warlock-Session and Warlock-Serial; to attach a key or a lock \

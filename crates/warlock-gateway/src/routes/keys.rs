@@ -223,8 +223,8 @@ impl Change<'_> {
         Err(Problem::new(ErrorCode::TryAgain, "the key keeps changing; nothing was written"))
     }
 
-    /// Whether the key was as expected, and has changed. `None` if no command can do this: a backing
-    /// Redis before 8.4 compares no digests, nor does feature version 1.
+    /// Whether the key was as expected, and has changed. `None` if no command can do this: a
+    /// backing Redis before 8.4 compares no digests, nor does feature version 1.
     async fn make_if(
         &self,
         caller: &Caller,

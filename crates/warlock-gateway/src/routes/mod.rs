@@ -19,7 +19,8 @@ use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 use warlock_errors::HttpError;
 
-pub use command::{Treatment, refuse_misplaced_serial};
+pub use command::Treatment;
+pub(crate) use command::refuse_misplaced_serial;
 pub use description::description;
 
 use crate::auth::Gateway;

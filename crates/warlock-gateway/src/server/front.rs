@@ -23,6 +23,7 @@ use super::refusal::Refusal;
 use super::sites::Sites;
 use super::{Site, Standing};
 use crate::link::Peer;
+use crate::routes::refuse_misplaced_serial;
 
 /// The header fields that a page of another origin may read. `*` is for those of applications.
 const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
@@ -100,7 +101,10 @@ impl<S: Site> Front<S> {
             DefaultBodyLimit::disable().apply(&mut request);
         }
         request.extensions_mut().insert(peer);
-        let Ok(response) = self.router.clone().call(request).await;
+        let Ok(response) = match refuse_misplaced_serial(request.uri(), request.headers()) {
+            Ok(()) => self.router.clone().call(request).await,
+            Err(problem) => Ok(problem.into_response()),
+        };
         if length > SMALL_BODY {
             seat.release();
         }
