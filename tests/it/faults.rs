@@ -5,6 +5,7 @@ mod chaos;
 mod clocks;
 mod crash;
 mod disk;
+mod exactly_once;
 mod memory;
 mod partition;
 mod pause;

@@ -11,11 +11,15 @@
 mod actor;
 mod contender;
 mod journal;
+mod repeater;
 mod roles;
 
 pub use actor::{Actor, Pace, Step};
 pub use contender::{Claim, Effort, Move};
 pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tally, What};
+#[cfg(test)]
+pub(crate) use repeater::Attempt;
+pub(crate) use repeater::{Answer, Told};
 pub use roles::Role;
 
 /// How many keys clients cache.

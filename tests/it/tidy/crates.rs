@@ -217,6 +217,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "clap",
             "hashbrown",
             "mimalloc",
+            "warlock-errors",
             "warlock-node",
             "warlock-paxos",
             "warlock-resp",

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::contender::Contest;
+use super::repeater::{Attempt, Repeating};
 use super::roles::Closing;
 use super::{CACHED_KEYS, DeedId, Fate, Heard, Hearing, Journal, Phase, Role, What};
 use crate::random::Random;
@@ -41,6 +42,7 @@ pub struct Actor {
     pub(super) random: Random,
     pub(super) closing: Closing,
     pub(super) contest: Contest,
+    pub(super) repeating: Repeating,
     pace: Pace,
     /// When it asks the next thing, or gives up on the last.
     due_ns: u64,
@@ -89,6 +91,8 @@ pub(super) enum Expected {
     Verdict(DeedId),
     /// The value of the cached key with this number.
     Value(usize),
+    /// What came of an exactly-once call.
+    Once(Attempt),
 }
 
 impl Actor {
@@ -103,6 +107,7 @@ impl Actor {
             random,
             closing,
             contest: Contest::default(),
+            repeating: Repeating::default(),
             pace,
             due_ns: 0,
             connection,
@@ -138,7 +143,7 @@ impl Actor {
     pub fn connected(&mut self, node: u16, now_ns: u64, journal: &Journal) -> Step {
         let is_bound = matches!(
             self.role,
-            Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender
+            Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender | Role::Repeater
         );
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
@@ -236,7 +241,12 @@ impl Actor {
         let Some(expected) = self.connection.expected.pop_front() else {
             return self.wonder(&format!("{value:?} unasked"), journal);
         };
-        let goes_on = if let Value::Error(text) = value
+        let moment = (self.connection.node.unwrap_or_default(), now_ns);
+        let goes_on = if let Expected::Once(attempt) = expected
+            && let Some(goes_on) = self.take_answer(attempt, value, moment, journal)
+        {
+            goes_on
+        } else if let Value::Error(text) = value
             && !VERDICTS.iter().any(|verdict| text.starts_with(verdict))
         {
             self.take_error(expected, text, now_ns, journal)
@@ -267,7 +277,7 @@ impl Actor {
                     is_open: true,
                 });
             }
-            Expected::Aside | Expected::Subscribed => {}
+            Expected::Aside | Expected::Subscribed | Expected::Once(_) => {}
             Expected::Placed(id) => journal.place(id, at_ns),
             Expected::Clients => parked(reply).for_each(|id| journal.place(id, at_ns)),
             Expected::Found(id) => journal.end(id, Fate::Done(named(reply)), at_ns),
@@ -378,9 +388,12 @@ impl Expected {
     const fn deed(self) -> Option<DeedId> {
         match self {
             Self::Found(id) | Self::Made(id) | Self::Removed(id) | Self::Verdict(id) => Some(id),
-            Self::Aside | Self::Subscribed | Self::Placed(_) | Self::Clients | Self::Value(_) => {
-                None
-            }
+            Self::Aside
+            | Self::Subscribed
+            | Self::Placed(_)
+            | Self::Clients
+            | Self::Value(_)
+            | Self::Once(_) => None,
         }
     }
 }

@@ -23,6 +23,8 @@ pub struct Journal {
     /// In the order in which they were asked.
     pub(crate) deeds: Vec<Deed>,
     pub(crate) hearings: Vec<Hearing>,
+    /// What repeaters were told of their calls, in that order.
+    pub(crate) told: Vec<super::Told>,
     /// Deeds without a fate.
     pub(crate) open: BTreeSet<DeedId>,
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.

@@ -24,6 +24,8 @@ pub enum Role {
     Contender,
     /// Runs scripts.
     Scripter,
+    /// Repeats exactly-once calls until they are answered.
+    Repeater,
     /// At the end feeds all who wait, empties the queues, and has the last word.
     Closer,
 }
@@ -39,7 +41,7 @@ impl Role {
     /// Those that use locks, sessions and scripts.
     #[must_use]
     pub fn of_locks() -> Vec<Self> {
-        [&[Self::Contender; 6][..], &[Self::Scripter]].concat()
+        [&[Self::Contender; 6][..], &[Self::Scripter], &[Self::Repeater; 2]].concat()
     }
 
     /// Those that use messages and caches.
@@ -101,6 +103,7 @@ impl Actor {
             | Role::Consumer(_)
             | Role::Subscriber
             | Role::Contender
+            | Role::Repeater
             | Role::Scripter => &[],
         };
         commands.iter().for_each(|command| self.ask(command, Expected::Aside));
@@ -134,6 +137,7 @@ impl Actor {
             Role::Hoarder => self.hoard(now_ns, journal),
             Role::Contender => self.contend(now_ns, journal),
             Role::Scripter => self.run_script(now_ns, journal),
+            Role::Repeater => self.repeat(),
             Role::Closer => self.close(now_ns, journal),
         }
     }

@@ -9,6 +9,7 @@ mod grants;
 mod lifetimes;
 mod locks;
 mod messages;
+mod once;
 mod scripts;
 #[cfg(test)]
 mod story;
@@ -32,6 +33,7 @@ use crate::actors::Journal;
 /// | lifetimes | locks and sessions last as long as was asked for, and what is over stays over |
 /// | late duplicates | a request that was repeated and released is not granted again |
 /// | scripts | each happens once and whole, or not at all if it is beyond its budget |
+/// | exactly once | a repeated call has one execution and one answer |
 /// | endless waits | in the end all who wait are served, and all who listen hear |
 ///
 /// # Errors
@@ -52,6 +54,7 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     lifetimes::as_long_as_asked(journal, bound)?;
     duplicates::never_granted(journal)?;
     scripts::whole_or_not_at_all(journal)?;
+    once::one_execution_one_answer(journal)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
 }

@@ -348,6 +348,7 @@ impl World {
         counters.messages_heard = tally.messages;
         counters.invalidations = tally.invalidations;
         counters.listener_dismissed = tally.dismissed;
+        counters.calls_retried = self.actors.journal.retried_calls();
         (counters.grants, counters.fenced) = (tally.grants, tally.fenced);
         (counters.scripts, counters.scripts_undone) = (tally.scripts, tally.scripts_undone);
         let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());

@@ -279,6 +279,8 @@ counters! {
     grants,
     /// Commands that were refused because their token or session was over.
     fenced,
+    /// Exactly-once calls that were answered only when they were sent again.
+    calls_retried,
     /// Scripts that ran to their end.
     scripts,
     /// Scripts that ran out of their budget.
