@@ -221,9 +221,11 @@ impl IntoResponse for Problem {
             };
             headers.insert(WWW_AUTHENTICATE, text(challenge));
         }
-        for (name, value) in self.extras.into_iter().flat_map(|it| it.headers) {
-            headers.insert(name, value);
+        for (name, value) in self.extras.iter().flat_map(|it| &it.headers) {
+            headers.insert(name, value.clone());
         }
+        // For an application that has its own format for errors.
+        response.extensions_mut().insert(self);
         response
     }
 }

@@ -70,16 +70,21 @@ impl GatewayServer {
         };
         let (host, statistics) =
             (Arc::new(Host { certificates, node: OnceLock::new() }), Arc::default());
+        let registry = settings.registry.is_enabled.then(|| {
+            let expires_max = settings.registry.expires_max.as_secs();
+            warlock_registry::router(warlock_registry::Options { expires_max })
+        });
         let options = Options {
             hosts: [settings.gateway.hosts.as_slice(), &settings.advertised_hosts()].concat(),
             origins: settings.gateway.origins.clone(),
+            wordings: Vec::from_iter(registry.is_some().then_some(warlock_registry::WORDING)),
             limits: Limits { connections, ..Limits::DEFAULT },
             statistics: Arc::clone(&statistics),
         };
         let (site, (stage, stages)) = (Arc::clone(&host), watch::channel(Stage::Serving));
         let serve = async move {
             let gateway = Gateway::with_links(Arc::<Host>::clone(&site), links);
-            let router = server::router(gateway, Vec::new());
+            let router = server::router(gateway, Vec::from_iter(registry));
             server::serve(listener, site, router, options, stages).await;
         };
         let thread = std::thread::Builder::new().name("gateway".into());

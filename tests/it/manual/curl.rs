@@ -16,6 +16,13 @@ fn keys_locks_and_commands_work_through_a_kill_of_the_master() {
     await_one_kill(&cluster);
 }
 
+#[test]
+fn a_hyperty_is_registered_and_found_through_a_kill_of_the_master() {
+    let cluster = DevCluster::start(&["--registry.enabled", "true"]);
+    run(&Page::read("docs/using/registry.md"), &cluster);
+    await_one_kill(&cluster);
+}
+
 /// Runs all examples of a page in one shell, which ends at the first command that fails.
 ///
 /// An example that starts with `$ ` must print its other lines. A command goes on after a line that

@@ -156,7 +156,6 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "axum",
             "bytes",
             "jiff",
-            "percent-encoding",
             "serde",
             "serde_json",
             "utoipa",

@@ -84,6 +84,12 @@ impl Caller {
         self.noted(self.pool.eval(script, keys, arguments).await)
     }
 
+    /// Whether it has shown no password, certificate or token.
+    #[must_use]
+    pub fn is_anonymous(&self) -> bool {
+        *self.pool.identity().login == Login::default()
+    }
+
     /// Completes when the caller's token ends, if it has one.
     pub async fn dismissed(&self) -> Problem {
         match &self.token {

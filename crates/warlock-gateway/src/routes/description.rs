@@ -109,6 +109,10 @@ fn complete(api: &mut OpenApi) {
 
 fn add_errors(method: &str, operation: &mut Operation) {
     let responses = &mut operation.responses.responses;
+    if responses.contains_key("default") {
+        // An application has described its own format for errors.
+        return;
+    }
     let may_write = !["GET", "HEAD"].contains(&method);
     for (status, meaning) in COMMON.iter().copied().chain(may_write.then_some(UNKNOWN)) {
         responses.entry(status.to_owned()).or_insert_with(|| Response::new(meaning).into());

@@ -21,7 +21,7 @@ use super::limits::SMALL_BODY;
 use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::sites::Sites;
-use super::{Site, Standing};
+use super::{Site, Standing, Wording};
 use crate::link::Peer;
 use crate::routes::refuse_misplaced_serial;
 
@@ -32,14 +32,15 @@ pub(super) struct Front<S> {
     pub(super) site: Arc<S>,
     router: Router,
     sites: Sites,
+    wordings: Vec<Wording>,
 }
 
 impl<S: Site> Front<S> {
-    pub(super) fn new(site: Arc<S>, router: Router, sites: Sites) -> Self {
+    pub(super) fn new(site: Arc<S>, router: Router, sites: Sites, wordings: Vec<Wording>) -> Self {
         let router = router
             .fallback(async |uri: Uri| Refusal::NoRoute(uri))
             .method_not_allowed_fallback(async |method: Method| Refusal::WrongMethod(method));
-        Self { site, router, sites }
+        Self { site, router, sites, wordings }
     }
 
     pub(super) async fn answer(
@@ -49,6 +50,7 @@ impl<S: Site> Front<S> {
         seat: Arc<Seat>,
     ) -> Response<Outgoing> {
         let has_body = !request.body().is_end_stream();
+        let wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
         let (origin, answer) = match self.sites.judge(&request, peer.is_tls) {
             Ok(Some(origin)) if is_preflight(&request) && seat.refusal.is_none() => {
                 (Some(origin), Ok(preflight(request.headers())))
@@ -67,6 +69,9 @@ impl<S: Site> Front<S> {
             }
             response
         });
+        if let Some(wording) = wording {
+            wording.apply(&mut response);
+        }
         finish(response.headers_mut(), origin);
         let status = response.status();
         seat.count(status.as_u16());

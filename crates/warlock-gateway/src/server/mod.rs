@@ -12,6 +12,7 @@ mod lobby;
 mod refusal;
 mod sites;
 mod stream;
+mod wording;
 
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ use self::front::Front;
 pub use self::limits::Limits;
 use self::lobby::Lobby;
 use self::sites::Sites;
+pub use self::wording::Wording;
 use crate::auth::{self, Gateway};
 use crate::link::CertificateNames;
 use crate::{feeds, routes};
@@ -85,6 +87,8 @@ pub struct Options {
     pub hosts: Vec<String>,
     /// The other origins whose pages may send requests, with the same wildcards.
     pub origins: Vec<String>,
+    /// The applications that have their own format for errors.
+    pub wordings: Vec<Wording>,
     /// The limits on connections and requests.
     pub limits: Limits,
     /// Where it counts.
@@ -117,9 +121,9 @@ pub async fn serve<S: Site>(
     options: Options,
     mut stage: watch::Receiver<Stage>,
 ) {
-    let Options { hosts, origins, limits, statistics } = options;
+    let Options { hosts, origins, wordings, limits, statistics } = options;
     let lobby = Arc::new(Lobby::new(limits, statistics));
-    let front = Arc::new(Front::new(site, router, Sites::new(hosts, origins)));
+    let front = Arc::new(Front::new(site, router, Sites::new(hosts, origins), wordings));
     tokio::select! {
         () = accept(listener, &lobby, &front) => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}

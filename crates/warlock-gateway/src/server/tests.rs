@@ -73,7 +73,13 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (address, statistics) = (listener.local_addr().unwrap(), Arc::default());
         let (hosts, origins) = (Vec::new(), vec!["https://app.test".to_owned()]);
-        let options = Options { hosts, origins, limits, statistics: Arc::clone(&statistics) };
+        let options = Options {
+            hosts,
+            origins,
+            wordings: Vec::new(),
+            limits,
+            statistics: Arc::clone(&statistics),
+        };
         let site = Arc::new(Plain(Mutex::new(Standing::Open)));
         let (stage, stages) = watch::channel(Stage::Serving);
         let task = tokio::spawn(serve(listener, Arc::clone(&site), router, options, stages));

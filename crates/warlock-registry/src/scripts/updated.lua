@@ -1,0 +1,74 @@
+-- Reads the feed from the position that all callers share, and moves that position.
+-- Returns whether changes were missed, whether there are more, and for each record that changed
+-- its id, the record, its status and its kind.
+
+local position_key, feed, receipt_key = KEYS[1], KEYS[2], KEYS[3]
+local count_left, bytes_left = tonumber(ARGV[1]), tonumber(ARGV[2])
+local entries_left, receipt_ms = tonumber(ARGV[3]), ARGV[4]
+
+if redis.call('EXISTS', feed) == 0 then
+  redis.call('FEED.CREATE', feed, 'PREFIX', 'registry:status:', 'VALUES')
+end
+-- A request that is repeated reads the same part of the feed again.
+local receipt = receipt_key and redis.call('GET', receipt_key)
+local start, stop = redis.call('GET', position_key) or '0-0', '+'
+if receipt then
+  start, stop = receipt:match('(.+) (.+)')
+end
+
+local found, kinds, missed = {}, {}, 0
+local function number(id)
+  return tonumber(id:match('%-(%d+)'))
+end
+
+-- Returns false if the entry must wait for the next reply.
+local function take(key, event)
+  if event == 'reset' then
+    missed = 1
+  end
+  if event ~= 'set' and event ~= 'del' and event ~= 'expired' then
+    return true
+  end
+  local kind, id = key:match('^registry:status:(%a+):(.*)')
+  if not id or kinds[id] then
+    -- A reply has one place for a hyperty and a data object with the same id.
+    return kinds[id] == kind
+  end
+  local record, status = unpack(redis.call('MGET', 'registry:' .. kind .. ':' .. id, key))
+  if event == 'set' and record and record:find('^%d+ %d+ 0') then
+    -- The first registration is no change.
+    return true
+  end
+  count_left, bytes_left = count_left - 1, bytes_left - #(record or id)
+  if count_left < 0 or bytes_left < 0 then
+    return false
+  end
+  kinds[id], found[#found + 1] = kind, {id, record, status, kind}
+  return true
+end
+
+local position, more = start, 0
+while more == 0 and position ~= stop do
+  local entries = redis.call('XRANGE', feed, '(' .. position, stop, 'COUNT', 1000)
+  if #entries == 0 then
+    break
+  elseif number(entries[1][1]) ~= number(position) + 1 then
+    missed = 1
+  end
+  for _, entry in ipairs(entries) do
+    entries_left = entries_left - 1
+    if entries_left < 0 or not take(entry[2][2], entry[2][4]) then
+      more = 1
+      break
+    end
+    position = entry[1]
+  end
+end
+
+if not receipt then
+  if receipt_key then
+    redis.call('SET', receipt_key, start .. ' ' .. position, 'PX', receipt_ms)
+  end
+  redis.call('SET', position_key, position)
+end
+return {missed, more, found}
