@@ -9,6 +9,8 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use hyper::Request;
+use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -22,6 +24,7 @@ use super::limits::BUFFER_LENGTH;
 use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::stream::Watched;
+use crate::auth::Visit;
 use crate::link::Peer;
 
 /// The first byte that a TLS client sends.
@@ -61,7 +64,9 @@ async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
     front: Arc<Front<S>>,
 ) {
     let (limits, own) = (*seat.limits(), Arc::clone(&seat));
-    let service = service_fn(move |request| {
+    let visit = Visit::default();
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        request.extensions_mut().insert(visit.clone());
         own.activity().phase = Phase::Running;
         let (front, peer, seat) = (Arc::clone(&front), peer.clone(), Arc::clone(&own));
         async move { Ok::<_, Infallible>(front.answer(request, peer, seat).await) }
