@@ -30,7 +30,7 @@ pub(super) struct Cursor {
 pub(super) enum Page {
     /// The next entries, if any.
     Events(Vec<Event>),
-    /// The position is not in this window.
+    /// The position is gone. The feed now has this window.
     Gone(Window),
 }
 
@@ -72,10 +72,9 @@ impl Cursor {
         };
         let events = self.encode(entries);
         let first = events.as_ref().and_then(|it| it.first());
-        // The floor only rises. If it has not passed the position now, it had not during the read.
         if !first.is_some_and(|it| it.position.follows(position)) {
             let window = Window::read(&self.pool, &self.name).await?;
-            if !window.holds(position) {
+            if first.is_some() || !window.holds(position) {
                 return Ok(Page::Gone(window));
             }
         }

@@ -114,8 +114,12 @@ impl Follower {
             let is_gone = position != Position::OLDEST && position < tail.floor;
             return Ok(is_gone.then(|| self.progress.reset(tail.start)));
         }
-        match &tail.end {
-            Some(problem) if tail.after(position).next().is_none() => Err(problem.clone()),
+        match (tail.after(position).next(), &tail.end) {
+            (None, Some(problem)) => Err(problem.clone()),
+            (Some(next), _) if !next.position.follows(position) => {
+                let last = tail.after(position).last().unwrap_or(next);
+                Ok(Some(self.progress.reset(last.position)))
+            }
             _ => Ok(Some(self.progress.take(tail.after(position), FEED_CHUNK_BYTES))),
         }
     }

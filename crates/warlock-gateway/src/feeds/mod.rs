@@ -96,7 +96,7 @@ async fn follow_feed(
 fn parse_start(text: &str) -> Result<Option<Position>, Problem> {
     match text {
         "$" | "now" => Ok(None),
-        "-" => Ok(Some(Position::OLDEST)),
+        "0" | "-" => Ok(Some(Position::OLDEST)),
         _ => Position::parse(text).map(Some).ok_or_else(|| {
             invalid("Last-Event-ID and after must be the id of an event, or 0 for the oldest one")
         }),

@@ -26,15 +26,14 @@ impl Position {
     /// Before the oldest entry that is left, whichever that is.
     pub(super) const OLDEST: Self = Self { ms: 0, sequence: 0 };
 
-    /// Reads `ms-sequence`, or `ms` as `XREAD` does.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let (ms, sequence) = text.split_once('-').unwrap_or((text, "0"));
+        let (ms, sequence) = text.split_once('-')?;
         Some(Self { ms: ms.parse().ok()?, sequence: sequence.parse().ok()? })
     }
 
     /// Whether its entry is the one after `earlier`. The second numbers of a feed are consecutive.
     pub(super) fn follows(self, earlier: Self) -> bool {
-        self.sequence.checked_sub(1) == Some(earlier.sequence)
+        earlier == Self::OLDEST || self.sequence.checked_sub(1) == Some(earlier.sequence)
     }
 }
 
@@ -61,7 +60,8 @@ impl Window {
         ends.map(|(floor, last)| Self { floor, last }).ok_or_else(|| Problem::unexpected("XINFO"))
     }
 
-    /// Whether all entries after `position` are there. One beyond the end is from another history.
+    /// Whether `position` can be intact. One beyond the end is from another history, and so is one
+    /// that the next entry does not [follow](Position::follows): the cluster was restored.
     pub(super) fn holds(self, position: Position) -> bool {
         position == Position::OLDEST || (self.floor..=self.last).contains(&position)
     }
