@@ -1,6 +1,8 @@
 //! The HTTP API and its applications, with real nodes.
 
 mod description;
+mod feeds;
+mod logins;
 mod registry;
 mod routes;
 mod server;

@@ -5,6 +5,8 @@ mod gates;
 mod gateway;
 mod header;
 mod routes;
+#[cfg(test)]
+mod tests;
 mod tokens;
 
 pub use caller::{Caller, Visit};

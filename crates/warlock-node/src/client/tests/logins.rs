@@ -1,5 +1,6 @@
 //! Logging in, and verdicts on a node whose users may be out of date.
 
+mod gateway;
 mod guessing;
 mod opening;
 mod origins;

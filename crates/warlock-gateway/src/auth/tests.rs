@@ -1,0 +1,125 @@
+//! What the node is asked before a request has its caller.
+
+use std::io;
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::Request;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::task::yield_now;
+
+use super::*;
+use crate::limits::{CREDENTIAL_BYTES_MAX, LOGINS_PER_ADDRESS_MAX, LOGINS_PER_NAME_MAX};
+use crate::link::{Node, Peer};
+use crate::problem::Problem;
+
+const HERE: &str = "[::ffff:127.0.0.1]:1";
+
+/// A node that accepts every password but withholds its verdict on `guess`, and notes greetings.
+#[derive(Default)]
+struct Doorman(Arc<Mutex<Vec<String>>>);
+
+impl Node for Doorman {
+    fn connect(&self, _: &Peer) -> io::Result<UnixStream> {
+        let ((near, far), greetings) = (UnixStream::pair()?, Arc::clone(&self.0));
+        far.set_nonblocking(true)?;
+        let mut far = tokio::net::UnixStream::from_std(far)?;
+        tokio::spawn(async move {
+            let mut bytes = Vec::with_capacity(2 * CREDENTIAL_BYTES_MAX);
+            far.read_buf(&mut bytes).await.unwrap();
+            let text = String::from_utf8(bytes).unwrap();
+            // Only the words after `HELLO 3 IDENTIFY name` are kept.
+            greetings.lock().push(Vec::from_iter(text.lines().skip(10).step_by(2)).join(" "));
+            if !text.contains("guess") {
+                far.write_all(b"%2\r\n+user\r\n+u\r\n+stamp\r\n+2.0\r\n").await.unwrap();
+            }
+            _ = far.read(&mut [0]).await;
+        });
+        Ok(near)
+    }
+}
+
+fn gateway() -> (Gateway, Arc<Mutex<Vec<String>>>) {
+    let node = Doorman::default();
+    let greetings = Arc::clone(&node.0);
+    (Gateway::new(Arc::new(node)), greetings)
+}
+
+fn basic(pair: &str) -> String {
+    format!("Basic {}", STANDARD.encode(pair))
+}
+
+async fn call(
+    gateway: &Gateway,
+    address: &str,
+    visit: &Visit,
+    header: &str,
+) -> Result<Caller, Problem> {
+    let peer =
+        Peer { address: address.parse().expect("an address"), is_tls: false, certificate: None };
+    let request = Request::get("/").header("authorization", header).extension(peer);
+    let request = request.extension(visit.clone()).body(()).expect("a request");
+    Caller::from_request_parts(&mut request.into_parts().0, gateway).await
+}
+
+#[tokio::test]
+async fn each_http_connection_has_its_password_judged_once_and_then_shares_a_pool() {
+    let ((gateway, greetings), [first, second]) = (gateway(), <[Visit; 2]>::default());
+    let mut callers = Vec::new();
+    for (visit, pair) in [(&first, "a:b:c"), (&first, "a:b:c"), (&second, "a:b:c"), (&first, ":d")]
+    {
+        callers.push(call(&gateway, HERE, visit, &basic(pair)).await.unwrap());
+    }
+    assert!(Arc::ptr_eq(callers[0].pool(), callers[2].pool()));
+    assert!(!Arc::ptr_eq(callers[0].pool(), callers[3].pool()));
+    callers[0].pool().user().await.unwrap();
+    assert_eq!(
+        *greetings.lock(),
+        ["AUTH a b:c", "AUTH a b:c", "AUTH default d", "AUTH a b:c AGAIN"]
+    );
+    assert!(!format!("{:?}", callers[0].pool().identity()).contains("98"), "`b` as a byte");
+}
+
+#[tokio::test]
+async fn a_header_that_cannot_be_used_never_acts_as_user_0() {
+    let ((gateway, greetings), visit) = (gateway(), Visit::default());
+    let long = |length: usize| basic(&format!("a:{}", "x".repeat(length - 1)));
+    for (address, header, code) in [
+        ("10.0.0.1:1", basic("a:b"), "tls-required"),
+        ("10.0.0.1:1", "Bearer x".to_owned(), "tls-required"),
+        (HERE, "bearer  x".to_owned(), "invalid-token"),
+        (HERE, String::new(), "NOAUTH"),
+        (HERE, "Digest x".to_owned(), "NOAUTH"),
+        (HERE, "Basic !".to_owned(), "NOAUTH"),
+        (HERE, basic("no colon"), "NOAUTH"),
+        (HERE, long(CREDENTIAL_BYTES_MAX + 1), "WRONGPASS"),
+    ] {
+        assert_eq!(call(&gateway, address, &visit, &header).await.unwrap_err().code(), code);
+    }
+    assert!(greetings.lock().is_empty());
+    call(&gateway, HERE, &visit, &long(CREDENTIAL_BYTES_MAX)).await.unwrap();
+}
+
+#[tokio::test]
+async fn guesses_take_few_connections_and_hold_up_only_their_address() {
+    let (gateway, greetings) = gateway();
+    let guess = |name: String| {
+        let (gateway, header) = (gateway.clone(), basic(&format!("{name}:guess")));
+        tokio::spawn(async move { call(&gateway, HERE, &Visit::default(), &header).await });
+    };
+    let guesses = || greetings.lock().iter().filter(|it| it.ends_with("guess")).count();
+    for (names, other, most) in
+        [(1, HERE, LOGINS_PER_NAME_MAX), (100, "127.0.0.2:1", LOGINS_PER_ADDRESS_MAX)]
+    {
+        (0..200).for_each(|number| guess((number % names).to_string()));
+        while guesses() < most {
+            yield_now().await;
+        }
+        call(&gateway, other, &Visit::default(), &basic("other:right")).await.unwrap();
+        assert_eq!(guesses(), most);
+    }
+}

@@ -1,0 +1,148 @@
+//! Passwords, certificates, tokens and tickets (G3), and the connections behind them (G1).
+
+use serde_json::json;
+use warlock_tests::{Client, Cluster, Http, Node, Secured, eventually};
+
+const KEY: &str = "/v1/keys/app:k";
+
+/// Turns `default` off, and returns the administrator's connection.
+pub(super) fn close(node: &Node) -> Client {
+    let mut admin = node.connect();
+    admin.ok(&["ACL", "SETUSER", "admin", "on", ">root", "~*", "&*", "+@all"]);
+    admin.ok(&["AUTH", "admin", "root"]);
+    admin.ok(&["ACL", "SETUSER", "default", "off"]);
+    add_app(&mut admin);
+    admin
+}
+
+pub(super) fn add_app(admin: &mut Client) {
+    admin.ok(&["ACL", "SETUSER", "app", "reset", "on", ">secret", "~app:*", "+@all"]);
+}
+
+/// The `Authorization` header with a new token.
+#[track_caller]
+pub(super) fn token(http: &mut Http, query: &str) -> String {
+    let reply = http.request("POST", &format!("/v1/login{query}"), &[], b"");
+    format!("Bearer {}", reply.assert_status(200).json()["token"].as_str().expect("a token"))
+}
+
+pub(super) fn app(node: &Node) -> Http {
+    node.gateway().with_login("app", "secret")
+}
+
+pub(super) fn bearer(node: &Node, token: &str) -> Http {
+    node.gateway().with_header("Authorization", token)
+}
+
+#[track_caller]
+fn put(http: &mut Http) -> u16 {
+    http.request("PUT", KEY, &[], b"v").status
+}
+
+#[test]
+fn a_password_and_its_tokens_stop_working_with_the_user() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let (node, mut anonymous) = (cluster.node(1), cluster.node(1).gateway());
+    assert!(put(&mut anonymous) < 300);
+    let mut admin = close(node);
+    assert_eq!(put(&mut anonymous), 401);
+    let refusal = node.gateway().with_login("app", "wrong").get(KEY);
+    refusal.assert_problem(401, "WRONGPASS");
+    assert!(refusal.header("www-authenticate").unwrap().starts_with("Basic "));
+    app(node).get("/v1/keys/other").assert_problem(403, "NOPERM");
+
+    for change in ["SETUSER app resetpass >other", "SETUSER app off", "DELUSER app"] {
+        let mut basic = app(node);
+        let [mut busy, mut idle] = [(); 2].map(|()| bearer(node, &token(&mut basic, "")));
+        assert!(put(&mut basic) < 300 && put(&mut busy) < 300);
+        admin.ok(&Vec::from_iter(["ACL"].into_iter().chain(change.split(' '))));
+        assert_eq!((put(&mut basic), put(&mut busy)), (401, 401), "{change}");
+        basic.get(KEY).assert_problem(401, "WRONGPASS");
+        if change.contains("resetpass") {
+            idle.get(KEY).assert_problem(401, "invalid-token");
+        }
+        add_app(&mut admin);
+        assert_eq!(basic.get(KEY).text(), "v");
+        busy.get(KEY).assert_problem(401, "invalid-token");
+        idle.get(KEY).assert_problem(401, "invalid-token");
+    }
+    let log = node.log_text();
+    assert!(!log.contains("secret") && !log.contains("warlock-token"), "{log}");
+}
+
+#[test]
+fn a_token_expires_can_be_ended_and_gets_no_other() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let node = cluster.node(1);
+    close(node);
+    let mut brief = bearer(node, &token(&mut app(node), "?ttl=1s"));
+    let login = json!({"user": "app", "password": "secret"});
+    let reply = node.gateway().json("POST", "/v1/login", &login).assert_status(200).json();
+    assert_eq!((&reply["user"], &reply["expires_in"]), (&json!("app"), &json!(3600)));
+    let mut http = bearer(node, &format!("Bearer {}", reply["token"].as_str().unwrap()));
+    assert!(put(&mut http) < 300);
+    http.request("POST", "/v1/login", &[], b"").assert_problem(401, "NOAUTH");
+    http.request("DELETE", "/v1/login", &[], b"").assert_status(204);
+    http.get(KEY).assert_problem(401, "invalid-token");
+    token(&mut app(node), "?ttl=24h");
+    app(node)
+        .request("POST", "/v1/login?ttl=86401", &[], b"")
+        .assert_problem(400, "invalid-request");
+    eventually("the token expires", || match brief.get(KEY) {
+        response if response.status == 401 => Ok(()),
+        response => Err(format!("{response:?}")),
+    });
+}
+
+#[test]
+fn a_certificate_gets_a_token_that_never_becomes_another_user() {
+    let secured = Secured::new(Cluster::builder().nodes(1).with_gateway().start());
+    secured.exec("ACL SETUSER app on ~app:* +@all");
+    secured.exec("CONFIG SET tls-auth-clients-user CN");
+    let identity = secured.done(&["cert", "issue", "app"]);
+    let token = token(&mut secured.gateway(1, Some(&identity)), "");
+    let mut http = secured.gateway(1, None).with_header("Authorization", &token);
+    assert!(put(&mut http) < 300);
+    secured.exec("ACL SETUSER default on nopass ~* +@all");
+    secured.exec("CONFIG SET tls-auth-clients-user off");
+    http.get(KEY).assert_problem(401, "invalid-token");
+}
+
+#[test]
+fn guesses_are_counted_by_the_node_and_logged_in_clients_go_on() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let node = cluster.node(1);
+    let (mut admin, mut basic) = (close(node), app(node));
+    let mut holder = bearer(node, &token(&mut basic, ""));
+    assert!(put(&mut basic) < 300);
+    let guess = |number: u32| node.gateway().with_login("app", &number.to_string());
+    (0..10).for_each(|number| guess(number).get(KEY).assert_problem(401, "WRONGPASS"));
+    let mut waiting: Vec<_> = (10..60).map(guess).collect();
+    waiting.iter_mut().for_each(|it| it.send("GET", KEY, &[], b"").unwrap());
+    // Both need a new connection to the node for this.
+    assert_eq!((basic.get(KEY).text(), holder.get(KEY).text()), ("v".into(), "v".into()));
+    node.gateway().with_login("admin", "root").get(KEY).assert_status(200);
+    assert!(admin.text(&["ACL", "LOG"]).contains("addr=127.0.0.1:"));
+    // One verdict a second does not reach them all.
+    let refused = waiting.iter_mut().map(|it| it.receive().unwrap()).find(|it| it.status != 401);
+    refused.unwrap().assert_problem(429, "too-many-logins");
+}
+
+#[test]
+fn closed_connections_and_oversized_commands_cost_no_other_request() {
+    let builder = Cluster::builder().nodes(1).with_gateway();
+    let cluster = builder.set("client.request_bytes_max", "32768").start();
+    let (node, mut admin) = (cluster.node(1), cluster.node(1).connect());
+    let mut http = node.gateway();
+    for _ in 0..20 {
+        assert!(put(&mut http) < 300 && http.get(KEY).status == 200);
+        assert_ne!(admin.text(&["CLIENT", "KILL", "LIB-NAME", "warlock-gateway"]), "0");
+    }
+    for length in [40_000, 400_000].repeat(5) {
+        let mut large = node.gateway();
+        large.send("PUT", "/v1/keys/large", &[], &vec![b'x'; length]).unwrap();
+        assert!(put(&mut http) < 300);
+        large.receive().unwrap().assert_problem(413, "command-too-large");
+    }
+    assert_eq!(admin.text(&["EXISTS", "large"]), "0");
+}
