@@ -123,3 +123,11 @@ async fn guesses_take_few_connections_and_hold_up_only_their_address() {
         assert_eq!(guesses(), most);
     }
 }
+
+#[tokio::test]
+async fn waits_lock_no_login_out() {
+    let ((gateway, _), header) = (gateway(), basic("a:b"));
+    let caller = call(&gateway, HERE, &Visit::default(), &header).await.unwrap();
+    let _waits = Vec::from_iter(std::iter::from_fn(|| caller.pool().exclusive().ok()));
+    call(&gateway, HERE, &Visit::default(), &header).await.unwrap();
+}

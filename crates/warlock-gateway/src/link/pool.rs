@@ -31,6 +31,8 @@ pub(crate) struct Links {
     most: usize,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Semaphore>,
+    /// For checks of passwords while there is no exclusive place, so that waits lock nobody out.
+    login_places: Arc<Semaphore>,
     queued_bytes: Arc<Semaphore>,
     /// Closes the connection that has been idle for the longest time.
     eviction: Notify,
@@ -61,6 +63,7 @@ impl Links {
             most,
             places: Arc::new(Semaphore::new(most)),
             exclusive_places: Arc::new(Semaphore::new(exclusive(most))),
+            login_places: Arc::new(Semaphore::new(most.div_ceil(16))),
             queued_bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
             eviction: Notify::new(),
         }
@@ -77,7 +80,10 @@ impl Links {
 
     /// Has the node judge a login as it judges that of any new client, throttling included (A8).
     pub(crate) async fn verify(&self, identity: &Identity, peer: &Peer) -> Result<User, Problem> {
-        let _place = self.exclusive_place()?;
+        let _place = match self.exclusive_place() {
+            Ok(place) => Some(place),
+            Err(_) => Arc::clone(&self.login_places).acquire_owned().await.ok(),
+        };
         Ok(self.open(identity, peer.address.port(), false).await?.1)
     }
 
@@ -136,9 +142,7 @@ impl Links {
 
     fn exclusive_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let place = Arc::clone(&self.exclusive_places).try_acquire_owned();
-        place.map_err(|_| {
-            Problem::busy(exclusive(self.most), "waits, feeds, logins and long commands")
-        })
+        place.map_err(|_| Problem::busy(exclusive(self.most), "waits, feeds and long commands"))
     }
 }
 
@@ -199,7 +203,6 @@ impl Pool {
 
     /// Who the node now takes the identity for.
     pub(crate) async fn user(&self) -> Result<User, Problem> {
-        let _place = self.links.exclusive_place()?;
         Ok(self.links.open(&self.identity, self.port, true).await?.1)
     }
 

@@ -37,9 +37,13 @@ impl Node for Door {
 
 impl Stage {
     fn new() -> Self {
+        Self::with_links(400)
+    }
+
+    fn with_links(most: usize) -> Self {
         let (tx, arrivals) = unbounded_channel();
         let peer = Peer { address: ([127, 0, 0, 1], 1).into(), is_tls: false, certificate: None };
-        let links = Arc::new(Links::new(Arc::new(Door(tx)), 400));
+        let links = Arc::new(Links::new(Arc::new(Door(tx)), most));
         Self { pool: links.pool(Identity::new(&peer, Arc::default()), &peer), arrivals }
     }
 
@@ -201,4 +205,22 @@ async fn waits_are_limited_and_a_dropped_one_closes_its_connection() {
     wait.abort();
     assert_eq!(end.0.read(&mut [0]).await.unwrap(), 0);
     assert!(stage.pool.exclusive().is_ok());
+}
+
+#[tokio::test]
+async fn an_idle_connection_makes_room_and_a_busy_one_does_not() {
+    let mut stage = Stage::with_links(1);
+    let read = stage.call(Access::Read, "GET a");
+    let mut reads = stage.accept().await;
+    reads.expect("GET a").await;
+    let refused = problem(stage.call(Access::Write, "INCR a")).await;
+    assert_eq!(refused, (503, "gateway-busy".to_owned()));
+    reads.say(":1\r\n").await;
+    assert_eq!(number(read).await, 1);
+    let write = stage.call(Access::Write, "INCR a");
+    let mut writes = stage.accept().await;
+    assert_eq!(reads.0.read(&mut [0]).await.unwrap(), 0);
+    writes.expect("INCR a").await;
+    writes.say(":2\r\n").await;
+    assert_eq!(number(write).await, 2);
 }
