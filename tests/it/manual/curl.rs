@@ -23,6 +23,18 @@ fn a_hyperty_is_registered_and_found_through_a_kill_of_the_master() {
     await_one_kill(&cluster);
 }
 
+#[test]
+fn a_feed_is_followed_through_a_kill_of_the_master() {
+    let cluster = DevCluster::start(&[]);
+    run(&Page::read("docs/using/http-feeds.md"), &cluster);
+    await_one_kill(&cluster);
+}
+
+#[test]
+fn passwords_tokens_and_tickets_log_in() {
+    run(&Page::read("docs/using/http-logins.md"), &DevCluster::start(&["--nodes", "1"]));
+}
+
 /// Runs all examples of a page in one shell, which ends at the first command that fails.
 ///
 /// An example that starts with `$ ` must print its other lines. A command goes on after a line that
