@@ -145,8 +145,9 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("function", "`KILL` has nothing to stop, because a script ends when its budget runs out."),
     (
         "hello",
-        "With `IDENTIFY library`, it sets the library name and also returns `node`, `cluster_id` \
-         and `user`.",
+        "With `IDENTIFY library`, it sets the library name and also returns `node`, `cluster_id`, \
+         `user`, the membership's number as `view`, and `voters`: their client addresses by node \
+         ID, or none under `client.role = \"master\"`.",
     ),
     (
         "hexpire",

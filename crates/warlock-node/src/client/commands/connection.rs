@@ -8,6 +8,8 @@ use super::client::parse_name;
 use super::login::log_in;
 use super::row::{Row, command};
 use super::server::module_list;
+use crate::api::status::Role;
+use crate::client::front::Pose;
 use crate::client::front::registry::Marks;
 use crate::client::state::login::Bar;
 use crate::client::state::{ReadLevel, Replies};
@@ -121,7 +123,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     }
     call.connection.protocol = protocol;
     call.reply.set_protocol(protocol);
-    call.reply.map(if library.is_some() { 10 } else { 7 } + usize::from(is_gateway));
+    call.reply.map(if library.is_some() { 12 } else { 7 } + usize::from(is_gateway));
     if is_gateway {
         call.reply.bulk(b"stamp");
         call.reply.bulk(call.connection.login.stamp().as_bytes());
@@ -143,8 +145,8 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     module_list(call)
 }
 
-/// Three more fields of `HELLO`. A client needs them to keep to one cluster, and its user may lack
-/// the right to `WARLOCK MEMBERSHIP`.
+/// Five more fields of `HELLO`. A client needs them to keep to one cluster and to find its other
+/// nodes, and its user may lack the right to `WARLOCK`.
 fn identify(call: &mut Call<'_>) {
     let (shared, reply) = (&call.node.shared, &mut call.reply);
     reply.bulk(b"node");
@@ -156,6 +158,18 @@ fn identify(call: &mut Call<'_>) {
     }
     reply.bulk(b"user");
     reply.bulk(call.connection.login.name().as_bytes());
+    let status = call.node.status();
+    reply.bulk(b"view");
+    reply.integer(integer(status.view));
+    // Behind a load balancer, clients keep to the address that they were given.
+    let is_direct = call.node.front.identity.pose != Pose::Master;
+    let voters = status.nodes.iter().filter(|it| is_direct && it.role != Role::Observer);
+    reply.bulk(b"voters");
+    reply.map(voters.clone().count());
+    for voter in voters {
+        reply.integer(voter.id.into());
+        reply.bulk(voter.addr.as_bytes());
+    }
 }
 
 fn quit(call: &mut Call<'_>) -> Outcome {

@@ -387,3 +387,17 @@ fn a_request_that_also_changes_the_cluster_reaches_the_other_nodes_too() {
     };
     assert_eq!(**query, Query::Configure(pairs));
 }
+
+#[test]
+fn hello_names_the_voters_unless_clients_come_through_a_balancer() {
+    let mut desk = Desk::new();
+    let node = |(id, role)| NodeStatus { role, addr: format!("h:{id}"), ..node_status(id) };
+    let nodes = [(1, Role::Master), (2, Role::Observer), (3, Role::Follower)].map(node).into();
+    *desk.turn.shared.status.lock() = Arc::new(Status { nodes, ..status() });
+    desk.receive("HELLO 3 IDENTIFY mine\r\n");
+    let named = "view\r\n:1\r\n$6\r\nvoters\r\n%2\r\n:1\r\n$3\r\nh:1\r\n:3\r\n$3\r\nh:3\r\n";
+    assert!(desk.replies().contains(named));
+    Arc::get_mut(&mut desk.turn.front).unwrap().identity.pose = Pose::Master;
+    desk.receive("HELLO 3 IDENTIFY mine\r\n");
+    assert!(desk.replies().contains("voters\r\n%0\r\n"));
+}
