@@ -1,6 +1,5 @@
 //! The client: picks a node, calls, and moves on to another node when that is safe.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +10,15 @@ use warlock_resp::Value;
 
 use crate::clock;
 use crate::command::Command;
-use crate::connection::{Connection, Expected};
-use crate::error::{ConnectFailure, Error, is_denial};
+use crate::connection::Expected;
+use crate::error::Error;
 use crate::identity::{Admission, Identity};
-use crate::link::{Link, Listener};
+use crate::link::Listener;
 use crate::login::Login;
-use crate::login::address::Address;
 use crate::login::credentials::{Credentials, CredentialsError};
+use crate::once::Lanes;
 use crate::options::Options;
+use crate::place::{Dialer, Place, Route, Seat};
 use crate::reply::FromValue;
 
 /// Commands that change the shared connection. Some also get no reply, or several.
@@ -42,31 +42,19 @@ const CONNECTION_COMMANDS: &[&[&str]] = &[
 /// A handle to a Warlock cluster. Clones share one connection.
 ///
 /// Connects on the first call, to the first node that answers, and stays there as long as that
-/// node serves. Afterwards it uses only nodes of the same cluster. Must be used inside a tokio
-/// runtime with I/O and time.
+/// node serves. Afterwards it uses only nodes of the same cluster, including those that it
+/// [learns of](Self::with_discovery). Must be used inside a tokio runtime with I/O and time.
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
 }
 
 struct Shared {
-    options: Options,
-    /// Or the mistake in the addresses.
-    route: Result<Route, &'static str>,
-    expected: Expected,
+    dialer: Arc<Dialer>,
     place: Mutex<Place>,
     /// How long [`Client::repeat`] waits for one node.
     patience: Duration,
-    /// The channel that each connection subscribes to, and its listener.
-    subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
-}
-
-/// Where and how connections are made.
-#[derive(Clone)]
-struct Route {
-    /// The `host:port` or the socket of each address.
-    nodes: Vec<String>,
-    login: Login,
+    lanes: Lanes,
 }
 
 /// What came of a command that was repeated until it had an answer.
@@ -78,33 +66,6 @@ pub(crate) struct Repeated {
     pub(crate) was_unknown: bool,
 }
 
-/// Where calls go at present.
-#[derive(Default)]
-struct Place {
-    link: Option<(Link, Admission)>,
-    /// Why nodes could not be used since the last connection was made, by their index.
-    failures: BTreeMap<usize, ConnectFailure>,
-    /// Index of the node to try first when a connection is needed.
-    next: usize,
-    /// Number of connections made so far.
-    connections: u64,
-}
-
-impl Route {
-    fn new(options: &Options, login: Login) -> Result<Self, &'static str> {
-        let addresses = options.addresses.iter().map(|text| match Address::parse(text) {
-            // What holds no login is left to the resolver, so that the other nodes are still tried.
-            Err(_) if !text.contains(['@', '/']) => {
-                Ok(Address { node: text.clone(), ..Address::default() })
-            }
-            parsed => parsed,
-        });
-        let addresses = addresses.collect::<Result<Vec<_>, _>>()?;
-        let login = login.at(&addresses)?;
-        Ok(Self { nodes: addresses.into_iter().map(|it| it.node).collect(), login })
-    }
-}
-
 impl Client {
     /// A client that has not connected yet. If a URL has a mistake, every call fails with
     /// [`Error::Usage`].
@@ -113,7 +74,7 @@ impl Client {
     /// If the options have no address.
     #[must_use]
     pub fn new(options: Options) -> Self {
-        Self::with_login(options, Login::default())
+        Self::with_login(options, Login::default()).with_discovery(true)
     }
 
     /// A client that logs in with `credentials` on every connection. A user or a password in an
@@ -140,26 +101,43 @@ impl Client {
     ) -> Result<Self, CredentialsError> {
         let route = Login::new(credentials).and_then(|login| Route::new(&options, login));
         let route = route.map_err(|mistake| CredentialsError::Invalid(mistake.to_owned()))?;
-        Ok(Self::expecting(options, Ok(route), Expected::default()))
+        Ok(Self::of_route(options, Ok(route)).with_discovery(true))
     }
 
-    /// For Warlock's own programs; see `internal`.
+    /// For Warlock's own programs; see `internal`. It uses only the given addresses.
     #[doc(hidden)]
     #[must_use]
     pub fn with_login(options: Options, login: Login) -> Self {
         let route = Route::new(&options, login);
-        Self::expecting(options, route, Expected::default())
+        Self::of_route(options, route)
+    }
+
+    /// A client like this one, with a connection of its own, that does or does not learn the
+    /// addresses of the cluster's voters. A new client does.
+    ///
+    /// It asks the node that it is connected to, at once and then every two seconds. When that node
+    /// fails, the learned addresses are tried along with the given ones, under the same login and
+    /// TLS. One that cannot be reached delays the others by 50 ms.
+    ///
+    /// Nothing is learned over a Unix socket, from a node with `client.role = "master"`, or from
+    /// release 0.1.0. A password that was given for a loopback address is sent to other machines
+    /// only under TLS.
+    #[must_use]
+    pub fn with_discovery(self, is_on: bool) -> Self {
+        Self::of_dialer(Dialer { members: is_on.then(Arc::default), ..self.dialer() })
     }
 
     /// A client with other options and a connection of its own, which belongs to the same cluster
-    /// as this one and has its login and TLS. Use it for addresses that a node has named.
+    /// as this one and has its login and TLS. Use it for addresses that a node has named. If the
+    /// addresses differ from those of this client, it uses no others.
     ///
     /// # Panics
     /// If the options have no address.
     #[must_use]
     pub fn with_options(&self, options: Options) -> Self {
-        let home = Arc::clone(&self.shared.expected.home);
-        self.derive(options, Expected { home, node: None })
+        let own = &self.shared.dialer;
+        let members = own.members.clone().filter(|_| options.addresses == own.options.addresses);
+        Self::of_dialer(Dialer { members, ..self.derive(options, None) })
     }
 
     /// A client that uses only the node that answers this one now, also after that node restarts.
@@ -173,26 +151,42 @@ impl Client {
             let place = self.shared.place.lock().await;
             // A node that denies this command has answered too.
             reply.map(drop).or_else(|error| {
-                if error.is_denied() && place.link.is_some() { Ok(()) } else { Err(error) }
+                if error.is_denied() && place.seat.is_some() { Ok(()) } else { Err(error) }
             })?;
             // Another caller may have moved the client on since the reply.
-            let Some((_, admission)) = place.link else { continue };
-            let addresses = vec![self.options().addresses[place.next].clone()];
-            let expected = Expected { node: admission.node(), ..self.shared.expected.clone() };
-            return Ok(self.derive(Options { addresses, ..self.options().clone() }, expected));
+            let Some(Seat { admission, address, .. }) = &place.seat else { continue };
+            let options =
+                Options { addresses: vec![address.to_string()], ..self.options().clone() };
+            return Ok(Self::of_dialer(self.derive(options, admission.node())));
         }
     }
 
-    fn derive(&self, options: Options, expected: Expected) -> Self {
-        let route = self.shared.route.clone().and_then(|own| Route::new(&options, own.login));
-        Self::expecting(options, route, expected)
+    /// How to reach this cluster at the addresses of `options`, and at no others.
+    fn derive(&self, options: Options, node: Option<u64>) -> Dialer {
+        let Dialer { route, expected, .. } = self.dialer();
+        let route = route.and_then(|own| Route::new(&options, own.login));
+        let expected = Expected { node, ..expected };
+        Dialer { options, route, expected, members: None, subscription: None }
     }
 
-    fn expecting(options: Options, route: Result<Route, &'static str>, expected: Expected) -> Self {
-        assert!(!options.addresses.is_empty(), "a client needs the address of a node");
-        let (place, patience) = (Mutex::default(), options.call_timeout / 2);
-        let shared = Shared { options, route, expected, place, patience, subscription: None };
-        Self { shared: Arc::new(shared) }
+    fn dialer(&self) -> Dialer {
+        Dialer::clone(&self.shared.dialer)
+    }
+
+    fn of_route(options: Options, route: Result<Route, &'static str>) -> Self {
+        let expected = Expected::default();
+        Self::of_dialer(Dialer { options, route, expected, members: None, subscription: None })
+    }
+
+    fn of_dialer(dialer: Dialer) -> Self {
+        let patience = dialer.options.call_timeout / 2;
+        Self::of_parts(dialer, Place::default(), patience)
+    }
+
+    fn of_parts(dialer: Dialer, place: Place, patience: Duration) -> Self {
+        assert!(!dialer.options.addresses.is_empty(), "a client needs the address of a node");
+        let (dialer, place) = (Arc::new(dialer), Mutex::new(place));
+        Self { shared: Arc::new(Shared { dialer, place, patience, lanes: Lanes::new() }) }
     }
 
     /// A client of the same nodes with a connection of its own, which listens on `channel` and
@@ -203,16 +197,32 @@ impl Client {
         listener: Arc<dyn Listener>,
         patience: Duration,
     ) -> Self {
-        let mut options = self.options().clone();
+        let mut dialer = self.dialer();
         let patience = patience.min(self.shared.patience);
-        options.connect_timeout = options.connect_timeout.min(patience / 2);
-        options.backoff_max = options.backoff_max.min(patience / 4);
-        let next = self.shared.place.try_lock().map_or(0, |place| place.next);
-        let place = Mutex::new(Place { next, ..Place::default() });
-        let subscription = Some((channel.to_vec(), listener));
-        let (route, expected) = (self.shared.route.clone(), self.shared.expected.clone());
-        let shared = Shared { options, route, expected, place, patience, subscription };
-        Self { shared: Arc::new(shared) }
+        dialer.options.connect_timeout = dialer.options.connect_timeout.min(patience / 2);
+        dialer.options.backoff_max = dialer.options.backoff_max.min(patience / 4);
+        dialer.subscription = Some((channel.to_vec(), listener));
+        Self::of_parts(dialer, self.place_beside(), patience)
+    }
+
+    /// A client like this one with a connection of its own, for commands that block.
+    pub(crate) fn apart(&self) -> Self {
+        Self::of_parts(self.dialer(), self.place_beside(), self.shared.patience)
+    }
+
+    fn place_beside(&self) -> Place {
+        self.shared.place.try_lock().map(|place| place.beside()).unwrap_or_default()
+    }
+
+    pub(crate) fn lanes(&self) -> &Lanes {
+        &self.shared.lanes
+    }
+
+    /// The nodes that the client tries at present, as `host:port` or as the path of a socket: the
+    /// given ones, and then those that it has [learned of](Self::with_discovery).
+    #[must_use]
+    pub fn addresses(&self) -> Vec<String> {
+        self.shared.dialer.nodes()
     }
 
     /// Connects and logs in, which needs no right. Returns the cluster that the client belongs to;
@@ -223,13 +233,13 @@ impl Client {
     pub async fn identify(&self) -> Result<Option<Identity>, Error> {
         let (hello, timeout) = ([Command::new("HELLO").arg("3")], self.options().call_timeout);
         self.execute(&hello, timeout).await.into_iter().try_for_each(|reply| reply.map(drop))?;
-        Ok(self.shared.expected.home.identity())
+        Ok(self.shared.dialer.expected.home.identity())
     }
 
     /// The options this client was made with.
     #[must_use]
     pub fn options(&self) -> &Options {
-        &self.shared.options
+        &self.shared.dialer.options
     }
 
     /// Executes a command within the call timeout of the options.
@@ -237,7 +247,7 @@ impl Client {
     /// # Errors
     /// See [`Error`]: every kind says whether the command may have been executed.
     pub async fn call(&self, command: &Command) -> Result<Value, Error> {
-        self.call_within(command, self.shared.options.call_timeout).await
+        self.call_within(command, self.options().call_timeout).await
     }
 
     /// As [`call`](Self::call), with the reply as a `T`.
@@ -263,7 +273,7 @@ impl Client {
     /// Commands of other callers may be executed between them. They are retried on another node
     /// only if none of them was executed, so that their order never changes.
     pub async fn pipeline(&self, commands: &[Command]) -> Vec<Result<Value, Error>> {
-        self.pipeline_within(commands, self.shared.options.call_timeout).await
+        self.pipeline_within(commands, self.options().call_timeout).await
     }
 
     /// As [`pipeline`](Self::pipeline), within `timeout`.
@@ -285,7 +295,7 @@ impl Client {
     /// Tries until a command was executed or may have been, or `timeout` has passed.
     async fn execute(&self, commands: &[Command], timeout: Duration) -> Vec<Result<Value, Error>> {
         let deadline = Instant::now() + timeout;
-        let mut wait = self.shared.options.backoff_min;
+        let mut wait = self.options().backoff_min;
         let mut earlier = None;
         loop {
             let began = Instant::now();
@@ -302,7 +312,7 @@ impl Client {
                 return results;
             }
             sleep(pause).await;
-            wait = (wait * 2).min(self.shared.options.backoff_max);
+            wait = (wait * 2).min(self.options().backoff_max);
             earlier = Some(results);
         }
     }
@@ -310,13 +320,40 @@ impl Client {
     /// Executes a command that does no harm twice, on one node after the other, until one answers
     /// or the call timeout has passed.
     pub(crate) async fn repeat(&self, command: &Command) -> Repeated {
-        let Shared { options, patience, .. } = &*self.shared;
-        let deadline = Instant::now() + options.call_timeout;
+        self.repeat_until(command, Instant::now() + self.options().call_timeout).await
+    }
+
+    pub(crate) async fn repeat_until(&self, command: &Command, deadline: Instant) -> Repeated {
+        let attempt = |timeout| self.call_within(command, timeout);
+        self.repeat_with(attempt, deadline).await
+    }
+
+    /// Repeats commands that change nothing until all are answered, and returns their replies. They
+    /// may block for `wait`.
+    pub(crate) async fn read(
+        &self,
+        commands: &[Command],
+        wait: Duration,
+    ) -> Result<Vec<Value>, Error> {
+        let attempt = |timeout| async move {
+            let results = self.pipeline_within(commands, timeout + wait).await;
+            results.into_iter().collect::<Result<_, _>>().map(Value::Array)
+        };
+        let deadline = Instant::now() + self.options().call_timeout + wait;
+        Vec::from_value(self.repeat_with(attempt, deadline).await.result?)
+    }
+
+    async fn repeat_with<F: Future<Output = Result<Value, Error>>>(
+        &self,
+        attempt: impl Fn(Duration) -> F,
+        deadline: Instant,
+    ) -> Repeated {
+        let (options, patience) = (self.options(), self.shared.patience);
         let mut was_unknown = false;
         loop {
             let sent = clock::now();
             let left = deadline.saturating_duration_since(Instant::now());
-            let error = match self.call_within(command, left.min(*patience)).await {
+            let error = match attempt(left.min(patience)).await {
                 Err(error) if error.is_passing() => error,
                 // The denial says nothing about the attempt before it.
                 Err(error) if was_unknown && error.is_denied() => {
@@ -331,7 +368,7 @@ impl Client {
             let is_hidden = was_unknown && !error.is_unknown();
             was_unknown |= error.is_unknown();
             // An attempt with hardly any time would only give up a good connection.
-            if error.is_tls() || Instant::now() + options.backoff_min + *patience / 4 >= deadline {
+            if error.is_tls() || Instant::now() + options.backoff_min + patience / 4 >= deadline {
                 let error = if is_hidden { Error::Unknown(error.to_string()) } else { error };
                 return Repeated { result: Err(error), sent, was_unknown };
             }
@@ -347,93 +384,33 @@ impl Client {
         deadline: Instant,
         earlier: Option<Vec<Result<Value, Error>>>,
     ) -> Vec<Result<Value, Error>> {
-        let (link, admission) = match timeout_at(deadline, self.link()).await {
-            Ok(Ok(link)) => link,
+        let Shared { dialer, place, .. } = &*self.shared;
+        let seat = async { place.lock().await.connect(dialer).await };
+        let Seat { link, admission, .. } = match timeout_at(deadline, seat).await {
+            Ok(Ok(seat)) => seat,
             Ok(Err(error)) => return all(commands, &error),
-            Err(_) => return earlier.unwrap_or_else(|| all(commands, &self.unconnected())),
+            Err(_) => {
+                let unconnected = dialer.unconnected(place.try_lock().ok().as_deref());
+                return earlier.unwrap_or_else(|| all(commands, &unconnected));
+            }
         };
         let results = link.exchange(commands, deadline).await;
         let bad_sign = |error: &Error| error.is_worth_repeating() || error.is_unknown();
         if results.iter().any(|result| result.as_ref().is_err_and(bad_sign)) {
-            self.leave(&link).await;
+            place.lock().await.leave(&link);
         } else if admission == Admission::Provisional
             && let [Ok(identity)] = &link.exchange(&[Identity::question()], deadline).await[..]
         {
             // The node may have entered a cluster meanwhile, and executed the commands there.
-            let _for_the_next_connection = self.shared.expected.home.admit(identity, None);
+            let _for_the_next_connection = self.shared.dialer.expected.home.admit(identity, None);
         }
         results
-    }
-
-    /// The present connection, or a new one to the first node that answers.
-    async fn link(&self) -> Result<(Link, Admission), Error> {
-        let Shared { options, route, expected, place, subscription, .. } = &*self.shared;
-        let Route { nodes, login } = route.as_ref().map_err(|mistake| Error::Usage(mistake))?;
-        let channel = subscription.as_ref().map(|(channel, _)| channel.as_slice());
-        let mut place = place.lock().await;
-        if let Some((link, admission)) = place.link.take()
-            && admission != Admission::Provisional
-            && !link.is_closed()
-        {
-            return Ok(place.link.insert((link, admission)).clone());
-        }
-        let (first, count) = (place.next, nodes.len());
-        for index in (first..first + count).map(|index| index % count) {
-            let address = &nodes[index];
-            // A caller whose deadline passes here leaves the next node to the next caller.
-            place.next = (index + 1) % count;
-            match Connection::open(address, (options, login), expected, channel).await {
-                Ok((connection, admission)) => {
-                    place.next = index;
-                    place.connections += 1;
-                    place.failures.clear();
-                    let listener = subscription.as_ref().map(|(_, listener)| Arc::clone(listener));
-                    let link = Link::spawn(connection, place.connections, listener);
-                    return Ok(place.link.insert((link, admission)).clone());
-                }
-                Err(reason) => {
-                    let address = address.clone();
-                    place.failures.insert(index, ConnectFailure { address, reason });
-                }
-            }
-        }
-        // A node that is cut off may not know a new password yet, so each was asked once.
-        Err(unusable(place.failures.values().cloned().collect()))
-    }
-
-    /// The error for a deadline that has passed in the middle of a round through the nodes.
-    fn unconnected(&self) -> Error {
-        let place = self.shared.place.try_lock().ok();
-        let failure = |(index, address): (usize, &String)| {
-            let known = place.as_ref().and_then(|place| place.failures.get(&index).cloned());
-            let reason = "no answer before the deadline".to_owned();
-            known.unwrap_or_else(|| ConnectFailure { address: address.clone(), reason })
-        };
-        let nodes = self.shared.route.iter().flat_map(|route| &route.nodes);
-        unusable(nodes.enumerate().map(failure).collect())
-    }
-
-    /// Sends later calls to the next node. Calls that are on their way get their replies.
-    async fn leave(&self, link: &Link) {
-        let mut place = self.shared.place.lock().await;
-        if place.link.as_ref().is_some_and(|(present, _)| present.serial == link.serial) {
-            place.link = None;
-            place.next = (place.next + 1) % self.shared.options.addresses.len();
-        }
     }
 }
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("options", &self.shared.options).finish_non_exhaustive()
-    }
-}
-
-/// The error for nodes of which none can be used. A denial says more than a node that is down.
-fn unusable(failures: Vec<ConnectFailure>) -> Error {
-    match failures.iter().find(|failure| is_denial(&failure.reason)) {
-        Some(denial) => Error::Server(denial.reason.clone()),
-        None => Error::Connect { failures },
+        f.debug_struct("Client").field("options", self.options()).finish_non_exhaustive()
     }
 }
 
@@ -502,8 +479,8 @@ mod tests {
         });
         let client = Client::new(Options::new([address]));
         client.call(&Command::new("PING")).await.unwrap();
-        let (link, _) = client.shared.place.lock().await.link.clone().unwrap();
-        link.closed().await;
+        let seat = client.shared.place.lock().await.seat.clone().unwrap();
+        seat.link.closed().await;
         client.call(&Command::new("PING")).await.unwrap();
         server.await.unwrap();
     }

@@ -12,14 +12,11 @@ use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
 use crate::error::{NO_MAJORITY, is_denial};
-use crate::identity::{Admission, Home, Identity};
+use crate::identity::{Admission, Home, Identity, LIBRARY};
 use crate::limits::INPUT_BYTES_STEP;
 use crate::login::Login;
 use crate::login::tls::Tls;
 use crate::options::Options;
-
-/// The name by which nodes know this library.
-const LIBRARY: &str = "warlock-client";
 
 /// After many failed logins from an address, a node delays its verdicts by up to a second.
 const LOGIN_DELAY_MAX: Duration = Duration::from_millis(1500);
@@ -104,7 +101,7 @@ impl Connection {
             needed.push(Command::new("SELECT").arg(database.to_string()));
         }
         // A user needs no right for the first way. Nodes without users know only the second.
-        let own = [Identity::open_question(LIBRARY)];
+        let own = [Identity::open_question()];
         let usual =
             [Command::new("CLIENT").args(["SETINFO", "LIB-NAME", LIBRARY]), Identity::question()];
         let ways: [&[Command]; 2] =

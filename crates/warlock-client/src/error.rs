@@ -11,6 +11,12 @@ pub(crate) const NO_TLS: &str = "NOTLS";
 /// The same, if one side refuses the certificate of the other.
 pub(crate) const BAD_CERTIFICATE: &str = "BADCERT";
 
+/// How the errors of `SESSION.ONCE` start after which repeating the call is of no use.
+const FINAL_UNKNOWN: &str = "UNKNOWN repeating cannot tell:";
+
+/// How the one among them starts after which this attempt was not executed.
+pub(crate) const SESSION_ENDED: &str = "UNKNOWN repeating cannot tell: the session is over";
+
 /// Why a call failed. See [`is_unknown`](Self::is_unknown) before repeating a command.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Error {
@@ -63,7 +69,7 @@ pub enum Loss {
 /// A node that could not be used.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ConnectFailure {
-    /// The node as it is in the options; of a URL, only `host:port`.
+    /// The node as it is in the options, or as another node names it; of a URL, only `host:port`.
     pub address: String,
     /// Why it could not be used.
     pub reason: String,
@@ -106,8 +112,9 @@ impl Error {
     }
 
     /// Whether it comes of a failure of nodes or of the network, and not of the command.
-    pub(crate) const fn is_passing(&self) -> bool {
-        matches!(self, Self::Connect { .. } | Self::Refused(_) | Self::Unknown(_))
+    pub(crate) fn is_passing(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Refused(_))
+            || matches!(self, Self::Unknown(text) if !text.starts_with(FINAL_UNKNOWN))
     }
 
     /// The loss that the refusal of a command about a lock or a session stands for, if any.

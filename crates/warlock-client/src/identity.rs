@@ -7,7 +7,10 @@ use serde_json::Value as Json;
 use warlock_resp::Value;
 
 use crate::command::Command;
-use crate::reply::FromValue;
+use crate::reply::field;
+
+/// The name by which nodes know this library.
+pub(crate) const LIBRARY: &str = "warlock-client";
 
 /// Who a node is, according to its reply to `WARLOCK MEMBERSHIP`.
 ///
@@ -84,8 +87,8 @@ impl Identity {
     }
 
     /// The question that every user may ask. It also gives the name of the client's library.
-    pub(crate) fn open_question(library: &str) -> Command {
-        Command::new("HELLO").args(["3", "IDENTIFY", library])
+    pub(crate) fn open_question() -> Command {
+        Command::new("HELLO").args(["3", "IDENTIFY", LIBRARY])
     }
 
     /// The user of the connection, if `reply` is to the open question.
@@ -99,12 +102,6 @@ impl Identity {
         let members = Vec::from_iter(cluster.clone());
         Some(Self { node: field(reply, "node")?, cluster, members })
     }
-}
-
-fn field<T: FromValue>(reply: &Value, name: &str) -> Option<T> {
-    let Value::Map(pairs) = reply else { return None };
-    let (_, value) = pairs.iter().find(|(key, _)| *key == Value::Bulk(name.into()))?;
-    T::from_value(value.clone()).ok()
 }
 
 impl Home {

@@ -1,5 +1,6 @@
-//! Client for Warlock: locks, permits and elections that survive node failures, and any other
-//! command, with errors that tell whether it was executed.
+//! Client for Warlock: locks, permits and elections that survive node failures, writes that are
+//! executed exactly once, watches, and any other command, with errors that tell whether it was
+//! executed.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -7,7 +8,7 @@
 //!
 //! # async fn example() -> Result<(), warlock_client::Error> {
 //! let client = Client::new(Options::new(["10.0.0.1:6379", "10.0.0.2:6379", "10.0.0.3:6379"]));
-//! let visits: u64 = client.query(&Command::new("INCR").arg("visits")).await?;
+//! let visits: u64 = client.query_once(&Command::new("INCR").arg("visits")).await?;
 //!
 //! let session = client.session(Duration::from_secs(10)).await?;
 //! let guard = session.lock("report").wait().await?;
@@ -26,6 +27,8 @@
 //! | readers and writers | [`Lock::shared`] | |
 //! | a semaphore | [`Lock::permits`] | `permits` |
 //! | leader election | [`Client::election`] | `election` |
+//! | a write that is retried, and executed once | [`Client::query_once`] | `watch` |
+//! | following the changes of keys | [`Client::watch`] | `watch` |
 //! | inspecting and forcing | [`Client::locks`], [`Client::sessions`], [`Client::force`] | |
 //!
 //! A [`Client`] is a cheap handle: clone it and call it from many tasks. Their commands share one
@@ -41,6 +44,8 @@
 //! logs in on every connection, and never falls back to a connection without TLS.
 //!
 //! # One client, one cluster
+//!
+//! One address is enough: the client [learns the others](Client::with_discovery) from that node.
 //!
 //! A client belongs to the first cluster that it reaches. It checks the cluster's id on every
 //! connection, and treats a node of any other cluster as unreachable. `warlockd restore` and
@@ -72,8 +77,9 @@
 //! | `Mismatch` | was executed, and its reply is not of the type asked for |
 //!
 //! A command that was definitely not executed because no node or no master was available is retried
-//! on the next node until its deadline. A command whose outcome is unknown is never retried: only
-//! the caller knows whether that is safe.
+//! on the next node until its deadline. [`Client::call`] never retries a command whose outcome is
+//! unknown: only the caller knows whether that is safe. [`Client::call_once`] does, and the cluster
+//! executes it once.
 
 mod client;
 mod clock;
@@ -89,9 +95,13 @@ pub mod limits;
 mod link;
 mod lock;
 mod login;
+mod members;
+mod once;
 mod options;
+mod place;
 mod reply;
 mod session;
+mod watch;
 
 pub use client::Client;
 pub use command::Command;
@@ -105,6 +115,7 @@ pub use options::Options;
 pub use reply::FromValue;
 pub use session::Session;
 pub use warlock_resp::{ReplyLimits, Value};
+pub use watch::{Change, ChangeKind, Event, FeedInfo, Position, Reset, State, Watch, Watcher};
 
 /// For Warlock's own programs, which also make blocking connections. It may change in any release.
 #[doc(hidden)]

@@ -26,3 +26,13 @@ pub const LABEL_BYTES_MAX: usize = 200;
 
 /// Locks or sessions that a listing asks about in one call.
 pub const QUESTIONS_AT_ONCE_MAX: usize = 256;
+
+/// Members whose addresses a client learns.
+pub const MEMBERS_MAX: usize = 32;
+
+/// Exactly-once calls of one client that are in progress at a time; more wait for their turn. Each
+/// uses a session of the cluster.
+pub const ONCE_CALLS_MAX: usize = 128;
+
+/// Changes that a watch reads in one call.
+pub const CHANGES_AT_ONCE_MAX: usize = 256;

@@ -9,17 +9,23 @@ use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
 use crate::command::Command;
 use crate::connection::{Connection, Transport, next_reply, read_some};
 use crate::error::Error;
+use crate::identity::Identity;
 use crate::limits::{OUTPUT_BYTES_SOFT_MAX, QUEUED_CALLS_MAX};
+use crate::members::Survey;
+
+/// How often a connection asks its node for the members.
+const SURVEY_EVERY: Duration = Duration::from_secs(2);
 
 /// The callers' end of a connection. When the last one is dropped, the task waits for the
 /// replies that somebody still wants, and closes.
@@ -45,6 +51,8 @@ struct Call {
     bytes: Vec<u8>,
     /// Where each command ends in `bytes`.
     ends: Vec<usize>,
+    /// Whether a transaction is open behind them, if they begin or end one.
+    opens_transaction: Option<bool>,
     claim: Claim,
     answer: oneshot::Sender<Vec<Result<Value, Error>>>,
 }
@@ -66,6 +74,7 @@ impl Link {
         connection: Connection,
         serial: u64,
         listener: Option<Arc<dyn Listener>>,
+        survey: Option<Survey>,
     ) -> Self {
         let (calls, queue) = mpsc::channel(QUEUED_CALLS_MAX);
         listener.iter().for_each(|listener| listener.set_subscribed(connection.is_subscribed));
@@ -78,6 +87,8 @@ impl Link {
             written: 0,
             appended: 0,
             listener,
+            survey,
+            is_in_transaction: false,
         };
         tokio::spawn(driver.run(connection.stream, queue));
         Self { calls, serial }
@@ -102,7 +113,8 @@ impl Link {
         let ends = commands.iter().map(encode_one).collect();
         let claim = Claim::default();
         let (answer, answered) = oneshot::channel();
-        let call = Call { bytes, ends, claim: claim.clone(), answer };
+        let opens_transaction = commands.iter().rev().find_map(opens_transaction);
+        let call = Call { bytes, ends, opens_transaction, claim: claim.clone(), answer };
         let exchange = async {
             match self.calls.send(call).await {
                 Ok(()) => answered.await.ok(),
@@ -128,6 +140,11 @@ impl Claim {
     fn take(&self) -> bool {
         !self.0.swap(true, Ordering::AcqRel)
     }
+}
+
+fn opens_transaction(command: &Command) -> Option<bool> {
+    let is = |name| command.starts_with(&[name]);
+    (is("MULTI") || is("EXEC") || is("DISCARD")).then(|| is("MULTI"))
 }
 
 /// The same verdict for all commands of a call that got no answer: unknown, unless this is in
@@ -157,6 +174,10 @@ struct Driver {
     /// Bytes that were ever put into `output`.
     appended: usize,
     listener: Option<Arc<dyn Listener>>,
+    /// `None` while its question is on its way, and if the node is not to be asked.
+    survey: Option<Survey>,
+    /// A question would become a part of the caller's transaction.
+    is_in_transaction: bool,
 }
 
 /// A call that is on its way.
@@ -165,6 +186,8 @@ struct Waiting {
     ends: Vec<usize>,
     answers: Vec<Result<Value, Error>>,
     answer: oneshot::Sender<Vec<Result<Value, Error>>>,
+    /// If the call is the task's own question for the members.
+    survey: Option<Survey>,
 }
 
 impl Driver {
@@ -178,7 +201,8 @@ impl Driver {
             waiting.finish(self.written, &end);
         }
         while let Ok(call) = queue.try_recv() {
-            Waiting { ends: call.ends, answers: Vec::new(), answer: call.answer }.finish(0, &end);
+            let Call { ends, answer, .. } = call;
+            Waiting { ends, answers: Vec::new(), answer, survey: None }.finish(0, &end);
         }
     }
 
@@ -186,6 +210,9 @@ impl Driver {
     async fn drive(&mut self, stream: Box<dyn Transport>, queue: &mut mpsc::Receiver<Call>) -> End {
         let (mut reader, mut writer) = tokio::io::split(stream);
         let (mut draining, mut is_flushed) = (false, true);
+        // The members are known by the time that the first call has its reply.
+        self.ask_for_members();
+        let mut pause = Box::pin(sleep(SURVEY_EVERY));
         loop {
             let room = self.output.len() < OUTPUT_BYTES_SOFT_MAX;
             let has_output = !self.output.is_empty() || !is_flushed;
@@ -218,8 +245,22 @@ impl Driver {
                     }
                 }
                 () = gave_up(wanted), if draining => {}
+                () = &mut pause, if self.survey.is_some() && !draining => {
+                    pause.as_mut().reset(Instant::now() + SURVEY_EVERY);
+                    self.ask_for_members();
+                }
             }
         }
+    }
+
+    fn ask_for_members(&mut self) {
+        let Some(survey) = self.survey.take_if(|_| !self.is_in_transaction) else { return };
+        let mut bytes = Vec::new();
+        Identity::open_question().encode(&mut bytes);
+        self.output.extend_from_slice(&bytes);
+        self.appended += bytes.len();
+        let (ends, (answer, _nobody)) = (vec![self.appended], oneshot::channel());
+        self.waiting.push_back(Waiting { ends, answers: Vec::new(), answer, survey: Some(survey) });
     }
 
     /// Takes a call and whatever queued behind it, so that one write carries them all.
@@ -234,7 +275,9 @@ impl Driver {
                     answers: Vec::with_capacity(call.ends.len()),
                     ends: call.ends.into_iter().map(|end| base + end).collect(),
                     answer: call.answer,
+                    survey: None,
                 });
+                self.is_in_transaction = call.opens_transaction.unwrap_or(self.is_in_transaction);
             }
             let room = self.output.len() < OUTPUT_BYTES_SOFT_MAX;
             next = if room { queue.try_recv().ok() } else { None };
@@ -265,6 +308,9 @@ impl Driver {
             });
             if front.answers.len() == front.ends.len() {
                 let complete = self.waiting.pop_front().expect("there is a front");
+                if let (Some(survey), [Ok(reply)]) = (complete.survey, &complete.answers[..]) {
+                    self.survey = survey.enter(reply).then_some(survey);
+                }
                 // The caller may have given up; then nobody wants the reply.
                 let _unwanted = complete.answer.send(complete.answers);
             }

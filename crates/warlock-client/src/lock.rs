@@ -301,6 +301,18 @@ impl Guard {
         self.request.session.core.application.query(&guarded).await.map_err(|it| self.judge(it))
     }
 
+    /// As [`query`](Self::query), and repeated until its outcome is known, as by
+    /// [`Client::call_once`](crate::Client::call_once).
+    ///
+    /// # Errors
+    /// [`Error::Lost`] if the lock is not held; else as for
+    /// [`Client::query_once`](crate::Client::query_once).
+    pub async fn query_once<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
+        let guarded = self.command("LOCK.GUARD").args(command.words());
+        let client = &self.request.session.core.application;
+        client.query_once(&guarded).await.map_err(|it| self.judge(it))
+    }
+
     /// Asks the cluster whether the lock is held.
     ///
     /// # Errors

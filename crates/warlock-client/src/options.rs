@@ -11,7 +11,8 @@ use crate::login::address::Address;
 #[derive(Clone)]
 pub struct Options {
     /// Nodes as `host:port`, tried in this order and then from the start again. One is enough to
-    /// reach the cluster; list all of them to survive the loss of any.
+    /// reach the cluster and to [learn the others](crate::Client::with_discovery); list all of them
+    /// so that the client can start while any one is down.
     ///
     /// An address may be a URL: `redis://[USER[:PASSWORD]@]HOST[:PORT][/DB]`, `rediss://` for
     /// TLS, or `unix:///PATH`, for which the path alone will do. User and password are

@@ -112,6 +112,13 @@ impl<K: FromValue + Eq + Hash, V: FromValue> FromValue for HashMap<K, V> {
     }
 }
 
+/// The value under `name`, if the reply is a map that has such a value.
+pub(crate) fn field<T: FromValue>(reply: &Value, name: &str) -> Option<T> {
+    let Value::Map(pairs) = reply else { return None };
+    let (_, value) = pairs.iter().find(|(key, _)| *key == Value::Bulk(name.into()))?;
+    T::from_value(value.clone()).ok()
+}
+
 fn pair<A: FromValue, B: FromValue>((first, second): (Value, Value)) -> Result<(A, B), Error> {
     Ok((A::from_value(first)?, B::from_value(second)?))
 }

@@ -242,7 +242,7 @@ impl fmt::Debug for Session {
 }
 
 /// What operators see of a client, in the characters that an owner may have.
-fn label(client: &Client) -> String {
+pub(crate) fn label(client: &Client) -> String {
     let name = client.options().name.as_deref().unwrap_or("warlock-client");
     name.chars().filter(char::is_ascii_graphic).take(LABEL_BYTES_MAX).collect()
 }

@@ -8,4 +8,7 @@ mod identities;
 mod key_locks;
 mod locks;
 mod logins;
+mod members;
 mod node;
+mod once;
+mod watches;
