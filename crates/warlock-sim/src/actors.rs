@@ -10,12 +10,15 @@
 
 mod actor;
 mod contender;
+mod feeds;
 mod journal;
 mod repeater;
 mod roles;
 
 pub use actor::{Actor, Pace, Step};
 pub use contender::{Claim, Effort, Move};
+pub use feeds::Edit;
+pub(crate) use feeds::{EXPIRING, Entry, Reading};
 pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tally, What};
 #[cfg(test)]
 pub(crate) use repeater::Attempt;

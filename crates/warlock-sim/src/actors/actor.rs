@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::contender::Contest;
+use super::feeds::Following;
 use super::repeater::{Attempt, Repeating};
 use super::roles::Closing;
 use super::{CACHED_KEYS, DeedId, Fate, Heard, Hearing, Journal, Phase, Role, What};
@@ -40,6 +41,7 @@ pub struct Actor {
     pub(super) number: usize,
     pub(super) role: Role,
     pub(super) random: Random,
+    pub(super) following: Following,
     pub(super) closing: Closing,
     pub(super) contest: Contest,
     pub(super) repeating: Repeating,
@@ -75,6 +77,10 @@ pub(super) struct Connection {
 pub(super) enum Expected {
     /// Any but an error, after which nothing behind it means what it should.
     Aside,
+    /// Entries of the feed.
+    Entries,
+    /// Where the feed begins and ends.
+    Bounds,
     /// That a subscription is confirmed.
     Subscribed,
     /// That of a write which goes into the log together with this pop.
@@ -105,6 +111,7 @@ impl Actor {
             number,
             role,
             random,
+            following: Following::default(),
             closing,
             contest: Contest::default(),
             repeating: Repeating::default(),
@@ -145,6 +152,7 @@ impl Actor {
             self.role,
             Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender | Role::Repeater
         );
+        let is_bound = is_bound || matches!(self.role, Role::Editor | Role::Follower);
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
         self.connection = Connection { node, opened_ns: now_ns, left_ns, ..Connection::none() };
@@ -278,6 +286,16 @@ impl Actor {
                 });
             }
             Expected::Aside | Expected::Subscribed | Expected::Once(_) => {}
+            Expected::Entries | Expected::Bounds => {
+                let moment = (self.connection.node.expect("it has had a reply"), at_ns);
+                let taken = match expected == Expected::Entries {
+                    true => self.take_entries(reply),
+                    false => self.take_bounds(reply, moment, journal),
+                };
+                if taken.is_none() {
+                    self.wonder(&format!("{reply:?} for {expected:?}"), journal);
+                }
+            }
             Expected::Placed(id) => journal.place(id, at_ns),
             Expected::Clients => parked(reply).for_each(|id| journal.place(id, at_ns)),
             Expected::Found(id) => journal.end(id, Fate::Done(named(reply)), at_ns),
@@ -389,11 +407,13 @@ impl Expected {
         match self {
             Self::Found(id) | Self::Made(id) | Self::Removed(id) | Self::Verdict(id) => Some(id),
             Self::Aside
+            | Self::Once(_)
+            | Self::Entries
+            | Self::Bounds
             | Self::Subscribed
             | Self::Placed(_)
             | Self::Clients
-            | Self::Value(_)
-            | Self::Once(_) => None,
+            | Self::Value(_) => None,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::{Claim, Move};
+use super::{Claim, Edit, Move, Reading};
 
 /// Everything that the actors of a run have noted, and how far the run is.
 #[derive(Debug, Default)]
@@ -25,6 +25,8 @@ pub struct Journal {
     pub(crate) hearings: Vec<Hearing>,
     /// What repeaters were told of their calls, in that order.
     pub(crate) told: Vec<super::Told>,
+    /// What the followers of the feed were told.
+    pub(crate) readings: Vec<Reading>,
     /// Deeds without a fate.
     pub(crate) open: BTreeSet<DeedId>,
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.
@@ -87,6 +89,8 @@ pub enum What {
     /// Write, delete or read in the log the cached key with this number: its fate says what the key
     /// held at some moment.
     Witness(usize),
+    /// Change keys under the feed.
+    Edit(Edit),
     /// Take the one lock, and never give it back.
     Lock,
     /// Something with a native lock, a session or a script.

@@ -1,6 +1,7 @@
 //! What each kind of actor asks for.
 
 use super::actor::Expected;
+use super::feeds::SELECT_FED;
 use super::{Actor, CACHED_KEYS, DeedId, Fate, Journal, LOCK_MS, Queue, What};
 
 /// What an actor does.
@@ -18,6 +19,10 @@ pub enum Role {
     Writer,
     /// Caches them. It listens as well: messages show how far in the log its connection is.
     Tracker,
+    /// Creates a feed, and changes the keys under it.
+    Editor,
+    /// Follows that feed from one node to the next.
+    Follower,
     /// Fills the memory with keys that may be evicted, and takes a lock that may not.
     Hoarder,
     /// Takes native locks in all their ways, uses them, and gives them back or forgets them.
@@ -88,7 +93,8 @@ const ANY_WRITE: &str = "INCR n";
 impl Actor {
     /// The first commands of a connection.
     pub(super) fn greet(&mut self) {
-        let is_resp3 = self.role == Role::Tracker || self.random.chance(500);
+        let is_resp3 =
+            matches!(self.role, Role::Tracker | Role::Follower) || self.random.chance(500);
         self.ask(if is_resp3 { "HELLO 3" } else { "PING" }, Expected::Aside);
         let tracking = self.random.pick(&["ON", "ON", "ON BCAST PREFIX k"]);
         let policy = self.random.pick(&["ttl", "random", "lru", "lfu"]);
@@ -97,6 +103,7 @@ impl Actor {
             Role::Publisher => &["CONFIG SET notify-keyspace-events K$ hz 20"],
             Role::Writer => &[SELECT_CACHED],
             Role::Tracker => &[SELECT_CACHED, &format!("CLIENT TRACKING {tracking}")],
+            Role::Editor | Role::Follower => &[SELECT_FED, &self.feed_creation()],
             Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy volatile-{policy}")],
             Role::Closer => &[CREATE_GROUP],
             Role::Producer(_)
@@ -134,6 +141,8 @@ impl Actor {
             Role::Subscriber => {}
             Role::Writer => self.write(now_ns, journal),
             Role::Tracker => self.read(),
+            Role::Editor => several.for_each(|_| self.edit(now_ns, journal)),
+            Role::Follower => self.follow(now_ns),
             Role::Hoarder => self.hoard(now_ns, journal),
             Role::Contender => self.contend(now_ns, journal),
             Role::Scripter => self.run_script(now_ns, journal),

@@ -5,6 +5,7 @@ mod duplicates;
 mod elements;
 mod endless;
 mod fairness;
+mod feeds;
 mod grants;
 mod lifetimes;
 mod locks;
@@ -27,6 +28,7 @@ use crate::actors::Journal;
 /// | timeouts | no wait ends early |
 /// | messages | subscribers get all, once, and in one order, which is that of the writes |
 /// | caches | an invalidation comes before anything that is behind its change in the log |
+/// | feeds | no change is missing, doubled or out of order, and all nodes give the same ids |
 /// | eviction | no lock is evicted |
 /// | tokens | they only grow, and who excludes another holder is used in their order |
 /// | one holder | no two hold a lock that exclude each other, and no more than it has permits |
@@ -47,6 +49,7 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     timeouts::never_early(journal, bound)?;
     messages::one_order(journal)?;
     caches::never_stale(journal)?;
+    feeds::every_change_once(journal)?;
     locks::never_evicted(journal, bound)?;
     grants::tokens_grow(journal)?;
     grants::holders_get_along(journal)?;

@@ -437,6 +437,8 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("scripts", "TrialIsFinal", "a script fails when its trial budget runs out"),
     simulated("scripts", "ScriptChanceOfNode", "random numbers in a script differ between nodes"),
     simulated("scripts", "ScriptInfoOfNode", "INFO in a script tells of the node that runs it"),
+    simulated("feeds", "FeedMissesExpiry", "a key expires without an entry in its feed"),
+    simulated("feeds", "FeedMissesFlush", "a flush appends no reset to a feed"),
     simulated("locks", "LineJumped", "a new request overtakes the queue of a lock"),
     stored("locks", "TokenOfRequest", "a token is assigned at request, not at grant", LOCKS),
     stored("locks", "TokenOfClock", "a token depends on the clock alone", LOCKS),

@@ -32,6 +32,7 @@ const CLOSE: u64 = 30 * SECOND;
 pub(super) struct Cast {
     pub(super) has_queues: bool,
     has_messages: bool,
+    has_feed: bool,
     has_locks: bool,
     has_users: bool,
     pub(super) has_eviction: bool,
@@ -76,13 +77,14 @@ impl Cast {
         Self {
             has_queues: kind < 6,
             has_messages: (4..10).contains(&kind),
+            has_feed: kind >= 54,
             has_locks: (10..22).contains(&kind),
             has_users: (22..34).contains(&kind),
             has_eviction: (8..10).contains(&kind),
             quiet_per_mille,
             think: random.pick(&[60, 150, 150, 400]) * MILLISECOND,
             stay: random.pick(&[1, 4, 60]) * SECOND,
-            has_short_log: kind < 34 && !random.chance(600),
+            has_short_log: !(34..54).contains(&kind) && !random.chance(600),
         }
     }
 
@@ -94,6 +96,9 @@ impl Cast {
         let mut roles = Vec::new();
         if self.has_queues {
             roles.extend(Role::of_queues(self.quiet_per_mille));
+        }
+        if self.has_feed {
+            roles.extend([[Role::Editor, Role::Follower]; 3].concat());
         }
         if self.has_messages {
             roles.extend(Role::of_messages());
@@ -345,6 +350,9 @@ impl World {
         counters.wait_timed_out = tally.timed_out;
         counters.wait_unblocked = tally.unblocked;
         counters.pop_uncertain = tally.uncertain;
+        let readings = self.actors.journal.readings.iter();
+        counters.feed_entries_read = readings.clone().map(|it| it.entries.len() as u64).sum();
+        counters.feed_positions_gone = readings.filter(|it| it.has_gap()).count() as u64;
         counters.messages_heard = tally.messages;
         counters.invalidations = tally.invalidations;
         counters.listener_dismissed = tally.dismissed;

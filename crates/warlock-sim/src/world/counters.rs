@@ -269,6 +269,10 @@ counters! {
     pop_uncertain,
     /// Messages and notifications that subscribers got.
     messages_heard,
+    /// Entries that followers of a feed got.
+    feed_entries_read,
+    /// Followers that found their position trimmed away.
+    feed_positions_gone,
     /// Invalidations that clients got.
     invalidations,
     /// Connections that were closed as they would have missed messages.

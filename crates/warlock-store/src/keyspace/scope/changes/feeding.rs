@@ -6,6 +6,8 @@
 use std::mem;
 use std::sync::Arc;
 
+use warlock_resp::mutant;
+
 use super::Change;
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{DATABASES, FEED_ENTRY_WORK, FEED_VALUE_MAX, MOVED_BYTES};
@@ -38,6 +40,9 @@ impl Scope<'_> {
     fn feed_all(&mut self, index: &FeedIndex, key: Key<'_>, notification: Notification) {
         let is_change = notification != Notification::NONE && notification != Notification::NEW;
         if !is_change || index.named(self.db, key.bytes).is_some() {
+            return;
+        }
+        if notification == Notification::EXPIRED && mutant!(FeedMissesExpiry) {
             return;
         }
         // A key that has expired may already have its next value.
@@ -134,7 +139,9 @@ impl Scope<'_> {
                 let key = scope.key(&feed.name);
                 scope.take(key);
                 scope.change(key, |_| Some(item));
-                scope.append(&index, (feed, key.hash), [b"", b"reset"], None);
+                if !mutant!(FeedMissesFlush) {
+                    scope.append(&index, (feed, key.hash), [b"", b"reset"], None);
+                }
             });
         }
     }
