@@ -17,6 +17,7 @@ mod logins;
 mod moving;
 mod one_server;
 mod protocol;
+mod rust;
 mod secured;
 mod supervision;
 mod unix_socket;

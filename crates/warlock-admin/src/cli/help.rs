@@ -13,6 +13,7 @@ Examples:
   warlock-admin --addr new:6379 join n1:7379    add a node that was just started
   warlock-admin exec SET greeting \"hello\"       send any Redis command
   warlock-admin lock nightly -- ./report.sh     run a program under a lock
+  warlock-admin watch config:                   print the changes of keys
   warlock-admin backup monday.backup            back up a running cluster
   warlock-admin import redis://old:6379         copy all data from Redis";
 

@@ -7,6 +7,7 @@ mod host;
 pub(crate) mod manual;
 pub(crate) mod security;
 pub(crate) mod values;
+pub(crate) mod watch;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -58,13 +59,14 @@ pub(crate) struct Arguments {
     #[arg(short, long, global = true, value_name = "PATH")]
     socket: Option<PathBuf>,
 
-    /// Print exactly one JSON object.
+    /// Print exactly one JSON object; for watch, one for each line.
     #[arg(long, global = true)]
     pub(crate) json: bool,
 
     /// Time limit for the whole command, such as 500ms, 5s or 2m. For import, the longest wait for
     /// a side that does not respond. For lock, --wait limits the time in the queue. The default is
-    /// 10m for join, reset and backup; 30s for other changes, wait-ready and import; else 5s.
+    /// 10m for join, reset and backup; 30s for other changes, wait-ready and import; else 5s. A
+    /// watch that has begun has no limit by default.
     #[arg(long, global = true, value_name = "TIME", value_parser = values::duration)]
     pub(crate) timeout: Option<Duration>,
 
@@ -252,6 +254,18 @@ pub(crate) enum Action {
     Export(export::Export),
     #[command(flatten)]
     Locks(LockAction),
+    /// Print the changes of the keys that begin with a prefix.
+    ///
+    /// Each change is printed once and in order, also when nodes fail. The command reads a feed
+    /// that covers the prefix. If there is none, it creates __watch__:PREFIX, which all watchers
+    /// share and which stays, so that --after can resume. Before it creates a feed, it drops those
+    /// of this kind that nobody has watched for an hour. `exec FEED.DROP NAME` drops one at once.
+    ///
+    /// It ends with --timeout, and then with the exit status 4 if --count was not reached.
+    #[command(after_help = watch::EXAMPLES)]
+    Watch(watch::Watch),
+    /// List the feeds.
+    Feeds,
     /// Show the versions of this program and of every node.
     Version,
     /// Send a command, and show the reply.
@@ -449,6 +463,8 @@ impl Arguments {
             | Action::Snapshot
             | Action::Verify { .. }
             | Action::Locks(_)
+            | Action::Watch(_)
+            | Action::Feeds
             | Action::Version
             | Action::Exec { .. }
             | Action::Completions { .. }

@@ -12,6 +12,7 @@ mod status;
 mod token;
 mod transfer;
 mod upgrade;
+mod watch;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -128,6 +129,8 @@ async fn dispatch(
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,
+        Action::Watch(request) => watch::watch(request, arguments.timeout, &client, output).await?,
+        Action::Feeds => watch::feeds(&client, output).await?,
         Action::Digest => node::digest(&client, output).await?,
         Action::Snapshot => node::snapshot(&client, output).await?,
         Action::Version => node::version(&client, output).await?,

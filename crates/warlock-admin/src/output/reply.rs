@@ -35,7 +35,7 @@ pub(crate) fn json(value: &Value) -> Json {
     }
 }
 
-fn json_bytes(bytes: &[u8]) -> Json {
+pub(crate) fn json_bytes(bytes: &[u8]) -> Json {
     match std::str::from_utf8(bytes) {
         Ok(text) => json!(text),
         Err(_) => {
@@ -120,6 +120,15 @@ fn has_lines(value: &Value) -> bool {
     }
     let Value::Map(pairs) = value else { return false };
     pairs.len() > 1 || pairs.iter().any(|(_, value)| has_lines(value))
+}
+
+/// One word of a line: as it is if that is plain, and else in quotes.
+pub(crate) fn word(bytes: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"\\".contains(byte);
+    match !bytes.is_empty() && bytes.iter().all(is_plain) {
+        true => String::from_utf8_lossy(bytes).into_owned(),
+        false => quoted(bytes),
+    }
 }
 
 /// In quotes, with escapes for what a terminal would not show.
