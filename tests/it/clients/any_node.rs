@@ -232,3 +232,31 @@ fn wait_counts_the_followers_that_hold_the_write() {
     cluster.node_mut(follower).resume();
     assert_eq!(client.text(&["WAIT", "2", "20000"]), "2");
 }
+
+#[test]
+fn read_only_scripts_and_transactions_see_each_write_and_take_no_slot() {
+    const ROUNDS: i64 = 100;
+    const SCRIPT: [&str; 3] = ["EVAL_RO", "return redis.call('GET', 'k')", "0"];
+    let mut cluster = Cluster::start();
+    let master = cluster.master();
+    let mut clients = [1, 2, 3].map(|id| cluster.node(id).connect());
+    let read = |client: &mut Client| {
+        client.ok(&["MULTI"]);
+        client.ok(&["GET", "k"]);
+        [client.text(&["EXEC"]), client.text(&SCRIPT)]
+    };
+    for (writer, value) in ["a", "b", "c"].into_iter().enumerate() {
+        clients[writer].ok(&["SET", "k", value]);
+        for client in &mut clients {
+            assert_eq!(read(client), [format!("[{value}]"), value.to_owned()]);
+        }
+    }
+    let applied = || cluster.node(master).digest().unwrap().0;
+    let before = applied();
+    for client in &mut clients {
+        (0..ROUNDS).for_each(|_| assert_eq!(read(client), ["[c]", "c"]));
+    }
+    // A master also fills a slot by itself now and then.
+    let slots = applied() - before;
+    assert!(slots < ROUNDS / 2, "{slots} slots");
+}
