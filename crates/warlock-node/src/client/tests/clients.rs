@@ -86,9 +86,7 @@ fn a_known_script_or_function_that_declares_no_writes_passes_a_pause_of_writes()
     let sha = loaded.lines().nth(1).unwrap();
     desk.ask("CLIENT PAUSE 1000 WRITE");
     for line in [format!("EVALSHA {sha} 0"), "FCALL f 0".to_owned()] {
-        desk.ask(&line);
-        desk.execute();
-        assert_eq!(desk.replies(), ":1\r\n", "{line} after {loaded}");
+        assert_eq!(desk.ask(&line), ":1\r\n", "{line} after {loaded}");
     }
 }
 

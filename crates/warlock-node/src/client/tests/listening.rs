@@ -170,13 +170,25 @@ fn a_subscriber_that_does_not_read_is_told_why_it_gets_no_more() {
 #[test]
 fn a_change_before_a_read_in_the_log_does_not_use_its_key_up() {
     let mut desk = Desk::after("CLIENT TRACKING ON");
-    desk.receive("MULTI\r\nGET k\r\nEXEC\r\n");
+    desk.receive("MULTI\r\nGET k\r\nTIME\r\nEXEC\r\n");
     desk.tell(changed("k"));
     desk.execute();
     desk.replies();
     desk.tell(changed("k"));
     desk.tell(changed("k"));
     assert_eq!(desk.replies(), INVALIDATED);
+}
+
+#[test]
+fn the_keys_of_a_script_or_transaction_beside_the_log_are_tracked() {
+    const SCRIPT: &str = "EVAL_RO \"return redis.call('GET', KEYS[1])\" 1";
+    for lines in ["MULTI\r\nGET k\r\nEXEC", &format!("{SCRIPT} k")] {
+        let mut desk = Desk::after("CLIENT TRACKING ON");
+        desk.run(&format!("{SCRIPT} other"));
+        assert!(desk.ask(lines).ends_with("_\r\n") && !desk.connection.awaits_log(), "{lines}");
+        desk.tell(changed("k"));
+        assert_eq!(desk.replies(), INVALIDATED, "{lines}");
+    }
 }
 
 #[test]
@@ -204,7 +216,7 @@ fn prefixes_have_limits() {
 #[test]
 fn a_write_behind_reads_waits_for_the_database_that_a_transaction_selects() {
     let mut desk = Desk::with_lease_until(u64::MAX);
-    desk.receive("MULTI\r\nSELECT 1\r\nEXEC\r\nGET k\r\nSET k v\r\n");
+    desk.receive("MULTI\r\nSELECT 1\r\nTIME\r\nEXEC\r\nGET k\r\nSET k v\r\n");
     desk.execute();
     desk.execute();
     let keys = [0, 1].map(|db| desk.turn.shared.store.keys(db));

@@ -84,8 +84,7 @@ fn memory_usage_is_a_read_and_the_rest_of_its_family_is_not() {
     desk.execute();
     desk.replies();
     assert_eq!(desk.ask("MULTI\r\nMEMORY USAGE k\r\nEXEC"), "+OK\r\n+QUEUED\r\n");
-    desk.execute();
-    assert_eq!(desk.replies(), "*1\r\n:44\r\n");
+    assert_eq!(desk.confirm(true), "*1\r\n:44\r\n");
 }
 
 #[test]

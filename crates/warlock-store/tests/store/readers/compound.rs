@@ -35,6 +35,12 @@ impl Side {
     }
 
     fn transact(&mut self, lines: &[&str]) -> Option<String> {
+        // As a node does when it queues them: this compiles the scripts.
+        for line in lines {
+            with_request(&words_of(line), |request| {
+                self.compounds.admits(self.reader.check(request).unwrap(), request)
+            });
+        }
         self.read(Compound::Transaction(&transaction(lines)))
     }
 
@@ -64,12 +70,15 @@ fn bytes<'w>(words: &[&'w str]) -> Vec<&'w [u8]> {
 }
 
 /// The words of a line are separated by `|` if it has one, and else by spaces.
+fn words_of(line: &str) -> Vec<&[u8]> {
+    line.split(if line.contains('|') { '|' } else { ' ' }).map(str::as_bytes).collect()
+}
+
 fn transaction(lines: &[&str]) -> Transaction {
     let (mut transaction, mut db) = (Transaction::default(), 0);
     for line in lines {
-        let words: Vec<&str> = line.split(if line.contains('|') { '|' } else { ' ' }).collect();
         db = line.strip_prefix("SELECT ").map_or(db, |number| number.parse().unwrap());
-        with_request(&bytes(&words), |request| transaction.push(db, request));
+        with_request(&words_of(line), |request| transaction.push(db, request));
     }
     transaction
 }
