@@ -5,6 +5,7 @@
 
 mod compatibility;
 mod curl;
+mod load_balancer;
 mod machines;
 mod operating;
 pub(crate) mod page;

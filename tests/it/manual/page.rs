@@ -60,6 +60,13 @@ impl Page {
         })
     }
 
+    /// The first block in `language`, such as the configuration of another program.
+    #[track_caller]
+    pub(crate) fn listing(&self, language: &str) -> &str {
+        let block = self.blocks.iter().find(|block| block.language == language);
+        &block.unwrap_or_else(|| panic!("{} has no block of {language}", self.path)).text
+    }
+
     /// All examples of the page, in order.
     pub(crate) fn all(&self) -> impl Iterator<Item = &str> {
         self.examples().map(|block| block.text.as_str())

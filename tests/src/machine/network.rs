@@ -128,7 +128,8 @@ impl Network {
     }
 
     /// A command that runs `program` in the network of a node.
-    pub(crate) fn command(&self, id: u16, program: &Path) -> Command {
+    #[must_use]
+    pub fn command(&self, id: u16, program: &Path) -> Command {
         // `ip` becomes the program, so that its process id is that of the program.
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.namespace(id)]).arg(program);
