@@ -5,6 +5,7 @@
 
 mod compatibility;
 mod curl;
+mod feeds;
 mod load_balancer;
 mod machines;
 mod operating;
