@@ -76,12 +76,12 @@ fn expiry_the_end_of_a_session_and_served_clients_count() {
     let mut trio = with_feed("PREFIX a:");
     let session = trio.ask(11, "SESSION.OPEN 50");
     run(&mut trio, &[&format!("SET a:s v SESSION {session}"), "SET a:t v PX 10"]);
-    run(&mut trio, &["HSETEX a:h PX 20 FIELDS 1 f v"]);
+    run(&mut trio, &["HSET a:h g v", "HSETEX a:h PX 20 FIELDS 1 f v"]);
     [10, 10, 31].into_iter().for_each(|ms| trio.pass(ms));
     assert_eq!(trio.ask(21, "BLMOVE q a:l LEFT LEFT 0"), "");
     run(&mut trio, &["RPUSH q x"]);
-    let expected = "set a:s,set a:t,expire a:t,hset a:h,hexpire a:h,expired a:t,hexpired a:h,\
-                    del a:h,expired a:s,lpush a:l";
+    let expected = "set a:s,set a:t,expire a:t,hset a:h,hset a:h,hexpire a:h,expired a:t,\
+                    hexpired a:h,expired a:s,lpush a:l";
     assert_eq!(changes(&mut trio, "f").join(","), expected);
 }
 
