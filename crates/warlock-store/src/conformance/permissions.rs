@@ -20,7 +20,10 @@ use crate::log::transaction::Transaction;
 const ON_ALL_KEYS: &str = "flushall flushdb swapdb";
 
 /// They list names, and omit those that the user cannot read.
-const LISTING: &str = "feed.list key.prefix key.range keys lock.list randomkey scan session.info";
+const LISTING: &str = "key.prefix key.range keys lock.list randomkey scan session.info";
+
+/// It omits the feeds whose name or prefix the user cannot read.
+const LISTING_FEEDS: &str = "feed.list";
 
 /// They reach no key and no lock by its name, and neither do the subcommands of the families.
 const WITHOUT_KEYS: &str = "dbsize function psubscribe publish pubsub punsubscribe script \
@@ -37,6 +40,7 @@ const OWN: &str = "a:own";
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     no_command_reaches_a_foreign_key(make);
     lists_omit_foreign_names(make);
+    foreign_feeds_are_not_listed(make);
     a_revocation_holds_for_the_rest_of_its_batch(make);
 }
 
@@ -51,7 +55,7 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         let requests = requests(spec);
         let foreign: BTreeSet<_> =
             requests.iter().flat_map(|it| with_foreign_key(spec, it)).collect();
-        let is_harmless = is_in(LISTING, spec) || is_in(WITHOUT_KEYS, spec);
+        let is_harmless = [LISTING, LISTING_FEEDS, WITHOUT_KEYS].iter().any(|it| is_in(it, spec));
         assert!(
             foreign.is_empty() == is_harmless,
             "`{}` must have a key in its usage, or be in one list of this check",
@@ -83,9 +87,6 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
     let session = number(&bench.replica.text("SESSION.OPEN 100000"));
     bench.replica.text(&format!("LOCK.ACQUIRE a:lock2 o SESSION {session} ALSO secret:lock2"));
     bench.replica.text(&format!("LOCK.ACQUIRE secret:lock3 o SESSION {session}"));
-    for feed in ["a:feed PREFIX a:", "secret:feed PREFIX a:", "a:secrets PREFIX secret:"] {
-        bench.replica.text(&format!("FEED.CREATE {feed}"));
-    }
     let info = format!("SESSION.INFO {session}");
     let lines = [
         ("KEYS *", OWN),
@@ -94,7 +95,6 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
         ("RANDOMKEY", OWN),
         ("KEY.PREFIX a WITHVALUES", OWN),
         ("KEY.RANGE - + REV LIMIT 1 WITHVALUES", OWN),
-        ("FEED.LIST", "a:feed"),
         ("LOCK.LIST", "a:lock2"),
         ("LOCK.INFO a:lock2", "a:lock2"),
         (&info, "a:lock2"),
@@ -117,6 +117,21 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
     bench.replica.text(&format!("DEL {OWN}"));
     assert_eq!(bench.read(&split("RANDOMKEY")), "$-1\r\n");
     assert_eq!(bench.send(Way::Alone, &split("RANDOMKEY")), "$-1\r\n");
+}
+
+fn foreign_feeds_are_not_listed(make: &impl Fn() -> (Applier, Reader)) {
+    let (mut bench, words) = (Bench::new(make()), split(LISTING_FEEDS));
+    if bench.replica.reader.has_redis() {
+        let reply = bench.replica.text("FEED.CREATE feed PREFIX a:");
+        return assert!(reply.starts_with("-ERR the back end redis refuses 'feed.create'"));
+    }
+    for feed in ["a:feed PREFIX a:", "secret:feed PREFIX a:", "a:foreign PREFIX secret:"] {
+        bench.replica.expect(&format!("FEED.CREATE {feed}"), "+OK\r\n");
+    }
+    let replies = Way::ALL.map(|way| bench.send(way, &words));
+    for reply in replies.into_iter().chain([bench.read(&words)]) {
+        assert!(reply.contains("a:feed") && !reply.contains(SECRET), "{reply}");
+    }
 }
 
 /// A backing Redis gets commands ahead of their steps.

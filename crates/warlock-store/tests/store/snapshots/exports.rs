@@ -164,3 +164,12 @@ fn an_incomplete_snapshot_gives_no_file_that_loads() {
         assert!(warlock_rdb::read_file::<Error>(&mut &file[..], &mut |_| Ok(())).is_err());
     }
 }
+
+#[test]
+fn a_feed_becomes_an_ordinary_stream_and_is_reported() {
+    let mut replica = Replica::new(small());
+    run(&mut replica, "FEED.CREATE f PREFIX a VALUES MAXLEN 2, MSET a1 v a2 v a3 v, COPY f copy");
+    let (summary, keys, _) = exported(&mut replica, of(Dialect::Redis70));
+    assert_eq!(losses(&summary), [("feeds", 1)]);
+    assert_eq!(keys[&(0, "f".to_owned())].1, dumped(&mut replica, "copy"));
+}

@@ -177,3 +177,18 @@ fn a_transaction_that_is_tried_first_does_not_abort_itself() {
     assert_eq!(run(&mut plain, &transaction).as_bytes(), out);
     assert_eq!(tried.reader.checkpoint(), plain.reader.checkpoint());
 }
+
+#[test]
+fn an_entry_of_a_feed_aborts_who_watches_the_feed() {
+    let mut replica = Replica::new(small());
+    for (line, is_aborted) in [
+        ("FEED.CREATE f PREFIX a", true),
+        ("FEED.CREATE f PREFIX a", false),
+        ("SET b v", false),
+        ("SET a v", true),
+        ("FLUSHDB", true),
+        ("FEED.DROP f", true),
+    ] {
+        assert_eq!(replica.spoils(&words(line), 0, b"f"), is_aborted, "{line}");
+    }
+}
