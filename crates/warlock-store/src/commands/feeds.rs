@@ -157,8 +157,7 @@ fn check_targets(
     for (db, key) in targets(spec, request, db) {
         if index.named(db, key).is_some() {
             return refuse(format!(
-                "ERR '{}' is a feed, which clients cannot change: use FEED.CREATE to set its \
-                 bounds, or FEED.DROP to remove it",
+                "ERR '{}' is a feed, which only Warlock changes: use FEED.DROP to remove it",
                 key.escape_ascii()
             ));
         }
