@@ -267,6 +267,20 @@ fn a_script_or_function_is_gone_when_the_state_says_so() {
 }
 
 #[test]
+fn a_script_has_the_library_of_the_feature_version_in_force() {
+    let mut replica = Replica::new(crate::small());
+    let mut side = Side::of(&replica.reader);
+    let words = ["EVAL_RO", "return redis.REDIS_VERSION .. redis.sha1hex('')", "0"];
+    let replies = [1, 2].map(|version| {
+        replica.applier.request_feature_version(version);
+        let expected = logged(&mut replica, &words);
+        assert_eq!(side.script(&words).unwrap(), expected, "version {version}");
+        expected
+    });
+    assert_ne!(replies[0], replies[1]);
+}
+
+#[test]
 fn calls_at_one_time_draw_different_numbers() {
     let (mut replica, source) = (wide(), "return math.random(1000000000)");
     load(&mut replica, source);
