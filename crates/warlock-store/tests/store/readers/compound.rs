@@ -5,12 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use warlock_resp::{Protocol, ReplyWriter};
-use warlock_store::conformance::{MapEngine, Replica, with_request};
+use warlock_store::conformance::{Dialect, Draw, MapEngine, Replica, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind, User};
 use warlock_store::limits::{COMPOUND_ENGINE_READS, COMPOUND_REPLY_LENGTH, COMPOUND_SOURCE_LENGTH};
 use warlock_store::{
-    Addressee, Asking, Compound, CompoundReader, Lookups, Observed, Observer, ReadOutcome, Reader,
-    Transaction,
+    Addressee, Asking, COMMANDS, Class, Compound, CompoundReader, Lookups, Observed, Observer,
+    ReadOutcome, Reader, Transaction,
 };
 
 use super::{NOW_US, apply, wide};
@@ -28,7 +28,11 @@ impl Side {
     }
 
     fn script(&mut self, words: &[&str]) -> Option<String> {
-        with_request(&bytes(words), |request| {
+        self.script_of(&bytes(words))
+    }
+
+    fn script_of(&mut self, words: &[&[u8]]) -> Option<String> {
+        with_request(words, |request| {
             let spec = self.reader.check(request).unwrap();
             self.read(Compound::Script(spec, *request))
         })
@@ -59,10 +63,15 @@ impl Side {
         let mut out = b"earlier".to_vec();
         let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
         let outcome = self.compounds.read(compound, &asking, reply);
-        let reply = String::from_utf8(out.strip_prefix(b"earlier").unwrap().to_vec()).unwrap();
+        let reply = text(out.strip_prefix(b"earlier").unwrap());
         assert_eq!(reply.is_empty(), outcome == ReadOutcome::NeedsLog, "{reply}");
         Some(reply).filter(|reply| !reply.is_empty())
     }
+}
+
+/// Any bytes, one character each.
+fn text(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
 }
 
 fn bytes<'w>(words: &[&'w str]) -> Vec<&'w [u8]> {
@@ -84,13 +93,16 @@ fn transaction(lines: &[&str]) -> Transaction {
 }
 
 fn logged(replica: &mut Replica, words: &[&str]) -> String {
-    String::from_utf8(replica.apply(&bytes(words))).unwrap()
+    text(&replica.apply(&bytes(words)))
 }
 
 fn transact(replica: &mut Replica, lines: &[&str]) -> String {
-    let transaction = transaction(lines);
+    execute(replica, &transaction(lines))
+}
+
+fn execute(replica: &mut Replica, transaction: &Transaction) -> String {
     let words: Vec<&[u8]> = transaction.words().collect();
-    String::from_utf8(replica.apply_entry(Head::of(Kind::Transaction), &words)).unwrap()
+    text(&replica.apply_entry(Head::of(Kind::Transaction), &words))
 }
 
 /// Makes a script known, and returns its SHA-1.
@@ -165,6 +177,42 @@ fn a_transaction_replies_as_in_the_log() {
         let expected = transact(&mut replica, &lines);
         assert!(expected.ends_with("+OK\r\n$5\r\nother\r\n$4\r\nword\r\n"), "{expected}");
         assert_eq!(Side::of(&replica.reader).transact(&lines), Some(expected));
+    }
+}
+
+#[test]
+fn every_read_replies_as_in_the_log() {
+    const SOURCE: &str = "redis.call('EXISTS', 'first') return redis.pcall(unpack(ARGV))";
+    // These choose by chance, list in the order of an index, or tell what this replica has seen.
+    const UNEQUAL: [&str; 7] =
+        ["hrandfield", "randomkey", "srandmember", "zrandmember", "keys", "scan", "object"];
+    let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
+    let specs: Vec<_> = specs.filter(|spec| spec.group != "scripting").collect();
+    for turn in 0..3 {
+        let (mut replica, mut draw) = (Replica::new(crate::small_on(turn)), Draw(43));
+        let (mut side, mut compared) = (Side::of(&replica.reader), 0);
+        load(&mut replica, SOURCE);
+        for _ in 0..4000 {
+            let words = draw.command_in(&specs, Dialect::Warlock);
+            let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
+            let Some(spec) = warlock_store::lookup(words[0]).filter(|it| it.class == Class::Read)
+            else {
+                replica.apply(&words);
+                continue;
+            };
+            let mut transaction = transaction(&["EXISTS first"]);
+            with_request(&words, |request| transaction.push(0, request));
+            let script = [&bytes(&["EVAL_RO", SOURCE, "0"]), &words[..]].concat();
+            let expected = [execute(&mut replica, &transaction), text(&replica.apply(&script))];
+            let replies = [side.read(Compound::Transaction(&transaction)), side.script_of(&script)];
+            for (reply, expected) in replies.into_iter().zip(expected) {
+                if let Some(reply) = reply.filter(|_| !UNEQUAL.contains(&spec.name)) {
+                    assert_eq!(reply, expected, "{}", text(&words.join(&b' ')));
+                    compared += 1;
+                }
+            }
+        }
+        assert!(compared > 1000, "{compared} replies");
     }
 }
 
