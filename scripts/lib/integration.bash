@@ -10,6 +10,7 @@ readonly QUICK=(
     clients::libraries::redis_cli_
     clients::locking::{a_waiting_program,session_leaves,waiter_is_granted}
     faults::{crash::,catch_up::snapshots_keep_the_log_small,partition::a_master_cut_off}
+    gateway::server::foreign_pages
     operations::{admin::status,dev::,http::,settings::,stop::,upgrade::}
     operations::backends::a_cluster_moves_from_one_back_end_to_the_next
     operations::membership::{a_master_that_leaves,a_node_that_is_reset}

@@ -68,6 +68,7 @@ fn malformed_oversized_and_slow_requests_cost_other_clients_nothing() {
     let mut stalled = Vec::new();
     let mut deaf = node.gateway();
     (0..30).for_each(|_| deaf.send("GET", "/v1/keys/large", &[], b"").unwrap());
+    deaf.receive().unwrap().assert_status(200);
     let upload = "PUT /v1/keys/k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\nx";
     for start in ["", "GET /v1/ke", upload].repeat(60) {
         let mut http = node.gateway();
@@ -86,7 +87,7 @@ fn malformed_oversized_and_slow_requests_cost_other_clients_nothing() {
     assert!(node.metric("warlock_gateway_evictions_total").unwrap() > 100.0);
     // The gateway's connections have taken none of the two places.
     assert_eq!(node.connect().text(&["STRLEN", "k"]), resp.text(&["STRLEN", "k"]));
-    assert_eq!(deaf.receive().unwrap().body.len(), 1 << 20);
+    (1..30).for_each(|_| assert_eq!(deaf.receive().unwrap().body.len(), 1 << 20));
 }
 
 #[test]

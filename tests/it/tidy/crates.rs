@@ -116,7 +116,6 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "thiserror",
             "tokio",
             "tower",
-            "tower-http",
             "tracing",
             "utoipa",
             "utoipa-axum",

@@ -106,12 +106,10 @@ impl Lobby {
     ) -> bool {
         let (address, mut rooms) = (address.to_canonical(), self.rooms.lock());
         let own = rooms.by_address.get(&address).copied().unwrap_or(0);
-        let lack = if rooms.guests.len() >= self.limits.connections {
-            Some(Refusal::Crowded(self.limits.connections))
-        } else {
-            (own >= self.limits.connections_of_address()).then_some(Refusal::Greedy(own))
-        };
         let among = (own >= self.limits.connections_of_address()).then_some(address);
+        let is_full = rooms.guests.len() >= self.limits.connections;
+        let crowded = is_full.then_some(Refusal::Crowded(self.limits.connections));
+        let lack = among.map(|_| Refusal::Greedy(own)).or(crowded);
         let resting = lack.as_ref().and_then(|_| rooms.resting(among));
         resting.into_iter().for_each(|number| self.evict(&mut rooms, number));
         let (number, activity) = (rooms.next, Arc::new(Mutex::new(Activity::new())));

@@ -342,7 +342,7 @@ async fn an_upgraded_connection_keeps_its_place() {
     assert_eq!(client.response().await.0, 101);
     client.send("x").await;
     assert_eq!(client.0.read_u8().await.unwrap(), b'x');
-    assert_problem(server.answer("GET /", "\r\n").await, 503, "gateway-busy");
+    assert_problem(server.answer("GET /", "\r\n").await, 429, "too-many-connections");
     drop(client);
     server.await_count(|it| &it.connections, 0).await;
 }
