@@ -428,8 +428,13 @@ const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNO
 const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
 
 /// Words of other such errors.
-const REFUSING: [&str; 4] =
-    ["not executed", "too long: ask again", "newer feature version", "needs feature version"];
+const REFUSING: [&str; 5] = [
+    "not executed",
+    "too long: ask again",
+    "newer feature version",
+    "'feed.create' needs feature version",
+    "unknown command 'FEED.CREATE'",
+];
 
 /// The pops of those clients that are parked, by the reply to `CLIENT LIST`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other value has a text in it")]
