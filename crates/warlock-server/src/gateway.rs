@@ -131,11 +131,12 @@ impl Drop for GatewayServer {
 impl Share {
     const FULL: Self = Self { connections: Limits::DEFAULT.connections, links: LINKS_MAX };
 
-    /// Two thirds are for HTTP connections.
+    /// Two thirds or more are for HTTP connections.
     fn of(files: usize) -> Self {
         let files = files.saturating_sub(FILES_SPARE);
-        let connections = (files * 2 / 3).clamp(1, Self::FULL.connections);
-        Self { connections, links: (files.saturating_sub(connections) / 2).clamp(1, LINKS_MAX) }
+        let links = (files / 6).clamp(1, LINKS_MAX);
+        let connections = files.saturating_sub(2 * links).clamp(1, Self::FULL.connections);
+        Self { connections, links }
     }
 
     const fn files(self) -> usize {

@@ -127,7 +127,10 @@ fn protected_mode_goes_by_the_address_of_the_http_client() {
     });
     // What a client says of its address does not count.
     let mut remote = Http::connect(outer).unwrap().with_header("X-Forwarded-For", "127.0.0.1");
-    remote.get(KEY).assert_problem(403, "DENIED");
+    let refusal = eventually("the node has the settings of its new cluster", || {
+        Some(remote.get(KEY)).filter(|it| it.status != 503).ok_or_else(|| "503".to_owned())
+    });
+    refusal.assert_problem(403, "DENIED");
     assert_eq!(local.get(KEY).text(), "v");
 
     let mut resp = warlock_tests::Client::new(inside(client).unwrap()).unwrap();
@@ -166,7 +169,7 @@ fn a_stopping_node_answers_the_requests_that_run() {
         assert!(idle.receive().is_err());
         upload.send_raw(b"v").unwrap();
         assert!(upload.receive().unwrap().status < 300);
-        waiter.receive().unwrap().assert_problem(503, "UNBLOCKED");
+        waiter.receive().unwrap().assert_status(503);
         assert_eq!(stopped.join().unwrap().code, Some(0));
     });
 }

@@ -146,13 +146,14 @@ impl Running {
         shared.stopping.store(true, Ordering::Release);
         gateway.iter().for_each(GatewayServer::stop);
         if orderly {
+            // First, because no request can finish while there is no master.
+            finish(gateway.as_ref(), REQUEST_PATIENCE).await;
             tracing::info!("stopping: transferring leadership");
             (&*router).tell_leader(ToLeader::Transfer(None));
             let _ = tokio::time::timeout(STOP_PATIENCE, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, succession(&router)).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
-            finish(gateway.as_ref(), REQUEST_PATIENCE).await;
         }
         shared.lease.publish(None);
         // Role tasks still run meanwhile, so that commands already taken get their replies.
