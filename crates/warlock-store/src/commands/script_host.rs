@@ -270,8 +270,10 @@ impl Step<'_, '_, '_> {
             .interpreter
             .take()
             .unwrap_or_else(|| Box::new(Interpreter::new(version.dialect())));
+        // All replicas write a kept reply.
+        let is_foreign = self.scope.is_kept && executor.observation.client.is_none();
         #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
-        let lines = if self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
+        let lines = if is_foreign || self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
         let mut host =
             Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
         let mut result = run(&mut interpreter, &mut allowance, &mut host, self.reply);

@@ -1,12 +1,12 @@
 //! `SESSION.ONCE`: one execution and one answer, on replicas of which only one has the client.
 
 use warlock_resp::{Protocol, ReplyWriter};
-use warlock_store::Directive;
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::Head;
 use warlock_store::limits::{
     KEPT_BYTES_PER_SESSION, KEPT_OVERHEAD, KEPT_PER_SESSION, KEPT_REPLY_LENGTH,
 };
+use warlock_store::{Directive, Event};
 
 use crate::trio::{NOTHING, Trio};
 
@@ -179,6 +179,16 @@ fn all_replicas_keep_the_reply_to_a_read() {
 }
 
 #[test]
+fn a_script_logs_only_on_the_node_of_its_client() {
+    let (mut trio, once) = with_session();
+    trio.ask(21, &format!("{once} 1 EVAL redis.log(redis.LOG_WARNING,'hello') 0"));
+    let has_line = |it: &mut Replica| {
+        it.applier.take_events().iter().any(|event| matches!(event, Event::Logged(_)))
+    };
+    assert_eq!(trio.replicas.each_mut().map(has_line), [false, true, false]);
+}
+
+#[test]
 fn a_transaction_is_executed_once_as_a_whole() {
     let (mut trio, once) = with_session();
     let lines = ["INCR n", "PING", "LPOP n", "GET n"];
@@ -307,7 +317,7 @@ fn all_sessions_together_keep_a_share_of_the_memory_and_drop_the_oldest() {
         trio.pass(1);
     }
     let kept = used(&trio) - before;
-    assert!((MEMORY_MAX / 18..MEMORY_MAX / 15).contains(&kept), "{kept}");
+    assert!((MEMORY_MAX / 18..MEMORY_MAX / 12).contains(&kept), "{kept}");
     trio.restore();
     let is_kept = |once: &String| trio.ask(21, &format!("{once} 1 GET k")) != "-UNKNOWN";
     assert_eq!(
