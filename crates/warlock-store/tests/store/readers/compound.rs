@@ -4,13 +4,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use warlock_resp::{Protocol, ReplyWriter};
+use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::conformance::{Dialect, Draw, MapEngine, Replica, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind, User};
 use warlock_store::limits::{COMPOUND_ENGINE_READS, COMPOUND_REPLY_LENGTH, COMPOUND_SOURCE_LENGTH};
 use warlock_store::{
-    Addressee, Asking, COMMANDS, Class, Compound, CompoundReader, Lookups, Observed, Observer,
-    ReadOutcome, Reader, Transaction,
+    Addressee, Asking, COMMANDS, Class, CommandSpec, Compound, CompoundReader, Lookups, Observed,
+    Observer, ReadOutcome, Reader, Transaction,
 };
 
 use super::{NOW_US, apply, wide};
@@ -33,7 +33,7 @@ impl Side {
 
     fn script_of(&mut self, words: &[&[u8]]) -> Option<String> {
         with_request(words, |request| {
-            let spec = self.reader.check(request).unwrap();
+            let spec = spec_of(request);
             self.read(Compound::Script(spec, *request))
         })
     }
@@ -42,7 +42,7 @@ impl Side {
         // As a node does when it queues them: this compiles the scripts.
         for line in lines {
             with_request(&words_of(line), |request| {
-                self.compounds.admits(self.reader.check(request).unwrap(), request)
+                self.compounds.admits(spec_of(request), request)
             });
         }
         self.read(Compound::Transaction(&transaction(lines)))
@@ -63,10 +63,16 @@ impl Side {
         let mut out = b"earlier".to_vec();
         let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
         let outcome = self.compounds.read(compound, &asking, reply);
-        let reply = text(out.strip_prefix(b"earlier").unwrap());
+        let (earlier, reply) = out.split_at(b"earlier".len());
+        let reply = text(reply);
+        assert_eq!(earlier, b"earlier");
         assert_eq!(reply.is_empty(), outcome == ReadOutcome::NeedsLog, "{reply}");
         Some(reply).filter(|reply| !reply.is_empty())
     }
+}
+
+fn spec_of(request: &Request<'_>) -> &'static CommandSpec {
+    warlock_store::check(request).unwrap()
 }
 
 /// Any bytes, one character each.
