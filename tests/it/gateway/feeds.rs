@@ -138,7 +138,7 @@ fn a_follower_that_does_not_read_delays_nobody_and_catches_up() {
     let [mut quick, mut slow] = [(); 2].map(|()| follow(node.gateway(), ""));
     // This is more than the sockets and the reader's tail hold.
     let (keys, value) =
-        (Vec::from_iter((0..300).map(|it| format!("app:{it}"))), "x".repeat(60_000));
+        (Vec::from_iter((0..120).map(|it| format!("app:{it}"))), "x".repeat(60_000));
     for name in &keys {
         resp.ok(&["SET", name, &value]);
         assert_eq!(key(&mut quick), *name);

@@ -41,10 +41,12 @@ fn put(http: &mut Http) -> u16 {
 
 #[test]
 fn a_password_and_its_tokens_stop_working_with_the_user() {
-    let cluster = Cluster::builder().nodes(1).with_gateway().start();
-    let (node, mut anonymous) = (cluster.node(1), cluster.node(1).gateway());
+    let mut cluster = Cluster::builder().with_gateway().start();
+    // A follower applies a change of users only after the master has acknowledged it.
+    let (master, follower) = (cluster.master(), cluster.follower());
+    let (node, mut anonymous) = (cluster.node(follower), cluster.node(follower).gateway());
     assert!(put(&mut anonymous) < 300);
-    let mut admin = close(node);
+    let mut admin = close(cluster.node(master));
     assert_eq!(put(&mut anonymous), 401);
     let refusal = node.gateway().with_login("app", "wrong").get(KEY);
     refusal.assert_problem(401, "WRONGPASS");

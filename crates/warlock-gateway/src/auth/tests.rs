@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::extract::FromRequestParts;
 use axum::http::Request;
+use axum::http::request::Parts;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::Mutex;
@@ -25,22 +26,23 @@ struct Doorman(Arc<Mutex<Vec<String>>>);
 
 impl Node for Doorman {
     fn connect(&self, _: &Peer) -> io::Result<UnixStream> {
-        let ((near, far), greetings) = (UnixStream::pair()?, Arc::clone(&self.0));
+        let (near, far) = UnixStream::pair()?;
         far.set_nonblocking(true)?;
-        let mut far = tokio::net::UnixStream::from_std(far)?;
-        tokio::spawn(async move {
-            let mut bytes = Vec::with_capacity(2 * CREDENTIAL_BYTES_MAX);
-            far.read_buf(&mut bytes).await.unwrap();
-            let text = String::from_utf8(bytes).unwrap();
-            // Only the words after `HELLO 3 IDENTIFY name` are kept.
-            greetings.lock().push(Vec::from_iter(text.lines().skip(10).step_by(2)).join(" "));
-            if !text.contains("guess") {
-                far.write_all(b"%2\r\n+user\r\n+u\r\n+stamp\r\n+2.0\r\n").await.unwrap();
-            }
-            _ = far.read(&mut [0]).await;
-        });
+        tokio::spawn(greet(tokio::net::UnixStream::from_std(far)?, Arc::clone(&self.0)));
         Ok(near)
     }
+}
+
+async fn greet(mut stream: tokio::net::UnixStream, greetings: Arc<Mutex<Vec<String>>>) {
+    let mut bytes = Vec::with_capacity(2 * CREDENTIAL_BYTES_MAX);
+    stream.read_buf(&mut bytes).await.unwrap();
+    let text = String::from_utf8(bytes).unwrap();
+    // Only the words after `HELLO 3 IDENTIFY name` are kept.
+    greetings.lock().push(Vec::from_iter(text.lines().skip(10).step_by(2)).join(" "));
+    if !text.contains("guess") {
+        stream.write_all(b"%2\r\n+user\r\n+u\r\n+stamp\r\n+2.0\r\n").await.unwrap();
+    }
+    _ = stream.read(&mut [0]).await;
 }
 
 fn gateway() -> (Gateway, Arc<Mutex<Vec<String>>>) {
@@ -53,17 +55,19 @@ fn basic(pair: &str) -> String {
     format!("Basic {}", STANDARD.encode(pair))
 }
 
+fn parts(address: &str, visit: &Visit, header: &str) -> Parts {
+    let peer = Peer { address: address.parse().unwrap(), is_tls: false, certificate: None };
+    let request = Request::get("/").header("authorization", header).extension(peer);
+    request.extension(visit.clone()).body(()).unwrap().into_parts().0
+}
+
 async fn call(
     gateway: &Gateway,
     address: &str,
     visit: &Visit,
     header: &str,
 ) -> Result<Caller, Problem> {
-    let peer =
-        Peer { address: address.parse().expect("an address"), is_tls: false, certificate: None };
-    let request = Request::get("/").header("authorization", header).extension(peer);
-    let request = request.extension(visit.clone()).body(()).expect("a request");
-    Caller::from_request_parts(&mut request.into_parts().0, gateway).await
+    Caller::from_request_parts(&mut parts(address, visit, header), gateway).await
 }
 
 #[tokio::test]

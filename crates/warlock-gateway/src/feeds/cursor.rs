@@ -63,14 +63,13 @@ impl Cursor {
 
     async fn attempt(&mut self, position: Position) -> Result<Page, Problem> {
         let reply = self.read(position).await?;
-        let entries = match &reply {
-            Reply::Error(text) if Problem::from_reply(text).status().is_server_error() => {
-                return Err(Problem::from_reply(text));
-            }
-            // Any other refusal is best explained by the window: the feed may have been dropped.
-            reply => entries(reply),
-        };
-        let events = self.encode(entries);
+        // Any other refusal is best explained by the window: the feed may have been dropped.
+        if let Reply::Error(text) = &reply
+            && Problem::from_reply(text).status().is_server_error()
+        {
+            return Err(Problem::from_reply(text));
+        }
+        let events = self.encode(entries(&reply));
         let first = events.as_ref().and_then(|it| it.first());
         if !first.is_some_and(|it| it.position.follows(position)) {
             let window = Window::read(&self.pool, &self.name).await?;

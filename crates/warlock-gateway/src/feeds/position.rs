@@ -42,7 +42,8 @@ impl Window {
     pub(super) async fn read(pool: &Arc<Pool>, name: &[u8]) -> Result<Self, Problem> {
         let commands = [Command::new("XINFO").arg("STREAM").arg(name), Command::new("FEED.LIST")];
         let replies = pool.send(Access::Read, &commands).await?;
-        let [info, list] = <[Reply; 2]>::try_from(replies).expect("each command has a reply");
+        let [info, list] =
+            <[Reply; 2]>::try_from(replies).map_err(|_| Problem::unexpected("XINFO"))?;
         let is_named = |feed: &Reply| feed.field("name").and_then(Reply::as_bytes) == Some(name);
         let is_listed = list.into_result()?.as_array().unwrap_or_default().iter().any(is_named);
         // The list also lacks the feeds that the user may not read.

@@ -94,12 +94,7 @@ impl Links {
         port: u16,
         is_verified: bool,
     ) -> Result<(Connection, User), Problem> {
-        let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
-        if let Some(password) = &identity.login.password {
-            hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
-            hello = hello.args(is_verified.then_some("AGAIN"));
-        }
-        let (request, mut attempts) = (Request::new(&[hello]), 0);
+        let (request, mut attempts) = (hello(identity, is_verified), 0);
         let (connection, user) = loop {
             let mut connection = self.connect(&identity.peer(port)).await?;
             let outcome = connection.exchange(request.clone()).await;
@@ -157,6 +152,19 @@ impl Pool {
         if request.bytes.len() > SHARED_REQUEST_BYTES_MAX {
             return self.exclusive()?.exchange(access, request).await;
         }
+        // The log judges a write by its user, not by its password. A login waits until this node
+        // has all acknowledged changes of users, and so has closed the connections of a lost one.
+        if access == Access::Write && self.identity.login.password.is_some() {
+            greeted(self.share(Access::Read, hello(&self.identity, true)).await?)?;
+        }
+        self.share(access, request).await
+    }
+
+    async fn share(
+        self: &Arc<Self>,
+        access: Access,
+        request: Request,
+    ) -> Result<Vec<Reply>, Problem> {
         let lanes = if access == Access::Read { &self.reads } else { &self.writes };
         let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
         let mut attempts = 0;
@@ -292,6 +300,16 @@ fn explain(loss: Loss, access: Access) -> Problem {
             format!("the request was executed, but its reply has more than {}", limits()),
         ),
     }
+}
+
+/// The login. The node does not throttle a password that `is_verified`.
+fn hello(identity: &Identity, is_verified: bool) -> Request {
+    let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
+    if let Some(password) = &identity.login.password {
+        hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
+        hello = hello.args(is_verified.then_some("AGAIN"));
+    }
+    Request::new(&[hello])
 }
 
 /// The user in the reply to `HELLO`.
