@@ -24,7 +24,8 @@ end
 -- Returns false if the entry must wait for the next reply.
 local function take(key, event)
   if event == 'reset' then
-    missed = 1
+    -- A flush has taken the position too, so what came before may have been reported.
+    found, kinds, missed = {}, {}, 1
   end
   if event ~= 'set' and event ~= 'del' and event ~= 'expired' then
     return true
