@@ -49,7 +49,8 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
             .starts_with(&format!("-SERIAL expected {} ", serial + 1));
         once.protocol = PROTOCOLS[order[1]];
         let again = send(&mut once, &commands, call);
-        let is_refused = first.starts_with("-ERR the back end redis refuses");
+        let is_refused = first.starts_with("-ERR the back end redis refuses")
+            || first[1..].starts_with(CommandSpec::NOT_ONCE);
         let expected = plain.each_mut().map(|replica| {
             let reply = (!is_refused).then(|| send(replica, &commands, None));
             // All draw their chances from the same slots.
