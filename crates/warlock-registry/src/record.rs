@@ -1,8 +1,8 @@
 //! Records, from the JSON of a request to their stored form and back.
 //!
-//! A stored record is a line with its dates, and then one line `name<tab>value` for each field.
-//! Names and values are JSON text. A script can therefore merge fields without parsing them, and a
-//! reply is little more than a copy.
+//! A stored record has a line with its two dates and the place of its registration in the feed, and
+//! then one line `name<tab>value` for each field. Names and values are JSON text. A script can
+//! therefore merge fields without parsing them, and a reply is little more than a copy.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;

@@ -22,7 +22,8 @@ local function number(id)
 end
 
 -- Returns false if the entry must wait for the next reply.
-local function take(key, event)
+local function take(entry)
+  local key, event = entry[2][2], entry[2][4]
   if event == 'reset' then
     -- A flush has taken the position too, so what came before may have been reported.
     found, kinds, missed = {}, {}, 1
@@ -36,8 +37,9 @@ local function take(key, event)
     return kinds[id] == kind
   end
   local record, status = unpack(redis.call('MGET', 'registry:' .. kind .. ':' .. id, key))
-  if event == 'set' and record and record:find('^%d+ %d+ 0') then
-    -- The first registration is no change.
+  local origin = record and tonumber(record:match('^%d+ %d+ (%d+)'))
+  if event == 'set' and (not record or origin == number(entry[1])) then
+    -- The first registration is no change, and a deleted record has a later entry.
     return true
   end
   count_left, bytes_left = count_left - 1, bytes_left - #(record or id)
@@ -58,7 +60,7 @@ while more == 0 and position ~= stop do
   end
   for _, entry in ipairs(entries) do
     entries_left = entries_left - 1
-    if entries_left < 0 or not take(entry[2][2], entry[2][4]) then
+    if entries_left < 0 or not take(entry) then
       more = 1
       break
     end

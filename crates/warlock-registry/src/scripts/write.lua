@@ -70,6 +70,13 @@ local function enter(index, ms)
   plan('HSETEX', index, 'PX', ms, 'FIELDS', 1, id, '')
 end
 
+-- The number of the feed's next entry. A record keeps that of its first registration, so that
+-- updated.lua can tell it from the changes.
+local function next_entry()
+  local last = redis.call('XREVRANGE', feed, '+', '-', 'COUNT', 1)[1]
+  return string.format('%d', (last and last[1]:match('%-(%d+)') or 0) + 1)
+end
+
 -- Eviction would take records from their indexes, and indexes from their records.
 local function evicts()
   return redis.acl_check_cmd('INFO')
@@ -103,9 +110,9 @@ else
   status = life_ms == 0 and 'disconnected' or status
 
   local now = redis.call('TIME')[1]
-  local started, has_changed = (stored or ''):match('^(%d+) %d+ (%d)')
-  has_changed = old and status ~= was and 1 or has_changed or 0
-  local lines = {(started or now) .. ' ' .. now .. ' ' .. has_changed .. '\n'}
+  local started, origin = (stored or ''):match('^(%d+) %d+ (%d+)')
+  origin = origin or status == 'disconnected' and 0 or next_entry()
+  local lines = {(started or now) .. ' ' .. now .. ' ' .. origin .. '\n'}
   for name, value in pairs(members) do
     lines[#lines + 1] = name .. '\t' .. value .. '\n'
   end

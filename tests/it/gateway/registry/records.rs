@@ -134,6 +134,11 @@ fn changes_that_the_feed_has_dropped_are_reported_as_missed() {
     resp.ok(&["FLUSHALL"]);
     assert_eq!(updated(&mut http, "4"), (String::new(), true));
     assert_eq!(updated(&mut http, "5"), (String::new(), false));
+    // This registration leaves no entry, so the next one is a change.
+    let silent = hyperty(json!({"status": "disconnected"}));
+    http.json("PUT", "/hyperty/user/u/d", &silent).assert_status(200);
+    keep_alive(&mut http, "d", 1);
+    assert_eq!(updated(&mut http, "6"), ("d".to_owned(), false));
 }
 
 /// The test calls the registry's script itself, to shorten the day.
