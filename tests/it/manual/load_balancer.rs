@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use serde_json::json;
-use warlock_tests::{Cluster, Http, Process, eventually, run_ok};
+use warlock_tests::{Cluster, Http, Process, Secured, eventually, run_ok};
 
 use super::page::Page;
 
@@ -25,9 +25,8 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     let [names] = page.take("Prepare the nodes");
     let names = localize(&cluster, names);
     let name = names.strip_prefix("[tls]\nnames = ").expect("it sets tls.names");
-    for node in &mut cluster.nodes[..3] {
-        node.start_with(&["--tls.names", name.trim_matches(['[', '"', ']'])]);
-    }
+    let flags = ["--tls.names", name.trim_matches(['[', '"', ']'])];
+    cluster.nodes[..3].iter_mut().for_each(|node| node.start_with(&flags));
     cluster.await_ready();
     let mut proxies = BALANCERS.map(|id| Some(haproxy(&cluster, &page, id)));
     let keepers = BALANCERS.map(|id| keepalived(&cluster, &page, id));
@@ -37,8 +36,7 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     await_service("the start", &check);
 
     let floating = (cluster.network().address(FLOATING), 8379).into();
-    let authority = cluster.node(1).connect().text(&["WARLOCK", "CERT", "CA"]);
-    let connect = || Http::connect_tls(floating, &authority, None).expect("it has just answered");
+    let connect = || Http::connect(floating).expect("it has just answered");
     let hyperty = json!({
         "resources": ["chat"], "dataSchemes": ["comm"], "descriptor": "d", "runtime": "r",
         "expires": 3600, "status": "live",
@@ -63,6 +61,14 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     cluster.node_mut(master).kill();
     await_service("the kill of the master", &check);
     assert_eq!(connect().get(USER).assert_status(200).json()["phone"]["runtime"], "r");
+
+    // TLS passes through, and the certificates name the floating address.
+    cluster.node_mut(master).start_with(&flags);
+    cluster.await_ready();
+    let secured = Secured::new(cluster);
+    let authority = fs::read_to_string(&secured.ca).expect("it was written");
+    let mut encrypted = Http::connect_tls(floating, &authority, None).expect("it is served");
+    encrypted.get(USER).assert_status(401);
 }
 
 #[expect(clippy::print_stderr, reason = "the pause is a figure, which tests do not assert")]
