@@ -169,7 +169,8 @@ fn a_stopping_node_answers_the_requests_that_run() {
         assert!(idle.receive().is_err());
         upload.send_raw(b"v").unwrap();
         assert!(upload.receive().unwrap().status < 300);
-        waiter.receive().unwrap().assert_status(503);
+        // Which of them depends on whether a master confirms the end of the wait in time.
+        assert!([503, 504].contains(&waiter.receive().unwrap().status));
         assert_eq!(stopped.join().unwrap().code, Some(0));
     });
 }
