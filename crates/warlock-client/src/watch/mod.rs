@@ -268,8 +268,11 @@ fn feed_of(position: &Position) -> &[u8] {
     position.feed.as_deref().unwrap_or_default()
 }
 
-/// The ids and the fields in a reply to `XREAD` of one stream.
-fn entries(reply: Option<Value>) -> Result<Vec<(Id, Vec<Vec<u8>>)>, Error> {
+/// An id, and the names and values of the fields.
+type Entry = (Id, Vec<Vec<u8>>);
+
+/// The entries in a reply to `XREAD` of one stream.
+fn entries(reply: Option<Value>) -> Result<Vec<Entry>, Error> {
     let reply = reply.ok_or_else(|| mismatch("there"))?;
     let streams: Option<BTreeMap<Vec<u8>, _>> = FromValue::from_value(reply)?;
     Ok(streams.and_then(|streams| streams.into_values().next()).unwrap_or_default())
