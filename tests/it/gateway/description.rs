@@ -61,7 +61,7 @@ fn schemathesis_finds_no_response_that_is_not_described() {
     let node = cluster.node(1);
     let rules = ["ACL", "SETUSER", "tester", "on", ">secret"].into_iter();
     node.connect().ok(&rules.chain(RIGHTS.split(' ')).collect::<Vec<_>>());
-    node.connect().ok(&["ACL", "SETUSER", "default", "off"]);
+    node.connect().ok(&["ACL", "SETUSER", "default", ">other"]);
     let (directory, inputs) = (TempDir::new().unwrap(), top().join("tests/clients"));
     let python = clients_directory().join("schemathesis/bin/python");
     let output = Command::new(&python)

@@ -2,9 +2,16 @@
 //!
 //! `SCAN` is the one listing that every backend has and whose work is bounded. Its `COUNT` limits
 //! the keys that it looks at and not those that match, so a page takes several steps.
+//!
+//! A node that finds the prefix in an index returns thousands of keys in each step, whatever the
+//! count. There `KEY.PREFIX` is cheap and exact, and the listing changes to it.
+
+use std::mem;
 
 use axum::http::{StatusCode, Uri};
 use axum::response::Response;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -18,6 +25,9 @@ use crate::auth::{Caller, Gateway};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
 use crate::link::{Command, Reply};
 use crate::problem::Problem;
+
+/// Starts a cursor that holds the last key of its page. Any other cursor is that of `SCAN`.
+const AFTER: u8 = b'k';
 
 const LIST: &[Parameter] = &[
     Parameter { name: "prefix", kind: Kind::Text, help: "Only keys that start with these bytes." },
@@ -64,25 +74,61 @@ pub(super) fn router() -> OpenApiRouter<Gateway> {
 ))]
 async fn list_keys(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let given = Given::parse(LIST, &uri, &body)?;
-    let pattern = pattern(given.text("prefix").unwrap_or_default());
-    let cursor = match given.text("cursor").unwrap_or_default() {
-        [] => 0,
-        text => parse_cursor(text)
-            .ok_or_else(|| invalid(format!("cursor {} is not that of a page", shown(text))))?,
+    let prefix = given.text("prefix").unwrap_or_default();
+    let limit = given.number("limit").and_then(|it| usize::try_from(it).ok()).unwrap_or(PAGE_KEYS);
+    let cursor = given.text("cursor").unwrap_or_default();
+    let unknown = || invalid(format!("cursor {} is not that of a page", shown(cursor)));
+    let page = match cursor {
+        [] => scan(&caller, prefix, 0, limit).await?,
+        [AFTER, last @ ..] => {
+            let last = URL_SAFE_NO_PAD.decode(last).map_err(|_| unknown())?;
+            list_in_order(&caller, prefix, Some(&last), limit).await?
+        }
+        _ => scan(&caller, prefix, parse_cursor(cursor).ok_or_else(unknown)?, limit).await?,
     };
-    let limit = given.number("limit").and_then(|it| usize::try_from(it).ok());
-    let mut search = Search::new(cursor, limit.unwrap_or(PAGE_KEYS));
+    Ok(respond(StatusCode::OK, &page))
+}
+
+async fn scan(
+    caller: &Caller,
+    prefix: &[u8],
+    start: u64,
+    limit: usize,
+) -> Result<KeyPage, Problem> {
+    let (pattern, mut search) = (pattern(prefix), Search::new(start, limit));
+    let mut is_first = start == 0;
     while let Some((cursor, count)) = search.next_step() {
         let scan = Command::new("SCAN").number(cursor).arg("MATCH").arg(&pattern);
         let reply = caller.read(scan.arg("COUNT").number(count)).await?;
         let (next, found) = parse_step(reply).ok_or_else(|| Problem::unexpected("SCAN"))?;
+        // The user may lack the right to the other listing, and a backing Redis lacks the command.
+        if mem::take(&mut is_first)
+            && found.len() > limit
+            && let Ok(page) = list_in_order(caller, prefix, None, limit).await
+        {
+            return Ok(page);
+        }
         search.take(next, found);
     }
     let Search { mut keys, cursor, .. } = search;
     keys.sort_unstable();
     keys.dedup();
     let keys = keys.iter().map(|key| Text::new(key)).collect();
-    Ok(respond(StatusCode::OK, &KeyPage { keys, cursor: cursor.map(|it| it.to_string()) }))
+    Ok(KeyPage { keys, cursor: cursor.map(|it| it.to_string()) })
+}
+
+async fn list_in_order(
+    caller: &Caller,
+    prefix: &[u8],
+    last: Option<&[u8]>,
+    limit: usize,
+) -> Result<KeyPage, Problem> {
+    let command = Command::new("KEY.PREFIX").arg(prefix).args(last.map(|_| "AFTER")).args(last);
+    let reply = caller.read(command.arg("LIMIT").number(limit + 1)).await?;
+    let keys = parse_keys(reply).ok_or_else(|| Problem::unexpected("KEY.PREFIX"))?;
+    let cursor = (keys.len() > limit)
+        .then(|| format!("{}{}", char::from(AFTER), URL_SAFE_NO_PAD.encode(&keys[limit - 1])));
+    Ok(KeyPage { keys: keys.iter().take(limit).map(|key| Text::new(key)).collect(), cursor })
 }
 
 impl Search {
@@ -130,8 +176,11 @@ fn parse_cursor(text: &[u8]) -> Option<u64> {
 
 fn parse_step(reply: Reply) -> Option<(u64, Vec<Bytes>)> {
     let [cursor, keys] = <[Reply; 2]>::try_from(reply.into_array()?).ok()?;
-    let keys = keys.into_array()?.into_iter().map(Reply::into_bytes).collect::<Option<_>>()?;
-    Some((parse_cursor(cursor.as_bytes()?)?, keys))
+    Some((parse_cursor(cursor.as_bytes()?)?, parse_keys(keys)?))
+}
+
+fn parse_keys(reply: Reply) -> Option<Vec<Bytes>> {
+    reply.into_array()?.into_iter().map(Reply::into_bytes).collect()
 }
 
 #[cfg(test)]

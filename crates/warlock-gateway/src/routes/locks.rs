@@ -72,8 +72,8 @@ const RELEASE: &[Parameter] = &[
 #[derive(IntoParams)]
 #[expect(dead_code, reason = "it only describes the routes")]
 struct Target {
-    /// The name of the lock. It may contain slashes, and any byte that is percent-encoded.
-    #[param(min_length = 1, max_length = 1024, example = "report")]
+    /// Up to 1,024 bytes. It may contain slashes, and any byte that is percent-encoded.
+    #[param(min_length = 1, example = "report")]
     name: String,
 }
 

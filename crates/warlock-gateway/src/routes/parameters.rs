@@ -78,7 +78,6 @@ impl Given {
             return Err(invalid(format!("a body with parameters has at most {limit} bytes")));
         }
         match body.trim_ascii() {
-            b"null" => {}
             [b'{' | b'[' | b'"', ..] => given.add_json(body)?,
             form => given.add_form(form)?,
         }

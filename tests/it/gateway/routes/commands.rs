@@ -94,7 +94,7 @@ pub(super) fn a_serial_is_used_exactly_by_a_200(node: &Node) {
         (json!(["PING"]), 400),
         (json!(["EVALSHA", "0".repeat(40), 0]), 404),
         (json!([increment, increment]), 200),
-        (json!([increment, ["PING"]]), 400),
+        (json!([increment, ["INFO"]]), 400),
         (json!([increment, ["GET"]]), 400),
         (json!(["LPUSH", "once", 1]), 200),
         (json!(["EVAL", "redis.call('INCR', 'once') error('boom')", 0]), 200),
