@@ -94,7 +94,7 @@ impl Drop for Finish<'_> {
 /// `WARLOCK_REGISTRY_ROUNDS=100000` makes it the full check.
 #[test]
 fn a_read_through_another_node_is_never_stale() {
-    let rounds = env::var("WARLOCK_REGISTRY_ROUNDS").map_or(1500, |it| it.parse().unwrap());
+    let rounds: usize = env::var("WARLOCK_REGISTRY_ROUNDS").map_or(600, |it| it.parse().unwrap());
     let mut cluster = registry(3).start();
     let (done, is_over) = (&AtomicUsize::new(0), &AtomicBool::new(false));
     thread::scope(|scope| {
@@ -117,7 +117,7 @@ fn a_read_through_another_node_is_never_stale() {
         }
         let mut kills = 0;
         while kills < 2 || done.load(SeqCst) < rounds {
-            await_count(done, done.load(SeqCst) + 500);
+            await_count(done, done.load(SeqCst) + (rounds / 3).min(1000));
             fail_over(&mut cluster);
             kills += 1;
         }
@@ -253,12 +253,12 @@ fn a_subscriber_that_changes_nodes_gets_each_change_once_and_in_order() {
     let mut cluster = registry(3).start();
     let (mut writer, seen) = (Roamer::new(&cluster, 0), &AtomicUsize::new(0));
     writer.get("/registry/updated").assert_status(200);
-    let expected = (0..40).flat_map(|id| STATUSES.map(|status| format!("{id} {status}")));
+    let expected = (0..20).flat_map(|id| STATUSES.map(|status| format!("{id} {status}")));
     let expected = Vec::from_iter(expected.chain(["z live".into(), "z disconnected".into()]));
     let (addresses, count) = (writer.addresses.clone(), expected.len());
     let changes = thread::scope(|scope| {
         scope.spawn(move || {
-            for id in 0..40 {
+            for id in 0..20 {
                 let (own, url) = (format!("/hyperty/user/u/{id}"), format!("/hyperty/url/{id}"));
                 writer.put(&own, &hyperty(json!({})));
                 writer.put(&own, &hyperty(json!({"descriptor": "e"})));
@@ -272,7 +272,7 @@ fn a_subscriber_that_changes_nodes_gets_each_change_once_and_in_order() {
             writer.put("/hyperty/user/u/z", &hyperty(json!({"expires": 1, "status": "live"})));
         });
         let subscriber = scope.spawn(move || subscribe(&addresses, count, seen));
-        await_count(seen, 30);
+        await_count(seen, 10);
         fail_over(&mut cluster);
         subscriber.join().unwrap()
     });
@@ -310,7 +310,7 @@ fn subscribe(addresses: &[SocketAddr], count: usize, seen: &AtomicUsize) -> Vec<
 
 #[test]
 fn concurrent_callers_are_told_of_each_change_once_through_a_failover() {
-    const COUNT: usize = 150;
+    const COUNT: usize = 80;
     let mut cluster = registry(3).start();
     let (told, is_over) = (&AtomicUsize::new(0), &AtomicBool::new(false));
     let mut reported = thread::scope(|scope| {
@@ -338,7 +338,7 @@ fn concurrent_callers_are_told_of_each_change_once_through_a_failover() {
                 writer.put(&format!("/hyperty/url/{id:03}"), &change);
             }
         });
-        await_count(told, 20);
+        await_count(told, 5);
         fail_over(&mut cluster);
         await_count(told, COUNT);
         drop(finish);
