@@ -148,8 +148,9 @@ mod tests {
 
     const TAG: Option<Tag> = Some(Tag(0xab));
 
-    fn parse(name: &HeaderName, lines: &[&str]) -> Result<Conditions, Problem> {
-        Conditions::parse(&lines.iter().map(|it| (name.clone(), it.parse().unwrap())).collect())
+    fn parse(name: &HeaderName, lines: &[&'static str]) -> Result<Conditions, Problem> {
+        let fields = lines.iter().copied().map(|it| (name.clone(), HeaderValue::from_static(it)));
+        Conditions::parse(&fields.collect())
     }
 
     #[test]

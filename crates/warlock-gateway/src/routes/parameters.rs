@@ -268,7 +268,8 @@ mod tests {
     ];
 
     fn parse(query: &str, body: &str) -> Result<Given, Problem> {
-        Given::parse(KNOWN, &format!("/?{query}").parse().unwrap(), body.as_bytes())
+        let uri = format!("/?{query}").parse().map_err(|_| invalid("the test has no URI"))?;
+        Given::parse(KNOWN, &uri, body.as_bytes())
     }
 
     #[test]

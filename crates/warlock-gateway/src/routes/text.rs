@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     fn bytes_of(json: &str) -> Option<Vec<u8>> {
-        from_json(serde_json::from_str(json).unwrap()).ok().map(Cow::into_owned)
+        from_json(serde_json::from_str(json).ok()?).ok().map(Cow::into_owned)
     }
 
     #[test]

@@ -75,12 +75,12 @@ impl Serialize for Json<'_> {
             Reply::Double(number) => out.serialize_str(&number.to_string().to_lowercase()),
             Reply::Boolean(truth) => out.serialize_bool(*truth),
             Reply::Bulk(bytes) => Text::new(bytes).serialize(out),
-            Reply::Array(elements) => out.collect_seq(elements.iter().map(Json)),
+            Reply::Array(elements) => out.collect_seq(elements.iter().map(Self)),
             Reply::Map(pairs) if is_object(pairs) => {
-                out.collect_map(pairs.iter().map(|(key, value)| (Json(key), Json(value))))
+                out.collect_map(pairs.iter().map(|(key, value)| (Self(key), Self(value))))
             }
             Reply::Map(pairs) => {
-                let pairs = pairs.iter().map(|(key, value)| (Json(key), Json(value)));
+                let pairs = pairs.iter().map(|(key, value)| (Self(key), Self(value)));
                 tagged("map", &pairs.collect::<Vec<_>>(), out)
             }
         }
