@@ -123,10 +123,11 @@ impl ClientActors {
         let actor = |(number, role)| {
             let think_ns = if role == Role::Closer { 50 * MILLISECOND } else { think };
             let pace = Pace { think_ns, stay_ns: stay, patience_ns };
-            Player::Actor(Actor::new(number, role, pace, seed))
+            Player::Actor(Box::new(Actor::new(number, role, pace, seed)))
         };
         let pace = Pace { think_ns: think, stay_ns: stay.min(3 * SECOND), patience_ns };
-        let person = |(number, duty)| Player::Person(Person::new(number, duty, pace, seed));
+        let person =
+            |(number, duty)| Player::Person(Box::new(Person::new(number, duty, pace, seed)));
         let duties = if profile.cast.has_users { Duty::all() } else { Vec::new() };
         let actors = profile.cast.roles().into_iter().enumerate().map(actor);
         let players = actors.chain(duties.into_iter().enumerate().map(person));

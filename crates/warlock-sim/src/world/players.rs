@@ -5,8 +5,8 @@ use crate::users::{Ledger, Person};
 
 /// Who sits at a connection.
 pub(super) enum Player {
-    Actor(Actor),
-    Person(Person),
+    Actor(Box<Actor>),
+    Person(Box<Person>),
 }
 
 impl Player {

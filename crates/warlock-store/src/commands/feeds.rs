@@ -58,7 +58,7 @@ fn create(step: &mut Step<'_, '_, '_>) -> Outcome {
             "ERR the name and the prefix of a feed have at most {FEED_NAME_MAX} bytes each"
         ));
     }
-    let db = u8::try_from(step.scope.db).expect("there are few databases");
+    let db = u8::try_from(step.scope.db).map_err(|_| "ERR DB index is out of range")?;
     let (name, prefix) = (name.to_vec(), prefix.to_vec());
     feeds::create(step.scope, &Feed { db, name, prefix, has_values, entries_max, age_ms_max })?;
     step.ok()
@@ -179,7 +179,7 @@ fn targets<'r>(spec: &CommandSpec, request: Request<'r>, db: usize) -> Vec<(usiz
         // These change only consumer groups.
         "xack" | "xautoclaim" | "xclaim" | "xgroup" | "xnack" | "xreadgroup" => Vec::new(),
         "copy" => {
-            let named = values(3, "DB").last().and_then(|word| parse_database(word).ok());
+            let named = values(3, "DB").next_back().and_then(|word| parse_database(word).ok());
             return vec![(named.map_or(db, usize::from), request.arg(2).unwrap_or_default())];
         }
         "georadius" | "georadiusbymember" | "sort" => {
