@@ -428,7 +428,8 @@ fn bitfield(step: &mut Step<'_, '_, '_>) -> Outcome {
         !matches!(field.change, Change::Get)
             && changed(old, field).is_some_and(|new| grows || new != old)
     };
-    if !steps.iter().any(is_news) {
+    let (is_silent, notification) = (!steps.iter().any(is_news), step.scope.notification);
+    if is_silent {
         step.scope.notification = Notification::NONE;
     }
     let replies = step.scope.edit(step.key(1), |string: &mut Text<'_>| {
@@ -437,6 +438,10 @@ fn bitfield(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         Ok(steps.iter().map(|field| change_field(string, field)).collect::<Vec<_>>())
     })?;
+    if is_silent && grows {
+        // Redis notifies nobody if all operations fail, but the key is new or longer.
+        step.scope.feed(step.key(1), notification);
+    }
     reply_fields(step, &replies)
 }
 

@@ -139,11 +139,11 @@ fn contents(replica: &mut Replica) -> BTreeMap<Vec<u8>, [Vec<u8>; 2]> {
     let keys = elements(ask(replica, "KEYS *"));
     let keys = keys.iter().map(bytes).filter(|key| key != b"feed");
     let described = keys.map(|key| {
-        let is_stream = replica.apply(&[b"TYPE", &key]) == b"+stream\r\n";
-        // What a consumer group has read is no change of its stream.
-        let value = match is_stream {
-            true => replica.apply(&[b"XRANGE", &key, b"-", b"+"]),
-            false => replica.apply(&[b"DUMP", &key]),
+        // What a consumer group has read is no change of its stream, nor is an encoding.
+        let value = match &replica.apply(&[b"TYPE", &key])[..] {
+            b"+stream\r\n" => replica.apply(&[b"XRANGE", &key, b"-", b"+"]),
+            b"+string\r\n" => replica.apply(&[b"GET", &key]),
+            _ => replica.apply(&[b"DUMP", &key]),
         };
         let deadline = replica.apply(&[b"PEXPIRETIME", &key]);
         (key, [value, deadline])
@@ -161,6 +161,20 @@ fn notified(replica: &mut Replica) -> Vec<(Vec<u8>, Vec<u8>)> {
     all.filter(|(_, key)| key != b"feed").collect()
 }
 
+/// Random writes, and then each write on keys that are absent. Before them come some that change
+/// a key although they fail.
+fn writes() -> Vec<Words> {
+    let (mut draw, mut specs) = (Draw(3), specs());
+    specs.retain(|it| it.class == Class::Write);
+    let failing = |at| split(&format!("BITFIELD bits OVERFLOW FAIL INCRBY u2 {at} 9"));
+    let mut all = Vec::from([10, 30, 50, 70, 90, 90].map(failing));
+    all.extend((0..4000).map(|_| draw.command_in(&specs, Dialect::Warlock)));
+    for spec in specs.iter().flat_map(|spec| [*spec; 8]) {
+        all.extend([split("FLUSHDB"), draw.command_in(&[spec], Dialect::Warlock)]);
+    }
+    all
+}
+
 #[test]
 fn every_change_has_an_entry_and_the_entries_are_the_notifications() {
     let mut replica = Replica::new(crate::small_on(2));
@@ -170,11 +184,8 @@ fn every_change_has_an_entry_and_the_entries_are_the_notifications() {
     let caller = Some(Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 });
     replica.apply_entry(Head { caller, ..Head::command(0) }, &[b"PSUBSCRIBE", b"__keyevent@0__:*"]);
     replica.apply(&[b"FEED.CREATE", b"feed", b"PREFIX", b"", b"VALUES"]);
-    let mut specs = specs();
-    specs.retain(|it| it.class == Class::Write);
-    let (mut draw, mut position, mut before) = (Draw(3), "0".to_owned(), BTreeMap::new());
-    for turn in 0..4000 {
-        let words = draw.command_in(&specs, Dialect::Warlock);
+    let (mut position, mut before) = ("0".to_owned(), BTreeMap::new());
+    for (turn, words) in writes().into_iter().enumerate() {
         let line = words.join(&b' ').escape_ascii().to_string();
         replica.log_time_us += 5_000_000;
         send(&mut replica, User::ANONYMOUS, turn, &words);
@@ -187,8 +198,16 @@ fn every_change_has_an_entry_and_the_entries_are_the_notifications() {
             entries.push((fields[3].clone(), fields[1].clone()));
         }
         let is_reset = entries.pop_if(|(event, _)| event == b"reset").is_some();
-        assert_eq!(entries, notified(&mut replica), "{line}");
-        let after = contents(&mut replica);
+        let (mut expected, after) = (notified(&mut replica), contents(&mut replica));
+        // A `BITFIELD` whose operations all fail makes room for them, and notifies nobody.
+        if words[0].eq_ignore_ascii_case(b"bitfield")
+            && let Some(key) = words.get(1)
+            && after.get(key).is_some_and(|it| before.get(key) != Some(it))
+            && !expected.iter().any(|(event, _)| event == b"setbit")
+        {
+            expected.push((b"setbit".to_vec(), key.clone()));
+        }
+        assert_eq!(entries, expected, "{line}");
         for key in before.keys().chain(after.keys()).filter(|_| !is_reset) {
             let is_told = values.contains_key(key);
             assert!(is_told || before.get(key) == after.get(key), "{line}: {key:?}");

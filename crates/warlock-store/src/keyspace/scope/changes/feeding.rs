@@ -29,7 +29,7 @@ pub(super) struct Lifted(Vec<(usize, Item)>);
 impl Scope<'_> {
     /// Appends a change of `key` to the feeds that cover it.
     #[inline]
-    pub(super) fn feed(&mut self, key: Key<'_>, notification: Notification) {
+    pub(crate) fn feed(&mut self, key: Key<'_>, notification: Notification) {
         let Some(index) = &self.state().feeds.index else { return };
         if self.db < DATABASES && index.covering(self.db, key.bytes).next().is_some() {
             let index = Arc::clone(index);
