@@ -11,6 +11,10 @@ pub(crate) const NO_TLS: &str = "NOTLS";
 /// The same, if one side refuses the certificate of the other.
 pub(crate) const BAD_CERTIFICATE: &str = "BADCERT";
 
+/// The reason of a [`ConnectFailure`] if the node is not of the client's cluster.
+pub(crate) const OTHER_CLUSTER: &str =
+    "it belongs to another cluster than the node that answered first";
+
 /// How the errors of `SESSION.ONCE` start after which repeating the call is of no use.
 const FINAL_UNKNOWN: &str = "UNKNOWN repeating cannot tell:";
 
@@ -109,6 +113,14 @@ impl Error {
     #[must_use]
     pub fn is_denied(&self) -> bool {
         matches!(self, Self::Server(text) if is_denial(text))
+    }
+
+    /// Whether no node could be used, and one belongs to another cluster than the client's, as
+    /// after a restore. Only a new client can use that cluster.
+    #[must_use]
+    pub fn is_other_cluster(&self) -> bool {
+        matches!(self, Self::Connect { .. } | Self::Unknown(_))
+            && self.to_string().contains(OTHER_CLUSTER)
     }
 
     /// Whether it comes of a failure of nodes or of the network, and not of the command.

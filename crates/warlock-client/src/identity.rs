@@ -122,7 +122,7 @@ impl Home {
         };
         if !known.shares_cluster(&found) {
             return Err(match found.has_cluster() {
-                true => "it belongs to another cluster than the node that answered first",
+                true => crate::error::OTHER_CLUSTER,
                 false => "it has not joined the cluster yet",
             }
             .to_owned());

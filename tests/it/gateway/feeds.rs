@@ -111,7 +111,11 @@ fn a_position_that_is_gone_gives_a_reset_and_the_stream_goes_on() {
     resp.ok(&["SET", "app:4", "4"]);
     assert_eq!(all.each_mut().map(key), ["app:4"; 3]);
     // After a restore, a position of the lost history lies between two entries.
-    let third = change(&mut follow(node.gateway(), "?after=0")).unwrap().id;
+    let mut kept = follow(node.gateway(), "?after=0");
+    let [third, fourth] = [(); 2].map(|()| change(&mut kept).unwrap().id);
+    let [(_, number), (ms, _)] = [&third, &fourth].map(|id| id.split_once('-').unwrap());
+    let lost = format!("{ms}-{number}");
+    assert_eq!(key(&mut resume(node, &lost)), if lost == third { "app:4" } else { "reset" });
     assert_eq!(key(&mut resume(node, &format!("{third}99"))), "reset");
 
     resp.ok(&["MULTI"]);

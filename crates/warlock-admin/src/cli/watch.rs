@@ -27,8 +27,9 @@ pub(crate) struct Watch {
     /// change that the feed has kept.
     #[arg(long, visible_alias = "from", value_name = "POSITION", value_parser = position)]
     pub(crate) after: Option<Position>,
-    /// First print each key with the event `state`, and again after a reset.
-    #[arg(long, conflicts_with = "after")]
+    /// First print each key with the event `state`, and again after a reset. With --after, only
+    /// after a reset.
+    #[arg(long)]
     pub(crate) state: bool,
     /// Use only a feed that has values. Without this, values are printed if the feed has them.
     #[arg(long)]

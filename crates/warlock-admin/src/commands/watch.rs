@@ -36,20 +36,46 @@ pub(super) async fn watch(
     let client = client.with_options(Options { call_timeout, ..client.options().clone() });
     let client = client.with_discovery(true);
     let mut watcher = start(request, &client, output).await?;
-    let mut printer = Printer { output, count: 0, is_closed: false };
+    let lacks_state = request.state && request.after.is_none();
+    let mut printer = Printer { output, count: 0, lacks_state, outage: None, is_closed: false };
     let following = timeout(limit.unwrap_or(Duration::MAX), printer.follow(request, &mut watcher));
     let followed = tokio::select! {
         followed = following => followed,
         () = reader_gone() => return Ok(()),
     };
-    match (followed, request.count) {
-        (Ok(result), _) => result,
-        (Err(_), None) => Ok(()),
-        (Err(_), Some(wanted)) => {
-            let message = format!("saw {} of {} in time", printer.count, counted(wanted, "change"));
-            Err(Failure::new(ErrorCode::TimedOut, message).advise("--timeout waits longer."))
-        }
+    if let Ok(result) = followed {
+        return result;
     }
+    // A read that waits does not tell a quiet feed from a cluster that is gone.
+    let position = watcher.position();
+    let feeds = client.feeds().await.map_err(|error| interrupted(error, position))?;
+    if let Some(error) = printer.outage.filter(|_| feeds.iter().all(|it| it.position != *position))
+    {
+        return Err(interrupted(error, position));
+    }
+    let message = match request.count {
+        _ if printer.lacks_state => "the keys were not read in time".to_owned(),
+        Some(wanted) => format!("saw {} of {} in time", printer.count, counted(wanted, "change")),
+        None => return Ok(()),
+    };
+    Err(Failure::new(ErrorCode::TimedOut, message).advise("--timeout waits longer."))
+}
+
+/// The end of a watch that cannot tell what has changed after `position`.
+fn interrupted(error: Error, position: &Position) -> Failure {
+    let cause = match error {
+        _ if error.is_other_cluster() => "the cluster was replaced, as by a restore",
+        _ if is_outage(&error) => "no node serves",
+        _ => return explain(error),
+    };
+    let position = word(position.to_string().as_bytes());
+    let message = format!("the watch has stopped at {position}: {cause} ({error})");
+    Failure::new(ErrorCode::CannotConnect, message)
+        .advise("Start it again with --after and that position.")
+}
+
+const fn is_outage(error: &Error) -> bool {
+    matches!(error, Error::Connect { .. } | Error::Refused(_) | Error::Unknown(_))
 }
 
 async fn start(request: &Watch, client: &Client, output: &Output) -> Result<Watcher, Failure> {
@@ -74,14 +100,17 @@ struct Printer<'a> {
     output: &'a Output,
     /// The events that were printed.
     count: u64,
+    /// Whether the keys are to be printed next.
+    lacks_state: bool,
+    /// Why a read has failed, until another one returns something.
+    outage: Option<Error>,
     is_closed: bool,
 }
 
 impl Printer<'_> {
     async fn follow(&mut self, request: &Watch, watcher: &mut Watcher) -> Result<(), Failure> {
-        let (mut lacks_state, mut has_warned) = (request.state, false);
-        while !self.is_closed && (lacks_state || request.count != Some(self.count)) {
-            let result = match lacks_state {
+        while !self.is_closed && (self.lacks_state || request.count != Some(self.count)) {
+            let result = match self.lacks_state {
                 true => watcher.state().await.map(News::State),
                 false => watcher.next().await.map(News::Event),
             };
@@ -89,24 +118,25 @@ impl Printer<'_> {
                 Ok(News::Event(event)) => {
                     self.event(watcher.position(), &event)?;
                     self.count += 1;
-                    lacks_state = request.state && matches!(event, Event::Reset(_));
-                    has_warned = false;
+                    self.lacks_state = request.state && matches!(event, Event::Reset(_));
+                    self.outage = None;
                 }
                 Ok(News::State(state)) => {
                     for (key, value) in &state {
                         self.key(watcher.position(), ("state", None), key, value.as_deref())?;
                     }
-                    lacks_state = false;
+                    (self.lacks_state, self.outage) = (false, None);
                 }
-                Err(error @ (Error::Connect { .. } | Error::Refused(_) | Error::Unknown(_))) => {
-                    if !std::mem::replace(&mut has_warned, true) {
+                Err(error) if is_outage(&error) && !error.is_other_cluster() => {
+                    if self.outage.is_none() {
                         let reason = error.to_string().replace(char::is_control, "?");
                         let text = format!("warning: no node serves; still trying ({reason})");
                         self.output.remark(&text, &json!({ "warning": reason }));
                     }
+                    self.outage = Some(error);
                     sleep(PAUSE).await;
                 }
-                Err(error) => return Err(explain(error)),
+                Err(error) => return Err(interrupted(error, watcher.position())),
             }
         }
         Ok(())
@@ -191,7 +221,7 @@ fn explain(error: Error) -> Failure {
         failure.advise(
             "Give the user +feed.list +xread, and read permission for the whole prefix and for \
              its feed. To create the feed, it also needs +@stream ~__watch__:*. --state needs \
-             +multi +exec +key.prefix.",
+             +multi +exec +key.prefix, and --after needs +xinfo|stream.",
         )
     } else if failure.code == ErrorCode::CommandRejected {
         failure.advise(

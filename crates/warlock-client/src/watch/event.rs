@@ -60,8 +60,8 @@ pub enum ChangeKind {
 pub enum Reset {
     /// The database was flushed, or swapped with another.
     Flushed,
-    /// The changes after the position are gone: the feed was trimmed or dropped. The watch goes on
-    /// from the present.
+    /// The changes after the position are gone: the feed was trimmed or dropped, or the cluster was
+    /// restored from an older backup. The watch goes on from the present.
     PositionGone,
 }
 
@@ -160,6 +160,11 @@ impl Id {
     /// Whether no entry is missing between `before` and this one.
     pub(super) fn follows(self, before: Self) -> bool {
         before == Self::OLDEST || before.number.checked_add(1) == Some(self.number)
+    }
+
+    /// The id after which `XREAD` finds this one first. No entry has the number 0.
+    pub(super) const fn just_before(self) -> Self {
+        Self { ms: self.ms, number: self.number.saturating_sub(1) }
     }
 
     pub(super) const fn is_at_most(self, other: Self) -> bool {

@@ -18,7 +18,7 @@ use crate::client::Client;
 use crate::command::Command;
 use crate::error::Error;
 use crate::limits::CHANGES_AT_ONCE_MAX;
-use crate::reply::{FromValue, mismatch};
+use crate::reply::{FromValue, field, mismatch};
 
 /// A node that hangs tells nothing, and neither does a feed that was dropped. So a read waits only
 /// this long for a change.
@@ -102,7 +102,10 @@ impl Watch {
     /// feeds. [`Error::Usage`] for a position without a feed where several cover the prefix.
     pub async fn start(self) -> Result<Watcher, Error> {
         let feeds = self.client.feeds().await?;
-        let resumed = self.resume(&feeds)?;
+        let resumed = match self.resume(&feeds)? {
+            Some(position) if self.is_of_this_history(&position).await? => Some(position),
+            Some(_) | None => None,
+        };
         let is_gone = self.after.is_some() && resumed.is_none();
         let mut position = match resumed {
             Some(position) => position,
@@ -134,6 +137,30 @@ impl Watch {
                 Err(Error::Usage("several feeds cover the prefix: write the position as ID@FEED"))
             }
             (feed, None) => Ok(feed.map(|it| Position { id: after.id, ..it.position.clone() })),
+        }
+    }
+
+    /// Whether `position` is an entry, or the place before the oldest one. A restored cluster uses
+    /// second numbers again, so they alone do not tell. To ask at the start is enough, because a
+    /// client stays with its cluster.
+    async fn is_of_this_history(&self, position: &Position) -> Result<bool, Error> {
+        let (feed, id) = (feed_of(position), position.id);
+        let read = Command::new("XREAD").args(["COUNT", "1", "STREAMS"]).arg(feed);
+        let read = [read.arg(id.just_before().to_string())];
+        let info = [Command::new("XINFO").arg("STREAM").arg(feed)];
+        // In this order, an entry that is trimmed between the two reads is found by one of them.
+        let found = async {
+            let first = entries(self.client.read(&read, Duration::ZERO).await?.pop())?;
+            if first.first().is_some_and(|entry| entry.0 == id) {
+                return Ok(true);
+            }
+            let info = self.client.read(&info, Duration::ZERO).await?.pop();
+            Ok::<_, Error>(info.and_then(|it| field(&it, "max-deleted-entry-id")) == Some(id))
+        };
+        match found.await {
+            // The feed has just been dropped.
+            Err(error @ Error::Server(_)) if !error.is_denied() => Ok(false),
+            result => result,
         }
     }
 

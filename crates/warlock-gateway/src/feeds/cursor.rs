@@ -61,14 +61,17 @@ impl Cursor {
         }
     }
 
+    /// Whether the feed has an entry with this id. [`Window::read`] explains a refusal.
+    pub(super) async fn has_entry(&mut self, position: Position) -> Result<bool, Problem> {
+        let count = std::mem::replace(&mut self.count, 1);
+        let reply = self.read(position.just_before()).await;
+        self.count = count;
+        let first = entries(&reply?).first().and_then(Event::of_entry);
+        Ok(first.is_some_and(|it| it.position == position))
+    }
+
     async fn attempt(&mut self, position: Position) -> Result<Page, Problem> {
         let reply = self.read(position).await?;
-        // Any other refusal is best explained by the window: the feed may have been dropped.
-        if let Reply::Error(text) = &reply
-            && Problem::from_reply(text).status().is_server_error()
-        {
-            return Err(Problem::from_reply(text));
-        }
         let events = self.encode(entries(&reply));
         let first = events.as_ref().and_then(|it| it.first());
         if !first.is_some_and(|it| it.position.follows(position)) {
@@ -91,7 +94,14 @@ impl Cursor {
             }
             None => self.pool.send(Access::Read, &finish(command)).await?,
         };
-        Ok(replies.pop().unwrap_or(Reply::Null))
+        let reply = replies.pop().unwrap_or(Reply::Null);
+        // Any other refusal is best explained by the window: the feed may have been dropped.
+        if let Reply::Error(text) = &reply
+            && Problem::from_reply(text).status().is_server_error()
+        {
+            return Err(Problem::from_reply(text));
+        }
+        Ok(reply)
     }
 
     /// The first entries that fill a page. The rest is read again later.

@@ -50,10 +50,16 @@ impl Follower {
         names: Option<Vec<String>>,
     ) -> Result<Body, Problem> {
         let (place, pool) = (readers.admit()?, Arc::clone(caller.pool()));
+        let mut cursor = Cursor::new(Arc::clone(&pool), name.clone(), None);
+        // In this order, an entry that is trimmed between the two reads is found by one of them.
+        let is_entry = match start.filter(|it| *it != Position::OLDEST) {
+            Some(position) => caller.noted(cursor.has_entry(position).await)?,
+            None => false,
+        };
         let window = caller.noted(Window::read(&pool, &name).await)?;
         let (position, first) = match start {
             None => (window.last, event::bookmark(window.last)),
-            Some(position) if window.holds(position) => (position, Bytes::new()),
+            Some(position) if window.resumes(position, is_entry) => (position, Bytes::new()),
             Some(_) => (window.last, event::reset(window.last)),
         };
         let reader = readers.join(&pool, &name, window)?;
@@ -61,7 +67,7 @@ impl Follower {
             caller,
             readers,
             tail: reader.tail.clone(),
-            cursor: Cursor::new(pool, name, None),
+            cursor,
             progress: Progress { names, position, told: position },
             _holds: (reader, place),
         };

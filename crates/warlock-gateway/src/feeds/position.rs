@@ -31,6 +31,11 @@ impl Position {
         Some(Self { ms: ms.parse().ok()?, sequence: sequence.parse().ok()? })
     }
 
+    /// The position after which `XREAD` finds this one first. No entry has the number 0.
+    pub(super) const fn just_before(self) -> Self {
+        Self { ms: self.ms, sequence: self.sequence.saturating_sub(1) }
+    }
+
     /// Whether its entry is the one after `earlier`. The second numbers of a feed are consecutive.
     pub(super) fn follows(self, earlier: Self) -> bool {
         earlier == Self::OLDEST || self.sequence.checked_sub(1) == Some(earlier.sequence)
@@ -61,8 +66,13 @@ impl Window {
         ends.map(|(floor, last)| Self { floor, last }).ok_or_else(|| Problem::unexpected("XINFO"))
     }
 
-    /// Whether `position` can be intact. One beyond the end is from another history, and so is one
-    /// that the next entry does not [follow](Position::follows): the cluster was restored.
+    /// Whether a client can resume at `position`, which was an entry just now or not. A restored
+    /// cluster uses second numbers again, so a position between two entries is of a lost history.
+    pub(super) fn resumes(self, position: Position, is_entry: bool) -> bool {
+        self.holds(position) && (is_entry || [Position::OLDEST, self.floor].contains(&position))
+    }
+
+    /// Whether `position`, which has been intact, still is.
     pub(super) fn holds(self, position: Position) -> bool {
         position == Position::OLDEST || (self.floor..=self.last).contains(&position)
     }

@@ -70,3 +70,38 @@ fn watchers_need_no_preparation_and_follow_a_kill_of_their_node() {
     let denied = Process::run(&mut denied);
     assert!(denied.code == Some(13) && denied.log.contains("whole prefix"), "{denied:?}");
 }
+
+#[test]
+fn a_position_of_a_lost_history_gives_a_reset_and_then_the_state() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, mut client) = (cluster.node(1), cluster.node(1).connect());
+    client.ok(&["FEED.CREATE", "f", "PREFIX", "app:", "VALUES", "MAXLEN", "2"]);
+    client.ok(&["SET", "app:a", "1"]);
+    let after = |position: &str| {
+        let printed =
+            done(node, &["watch", "app:", "--after", position, "--state", "--count", "1"]);
+        let lines = printed.lines().filter_map(|line| line.split_once(' '));
+        lines.map(|(id, rest)| (id.to_owned(), rest.to_owned())).unzip::<_, _, Vec<_>, Vec<_>>()
+    };
+    let first = after("0").0.remove(0);
+    let (ms, number) = first.split_once('-').unwrap();
+    // The same second number at an earlier date is what a restore leaves behind.
+    let lost = format!("{}-{number}", ms.parse::<u64>().unwrap() - 1);
+    // The first change is an entry, and then the last one that was trimmed.
+    for value in ["2", "3"] {
+        client.ok(&["SET", "app:a", value]);
+        assert_eq!(after(&first).1, ["set app:a 2"]);
+        assert_eq!(after(&lost).1, ["reset position-gone", &format!("state app:a {value}")]);
+    }
+}
+
+#[test]
+fn a_watch_that_has_lost_its_cluster_fails_at_its_timeout() {
+    let mut cluster = Cluster::builder().nodes(1).start();
+    let mut command = watch(cluster.node(1), &["app:", "--timeout", "3s"]);
+    let process = Process::start(&mut command, &cluster.directory().join("watch"));
+    lines(&process, 1);
+    cluster.node_mut(1).kill();
+    let finished = process.finish();
+    assert!(finished.code != Some(0) && finished.log.contains("with --after"), "{finished:?}");
+}
