@@ -241,7 +241,8 @@ mod tests {
     use super::*;
 
     fn checked(json: &str) -> Result<Fields, String> {
-        Fields::of_change(Kind::Hyperty, &serde_json::from_str(json).unwrap(), 3600)
+        let members = serde_json::from_str(json).map_err(|error| error.to_string())?;
+        Fields::of_change(Kind::Hyperty, &members, 3600)
     }
 
     fn shown(json: &str) -> String {

@@ -6,6 +6,7 @@
 //! | `registry:status:KIND:ID` | `created` or `live`; a feed covers these keys | after `expires` |
 //! | `registry:INDEX:VALUE` | a hash of ids | each id with its record |
 //! | `registry:hyperties` | a hash of all hyperty ids, to count them | the same |
+//! | `registry:gone` | a hash of what was reported as disconnected | each after a day |
 
 use std::sync::LazyLock;
 
@@ -20,6 +21,7 @@ use crate::limits::{
 use crate::record::{Fields, Kind, Record, quoted};
 
 const FEED: &str = "registry:changes";
+const GONE: &str = "registry:gone";
 
 static WRITE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("scripts/write.lua")));
 static LIST: LazyLock<Script> =
@@ -115,8 +117,9 @@ pub(crate) async fn list(
 /// Takes the changes that no caller has taken yet, or again those that were taken with `receipt`.
 pub(crate) async fn updated(caller: &Caller, receipt: Option<&str>) -> Answer<Updated> {
     let receipt = receipt.map(|it| format!("registry:updated:{it}"));
-    let keys = Vec::from_iter(["registry:updated", FEED].into_iter().chain(receipt.as_deref()));
-    let limits = [REPLY_RECORDS, REPLY_BYTES, FEED_ENTRIES, RECEIPT_MS];
+    let keys =
+        Vec::from_iter(["registry:updated", FEED, GONE].into_iter().chain(receipt.as_deref()));
+    let limits = [REPLY_RECORDS, REPLY_BYTES, FEED_ENTRIES, RECEIPT_MS, RETENTION_MS];
     let [missed, more, rows] = elements(eval(caller, &UPDATED, &keys, &[], &limits).await?)?;
     let records = rows.into_array().ok_or_else(unexpected)?.into_iter().map(|row| {
         let [id, stored, status, kind] = elements(row)?;
@@ -162,7 +165,8 @@ async fn eval(
 /// Where callers without a login may only read, a write asks for a login.
 fn refusal(caller: &Caller, problem: Problem) -> Refusal {
     let needs_login = problem.is(ErrorCode::NoPerm) && caller.is_anonymous();
-    if needs_login { problem.with_status(StatusCode::UNAUTHORIZED) } else { problem }.into()
+    let detail = "log in with a password, a bearer token or a client certificate";
+    if needs_login { Problem::new(ErrorCode::NoAuth, detail) } else { problem }.into()
 }
 
 fn record(kind: Kind, [id, stored, status]: [Reply; 3]) -> Answer<Record> {

@@ -2,9 +2,9 @@
 -- Returns whether changes were missed, whether there are more, and for each record that changed
 -- its id, the record, its status and its kind.
 
-local position_key, feed, receipt_key = KEYS[1], KEYS[2], KEYS[3]
+local position_key, feed, gone, receipt_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
 local count_left, bytes_left = tonumber(ARGV[1]), tonumber(ARGV[2])
-local entries_left, receipt_ms = tonumber(ARGV[3]), ARGV[4]
+local entries_left, receipt_ms, retention_ms = tonumber(ARGV[3]), ARGV[4], ARGV[5]
 
 if redis.call('EXISTS', feed) == 0 then
   redis.call('FEED.CREATE', feed, 'PREFIX', 'registry:status:', 'VALUES')
@@ -38,8 +38,11 @@ local function take(entry)
   end
   local record, status = unpack(redis.call('MGET', 'registry:' .. kind .. ':' .. id, key))
   local origin = record and tonumber(record:match('^%d+ %d+ (%d+)'))
-  if event == 'set' and (not record or origin == number(entry[1])) then
-    -- The first registration is no change, and a deleted record has a later entry.
+  -- A registration is a change only for a caller who was told that the record is disconnected.
+  local is_first = origin == number(entry[1])
+    and redis.call('HEXISTS', gone, kind .. ':' .. id) == 0
+  if event == 'set' and (not record or is_first) then
+    -- A deleted record has a later entry.
     return true
   end
   count_left, bytes_left = count_left - 1, bytes_left - #(record or id)
@@ -69,6 +72,11 @@ while more == 0 and position ~= stop do
 end
 
 if not receipt then
+  for _, row in ipairs(found) do
+    if not row[3] then
+      redis.call('HSETEX', gone, 'PX', retention_ms, 'FIELDS', 1, row[4] .. ':' .. row[1], '')
+    end
+  end
   if receipt_key then
     redis.call('SET', receipt_key, start .. ' ' .. position, 'PX', receipt_ms)
   end

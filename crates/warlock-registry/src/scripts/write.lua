@@ -21,14 +21,14 @@ local function read_members(text, members)
 end
 
 -- user://example.org/ana@mail.org has the address ana@mail.org, and user://example.org/ana has
--- ana@example.org.
+-- ana@example.org, also with a port.
 local function mail_of(user)
   local mail
   for part in user:gmatch('[^/:]+') do
     mail = part:find('@', 1, true) and part or mail
   end
   local host, name = user:match('^%a+://([^/]+)/([^/]+)$')
-  return mail or host and name .. '@' .. host
+  return mail or host and name .. '@' .. host:gsub(':%d+$', '')
 end
 
 -- The set of the indexes that list a record with these members.

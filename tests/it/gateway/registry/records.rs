@@ -141,6 +141,26 @@ fn changes_that_the_feed_has_dropped_are_reported_as_missed() {
     assert_eq!(updated(&mut http, "6"), ("d".to_owned(), false));
 }
 
+#[test]
+fn a_hyperty_that_returns_after_its_deletion_is_reported_and_found_without_its_port() {
+    const PATH: &str = "/hyperty/user/user%3A%2F%2Fex.org%3A8443%2Fjo/a";
+    let cluster = registry(1).start();
+    let mut http = cluster.node(1).gateway();
+    let updated = |http: &mut Http, key: &str| {
+        let response = http.request("GET", "/registry/updated", &[("Idempotency-Key", key)], b"");
+        response.assert_status(200).json()["a"]["status"].take()
+    };
+    let live = hyperty(json!({"status": "live"}));
+    http.json("PUT", PATH, &live).assert_status(200);
+    assert!(updated(&mut http, "0").is_null());
+    http.request("DELETE", PATH, &[], b"").assert_status(200);
+    assert_eq!(updated(&mut http, "1"), "disconnected");
+    http.json("PUT", PATH, &live).assert_status(200);
+    assert_eq!([updated(&mut http, "2"), updated(&mut http, "2")], ["live"; 2]);
+    assert!(updated(&mut http, "3").is_null());
+    assert_eq!(ids(http.get("/hyperty/email/jo@ex.org").assert_status(200)), ["a"]);
+}
+
 /// The test calls the registry's script itself, to shorten the day.
 #[test]
 fn a_record_and_its_index_entries_go_without_a_request() {

@@ -41,7 +41,7 @@ fn a_write_needs_a_certificate_and_the_traffic_shows_no_user_id() {
     anonymous.get("/hyperty/user/ana-of-example").assert_status(200);
     for (method, path) in [("PUT", PATH), ("DELETE", PATH), ("GET", "/registry/updated")] {
         let response = anonymous.json(method, path, &body);
-        assert_message(&response, 401, "");
+        assert_message(&response, 401, "log in");
         assert!(response.header("www-authenticate").is_some());
     }
 
@@ -49,6 +49,9 @@ fn a_write_needs_a_certificate_and_the_traffic_shows_no_user_id() {
     secured.exec("ACL SETUSER runtime -hsetex");
     let response = secured.gateway(1, Some(&identity)).json("PUT", &format!("{PATH}2"), &body);
     assert_message(&response, 403, "HSETEX");
+    secured.exec("ACL SETUSER runtime +hsetex -time");
+    let response = secured.gateway(1, Some(&identity)).json("PUT", &format!("{PATH}2"), &body);
+    assert_message(&response, 403, "'time' command");
     anonymous.get("/hyperty/url/a2").assert_status(404);
 }
 
