@@ -46,6 +46,12 @@ const REDIS_STATUSES: &[(StatusCode, &[&str])] = &[
     (StatusCode::GATEWAY_TIMEOUT, &["IOERR"]),
 ];
 
+/// How the node ends a wait for a lock that its owner has given up. To repeat it would undo that.
+const CANCELLED: &str = "UNBLOCKED the owner has cancelled";
+
+/// How the node refuses a plain connection, before its advice for RESP.
+const NEEDS_TLS: &str = "DENIED this cluster accepts clients only over TLS";
+
 /// Why a request has failed.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Problem {
@@ -102,6 +108,13 @@ impl Problem {
     pub fn from_reply(reply: &str) -> Self {
         let (prefix, message, _) = split_reply(reply);
         let detail = if message.is_empty() { reply } else { message };
+        if reply.starts_with(CANCELLED) {
+            return Self::new(ErrorCode::Unblocked, detail).with_status(StatusCode::CONFLICT);
+        }
+        if reply.starts_with(NEEDS_TLS) {
+            let detail = "tls-clients is required in this cluster: use https:// on the same port";
+            return Self::new(HttpError::TlsRequired, detail);
+        }
         if let Some(error) = ErrorCode::of_reply(reply) {
             let problem = Self::new(error, detail);
             let is_temporary = prefix == ErrorCode::TryAgain.code();
@@ -163,6 +176,12 @@ impl Problem {
     #[must_use]
     pub fn of_read(self) -> Self {
         if self.status() == StatusCode::GATEWAY_TIMEOUT { self.unavailable() } else { self }
+    }
+
+    /// The same for a script that has changed nothing: a right that it lacked is the caller's.
+    pub(crate) fn of_script(self) -> Self {
+        let Some(denial) = self.detail.strip_prefix("ACL failure in script: ") else { return self };
+        Self::new(ErrorCode::NoPerm, denial.rsplit_once(" script: ").map_or(denial, |it| it.0))
     }
 
     /// Whether it has this code.
@@ -240,6 +259,8 @@ mod tests {
             ("CLUSTERDOWN no master with a quorum can be reached", 503, "CLUSTERDOWN"),
             ("UNKNOWN the command was proposed", 504, "UNKNOWN"),
             ("UNBLOCKED", 503, "UNBLOCKED"),
+            ("UNBLOCKED the owner has cancelled this request", 409, "UNBLOCKED"),
+            ("DENIED this cluster accepts clients only over TLS", 403, "tls-required"),
             ("NOAUTH Authentication required.", 401, "NOAUTH"),
             ("NOPERM No permissions to access a key", 403, "NOPERM"),
             ("FENCED the token does not hold the lock", 409, "FENCED"),

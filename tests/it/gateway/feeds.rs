@@ -63,7 +63,7 @@ fn followers_share_a_reader_and_start_where_they_ask() {
         node.gateway().get(&format!("/v1/feeds/{name}")).assert_problem(404, "not-found");
     }
     create(&mut resp, "100");
-    for query in ["?after=x", "?events=", "?since=0"] {
+    for query in ["?after=x", "?events=", "?since=0", "?events=set,delete", "?after=0&after=0"] {
         node.gateway().get(&format!("{FEED}{query}")).assert_problem(400, "invalid-request");
     }
     resp.ok(&["SET", "app:old", "1"]);
@@ -214,5 +214,7 @@ fn no_change_is_missed_or_doubled_through_a_kill_of_the_master() {
     let pieced: Vec<_> =
         seen.into_iter().chain((20..150).map(|_| change(&mut resumed).unwrap())).collect();
     assert_eq!(pieced, whole);
-    assert!((1..).zip(&whole).all(|(it, event): (u32, _)| event.json()["value"] == it.to_string()));
+    for (number, event) in (1_u32..).zip(&whole) {
+        assert_eq!(event.json()["value"], number.to_string());
+    }
 }

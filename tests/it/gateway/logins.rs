@@ -108,6 +108,46 @@ fn a_certificate_gets_a_token_that_never_becomes_another_user() {
     secured.exec("ACL SETUSER default on nopass ~* +@all");
     secured.exec("CONFIG SET tls-auth-clients-user off");
     http.get(KEY).assert_problem(401, "invalid-token");
+    let log_in =
+        |identity| secured.gateway(1, Some(identity)).request("POST", "/v1/login", &[], b"");
+    log_in(&identity).assert_problem(401, "NOAUTH");
+}
+
+#[test]
+fn a_login_takes_parameters_as_other_routes_do_and_repeats_no_password() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    close(cluster.node(1));
+    let mut http = cluster.node(1).gateway();
+    let mut log_in = |query: &str, body: &str| {
+        http.request("POST", &format!("/v1/login?{query}"), &[], body.as_bytes())
+    };
+    for (query, body) in [
+        ("ttl=1m", "user=app&password=secret"),
+        ("", "username=app&password=secret&ttl=60"),
+        ("", r#"{"user": "app", "password": "secret", "ttl": "1m"}"#),
+    ] {
+        assert_eq!(log_in(query, body).assert_status(200).json()["expires_in"], 60, "{body}");
+    }
+    for (query, body, fault) in [
+        ("password=secret", "user=app", "send password in the body"),
+        ("tll=1", "", "'tll' is no parameter"),
+        ("ttl=1", "ttl=1", "given twice"),
+        ("", "password=secret%", "not encoded"),
+        ("", "password=a&secret", "not encoded"),
+    ] {
+        let text = log_in(query, body).assert_status(400).text();
+        assert!(text.contains(fault) && !text.contains("secret"), "{text}");
+    }
+    log_in("", "user=app").assert_problem(401, "NOAUTH");
+}
+
+#[test]
+fn the_http_clients_at_one_address_count_once_among_those_without_tls() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let mut http = cluster.node(1).gateway();
+    assert!(put(&mut http) < 300 && http.get(KEY).status == 200);
+    let status = cluster.node(1).connect().text(&["WARLOCK", "SECURE", "STATUS"]);
+    assert_eq!(status.matches("127.0.0.1 (HTTP)").count(), 2, "one in each list: {status}");
 }
 
 #[test]

@@ -4,45 +4,40 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::rejection::QueryRejection;
-use axum::extract::{Query, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use tokio::time::Instant;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 use warlock_errors::{ErrorCode, HttpError};
-use warlock_resp::units::parse_duration;
 
 use super::caller::{Caller, peer, pin, verify};
 use super::gateway::Gateway;
 use super::header::{Shown, password, require_privacy};
-use crate::json;
 use crate::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
 use crate::link::Login;
 use crate::problem::Problem;
+use crate::routes::parameters::{Given, Kind, Parameter, taking};
 
-/// A password in the body of a login.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct Credentials {
-    /// The user's name. Without it, the user is `default`.
-    #[serde(default, alias = "username", alias = "name")]
-    user: String,
-    /// One of the user's passwords.
-    password: String,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Options {
-    ttl: Option<String>,
-}
+const LOGIN: &[Parameter] = &[
+    Parameter {
+        name: "user",
+        kind: Kind::Credential,
+        help: "The user's name. Without it, the user is `default`.",
+    },
+    Parameter { name: "password", kind: Kind::Credential, help: "One of the user's passwords." },
+    Parameter {
+        name: "ttl",
+        kind: Kind::Time(Duration::from_secs(1), TOKEN_TTL_MAX),
+        help: "The life of the token, from 1s to 24h. The default is 1h.",
+    },
+];
 
 /// A bearer token.
 #[derive(Serialize, ToSchema)]
@@ -66,45 +61,43 @@ struct Ticket {
 
 /// The routes `/v1/login` and `/v1/tickets`.
 pub fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::new().routes(routes!(log_in, log_out)).routes(routes!(issue_ticket))
+    OpenApiRouter::new()
+        .routes(taking(LOGIN, routes!(log_in)))
+        .routes(routes!(log_out))
+        .routes(routes!(issue_ticket))
 }
 
 /// Get a bearer token
 ///
 /// Takes a password by Basic or in the body, or a client certificate. A token cannot get another.
 #[utoipa::path(post, path = "/v1/login", tag = "logins",
-    params(("ttl" = Option<String>, Query, example = "15m",
-        description = "The life of the token, from 1s to 24h. The default is 1h.")),
-    request_body = Option<Credentials>,
     responses((status = OK, description = "The token", body = Token)))]
 async fn log_in(
     State(gateway): State<Gateway>,
-    options: Result<Query<Options>, QueryRejection>,
     parts: Parts,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let options = options.map_err(|it| Problem::new(HttpError::InvalidRequest, it.body_text()))?;
-    let ttl = options.ttl.as_deref().map_or(Ok(TOKEN_TTL), parse_ttl)?;
-    let (peer, body) = (peer(&parts)?, body.trim_ascii());
-    let password = match Shown::parse(&parts.headers, peer)? {
-        _ if !body.is_empty() && body != b"{}" && body != b"null" => {
+    let (given, peer) = (Given::parse(LOGIN, &parts.uri, &body)?, peer(&parts)?);
+    let ttl = given.number("ttl").map_or(TOKEN_TTL, Duration::from_millis);
+    let nobody = || {
+        let detail = "a token needs a password, or a client certificate that names a user";
+        Problem::new(ErrorCode::NoAuth, detail)
+    };
+    let shown = Shown::parse(&parts.headers, peer)?;
+    let password = match (given.text("user"), given.text("password"), shown) {
+        (user, Some(secret), _) => {
             require_privacy(peer)?;
-            // The parser's message may quote the password.
-            let credentials: Credentials = json::parse(body).map_err(|_| {
-                let detail = r#"the body must be {"user": "NAME", "password": "PASSWORD"}"#;
-                Problem::new(HttpError::InvalidJson, detail)
-            })?;
-            Some(password(credentials.user.as_bytes(), credentials.password.as_bytes())?)
+            Some(password(user.unwrap_or_default(), secret)?)
         }
-        Shown::Password(password) => Some(password),
-        Shown::Nothing if peer.certificate.is_some() => None,
-        Shown::Nothing | Shown::Token(_) => {
-            let detail = "a token needs a password or a client certificate";
-            return Err(Problem::new(ErrorCode::NoAuth, detail));
-        }
+        (None, None, Shown::Password(password)) => Some(password),
+        (None, None, Shown::Nothing) if peer.certificate.is_some() => None,
+        _ => return Err(nobody()),
     };
     let login = Arc::new(Login { password, certificate: peer.certificate.clone(), user: None });
     let user = verify(&gateway, peer, &login).await?;
+    if login.password.is_none() && user.is_anonymous() {
+        return Err(nobody());
+    }
     let (name, now) = (user.name.clone(), Instant::now());
     let token = gateway.0.tokens.issue(pin(&login, user), None, (now, now + ttl))?;
     Ok(secret(Token { token, user: name, expires_in: ttl.as_secs() }))
@@ -133,10 +126,4 @@ async fn issue_ticket(State(gateway): State<Gateway>, caller: Caller) -> Result<
 
 fn secret(body: impl Serialize) -> Response {
     ([(CACHE_CONTROL, "no-store")], Json(body)).into_response()
-}
-
-fn parse_ttl(text: &str) -> Result<Duration, Problem> {
-    let second = Duration::from_secs(1);
-    let ttl = parse_duration(text, second).ok().filter(|it| (second..=TOKEN_TTL_MAX).contains(it));
-    ttl.ok_or_else(|| Problem::new(HttpError::InvalidRequest, "ttl must be a time from 1s to 24h"))
 }

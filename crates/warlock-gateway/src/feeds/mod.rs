@@ -9,14 +9,13 @@ mod reader;
 use std::sync::Arc;
 
 use axum::Extension;
-use axum::extract::{FromRequestParts, Query, State};
+use axum::extract::{FromRequestParts, State};
 use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use percent_encoding::percent_decode_str;
-use serde::Deserialize;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -29,16 +28,35 @@ use self::reader::Readers;
 use crate::auth::{Caller, Gateway};
 use crate::limits::FEED_FILTER_NAMES_MAX;
 use crate::problem::Problem;
+use crate::routes::parameters::{Given, Kind, Parameter, taking};
 
 const PATH: &str = "/v1/feeds/";
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Options {
-    after: Option<String>,
-    events: Option<String>,
-    ticket: Option<String>,
-}
+const FOLLOW: &[Parameter] = &[
+    Parameter {
+        name: "after",
+        kind: Kind::Text,
+        help: "The position to start after, or 0 for the oldest. The default is now.",
+    },
+    Parameter {
+        name: "events",
+        kind: Kind::Text,
+        help: "The events to send, with commas between them. The default is all.",
+    },
+    Parameter {
+        name: "ticket",
+        kind: Kind::Text,
+        help: "A ticket from POST /v1/tickets, in place of Authorization",
+    },
+];
+
+/// Events, each with the names that other systems have for it. No event has one of those.
+const MISNOMERS: &[(&str, &[&str])] = &[
+    ("del", &["delete", "deleted", "remove", "removed", "unlink"]),
+    ("set", &["put", "create", "created", "update", "updated", "change", "changed", "write"]),
+    ("expired", &["expiry", "expires", "expiration"]),
+    ("evicted", &["evict", "eviction"]),
+];
 
 #[derive(OpenApi)]
 #[openapi(components(schemas(Change)))]
@@ -47,7 +65,7 @@ struct Description;
 /// The route `/v1/feeds/{stream}`.
 pub fn router() -> OpenApiRouter<Gateway> {
     OpenApiRouter::with_openapi(Description::openapi())
-        .routes(routes!(follow_feed))
+        .routes(taking(FOLLOW, routes!(follow_feed)))
         .route("/v1/feeds/{stream}/{*rest}", get(follow_feed))
         .layer(Extension(Arc::new(Readers::new())))
 }
@@ -60,13 +78,7 @@ pub fn router() -> OpenApiRouter<Gateway> {
     params(
         ("stream" = String, Path, description = "The name given to FEED.CREATE"),
         ("Last-Event-ID" = Option<String>, Header, nullable = false, example = "0",
-            description = "The position to resume after. It takes precedence over `after`."),
-        ("after" = Option<String>, Query, example = "0",
-            description = "The position to start after, or 0 for the oldest. The default is now."),
-        ("events" = Option<String>, Query, example = "set,del,expired",
-            description = "The events to send, with commas between them. The default is all."),
-        ("ticket" = Option<String>, Query,
-            description = "A ticket from POST /v1/tickets, in place of Authorization")),
+            description = "The position to resume after. It takes precedence over `after`.")),
     responses((status = OK, description = "An endless stream of events", body = String,
         content_type = "text/event-stream")))]
 async fn follow_feed(
@@ -74,15 +86,15 @@ async fn follow_feed(
     Extension(readers): Extension<Arc<Readers>>,
     mut parts: Parts,
 ) -> Result<Response, Problem> {
-    let options =
-        Query::<Options>::try_from_uri(&parts.uri).map_err(|it| invalid(it.body_text()))?;
+    let given = Given::parse(FOLLOW, &parts.uri, &[])?;
+    let text = |name| given.text(name).map(String::from_utf8_lossy);
     let name = percent_decode_str(parts.uri.path().strip_prefix(PATH).unwrap_or_default());
     let name = name.collect::<Vec<u8>>().into();
     let resumed = parts.headers.get("last-event-id").filter(|it| !it.is_empty());
     let resumed = resumed.map(|it| String::from_utf8_lossy(it.as_bytes()));
-    let start = resumed.as_deref().or(options.after.as_deref()).map_or(Ok(None), parse_start)?;
-    let names = options.events.as_deref().map(parse_names).transpose()?;
-    let caller = match &options.ticket {
+    let start = resumed.or_else(|| text("after")).as_deref().map_or(Ok(None), parse_start)?;
+    let names = text("events").as_deref().map(parse_names).transpose()?;
+    let caller = match &text("ticket") {
         Some(ticket) => Caller::by_ticket(&gateway, &parts, ticket)?,
         None => Caller::from_request_parts(&mut parts, &gateway).await?,
     };
@@ -110,6 +122,12 @@ fn parse_names(text: &str) -> Result<Vec<String>, Problem> {
     if names.len() > FEED_FILTER_NAMES_MAX || !names.iter().all(is_name) {
         let most = FEED_FILTER_NAMES_MAX;
         return Err(invalid(format!("events must be up to {most} names, as in set,del,expired")));
+    }
+    for (event, others) in MISNOMERS {
+        if let Some(name) = names.iter().find(|it| others.contains(&it.as_str())) {
+            let rule = "events have the names of keyspace notifications";
+            return Err(invalid(format!("there is no event {name}: {rule}, such as {event}")));
+        }
     }
     Ok(names)
 }

@@ -88,6 +88,13 @@ impl Identity {
     }
 }
 
+impl User {
+    /// Whether it is user 0, who has the name and rights of `default` without being logged in.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.stamp.starts_with("0.")
+    }
+}
+
 impl Password {
     pub(crate) fn new(name: &[u8], secret: &[u8]) -> Self {
         Self { name: name.to_vec(), secret: secret.to_vec(), digest: Sha256::digest(secret).into() }

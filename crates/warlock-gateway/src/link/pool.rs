@@ -196,12 +196,13 @@ impl Pool {
         keys: &[&[u8]],
         arguments: &[&[u8]],
     ) -> Result<Reply, Problem> {
-        match self.ask(script.access(), script.by_digest(keys, arguments)).await {
+        let result = match self.ask(script.access(), script.by_digest(keys, arguments)).await {
             Err(problem) if problem.code() == "NOSCRIPT" => {
                 self.ask(script.access(), script.command(keys, arguments)).await
             }
             result => result,
-        }
+        };
+        result.map_err(Problem::of_script)
     }
 
     pub(crate) fn exclusive(self: &Arc<Self>) -> Result<Exclusive, Problem> {

@@ -248,7 +248,7 @@ async fn is_used(
 }
 
 fn problem_of(error: &str) -> Problem {
-    let problem = Problem::from_reply(reason_for_abort(error));
+    let problem = Problem::from_reply(reason_for_abort(error)).of_script();
     match expected_serial(error) {
         Some(next) => problem.with_member("expected", next),
         None if is_final_unknown(error) => problem.with_member("final", true),

@@ -8,7 +8,7 @@ mod description;
 mod keys;
 mod listing;
 mod locks;
-mod parameters;
+pub(crate) mod parameters;
 mod sessions;
 mod text;
 

@@ -14,7 +14,7 @@ use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaType, Type};
 use utoipa::openapi::{Content, Required};
 use utoipa_axum::router::UtoipaMethodRouter;
-use warlock_resp::units::{parse_count, parse_duration};
+use warlock_resp::units::{UnitError, parse_count, parse_duration};
 
 use super::text::{self, shown};
 use super::{description, invalid};
@@ -28,16 +28,18 @@ pub(super) const ID_MAX: u64 = (1 << 53) - 1;
 
 /// A parameter of a route.
 #[derive(Debug)]
-pub(super) struct Parameter {
-    pub(super) name: &'static str,
-    pub(super) kind: Kind,
-    pub(super) help: &'static str,
+pub(crate) struct Parameter {
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    pub(crate) help: &'static str,
 }
 
 /// What a parameter takes.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     Text,
+    /// A text that only the body may have, and that no error repeats.
+    Credential,
     Flag,
     /// A whole number from 1 to this.
     Number(u64),
@@ -47,7 +49,7 @@ pub(super) enum Kind {
 
 /// The parameters that a request has, each valid for its kind.
 #[derive(Debug)]
-pub(super) struct Given {
+pub(crate) struct Given {
     known: &'static [Parameter],
     values: Vec<(&'static str, Value)>,
 }
@@ -66,19 +68,33 @@ struct Members<'a>(Vec<(String, &'a RawValue)>);
 impl Given {
     /// Reads the query, and a body that is a JSON object or a form. Its content tells which,
     /// because `curl --data` calls everything a form.
-    pub(super) fn parse(
+    pub(crate) fn parse(
         known: &'static [Parameter],
         uri: &Uri,
         body: &[u8],
     ) -> Result<Self, Problem> {
         let mut given = Self { known, values: Vec::new() };
         given.add_form(uri.query().unwrap_or_default().as_bytes())?;
+        let mut credentials = known.iter().filter(|it| matches!(it.kind, Kind::Credential));
+        let is_private = credentials.clone().next().is_some();
+        if let Some(Parameter { name, .. }) = credentials.find(|it| given.value(it.name).is_some())
+        {
+            return Err(invalid(format!("send {name} in the body, because URLs end up in logs")));
+        }
         if body.len() > PARAMETERS_BYTES_MAX {
             let limit = PARAMETERS_BYTES_MAX;
             return Err(invalid(format!("a body with parameters has at most {limit} bytes")));
         }
         match body.trim_ascii() {
             [b'{' | b'[' | b'"', ..] => given.add_json(body)?,
+            // Any part of a form that is not encoded may be a part of a password.
+            form if is_private => given.add_form(form).map_err(|problem| {
+                let starts_with_input = problem.detail().starts_with('\'');
+                if !starts_with_input {
+                    return problem;
+                }
+                given.refusal("the form has an unknown parameter, or an & or % that is not encoded")
+            })?,
             form => given.add_form(form)?,
         }
         Ok(given)
@@ -119,16 +135,16 @@ impl Given {
         Ok(())
     }
 
-    pub(super) fn text(&self, name: &str) -> Option<&[u8]> {
+    pub(crate) fn text(&self, name: &str) -> Option<&[u8]> {
         if let Some(Value::Text(text)) = self.value(name) { Some(text) } else { None }
     }
 
-    pub(super) fn flag(&self, name: &str) -> bool {
+    pub(crate) fn flag(&self, name: &str) -> bool {
         self.value(name) == Some(&Value::Flag(true))
     }
 
     /// A count, or a time in milliseconds.
-    pub(super) fn number(&self, name: &str) -> Option<u64> {
+    pub(crate) fn number(&self, name: &str) -> Option<u64> {
         if let Some(Value::Number(number)) = self.value(name) { Some(*number) } else { None }
     }
 
@@ -138,7 +154,10 @@ impl Given {
     }
 
     fn find(&self, name: &[u8]) -> Result<&'static Parameter, Problem> {
-        let found = self.known.iter().find(|it| it.name.as_bytes() == name);
+        let is_user = name == b"username" || name == b"name";
+        let is_meant =
+            |it: &&Parameter| it.name.as_bytes() == name || (is_user && it.name == "user");
+        let found = self.known.iter().find(is_meant);
         found.ok_or_else(|| self.refusal(&format!("{} is no parameter here", shown(name))))
     }
 
@@ -154,7 +173,7 @@ impl Kind {
     /// What is wrong, as the end of a sentence about the value.
     fn parse(self, text: &[u8]) -> Result<Value, String> {
         match self {
-            Self::Text => Ok(Value::Text(text.to_vec())),
+            Self::Text | Self::Credential => Ok(Value::Text(text.to_vec())),
             Self::Flag => match &*text.to_ascii_lowercase() {
                 b"true" | b"1" | b"yes" => Ok(Value::Flag(true)),
                 b"false" | b"0" | b"no" => Ok(Value::Flag(false)),
@@ -164,8 +183,12 @@ impl Kind {
             Self::Time(least, most) => {
                 let is_fraction = text.iter().all(|it| it.is_ascii_digit() || *it == b'.');
                 let text = [text, if is_fraction { b"s" } else { b"" }].concat();
-                let time = parse_duration(text, Duration::from_secs(1));
-                let time = time.map_err(|error| error.to_string())?;
+                let time = parse_duration(&text, Duration::from_secs(1)).map_err(|error| {
+                    if error == UnitError::TimeUnit && text.last().is_some_and(u8::is_ascii_digit) {
+                        return "has no unit after its last number, as in 1m30s".to_owned();
+                    }
+                    error.to_string()
+                })?;
                 if !(least..=most).contains(&time) {
                     return Err(format!("is not from {least:?} to {most:?}"));
                 }
@@ -183,7 +206,7 @@ impl Kind {
             ObjectBuilder::new().schema_type(types)
         };
         match self {
-            Self::Text => of(&[Type::String]),
+            Self::Text | Self::Credential => of(&[Type::String]),
             Self::Flag => of(&[Type::Boolean]),
             Self::Number(most) => of(&[Type::Integer]).minimum(Some(1)).maximum(Some(most)),
             Self::Time(..) => of(&[Type::String, Type::Number])
@@ -203,7 +226,7 @@ pub(super) fn number(text: &[u8], most: u64) -> Result<u64, String> {
 }
 
 /// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too.
-pub(super) fn taking(
+pub(crate) fn taking(
     known: &[Parameter],
     mut route: UtoipaMethodRouter<Gateway>,
 ) -> UtoipaMethodRouter<Gateway> {
@@ -217,7 +240,9 @@ pub(super) fn taking(
                 .required(Required::False)
                 .description(Some(*help))
                 .schema(Some(kind.schema(false)));
-            operation.parameters.get_or_insert_default().push(parameter.build().into());
+            if !matches!(kind, Kind::Credential) {
+                operation.parameters.get_or_insert_default().push(parameter.build().into());
+            }
             body = body.property(*name, kind.schema(true).description(Some(*help)));
         }
         if ["POST", "PATCH"].contains(&method) {
@@ -298,6 +323,8 @@ mod tests {
             ("ttl", "", "is not a number"),
             ("ttl=0", "", "is not from 1ms to 3600s"),
             ("ttl=3601", "", "is not from 1ms to 3600s"),
+            ("ttl=1m30", "", "has no unit after its last number"),
+            ("ttl=1y", "", "has an unknown unit"),
             ("ttl=-1s", "", "is negative"),
             ("permits=10", "", "from 1 to 9"),
             ("shared=", "", "neither true nor false"),

@@ -116,12 +116,15 @@ fn matches(pattern: &str, host: &str) -> bool {
 mod tests {
     use super::*;
 
+    fn request(headers: &[(&str, &str)]) -> Request<()> {
+        headers.iter().fold(Request::builder(), |all, it| all.header(it.0, it.1)).body(()).unwrap()
+    }
+
     fn judge(headers: &[(&str, &str)], is_tls: bool) -> Result<Option<HeaderValue>, Refusal> {
         let owned = |words: &[&str]| words.iter().map(|it| (*it).to_owned()).collect();
         let origins = owned(&["https://app.test", "http://*.dev.test:3000"]);
-        let request = headers.iter().fold(Request::builder(), |all, it| all.header(it.0, it.1));
-        Sites::new(owned(&["DB.test.", "*.api.test"]), origins)
-            .judge(&request.body(()).unwrap(), is_tls)
+        let request = request(headers);
+        Sites::new(owned(&["DB.test.", "*.api.test"]), origins).judge(&request, is_tls)
     }
 
     #[test]

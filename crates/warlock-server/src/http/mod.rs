@@ -64,6 +64,9 @@ impl Sources {
     }
 }
 
+const NO_SUCH_PAGE: &str = "this port has /, /metrics, /healthz and /readyz; the HTTP API is on \
+                            the port of gateway.listen\n";
+
 /// Starts serving on `listener`, for a node that is still starting.
 pub(crate) fn start(
     listener: TcpListener,
@@ -84,6 +87,7 @@ pub(crate) fn start(
         .route_layer(middleware::from_fn_with_state(Arc::clone(&sources), guarded))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
+        .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
         .with_state(Arc::clone(&sources))
         .into_make_service_with_connect_info::<Visitor>();
     let (stop, stopped) = oneshot::channel();

@@ -301,6 +301,7 @@ fn the_classic_format_has_the_same_series_under_its_own_types() {
 fn unknown_paths_and_garbage_are_refused() {
     let (_server, address, _) = serve();
     assert!(fetch(address, "/etc/passwd").starts_with("HTTP/1.1 404 Not Found\r\n"));
+    assert!(fetch(address, "/v1/keys/a").contains("gateway.listen"));
     let mut stream = TcpStream::connect(address).unwrap();
     stream.write_all(b"*1\r\n$4\r\nPING\r\n").unwrap();
     let mut response = String::new();

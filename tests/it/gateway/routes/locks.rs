@@ -50,6 +50,11 @@ pub(super) fn waiters_are_served_or_leave(node: &Node) {
         await_waiters(&mut http, PATH, place);
         waiter
     });
+    let mut cancelled = node.gateway();
+    cancelled.send("POST", &format!("{PATH}?wait=24h&owner=w"), &[], b"").expect("it is connected");
+    await_waiters(&mut http, PATH, 3);
+    send(&mut http, "DELETE", &format!("{PATH}?owner=w")).assert_status(200);
+    cancelled.receive().expect("the wait ends").assert_problem(409, "UNBLOCKED");
     drop(leaving);
     await_waiters(&mut http, PATH, 1);
     let release = send(&mut http, "DELETE", &format!("{PATH}?owner=first"));

@@ -1,5 +1,6 @@
 //! `WARLOCK SECURE`: takes a running cluster to TLS and users (A14).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use warlock_store::access::{
@@ -61,7 +62,12 @@ fn status(node: NodeView<'_>, asking: Option<u64>) -> SecurityStatus {
 
 fn stragglers(mut clients: Vec<Arc<Client>>, asking: Option<u64>) -> Stragglers {
     clients.retain(|client| Some(client.id()) != asking);
+    // The gateway has several connections for the HTTP clients at one address.
+    let is_http = |client: &Client| client.names().library == "warlock-gateway";
+    let mut addresses = BTreeSet::new();
+    clients.retain(|client| !is_http(client) || addresses.insert(client.peer().ip()));
     let examples = clients.iter().take(EXAMPLES).map(|client| match client.names().name {
+        _ if is_http(client) => format!("{} (HTTP)", client.peer().ip()),
         name if name.is_empty() => client.peer().to_string(),
         name => format!("{} ({name})", client.peer()),
     });
