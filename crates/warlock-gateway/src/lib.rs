@@ -7,9 +7,11 @@ pub mod feeds;
 pub mod json;
 pub mod limits;
 pub mod link;
+mod parameters;
 pub mod problem;
 pub mod routes;
 pub mod server;
+mod text;
 
 pub use auth::{Caller, Gateway, Visit};
 pub use link::{Access, CertificateNames, Command, Node, Peer, Reply, Script};

@@ -249,6 +249,11 @@ impl IntoResponse for Problem {
     }
 }
 
+/// A mistake in the path or the parameters of a request.
+pub(crate) fn invalid(detail: impl Into<String>) -> Problem {
+    Problem::new(HttpError::InvalidRequest, detail)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,8 +22,8 @@ use super::gateway::Gateway;
 use super::header::{Shown, password, require_privacy};
 use crate::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
 use crate::link::Login;
+use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::Problem;
-use crate::routes::parameters::{Given, Kind, Parameter, taking};
 
 const LOGIN: &[Parameter] = &[
     Parameter {

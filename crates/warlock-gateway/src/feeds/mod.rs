@@ -19,7 +19,6 @@ use percent_encoding::percent_decode_str;
 use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
-use warlock_errors::HttpError;
 
 use self::event::Change;
 use self::follower::Follower;
@@ -27,8 +26,8 @@ use self::position::Position;
 use self::reader::Readers;
 use crate::auth::{Caller, Gateway};
 use crate::limits::FEED_FILTER_NAMES_MAX;
-use crate::problem::Problem;
-use crate::routes::parameters::{Given, Kind, Parameter, taking};
+use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::problem::{Problem, invalid};
 
 const PATH: &str = "/v1/feeds/";
 
@@ -130,8 +129,4 @@ fn parse_names(text: &str) -> Result<Vec<String>, Problem> {
         }
     }
     Ok(names)
-}
-
-fn invalid(detail: impl Into<String>) -> Problem {
-    Problem::new(HttpError::InvalidRequest, detail)
 }

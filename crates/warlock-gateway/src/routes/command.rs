@@ -22,12 +22,12 @@ use self::call::{Call, Words};
 use self::outcome::Outcome;
 pub use self::treatment::Treatment;
 use self::treatment::{innermost, is_among};
-use super::parameters::{Given, ID_MAX, number};
-use super::text::{Text, shown};
 use super::{invalid, respond};
 use crate::auth::{Caller, Gateway};
 use crate::link::{Access, Command, Reply};
+use crate::parameters::{Given, ID_MAX, number};
 use crate::problem::Problem;
+use crate::text::{Text, shown};
 
 const PATH: &str = "/v1/command";
 const SESSION: &str = "warlock-session";

@@ -10,12 +10,13 @@ use axum::response::IntoResponse;
 use axum::{Extension, Router};
 use utoipa::openapi::path::Operation;
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{Content, InfoBuilder, OpenApi, Paths, Ref, RefOr, Response};
+use utoipa::openapi::{Content, InfoBuilder, OpenApi, Ref, RefOr, Response};
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::auth::Gateway;
+use crate::parameters::operations;
 use crate::problem::{MEDIA_TYPE, Problem};
 
 const SUMMARY: &str = "Keys, locks, sessions, commands and feeds of a Warlock cluster. Any node \
@@ -63,23 +64,6 @@ pub fn description(routes: OpenApiRouter<Gateway>) -> Router<Gateway> {
 ))]
 async fn describe_api(Extension(Document(json)): Extension<Document>) -> impl IntoResponse {
     ([(CONTENT_TYPE, "application/json")], json.to_string())
-}
-
-/// All operations, each with its method.
-pub(super) fn operations(
-    paths: &mut Paths,
-) -> impl Iterator<Item = (&'static str, &mut Operation)> {
-    paths.paths.values_mut().flat_map(|item| {
-        let all = [
-            ("GET", &mut item.get),
-            ("HEAD", &mut item.head),
-            ("POST", &mut item.post),
-            ("PUT", &mut item.put),
-            ("PATCH", &mut item.patch),
-            ("DELETE", &mut item.delete),
-        ];
-        all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
-    })
 }
 
 fn complete(api: &mut OpenApi) {

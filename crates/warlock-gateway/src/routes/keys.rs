@@ -17,12 +17,12 @@ use warlock_errors::{ErrorCode, HttpError};
 
 use super::conditions::{Conditions, Expected, Tag};
 use super::invalid;
-use super::parameters::{Given, ID_MAX, Kind, Parameter, taking};
-use super::text::name_in;
 use crate::auth::{Caller, Gateway};
 use crate::limits::{CONDITIONAL_ATTEMPTS_MAX, TTL_MAX};
 use crate::link::{Command, Reply, Script};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter, taking};
 use crate::problem::Problem;
+use crate::text::name_in;
 
 /// The time to live of a key, a lock or a session.
 pub(super) const TTL: Kind = Kind::Time(Duration::from_millis(1), TTL_MAX);

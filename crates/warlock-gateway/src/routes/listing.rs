@@ -18,13 +18,13 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::parameters::{Given, Kind, Parameter, taking};
-use super::text::{Text, shown};
 use super::{invalid, respond};
 use crate::auth::{Caller, Gateway};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
 use crate::link::{Command, Reply};
+use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::Problem;
+use crate::text::{Text, shown};
 
 /// Starts a cursor that holds the last key of its page. Any other cursor is that of `SCAN`.
 const AFTER: u8 = b'k';

@@ -13,13 +13,13 @@ use utoipa_axum::routes;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::keys::TTL;
-use super::parameters::{Given, ID_MAX, Kind, Parameter, taking};
-use super::text::{Text, name_in};
 use super::{invalid, respond};
 use crate::auth::{Caller, Gateway};
 use crate::limits::{LEASE_TTL_MS, LOCK_WAIT_MAX};
 use crate::link::{Command, Reply};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter, taking};
 use crate::problem::Problem;
+use crate::text::{Text, name_in};
 
 const ID: Kind = Kind::Number(ID_MAX);
 

@@ -8,23 +8,20 @@ mod description;
 mod keys;
 mod listing;
 mod locks;
-pub(crate) mod parameters;
 mod sessions;
-mod text;
 
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
-use warlock_errors::HttpError;
 
 pub use command::Treatment;
 pub(crate) use command::refuse_misplaced_serial;
 pub use description::description;
 
 use crate::auth::Gateway;
-use crate::problem::Problem;
+use crate::problem::invalid;
 
 /// All routes of this module but the description.
 pub fn router() -> OpenApiRouter<Gateway> {
@@ -37,8 +34,4 @@ fn respond(status: StatusCode, body: &impl Serialize) -> Response {
     let mut body = serde_json::to_vec(body).expect("all names are strings");
     body.push(b'\n');
     (status, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response()
-}
-
-fn invalid(detail: impl Into<String>) -> Problem {
-    Problem::new(HttpError::InvalidRequest, detail)
 }

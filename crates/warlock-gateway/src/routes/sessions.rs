@@ -12,13 +12,13 @@ use warlock_errors::ErrorCode;
 
 use super::keys::TTL;
 use super::locks::Claim;
-use super::parameters::{Given, ID_MAX, Kind, Parameter, number, taking};
-use super::text::{Text, name_in, shown};
 use super::{invalid, respond};
 use crate::auth::{Caller, Gateway};
 use crate::limits::LEASE_TTL_MS;
 use crate::link::{Command, Reply};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter, number, taking};
 use crate::problem::Problem;
+use crate::text::{Text, name_in, shown};
 
 const OPEN: &[Parameter] = &[
     Parameter {

@@ -11,7 +11,7 @@ use warlock_errors::HttpError;
 use crate::json;
 use crate::limits::COMMAND_WORDS_MAX;
 use crate::problem::Problem;
-use crate::routes::text;
+use crate::text;
 
 const FORMS: &str = r#"send a command as ["GET", "key"], or a list as [["GET", "key"], ...]"#;
 

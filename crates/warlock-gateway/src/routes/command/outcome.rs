@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::link::Reply;
 use crate::problem::Problem;
-use crate::routes::text::Text;
+use crate::text::Text;
 
 const RESERVED: [&str; 3] = ["base64", "error", "map"];
 

@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use utoipa::ToSchema;
 
-use super::invalid;
-use crate::problem::Problem;
+use crate::problem::{Problem, invalid};
 
 /// Characters of a client's input that an error repeats.
 const SHOWN_LENGTH: usize = 64;
@@ -19,7 +18,7 @@ const SHOWN_LENGTH: usize = 64;
 /// Bytes: a string if they are UTF-8, and else an object with their base64.
 #[derive(Debug, Serialize, ToSchema)]
 #[serde(untagged)]
-pub(super) enum Text {
+pub(crate) enum Text {
     Utf8(String),
     Binary(Binary),
 }
@@ -27,14 +26,14 @@ pub(super) enum Text {
 /// Any bytes.
 #[derive(Debug, Deserialize, Serialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Binary {
+pub(crate) struct Binary {
     /// The bytes in the standard alphabet of RFC 4648.
     #[schema(pattern = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{3}=)?$")]
     base64: String,
 }
 
 impl Text {
-    pub(super) fn new(bytes: &[u8]) -> Self {
+    pub(crate) fn new(bytes: &[u8]) -> Self {
         match str::from_utf8(bytes) {
             Ok(text) => Self::Utf8(text.to_owned()),
             Err(_) => Self::Binary(Binary { base64: STANDARD.encode(bytes) }),
@@ -46,7 +45,7 @@ impl Text {
 ///
 /// # Errors
 /// What is wrong, as the end of a sentence about the value.
-pub(super) fn from_json(value: &RawValue) -> Result<Cow<'_, [u8]>, &'static str> {
+pub(crate) fn from_json(value: &RawValue) -> Result<Cow<'_, [u8]>, &'static str> {
     const OTHER: &str = r#"must be a string, a number or {"base64": "..."}"#;
     let json = value.get();
     match json.as_bytes() {
@@ -68,7 +67,7 @@ pub(super) fn from_json(value: &RawValue) -> Result<Cow<'_, [u8]>, &'static str>
 }
 
 /// Decodes a part of a URL.
-pub(super) fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
+pub(crate) fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
     let is_escape =
         |rest: &[u8]| rest.get(..2).is_some_and(|it| it.iter().all(u8::is_ascii_hexdigit));
     if !encoded.split(|it| *it == b'%').skip(1).all(is_escape) {
@@ -79,12 +78,12 @@ pub(super) fn from_url(encoded: &[u8]) -> Result<Cow<'_, [u8]>, Problem> {
 }
 
 /// The key or name in a path such as `/v1/keys/a/b`. It may be any bytes, which axum would refuse.
-pub(super) fn name_in(uri: &Uri) -> Result<Cow<'_, [u8]>, Problem> {
+pub(crate) fn name_in(uri: &Uri) -> Result<Cow<'_, [u8]>, Problem> {
     from_url(uri.path().splitn(4, '/').nth(3).unwrap_or_default().as_bytes())
 }
 
 /// The start of a client's input, in quotes.
-pub(super) fn shown(input: &[u8]) -> String {
+pub(crate) fn shown(input: &[u8]) -> String {
     let start = &input[..input.len().min(SHOWN_LENGTH)];
     format!("'{}{}'", start.escape_ascii(), if start.len() < input.len() { "..." } else { "" })
 }

@@ -9,22 +9,20 @@ use std::time::Duration;
 use axum::http::Uri;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use utoipa::openapi::path::{ParameterBuilder, ParameterIn};
+use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaType, Type};
-use utoipa::openapi::{Content, Required};
+use utoipa::openapi::{Content, Paths, Required};
 use utoipa_axum::router::UtoipaMethodRouter;
 use warlock_resp::units::{UnitError, parse_count, parse_duration};
 
-use super::text::{self, shown};
-use super::{description, invalid};
-use crate::auth::Gateway;
 use crate::json;
 use crate::limits::PARAMETERS_BYTES_MAX;
-use crate::problem::Problem;
+use crate::problem::{Problem, invalid};
+use crate::text::{self, shown};
 
 /// The largest integer that every JSON parser keeps exact.
-pub(super) const ID_MAX: u64 = (1 << 53) - 1;
+pub(crate) const ID_MAX: u64 = (1 << 53) - 1;
 
 /// A parameter of a route.
 #[derive(Debug)]
@@ -220,17 +218,17 @@ impl Kind {
 ///
 /// # Errors
 /// What is wrong, as the end of a sentence about the value.
-pub(super) fn number(text: &[u8], most: u64) -> Result<u64, String> {
+pub(crate) fn number(text: &[u8], most: u64) -> Result<u64, String> {
     let number = parse_count(text).ok().filter(|it| (1..=most).contains(it));
     number.ok_or_else(|| format!("is not a whole number from 1 to {most}"))
 }
 
 /// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too.
-pub(crate) fn taking(
+pub(crate) fn taking<S>(
     known: &[Parameter],
-    mut route: UtoipaMethodRouter<Gateway>,
-) -> UtoipaMethodRouter<Gateway> {
-    for (method, operation) in description::operations(&mut route.1) {
+    mut route: UtoipaMethodRouter<S>,
+) -> UtoipaMethodRouter<S> {
+    for (method, operation) in operations(&mut route.1) {
         let mut body =
             ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false)));
         for Parameter { name, kind, help } in known {
@@ -253,6 +251,23 @@ pub(crate) fn taking(
         }
     }
     route
+}
+
+/// All operations, each with its method.
+pub(crate) fn operations(
+    paths: &mut Paths,
+) -> impl Iterator<Item = (&'static str, &mut Operation)> {
+    paths.paths.values_mut().flat_map(|item| {
+        let all = [
+            ("GET", &mut item.get),
+            ("HEAD", &mut item.head),
+            ("POST", &mut item.post),
+            ("PUT", &mut item.put),
+            ("PATCH", &mut item.patch),
+            ("DELETE", &mut item.delete),
+        ];
+        all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
+    })
 }
 
 impl<'de> Deserialize<'de> for Members<'de> {
