@@ -63,10 +63,12 @@ pub(super) async fn watch(
 
 /// The end of a watch that cannot tell what has changed after `position`.
 fn interrupted(error: Error, position: &Position) -> Failure {
-    let cause = match error {
-        _ if error.is_other_cluster() => "the cluster was replaced, as by a restore",
-        _ if is_outage(&error) => "no node serves",
-        _ => return explain(error),
+    let cause = if error.is_other_cluster() {
+        "the cluster was replaced, as by a restore"
+    } else if is_outage(&error) {
+        "no node serves"
+    } else {
+        return explain(error);
     };
     let position = word(position.to_string().as_bytes());
     let message = format!("the watch has stopped at {position}: {cause} ({error})");

@@ -259,9 +259,9 @@ mod tests {
         let proxied = COMMANDS.iter().filter(|spec| spec.is_proxied()).map(|spec| spec.name);
         let mut unknown: Vec<_> = proxied.filter(|name| Syntax::of(name).is_none()).collect();
         unknown.sort_unstable();
-        let expected = "dump hexpire hexpireat hgetex hpexpire hpexpireat hrandfield hscan hsetex \
-                        key.prefix key.range memory object randomkey scan spop srandmember sscan \
-                        xinfo xpending zrandmember zscan";
+        let expected = "dump feed.create feed.drop feed.list hexpire hexpireat hgetex hpexpire \
+                        hpexpireat hrandfield hscan hsetex key.prefix key.range memory object \
+                        randomkey scan spop srandmember sscan xinfo xpending zrandmember zscan";
         assert_eq!(unknown.join(" "), expected);
     }
 
