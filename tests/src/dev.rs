@@ -55,6 +55,8 @@ impl DevCluster {
         let base_port = free_base_port();
         let mut command = Command::new(warlockd());
         command.arg("dev").args(["--base-port", &base_port.to_string()]).args(arguments);
+        // A killed cluster cannot delete its data, which takes a gigabyte.
+        command.env("TMPDIR", directory.path());
         let mut process = Process::start_with_output(&mut command, &output, &log);
         let line = eventually("the ready line", || {
             let text = read(&output);
