@@ -61,10 +61,10 @@ impl Client {
     /// Executes a command exactly once. If a node or the connection fails, the command is sent
     /// again until the cluster tells its outcome, within the call timeout of the options.
     ///
-    /// Any number of tasks may call this at a time; see
-    /// [`ONCE_CALLS_MAX`](crate::limits::ONCE_CALLS_MAX). If the future is dropped, the command is
-    /// executed once or not at all. The command must be one about data: not one about the
-    /// connection or a node, and not `MULTI`. Use a script for several commands in one step.
+    /// Any number of tasks may call this at a time; see [`ONCE_CALLS_MAX`]. If the future is
+    /// dropped, the command is executed once or not at all. The command must be one about data: not
+    /// one about the connection or a node, and not `MULTI`. Use a script for several commands in
+    /// one step.
     ///
     /// If the cluster is too old for `SESSION.ONCE`, or the user lacks the rights (`+@lock` has
     /// them), this is the same as [`call`](Self::call).
