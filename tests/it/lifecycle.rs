@@ -115,6 +115,9 @@ impl Lifecycle {
         write_expiring(&mut Connection::new(home), self.draw.one(&[300, 800, 1500]));
         let seed = self.draw.below(1 << 30) as u64;
         while_writing(home, seed, || self.deployment.run(step));
+        self.generator
+            .placement
+            .take_if(|_| matches!(step, Step::BackupAndRestore | Step::Recover));
         self.verify(&expected, &format!("{step:?}"));
         let (kinds, other) = (self.kinds(), self.any_node());
         match step.keeps_clients() {
@@ -147,6 +150,7 @@ impl Lifecycle {
                 panic!("the state of n{id} differs after {after}:\n{differences}");
             }
             self.generator.check_users(address);
+            self.generator.check_placement(address);
         }
         nodes.iter().for_each(|(_, address)| await_expiry(&mut Connection::new(*address)));
         // A write whose connection broke may still be applied.

@@ -32,6 +32,8 @@ pub(super) struct Generator {
     /// The SHA-1 of every script that the cluster was given.
     pub(super) scripts: Vec<String>,
     pub(super) holdings: Holdings,
+    /// The node that should hold a read lease, and the priority of all voters.
+    pub(super) placement: Option<(usize, usize)>,
     /// Write commands that have neither succeeded nor been refused by the back end.
     unused: BTreeSet<&'static str>,
 }
@@ -51,6 +53,7 @@ impl Generator {
             round: 0,
             scripts: Vec::new(),
             holdings: Holdings::default(),
+            placement: None,
             unused: unused.collect(),
         }
     }
@@ -67,6 +70,7 @@ impl Generator {
         self.write_locks();
         self.write_settings();
         self.write_users();
+        self.write_placement();
         let specs = drawable(|spec| spec.name != "flushall");
         for db in 0..RANDOM_DBS {
             self.node.select(db);

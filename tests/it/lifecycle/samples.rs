@@ -235,6 +235,30 @@ impl Generator {
         assert_eq!(kinds, ["OK", "nil", "-NOPERM", "-NOPERM", "-WRONGPASS"], "{replies:?}");
     }
 
+    /// Moves the read lease to the next voter. The priorities are equal, so the master stays.
+    pub(super) fn write_placement(&mut self) {
+        let (holder, priority) = *self.placement.insert((self.round % 3 + 1, self.round + 1));
+        for id in 1..=3 {
+            let verb = if id == holder { "ADD" } else { "REMOVE" };
+            self.run(&format!("WARLOCK LOCAL-READS {verb} {id}"));
+            self.run(&format!("WARLOCK PRIORITY {id} {priority}"));
+        }
+    }
+
+    /// Checks that a node knows the holder and the priorities, and that a new cluster has none.
+    pub(super) fn check_placement(&self, address: SocketAddr) {
+        let listed = |line: &str, key: &str| -> Vec<String> {
+            let reply = text(&Connection::new(address).call(line));
+            let list: serde_json::Value = serde_json::from_str(&reply).expect("a list is JSON");
+            list["nodes"].as_array().into_iter().flatten().map(|it| it[key].to_string()).collect()
+        };
+        let (holder, priority) = self.placement.unzip();
+        let holders = Vec::from_iter(holder.map(|it| it.to_string()));
+        assert_eq!(listed("WARLOCK LOCAL-READS LIST", "id"), holders);
+        let priorities = vec![priority.unwrap_or(0).to_string(); 3];
+        assert_eq!(listed("WARLOCK PRIORITY", "priority"), priorities);
+    }
+
     /// Checks that the locks and the session of an earlier round still work.
     fn hand_over(&mut self, round: usize, session: i64, token: i64) {
         for line in [

@@ -5,6 +5,7 @@ mod help;
 mod host;
 #[path = "../../../warlock-server/src/cli/manual.rs"]
 pub(crate) mod manual;
+pub(crate) mod placement;
 pub(crate) mod security;
 pub(crate) mod values;
 pub(crate) mod watch;
@@ -19,6 +20,7 @@ use warlock_client::internal::Address;
 
 use self::help::with_exits;
 pub(crate) use self::host::parse;
+use self::placement::{LocalReadsAction, Priority};
 use self::security::{CertAction, SecureAction};
 
 /// Inspect and operate a Warlock cluster.
@@ -202,11 +204,26 @@ pub(crate) enum Action {
         consent: Consent,
     },
     /// Make another node the master.
+    ///
+    /// If a healthy voter has a higher priority than the new master, the leadership moves to it
+    /// after about 10 seconds.
     TransferMaster {
         /// The new master, as n3 or 3. The default is the best candidate.
         #[arg(value_parser = values::node)]
         node: Option<u16>,
     },
+    /// Set or show which voters are preferred as the master.
+    ///
+    /// The healthy voter with the highest priority becomes the master once it has been stable for
+    /// 10 seconds. Every voter begins with 0, and equal priorities never move the master.
+    #[command(after_help = placement::PRIORITY)]
+    Priority(Priority),
+    /// Let chosen nodes answer linearizable reads without asking the master.
+    ///
+    /// Such a node holds a read lease. Every write waits until each holder has it, and a holder
+    /// that fails delays writes by one lease, once.
+    #[command(subcommand, after_help = placement::LOCAL_READS)]
+    LocalReads(LocalReadsAction),
     /// Discard the node's data, and copy it again from the other nodes.
     ///
     /// The node keeps its acceptor state, its id and its vote. The reset is refused while the other
@@ -450,6 +467,8 @@ impl Arguments {
             | Action::Upgrade(UpgradeAction::Finish)
             | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)
             | Action::Cert(CertAction::RotateCa { .. })
+            | Action::LocalReads(LocalReadsAction::Add { .. } | LocalReadsAction::Remove { .. })
+            | Action::Priority(Priority { priority: Some(_), .. })
             | Action::TransferMaster { .. } => 30,
             Action::Status
             | Action::Secure(_)
@@ -458,6 +477,8 @@ impl Arguments {
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members
+            | Action::LocalReads(LocalReadsAction::List)
+            | Action::Priority(_)
             | Action::Token(_)
             | Action::Digest
             | Action::Snapshot

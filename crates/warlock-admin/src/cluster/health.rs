@@ -37,6 +37,13 @@ impl Survey {
             let own = others.iter().find(|(id, _)| *id == node.id);
             node.trouble = own.and_then(|(id, report)| report.node(*id)?.trouble.clone());
         }
+        // It also knows best whether its read lease is still valid.
+        for node in &mut status.nodes {
+            let own = others.iter().find(|(id, _)| *id == node.id);
+            if let Some(own) = own.and_then(|(id, report)| report.node(*id)) {
+                node.read_lease = node.local_reads && own.read_lease;
+            }
+        }
         Self { asked, status, others }
     }
 

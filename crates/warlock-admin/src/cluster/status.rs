@@ -55,6 +55,14 @@ pub(crate) struct Node {
     pub(crate) feature_version_max: Option<u32>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) upgrade_manual: bool,
+    /// Whether it should hold a read lease.
+    #[serde(default)]
+    pub(crate) local_reads: bool,
+    /// Whether it should, and holds one now or is the master.
+    #[serde(default)]
+    pub(crate) read_lease: bool,
+    #[serde(default)]
+    pub(crate) priority: u32,
     #[serde(default, deserialize_with = "known_text")]
     pub(crate) backend: Option<String>,
     #[serde(deserialize_with = "known_text")]

@@ -5,6 +5,7 @@ mod catch_up;
 mod locks;
 mod membership;
 mod node;
+mod placement;
 mod ready;
 mod security;
 mod signals;
@@ -121,6 +122,8 @@ async fn dispatch(
         Action::TransferMaster { node } => {
             transfer::transfer(operator, node.map(u64::from), output).await?;
         }
+        Action::Priority(request) => placement::priority(*request, &operator, output).await?,
+        Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,
         Action::Backup { file, overwrite } => {
             let order = Order { name: file, overwrite: *overwrite, dialect: None, from: None };
             return backup::backup(&client, order, output).await;

@@ -8,6 +8,7 @@ use serde_json::json;
 use warlock_client::Client;
 use warlock_errors::{AdminExit, ErrorCode};
 
+use super::placement;
 use super::upgrade::Progress;
 use crate::cluster::health::Health;
 use crate::cluster::query::describe;
@@ -46,6 +47,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     }
     let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
     text.push_str(&render(&table));
+    text.push_str(&placement::summary(status));
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));

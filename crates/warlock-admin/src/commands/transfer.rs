@@ -5,6 +5,7 @@ use std::time::Instant;
 use serde_json::json;
 use warlock_errors::ErrorCode;
 
+use super::placement;
 use crate::cluster::operator::{ELECTION_MAX, Operator};
 use crate::cluster::query::warlock;
 use crate::output::Output;
@@ -38,8 +39,14 @@ pub(super) async fn transfer(
         let message = format!("n{master} is the master now, and not {wanted}");
         return Err(Failure::new(ErrorCode::TransferFailed, message));
     }
-    let object = json!({ "master": master, "before": before });
-    output.show(&object, &format!("n{master} is the master\n"));
+    let mut object = json!({ "master": master, "before": before });
+    let mut text = format!("n{master} is the master\n");
+    let status = operator.status().await.ok();
+    if let Some((next, note)) = status.and_then(|it| placement::preferred_to(&it, master)) {
+        object["preferred"] = next.into();
+        text.push_str(&format!("{note}. `warlock-admin priority` changes that\n"));
+    }
+    output.show(&object, &text);
     Ok(())
 }
 

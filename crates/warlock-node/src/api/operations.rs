@@ -231,8 +231,8 @@ fn number<T: std::str::FromStr>(word: &[u8]) -> Option<T> {
 }
 
 /// Parses a node, written as `3` or `n3`.
-fn node(word: &[u8]) -> Result<NodeId, String> {
-    let digits = word.strip_prefix(b"n").unwrap_or(word);
+pub(crate) fn node(word: &[u8]) -> Result<NodeId, String> {
+    let digits = word.strip_prefix(b"n").or(word.strip_prefix(b"N")).unwrap_or(word);
     let node = number(digits).filter(|&id: &u16| id > 0).map(NodeId::new);
     node.ok_or_else(|| "ERR a node is a number from 1 to 65535".to_owned())
 }

@@ -48,6 +48,8 @@ pub enum ToLeader {
     Died(Ballot),
     /// Transfer leadership to this node, or to the best candidate.
     Transfer(Option<NodeId>),
+    /// The priority of this node changed.
+    Priority(u32),
     /// Propose the newest feature version that every member supports.
     FinishUpgrade,
     /// Change the membership.
@@ -90,6 +92,7 @@ impl ToLeader {
             Self::PeerDown(node) => leader.handle_peer_down(now, node, out),
             Self::Died(ballot) => leader.handle_death(now, ballot, out),
             Self::Transfer(to) => leader.handle_leave(now, to, out),
+            Self::Priority(priority) => leader.note_priority(priority),
             Self::FinishUpgrade => leader.finish_upgrade(now),
             Self::Change { ticket, request, dry_run: false } => {
                 leader.handle_change(now, ticket, &request, out);

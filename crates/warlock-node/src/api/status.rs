@@ -4,7 +4,8 @@
 use std::fmt;
 
 use serde::Serialize;
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, Member};
+use warlock_store::access::Placed;
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -97,10 +98,37 @@ pub struct NodeStatus {
     /// Whether the reporting node's connections to it use TLS; `None` if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encrypted: Option<bool>,
+    /// Its read lease and its priority.
+    #[serde(flatten)]
+    pub placement: NodePlacement,
     /// What keeps its data, as `backend.kind` says it; empty while unknown.
     pub backend: String,
     /// Version of `warlockd`; empty while unknown.
     pub version: String,
+}
+
+/// What an operator wants of a member, and whether it has its read lease.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct NodePlacement {
+    /// Whether it should hold a read lease.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub local_reads: bool,
+    /// Whether it should, and holds one now or is the master.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub read_lease: bool,
+    /// The healthy voter with the highest priority becomes the master.
+    #[serde(skip_serializing_if = "is_default")]
+    pub priority: u32,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// A member as the replicated state names it.
+#[must_use]
+pub const fn placed(member: &Member) -> Placed {
+    Placed { node: member.node.number(), directory: member.incarnation.bits() }
 }
 
 /// What is wrong with a node.

@@ -12,6 +12,7 @@ mod errands;
 mod listening;
 mod listing;
 mod logins;
+mod placement;
 mod server;
 mod transactions;
 

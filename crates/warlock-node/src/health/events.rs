@@ -48,6 +48,9 @@ pub(crate) fn log(event: &Event, counters: &Counters, state: Option<&mut Applier
             reason @ (Reason::HandedOver | Reason::ViewChanged | Reason::Retired),
         ) => tracing::info!(%ballot, %reason, "stepped down"),
         Event::SteppedDown(ballot, reason) => tracing::warn!(%ballot, %reason, "stepped down"),
+        Event::GivingWay { node, priority } => {
+            tracing::info!(%node, priority, "transferring leadership to a higher priority");
+        }
         Event::CatchingUp { from, to, node } => tracing::debug!(%from, %to, %node, "catching up"),
         Event::Changing(membership) => tracing::info!(%membership, "proposing a membership"),
         Event::Contradicted(slot) => tracing::error!(

@@ -1,5 +1,6 @@
 //! Collects what this node knows about the members of its cluster and their health.
 
+mod placement;
 mod report;
 
 use std::collections::BTreeMap;
@@ -8,6 +9,7 @@ use warlock_paxos::{
     Ballot, Fault, Heartbeat, Instant, Membership, NodeId, Seat, Shortage, Slot, Span, Support,
 };
 
+use self::placement::Placements;
 use crate::health::clocks::ClockError;
 
 /// What a peer reported about itself in the handshake.
@@ -60,6 +62,7 @@ pub struct Overview {
     members: BTreeMap<NodeId, Member>,
     master: Option<Ballot>,
     lease_end: Option<Instant>,
+    placements: Placements,
     patience: Span,
     /// Since when this node executes what it executes, if that may take long.
     at_work: Option<Instant>,
@@ -96,6 +99,7 @@ impl Overview {
             members: BTreeMap::new(),
             master: None,
             lease_end: None,
+            placements: Placements::default(),
             patience,
             at_work: None,
             exclusion: None,

@@ -55,6 +55,7 @@ impl Host {
         }
         answer_all(answers, out);
         self.announce_access(out);
+        self.follow_placement(now, out);
         if let Some(since) = self.runner.finish(machine, decided.slot) {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
@@ -160,6 +161,7 @@ impl Host {
         self.write_backs.note_installed();
         self.samples.lessons.restart();
         self.announce_access(out);
+        self.follow_placement(now, out);
         self.liveness.note_state(now, self.runner.machine());
         let blocked = self.runner.machine().applier().own_blocked();
         if !mutant!(SkippedStepsUntold) {

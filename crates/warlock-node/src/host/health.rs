@@ -181,6 +181,9 @@ impl Host {
             tracing::warn!("the cluster stops when either of its two voters does: add a third");
         }
         self.overview.enter(&membership);
+        if self.overview.has_placement() {
+            self.tell_placement(out);
+        }
         *self.shared.membership.lock() = Arc::new(membership.clone());
         self.publish_status(now);
         out.push(Effect::Control(Control::Members(membership)));

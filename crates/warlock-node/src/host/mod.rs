@@ -12,6 +12,7 @@
 //! | `snapshots` | snapshots, write-backs, backups and truncation to the disk |
 //! | `health` | facts about this node and its peers to `status` |
 //! | `operating` | requests of operators to the leader |
+//! | `placing` | wished holders of read leases, and priorities, to the roles |
 //! | `querying` | `CLIENT` commands to the other members |
 
 mod applying;
@@ -19,6 +20,7 @@ mod effect;
 mod evicting;
 mod health;
 mod operating;
+mod placing;
 mod proposing;
 mod querying;
 mod snapshots;
@@ -303,6 +305,7 @@ impl Host {
         self.check_cut_off(now, out);
         self.name_module_commands(now, out);
         self.propose_acts(now, out);
+        self.follow_placement(now, out);
         self.share_uses(now, out);
         self.learn_uses(now, out);
         self.give_up_reset(now, out);

@@ -102,6 +102,17 @@ pub const ADDRESS_BYTES_MAX: usize = 255 + 6;
 /// flight under load, and no more than a commander soon sends again.
 pub const PROMOTION_LAG_MAX: u64 = 2 * WINDOW_MAX;
 
+/// How long a voter with a higher priority must be fit before the master hands over to it. A node
+/// that fails soon after each start thus never leads.
+pub const PRIORITY_PATIENCE: Span = Span::from_millis(10_000);
+
+/// How often that time doubles for a node that keeps losing the leadership: to 320 s.
+pub const PRIORITY_DOUBLINGS_MAX: u32 = 5;
+
+/// The doublings of a node are forgotten when it has not become the master for this long. It
+/// exceeds the longest wait.
+pub const PRIORITY_MEMORY: Span = Span::from_millis(900_000);
+
 const _: () = assert!(ID_RANGES_MAX > VOTERS_MAX + 1);
 const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
 // The promise of an acceptor without a gap fits into one `P1b`: the slots that a master recovered

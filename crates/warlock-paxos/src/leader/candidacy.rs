@@ -1,6 +1,7 @@
 //! Decides whether this node may campaign, when, and with which ballot (P2, M4).
 
 use super::LeaderState;
+use super::priority::Precedence;
 use crate::base::{Ballot, Instant, NodeId, Span, SplitMix64, Timing};
 use crate::membership::Membership;
 
@@ -66,21 +67,26 @@ impl Candidacy {
         self.waits_until = now.after(timing.lease()).after(timing.lease());
     }
 
-    /// Whether to campaign now. `may` is whether the conditions for an election hold. They must
-    /// hold for a random time, so that candidates rarely collide.
+    /// Whether to campaign now. There is a `precedence` while the conditions for an election hold.
+    /// They must hold for a random time, so that candidates rarely collide.
     pub(super) fn is_due(
         &mut self,
         now: Instant,
-        may: bool,
+        precedence: Option<Precedence>,
         timing: &Timing,
         random: &mut SplitMix64,
     ) -> bool {
-        match self.scout_at {
-            _ if !may => self.scout_at = None,
-            Some(at) => return now >= at,
-            None => {
+        match (precedence, self.scout_at) {
+            (None, _) => self.scout_at = None,
+            (Some(_), Some(at)) => return now >= at,
+            (Some(precedence), None) => {
                 let most = if mutant!(NoBackOff) { Span::ZERO } else { timing.heartbeat() };
-                self.scout_at = Some(now.after(random.span_below(most)));
+                let (least, spread) = match precedence {
+                    Precedence::Equal => (Span::ZERO, most),
+                    Precedence::First => (Span::ZERO, most.per_mille(250)),
+                    Precedence::Later => (most.per_mille(500), most.per_mille(500)),
+                };
+                self.scout_at = Some(now.after(least).after(random.span_below(spread)));
             }
         }
         false

@@ -6,6 +6,7 @@
 //! forever, and a cluster does not wait for a master that has lost its quorum.
 
 use alloc::boxed::Box;
+use core::cmp::Reverse;
 
 use super::leadership::Leadership;
 use super::{Leader, Phase};
@@ -26,7 +27,7 @@ impl Leader {
     }
 
     /// Handles the proof that the process which led with `ballot` has exited. It named no
-    /// successor, so the fit voter with the lowest id campaigns (L6).
+    /// successor, so the fit voter with the highest priority and then the lowest id campaigns (L6).
     pub fn handle_death(&mut self, now: Instant, ballot: Ballot, out: &mut Outputs) {
         self.note_down(ballot.node);
         self.context.detector.note_released(ballot);
@@ -34,7 +35,9 @@ impl Leader {
         let is_fit = |&&node: &&NodeId| {
             (node == cx.node || cx.detector.may_promise(node)) && cx.is_healthy(now, node)
         };
-        let is_successor = cx.membership.voters().iter().filter(is_fit).min() == Some(&cx.node);
+        let order = |&&node: &&NodeId| (Reverse(cx.priorities.rank(now, node)), node);
+        let fit = cx.membership.voters().iter().filter(is_fit);
+        let is_successor = fit.min_by_key(order) == Some(&cx.node);
         if is_successor && cx.detector.is_quorum_connected(now, &cx.membership) {
             self.handle_hand_over(now, &HandOver { ballot }, out);
         } else {
@@ -63,7 +66,7 @@ impl Leader {
     /// Handles the host's request to give up leadership (L5).
     ///
     /// A master stops serving, waits for its slots in flight, releases the lease and asks a
-    /// successor to lead: `to`, or else the voter that holds the most log. Answers with
+    /// successor to lead: `to`, or else the best voter by priority and by its log. Answers with
     /// [`Notice::HandedOver`] once the successor leads, or after one lease period.
     pub fn handle_leave(&mut self, now: Instant, to: Option<NodeId>, out: &mut Outputs) {
         self.context.candidacy.pause(now, &self.context.timing);
@@ -202,8 +205,9 @@ impl Leader {
             && !(mutant!(OnlyWhenSilent)
                 && cx.detector.hears(now, cx.candidacy.ballot_seen().node))
             && cx.detector.is_quorum_connected(now, &cx.membership);
+        let precedence = may.then(|| cx.precedence(now));
         let cx = &mut self.context;
-        if cx.candidacy.is_due(now, may, &cx.timing, &mut cx.random) {
+        if cx.candidacy.is_due(now, precedence, &cx.timing, &mut cx.random) {
             self.scout(now, out);
         }
     }
@@ -227,6 +231,7 @@ impl Leader {
         };
         let (cx, host_waits) = (&mut self.context, lead.is_transfer_requested());
         cx.detector.note_released(lead.ballot());
+        cx.priorities.restart();
         lead.end(cx, reason, out);
         if matches!(reason, Reason::RecoveryStalled | Reason::DiskStalled) {
             cx.candidacy.pause(now, &cx.timing);
@@ -306,6 +311,7 @@ impl Leader {
     fn note_down(&mut self, node: NodeId) {
         self.context.detector.note_down(node);
         self.context.health.forget(node);
+        self.context.priorities.forget(node);
     }
 
     /// Reacts to the loss of a peer. A changed standing is announced at once, because the other

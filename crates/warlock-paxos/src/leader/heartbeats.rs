@@ -42,6 +42,10 @@ impl Heartbeats {
         }
     }
 
+    pub(super) const fn has_shortage(&self) -> bool {
+        self.shortage.is_some()
+    }
+
     pub(super) const fn round(&self) -> u64 {
         self.round
     }
@@ -91,6 +95,7 @@ impl Leader {
         cx.candidacy.note_ballot(heartbeat.ballot, &cx.membership);
         cx.detector.note_heard(now, from, heartbeat.standing);
         cx.detector.note_support(from, Support::of(heartbeat));
+        cx.note_claim(now, from, heartbeat);
         cx.health.note_heartbeat(now, from, heartbeat, cx.progress.applied());
         cx.clocks.note_wall_clock(now, from, heartbeat.wall);
         // The master need not have the highest ballot: other candidates may have lost with one.
@@ -159,10 +164,12 @@ impl Context {
             feature_version: self.upgrade.own().newest,
             shortage: self.heartbeats.shortage,
             is_upgrade_manual: self.upgrade.own().is_manual,
+            priority: self.claim(now, lead.as_ref().is_some_and(|lead| !lead.is_leaving())),
         };
         if let Some(lead) = lead {
             lead.fill_heartbeat(self, now, &mut heartbeat);
         }
+        self.priorities.note_claim(now, self.node, &heartbeat);
         self.health.publish(now, &heartbeat, &self.membership, out);
         self.clocks.publish(now, out);
         let to = self.membership.everyone().clone();

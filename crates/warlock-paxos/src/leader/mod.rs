@@ -20,6 +20,7 @@ mod failure_detector;
 mod health;
 mod heartbeats;
 mod leadership;
+mod priority;
 mod progress;
 mod upgrade;
 
@@ -32,6 +33,7 @@ use self::failure_detector::FailureDetector;
 use self::health::Health;
 use self::heartbeats::Heartbeats;
 use self::leadership::{Leadership, StepDown};
+use self::priority::Priorities;
 use self::progress::ApplyProgress;
 pub use self::upgrade::Support;
 use self::upgrade::Upgrade;
@@ -91,6 +93,7 @@ struct Context {
     clocks: Clocks,
     progress: ApplyProgress,
     upgrade: Upgrade,
+    priorities: Priorities,
     /// Nodes that are notified of every decision at once.
     listeners: Vec<NodeId>,
 }
@@ -115,6 +118,7 @@ impl Leader {
             clocks: Clocks::new(node, state.log_time, state.noted),
             progress: ApplyProgress::new(state.applied, now),
             upgrade: Upgrade::new(state.feature_version, now.after(timing.patience())),
+            priorities: Priorities::default(),
             listeners: Vec::new(),
             node,
             membership,
@@ -173,6 +177,7 @@ impl Leader {
             self.context.clocks.read_wall_clock(now, wall, &self.context.timing);
             self.publish_mastership(now, out);
             self.check_deadlines(now, out);
+            self.consider_priorities(now, out);
             let cx = &mut self.context;
             match self.phase.leadership_mut() {
                 Some(lead) => lead.tick(cx, now, out),

@@ -36,6 +36,9 @@ impl fmt::Display for Event {
             }
             Self::LeaseHeld(ballot) => write!(f, "holds the lease of {ballot}"),
             Self::SteppedDown(ballot, reason) => write!(f, "steps down from {ballot}: {reason}"),
+            Self::GivingWay { node, priority } => {
+                write!(f, "gives way to {node} of priority {priority}")
+            }
             Self::CatchingUp { from, to, node } => {
                 write!(f, "lacks {from} to below {to}, asks {node}")
             }

@@ -402,6 +402,13 @@ pub enum Event {
     LeaseHeld(Ballot),
     /// The master stepped down, and why.
     SteppedDown(Ballot, Reason),
+    /// The master begins to hand over to a voter with a higher priority.
+    GivingWay {
+        /// The voter.
+        node: NodeId,
+        /// Its priority.
+        priority: u32,
+    },
     /// The replica is behind and learns from a node.
     CatchingUp {
         /// The first missing slot.

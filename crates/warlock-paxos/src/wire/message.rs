@@ -316,6 +316,8 @@ pub struct Heartbeat {
     pub shortage: Option<Shortage>,
     /// The feature version must not rise until an operator says so. Since message version 2.
     pub is_upgrade_manual: bool,
+    /// The sender's priority while it leads or is fit to, else 0. Since message version 2.
+    pub priority: u32,
 }
 
 /// A resource that keeps a node from taking more data.
@@ -346,6 +348,7 @@ impl Heartbeat {
             feature_version: FeatureVersion::FIRST,
             shortage: None,
             is_upgrade_manual: false,
+            priority: 0,
         }
     }
 }

@@ -121,6 +121,7 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                 feature_version: FeatureVersion::FIRST,
                 shortage: None,
                 is_upgrade_manual: round % 2 == 0,
+                priority: u32::from(round % 3 == 0),
             })
         },
     )
@@ -307,6 +308,7 @@ proptest! {
         encode(&message, 1, &mut bytes);
         if let Message::Heartbeat(heartbeat) = &mut message {
             heartbeat.is_upgrade_manual = false;
+            heartbeat.priority = 0;
         } else if let Message::P1a(p1a) = &mut message {
             p1a.rest = None;
         } else if let Message::P1b(p1b) = &mut message {

@@ -47,6 +47,7 @@ impl Collector for NodeCollector {
         out.metric("self_restarts", help, &ConstCounter::new(restarts::count()))?;
         let Some((shared, status)) = node else { return Ok(()) };
         cluster(out, &status)?;
+        placement(out, &status)?;
         let own = status.nodes.iter().find(|node| node.id == status.local);
         own.map_or(Ok(()), |own| member(out, own))?;
         consensus(out, shared)?;
@@ -106,6 +107,20 @@ fn cluster(out: &mut Output<'_>, status: &Status) -> fmt::Result {
         ConstGauge::new(lasts).encode(family.encode_family(&labels)?)?;
     }
     Ok(())
+}
+
+fn placement(out: &mut Output<'_>, status: &Status) -> fmt::Result {
+    let holders = || status.nodes.iter().filter(|node| node.placement.local_reads);
+    let help = "Members that should hold a read lease";
+    out.gauge("members_local_reads", help, holders().count())?;
+    let help = "Those of them that hold one now, or are the master";
+    out.gauge("members_read_lease", help, holders().filter(|it| it.placement.read_lease).count())?;
+    let own = status.nodes.iter().find(|node| node.id == status.local);
+    let own = own.map(|node| node.placement).unwrap_or_default();
+    out.gauge("local_reads", "1 if this node should hold a read lease", own.local_reads)?;
+    let help = "1 if this node should hold a read lease, and does or is the master";
+    out.gauge("read_lease", help, own.read_lease)?;
+    out.gauge("priority", "The priority of this node for becoming the master", own.priority)
 }
 
 fn member(out: &mut Output<'_>, own: &NodeStatus) -> fmt::Result {

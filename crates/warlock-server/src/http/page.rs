@@ -109,7 +109,12 @@ fn row(node: &NodeStatus) -> Markup {
     html! {
         tr class=(role) {
             td { "n" (node.id) }
-            td { (role) }
+            td {
+                (role)
+                @if node.placement.priority > 0 { br; "priority " (node.placement.priority) }
+                @if node.placement.read_lease { br; "local reads" }
+                @else if node.placement.local_reads { br; "waits for its read lease" }
+            }
             td class=(state) {
                 (state)
                 @if node.disk_full { br; "disk full" }

@@ -18,7 +18,8 @@ use crate::process::files::HTTP_MAX;
 use crate::tls::testing::{Fixture, client, connect};
 use warlock_node::api::opening::{Closure, Until};
 use warlock_node::api::status::{
-    NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status, Trouble,
+    NodePlacement, NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status,
+    Trouble,
 };
 
 fn status() -> Status {
@@ -38,6 +39,7 @@ fn status() -> Status {
         memory_full: false,
         feature_version_max: None,
         upgrade_manual: false,
+        placement: NodePlacement::default(),
         encrypted: None,
         backend: "ordered".into(),
         version: "0.1.0".into(),

@@ -255,6 +255,7 @@ pub const MUTANTS: &[Mutant] = &[
         "warlock-node",
         &["--lib", "client::"],
     ),
+    simulated("election", "PriorityWithoutPatience", "a higher priority takes over at once"),
     elected("YieldToAnyHigher", "hearing of any higher ballot deposes a master"),
     elected("OnlyWhenSilent", "a master without a quorum is not challenged"),
     simulated("election", "OneWayIsAlive", "a received heartbeat counts as a round trip"),

@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{TokenChange, TrustChange, Users, UsersChange};
+use super::{PlacementChange, TokenChange, TrustChange, Users, UsersChange};
 use crate::log::entry::User;
 
 /// Changes that are applied together or not at all, and their entry in the audit trail.
@@ -42,6 +42,8 @@ pub enum Change {
     Tokens(TokenChange),
     /// Marks the act as the charter with this id. It is refused if that was applied before.
     Found(u128),
+    /// Changes which nodes should hold a read lease, or the priority of one.
+    Placement(PlacementChange),
 }
 
 impl UsersChange {

@@ -3,9 +3,12 @@
 //! [`Access`] is one immutable value. An administrative [`Act`] makes the next value from a copy,
 //! and readers get the new one whole. Nothing here is a secret: passwords and tokens are hashes,
 //! and private keys are only named by their fingerprints.
+//!
+//! Acts also change the [`Placement`], which is a value of its own.
 
 mod act;
 mod audit;
+mod placement;
 mod policy;
 mod tokens;
 mod trust;
@@ -17,6 +20,7 @@ use crate::log::entry::User;
 
 pub use act::{Act, Change};
 pub use audit::AuditRecord;
+pub use placement::{Placed, Placement, PlacementChange, Wishes};
 pub use policy::{CertificateField, Policy, Requirement};
 pub use tokens::{Token, TokenChange, Tokens};
 pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};

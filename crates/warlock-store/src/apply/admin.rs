@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
 
-use crate::access::{ACCESS, Access, Account, Act, CertificateField, Change, TokenChange};
+use crate::access::{
+    ACCESS, Access, Account, Act, CertificateField, Change, PlacementChange, TokenChange,
+};
 use crate::commands::table::authorize_name;
-use crate::features::audit;
 use crate::features::settings::{self, Exists, get, put};
+use crate::features::{audit, placement};
 use crate::keyspace::Keyspace;
 use crate::keyspace::settings::Settings;
 
@@ -15,6 +17,7 @@ use crate::keyspace::settings::Settings;
 struct Draft {
     access: Access,
     settings: Option<Settings>,
+    placed: Vec<PlacementChange>,
     /// The reply, if that is not `OK`.
     count: Option<i64>,
 }
@@ -43,6 +46,7 @@ pub(super) fn load(keyspace: &mut Keyspace) {
     };
     publish(keyspace, access);
     audit::load(keyspace);
+    placement::load(keyspace);
 }
 
 fn try_apply(
@@ -62,11 +66,12 @@ fn try_apply(
         }
     }
     let is_only_a_record = changes.is_empty();
-    let mut draft = Draft { access: Access::clone(&before), settings: None, count: None };
+    let mut draft =
+        Draft { access: Access::clone(&before), settings: None, placed: Vec::new(), count: None };
     for change in changes {
         draft.add(change, keyspace, exists)?;
     }
-    let Draft { mut access, settings, count } = draft;
+    let Draft { mut access, settings, placed, count } = draft;
     let has_changed = access != *before;
     if has_changed {
         if has_admin(&before) && !has_admin(&access) {
@@ -79,6 +84,7 @@ fn try_apply(
     if let Some(settings) = settings {
         settings::store(keyspace, &settings, exists);
     }
+    let has_changed = placement::change(keyspace, &placed) || has_changed;
     if !text.is_empty() && (has_changed || is_only_a_record || command.is_some()) {
         audit::append(keyspace, user, &address, &text);
     }
@@ -105,6 +111,7 @@ impl Draft {
             Change::Tokens(it) => access.tokens.apply(it, keyspace.state.clock.date_us())?,
             Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
             Change::Found(id) => access.founded = Some(id),
+            Change::Placement(change) => self.placed.push(change),
         }
         Ok(())
     }

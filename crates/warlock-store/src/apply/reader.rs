@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::RwLockWriteGuard;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
-use crate::access::{Access, AuditRecord};
+use crate::access::{Access, AuditRecord, Placement};
 use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Version;
@@ -472,6 +472,12 @@ impl Reader {
     #[inline]
     pub fn access_version(&self) -> u64 {
         self.shared.security.version()
+    }
+
+    /// Which nodes should hold a read lease, and their priorities.
+    #[must_use]
+    pub fn placement(&self) -> Arc<Placement> {
+        Arc::clone(&self.shared.security.placement.read())
     }
 
     /// The newest records of the audit trail whose number is above `after`, oldest first.

@@ -8,6 +8,7 @@ pub(crate) mod feeds;
 pub(crate) mod locks;
 pub(crate) mod parts;
 pub(crate) mod pins;
+pub(crate) mod placement;
 pub(crate) mod scripts;
 pub(crate) mod settings;
 pub(crate) mod shadows;

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 
-use crate::access::{Access, AuditRecord};
+use crate::access::{Access, AuditRecord, Placement};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
     DATABASES, MEMORY_PER_WORK, PARTS, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES,
@@ -101,7 +101,7 @@ struct SharedClock {
     date_ahead_us: AtomicI64,
 }
 
-/// The users and the audit trail, as readers see them.
+/// What administrative acts change, as readers see it: users, audit trail and placement.
 #[derive(Debug, Default)]
 pub(crate) struct Security {
     access: RwLock<Arc<Access>>,
@@ -109,6 +109,7 @@ pub(crate) struct Security {
     version: AtomicU64,
     /// The stored records, oldest first.
     pub(crate) audit: RwLock<VecDeque<AuditRecord>>,
+    pub(crate) placement: RwLock<Arc<Placement>>,
 }
 
 impl Security {

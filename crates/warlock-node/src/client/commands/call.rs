@@ -209,6 +209,11 @@ impl<'a> NodeView<'a> {
 
     /// Fails, with the nodes that are too old, unless the cluster can have users.
     pub(super) fn require_users(self) -> Result<(), String> {
+        self.require_acts("users and TLS need")
+    }
+
+    /// The same for any administrative act. `subject` begins the error, and ends with its verb.
+    pub(super) fn require_acts(self, subject: &str) -> Result<(), String> {
         let needed = access::FEATURE_VERSION;
         if self.has_users() {
             return Ok(());
@@ -221,8 +226,7 @@ impl<'a> NodeView<'a> {
             false => format!("which {} must support first", old.join(", ")),
         };
         Err(format!(
-            "ERR users and TLS need feature version {needed}, {lacking}: see `warlock-admin \
-             upgrade status`"
+            "ERR {subject} feature version {needed}, {lacking}: see `warlock-admin upgrade status`"
         ))
     }
 

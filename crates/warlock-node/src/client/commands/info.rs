@@ -340,6 +340,11 @@ fn warlock(node: NodeView<'_>, page: &mut Page) {
     page.line("members", status.nodes.len());
     page.line("applied", node.applied());
     page.line("log_time_us", node.shared.store.log_time_us());
+    let own = status.nodes.iter().find(|it| it.id == status.local);
+    let own = own.map(|it| it.placement).unwrap_or_default();
+    page.line("priority", own.priority);
+    page.line("local_reads", u8::from(own.local_reads));
+    page.line("read_lease", u8::from(own.read_lease));
 }
 
 /// `part` of `whole` in the form of Redis.

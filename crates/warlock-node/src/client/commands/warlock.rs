@@ -1,6 +1,7 @@
 //! `WARLOCK`: inspects and changes the cluster. `warlock-admin` is built on it.
 
 mod cert;
+mod placement;
 mod secure;
 mod token;
 
@@ -58,6 +59,10 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("[count]"),
     security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
         .usage("<CREATE [TTL seconds] | LIST | REVOKE id>"),
+    security("warlock|local-reads", -3, placement::local_reads, "Give or take read leases")
+        .usage("<ADD node | REMOVE node | LIST>"),
+    security("warlock|priority", -2, placement::priority, "Set or list the priorities for master")
+        .usage("[node priority]"),
     row("warlock|version", 2, version, "Return the version of this node"),
     row("warlock|help", 2, reply_help, "Print this help"),
 ];
@@ -67,7 +72,7 @@ const fn row(name: &'static str, arity: i8, function: Function, summary: &'stati
     row.categories("admin dangerous").docs("0.1.0", "O(1)", summary)
 }
 
-/// A subcommand about the security state. It waits like a read (A2).
+/// A subcommand about the state that administrative acts change. It waits like a read (A2).
 const fn security(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {
     let row = subcommand(name, arity, function, "").categories("admin dangerous");
     row.docs("0.2.0", "O(1)", summary).needs(Needs::Quorum)

@@ -8,7 +8,7 @@ use super::*;
 use crate::api::limits::{LISTS_GATHERED_MAX, QUERY_LENGTH_MAX, QUERY_PATIENCE};
 use crate::api::notes::NOTE_BODY_MAX;
 use crate::api::queries::{Filter, Query};
-use crate::api::status::{NodeStatus, Role, State};
+use crate::api::status::{NodePlacement, NodeStatus, Role, State};
 use crate::cluster::queries::{Actions, Queries, Situation};
 
 const OK: &str = "+OK\r\n";
@@ -184,6 +184,7 @@ pub(super) fn node_status(id: u16) -> NodeStatus {
         memory_full: false,
         feature_version_max: Some(2),
         upgrade_manual: false,
+        placement: NodePlacement::default(),
         encrypted: None,
         backend: String::new(),
         version: String::new(),

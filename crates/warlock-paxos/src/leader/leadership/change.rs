@@ -82,6 +82,14 @@ impl Leadership {
         Err(Refusal::WouldLoseQuorum { present, quorum, faulty })
     }
 
+    /// Whether the election is secured (M3), and no membership change is under way.
+    pub(in crate::leader) fn is_settled(&self, cx: &Context) -> bool {
+        let is_changing = self.reconfigurer.proposed().is_some()
+            || self.reconfigurer.has_inherited()
+            || cx.membership.is_transitional();
+        !is_changing && self.is_secured(cx)
+    }
+
     /// M3: every slot below the barrier is applied here and held by a majority of the voters.
     pub(super) fn is_secured(&self, cx: &Context) -> bool {
         (self.is_recovered(cx) && self.replication.quorum_holds(self.barrier, &cx.membership))

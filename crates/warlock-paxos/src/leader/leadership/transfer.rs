@@ -3,7 +3,7 @@
 use super::{Leadership, StepDown};
 use crate::base::{Instant, NodeId};
 use crate::leader::Context;
-use crate::role::{Emit, Notice, Outputs};
+use crate::role::{Emit, Event, Notice, Outputs};
 use crate::wire::Message;
 
 /// A leadership transfer in progress.
@@ -35,6 +35,22 @@ impl Leadership {
         }
         let deadline = now.after(cx.timing.heartbeat());
         self.stop_serving(Transfer { deadline, to, is_retiring: false, is_requested: true }, out);
+        self.advance_transfer(cx, now, out)
+    }
+
+    /// Begins the transfer to a voter with a higher priority.
+    #[must_use]
+    pub(in crate::leader) fn give_way(
+        &mut self,
+        cx: &Context,
+        now: Instant,
+        node: NodeId,
+        priority: u32,
+        out: &mut Outputs,
+    ) -> Option<StepDown> {
+        out.log(Event::GivingWay { node, priority });
+        let (deadline, to) = (now.after(cx.timing.heartbeat()), Some(node));
+        self.stop_serving(Transfer { deadline, to, is_retiring: false, is_requested: false }, out);
         self.advance_transfer(cx, now, out)
     }
 
@@ -118,14 +134,17 @@ impl Leadership {
         out.broadcast(cx.membership.others(cx.node), message);
     }
 
-    /// The `named` node, or else the healthy voter that holds the most log, preferring voters that
-    /// are not silent after a restart (L2). Never this node.
+    /// The `named` node, or else the healthy voter with the highest priority and then the most log,
+    /// preferring voters that are not silent after a restart (L2). Never this node.
     fn successor(&self, cx: &Context, now: Instant, named: Option<NodeId>) -> Option<NodeId> {
         let fit = cx
             .detector
             .connected(now)
             .filter(|&it| cx.membership.is_voter(it) && cx.is_healthy(now, it));
-        let rank = |&node: &NodeId| (cx.detector.may_promise(node), self.replication.held_by(node));
+        let rank = |&node: &NodeId| {
+            let priority = cx.priorities.rank(now, node);
+            (cx.detector.may_promise(node), priority, self.replication.held_by(node))
+        };
         named.or_else(|| fit.max_by_key(rank)).filter(|&node| node != cx.node)
     }
 }

@@ -1,6 +1,6 @@
 //! Message version 1, which release 0.1.0 speaks. Three messages lack their last fields: a
-//! heartbeat `is_upgrade_manual`, a `P1a` `rest`, and a `P1b` `first` and `rest`. There is no
-//! `Note`.
+//! heartbeat `is_upgrade_manual` and `priority`, a `P1a` `rest`, and a `P1b` `first` and `rest`.
+//! There is no `Note`.
 
 use alloc::vec::Vec;
 
@@ -48,7 +48,8 @@ pub(super) fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
 /// The bytes that version 2 appends to the message in `body`.
 fn missing_fields(body: &[u8]) -> &'static [u8] {
     match body.first_chunk() {
-        Some(&(P1A | HEARTBEAT)) => NOTHING,
+        Some(&P1A) => NOTHING,
+        Some(&HEARTBEAT) => &[0; 5],
         Some(&P1B) => ONE_PART,
         _ => &[],
     }

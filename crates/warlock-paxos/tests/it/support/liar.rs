@@ -73,6 +73,7 @@ impl Liar<'_> {
             feature_version: FeatureVersion::new(self.node().number().into()),
             shortage: self.flag().then_some(Shortage::Disk),
             is_upgrade_manual: false,
+            priority: 0,
         }
     }
 

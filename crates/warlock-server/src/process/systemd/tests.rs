@@ -3,7 +3,7 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use warlock_node::api::status::{NodeStatus, State as NodeState};
+use warlock_node::api::status::{NodePlacement, NodeStatus, State as NodeState};
 
 use super::*;
 
@@ -39,6 +39,7 @@ impl Node {
             memory_full: false,
             feature_version_max: None,
             upgrade_manual: false,
+            placement: NodePlacement::default(),
             encrypted: None,
             version: String::new(),
         };

@@ -31,7 +31,7 @@ use crate::process::clock;
 use crate::resp::AnswerQueue;
 use crate::tls::testing::Fixture;
 use warlock_node::Shared;
-use warlock_node::api::status::{NodeStatus, Role, State, Status};
+use warlock_node::api::status::{NodePlacement, NodeStatus, Role, State, Status};
 use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerRequest};
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
@@ -332,6 +332,7 @@ fn status(master: Option<u16>) -> Status {
         memory_full: false,
         feature_version_max: None,
         upgrade_manual: false,
+        placement: NodePlacement::default(),
         encrypted: None,
         version: "0.0.1".to_owned(),
     };
