@@ -18,6 +18,8 @@ pub(crate) struct Attempt {
     pub(crate) answered: u64,
     /// The call was sent before, and has had no answer.
     pub(crate) is_retry: bool,
+    /// When the session was asked for.
+    pub(crate) opened_ns: u64,
 }
 
 /// What an attempt was told about its call.
@@ -45,6 +47,7 @@ pub(crate) enum Answer {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Repeating {
     session: Option<u64>,
+    opened_ns: u64,
     /// The highest serial that it has sent.
     sent: u64,
     /// All calls up to this one have been answered.
@@ -62,10 +65,10 @@ const SCRIPT: &str = "local\ta=redis.call('incr',KEYS[1])for\ti=1,ARGV[1]+0\tdo\
 
 impl Actor {
     /// Sends all calls that lack their answer, some new ones, and sometimes old ones again.
-    pub(super) fn repeat(&mut self) {
-        let Repeating { session, sent, settled, answered } = self.repeating;
+    pub(super) fn repeat(&mut self, now_ns: u64) {
+        let Repeating { session, opened_ns, sent, settled, answered } = self.repeating;
         let Some(session) = session else {
-            let attempt = Attempt { serial: 0, answered, is_retry: false };
+            let attempt = Attempt { serial: 0, answered, is_retry: false, opened_ns: now_ns };
             return self.ask(&format!("SESSION.OPEN {LOCK_MS}"), Expected::Once(attempt));
         };
         let first = (settled + 1).saturating_sub(self.random.pick(&[0, 0, 1, 3])).max(1);
@@ -87,7 +90,7 @@ impl Actor {
                 }
             };
             let is_retry = answered < serial && serial <= sent;
-            self.ask(&call, Expected::Once(Attempt { serial, answered, is_retry }));
+            self.ask(&call, Expected::Once(Attempt { serial, answered, is_retry, opened_ns }));
         }
     }
 
@@ -115,9 +118,9 @@ impl Actor {
             Value::Array(values) => Answer::Counts(values.iter().map(count).collect()),
             value => Answer::Counts(vec![count(value)]),
         };
-        let Repeating { session, settled, answered, .. } = &mut self.repeating;
+        let Repeating { session, opened_ns, settled, answered, .. } = &mut self.repeating;
         let Some(session) = *session else {
-            *session = Some(count(reply));
+            (*session, *opened_ns) = (Some(count(reply)), attempt.opened_ns);
             return Some(true);
         };
         if matches!(answer, Answer::Counts(_)) {

@@ -146,7 +146,7 @@ impl Actor {
             Role::Hoarder => self.hoard(now_ns, journal),
             Role::Contender => self.contend(now_ns, journal),
             Role::Scripter => self.run_script(now_ns, journal),
-            Role::Repeater => self.repeat(),
+            Role::Repeater => self.repeat(now_ns),
             Role::Closer => self.close(now_ns, journal),
         }
     }

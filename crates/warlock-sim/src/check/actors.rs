@@ -57,7 +57,7 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     lifetimes::as_long_as_asked(journal, bound)?;
     duplicates::never_granted(journal)?;
     scripts::whole_or_not_at_all(journal)?;
-    once::one_execution_one_answer(journal)?;
+    once::one_execution_one_answer(journal, bound)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
 }
