@@ -2,7 +2,7 @@
 # Builds deliberate mistakes into the code, one at a time, and requires that each is found.
 #
 #   scripts/mutants.sh                       all of them; writes docs/internals/mutants.md
-#   scripts/mutants.sh --random K            K of them by chance; writes nothing
+#   scripts/mutants.sh --random K [--draw N] K of them by chance, or by seed N; writes nothing
 #   scripts/mutants.sh [--seeds N] NAME...   these; writes nothing
 #
 # Exit code 1: one of them survived, by default 10,000 seeds.

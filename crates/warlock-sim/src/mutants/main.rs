@@ -18,9 +18,11 @@ use std::time::SystemTime;
 
 use warlock_sim::mutants::{Hunt, Hunter, MUTANTS, Mutant, Row, draw, run_range, table};
 
-const USAGE: &str = "usage: warlock-mutants [--seeds N] [--ranges N] [--random K] [NAME...]
+const USAGE: &str =
+    "usage: warlock-mutants [--seeds N] [--ranges N] [--random K [--draw N]] [NAME...]
 Runs all mutants and writes docs/internals/mutants.md.
-With --random or names, runs only those and writes nothing.";
+With --random or names, runs only those and writes nothing.
+The same --draw gives the same mutants.";
 
 /// Seeds that a mutant may outlive in one range at most.
 const SEEDS_MAX: u64 = 10_000;
@@ -39,6 +41,8 @@ struct Arguments {
     seeds: u64,
     ranges: usize,
     random: Option<usize>,
+    /// The seed of the random choice.
+    draw: Option<u64>,
     names: Vec<String>,
 }
 
@@ -73,13 +77,14 @@ fn main() -> ExitCode {
 
 fn parse(words: &[String]) -> Option<Arguments> {
     let mut arguments =
-        Arguments { seeds: SEEDS_MAX, ranges: RANGES, random: None, names: Vec::new() };
+        Arguments { seeds: SEEDS_MAX, ranges: RANGES, random: None, draw: None, names: Vec::new() };
     let mut words = words.iter();
     while let Some(word) = words.next() {
         match word.as_str() {
             "--seeds" => arguments.seeds = words.next()?.parse().ok().filter(|it| *it > 0)?,
             "--ranges" => arguments.ranges = words.next()?.parse().ok().filter(|it| *it > 0)?,
             "--random" => arguments.random = Some(words.next()?.parse().ok()?),
+            "--draw" => arguments.draw = Some(words.next()?.parse().ok()?),
             name if name.starts_with('-') => return None,
             name => arguments.names.push(name.to_owned()),
         }
@@ -128,7 +133,8 @@ fn chosen(arguments: &Arguments) -> Result<Vec<Mutant>, String> {
     if let Some(count) = arguments.random {
         let clock = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
         let nanos = clock.map_or(0, |since| since.as_nanos());
-        draw(&mut mutants, count, u64::try_from(nanos % (1 << 63)).unwrap_or(0));
+        let seed = u64::try_from(nanos % (1 << 63)).unwrap_or(0);
+        draw(&mut mutants, count, arguments.draw.unwrap_or(seed));
     }
     Ok(mutants)
 }

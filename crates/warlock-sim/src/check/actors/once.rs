@@ -16,7 +16,9 @@ pub(super) fn one_execution_one_answer(
     for Told { session, attempt, node, at_ns, answer } in &journal.told {
         let call = (*session, attempt.serial);
         let words = match answer {
-            Answer::Lost if *at_ns >= bound.readable_until_ns(attempt.opened_ns, LOCK_MS) => continue,
+            Answer::Lost if *at_ns >= bound.readable_until_ns(attempt.opened_ns, LOCK_MS) => {
+                continue;
+            }
             Answer::Lost => "is told that its outcome is lost",
             Answer::Gap(next) if *next <= attempt.answered => "finds an answered call forgotten",
             Answer::Gap(next) if *next >= attempt.serial => "is refused without a gap",
