@@ -351,8 +351,12 @@ pub const SNAPSHOT_CHUNK_LENGTH: usize = 128 * 1024;
 /// Bytes that a snapshot copies per step, or one larger item. The applier may wait for one step.
 pub const SNAPSHOT_STEP_LENGTH: usize = 128 * 1024;
 
-/// The average keys per segment at which a table splits. Bounds a step of a listing or snapshot.
-pub const SEGMENT_KEYS: usize = 800;
+/// The average keys per segment from which a table may grow. With [`SEGMENT_KEYS_FULL`] it bounds a
+/// step of a listing or snapshot.
+pub const SEGMENT_KEYS: usize = 750;
+
+/// The keys that fill a segment: seven eighths of 1,024 buckets.
+pub const SEGMENT_KEYS_FULL: usize = 896;
 
 /// Commands that a backing Redis is sent at once, and the bytes of their words after which there is
 /// no further one.

@@ -1,6 +1,8 @@
 //! Tables in memory: segments of bounded size, in the order of their keys' hashes.
 //!
 //! The highest bits of a key's hash choose its shard, the next ones its segment in the table.
+//! A large table grows by more segments of the same size, a quarter at a time, so it stays fuller
+//! than one that doubles.
 
 mod order;
 
@@ -12,7 +14,7 @@ use hashbrown::hash_table::Entry;
 use smallvec::SmallVec;
 
 use self::order::HashOrder;
-use crate::base::limits::SEGMENT_KEYS;
+use crate::base::limits::{SEGMENT_KEYS, SEGMENT_KEYS_FULL};
 use crate::base::placement::{Hasher, Key, spread};
 use crate::base::prefetch;
 use crate::storage::{Holder, Page, Storage, Table, Test};
@@ -34,8 +36,8 @@ impl Storage for Memory {
 
 #[derive(Debug, Default)]
 pub(crate) struct Segments {
-    /// None while there is no key, else a power of two. Up to a million keys in all shards there is
-    /// one, and that is here: one place less to wait for.
+    /// They cover equal ranges of hashes; none while there is no key. Up to a million keys in all
+    /// shards there is one, and that is here: one place less to wait for.
     segments: SmallVec<[Segment; 1]>,
     keys: usize,
 }
@@ -67,8 +69,8 @@ impl Table for Segments {
     fn put(&mut self, hasher: Hasher, hash: u64, item: Item) -> Option<Item> {
         if self.segments.is_empty() {
             self.segments.push(Segment::with_capacity(0));
-        } else if self.keys >= self.segments.len() * SEGMENT_KEYS {
-            self.split(hasher);
+        } else if self.lacks_room(hasher, hash) {
+            self.divide(hasher, self.segments.len() + self.segments.len().div_ceil(4));
         }
         let index = segment_of(hasher, hash, self.segments.len());
         let Segment { items, order } = &mut self.segments[index];
@@ -126,13 +128,13 @@ impl Table for Segments {
     }
 
     fn reserve(&mut self, hasher: Hasher, keys: usize) {
-        let wanted = (self.keys + keys).div_ceil(SEGMENT_KEYS).next_power_of_two();
-        if self.segments.is_empty() && keys > 0 {
+        let wanted = (self.keys + keys).div_ceil(SEGMENT_KEYS);
+        let count = self.segments.len();
+        if count == 0 && keys > 0 {
             let share = keys / wanted + 1;
             self.segments = (0..wanted).map(|_| Segment::with_capacity(share)).collect();
-        }
-        while self.segments.len() < wanted {
-            self.split(hasher);
+        } else if count < wanted {
+            self.divide(hasher, wanted.max(count + count / 4));
         }
     }
 
@@ -155,26 +157,31 @@ impl Segments {
         (!self.segments.is_empty()).then(|| segment_of(hasher, hash, self.segments.len()))
     }
 
-    /// Doubles the number of segments.
-    fn split(&mut self, hasher: Hasher) {
-        let count = 2 * self.segments.len();
+    /// Whether the segments are full on average, and the one for this hash would have to double.
+    fn lacks_room(&self, hasher: Hasher, hash: u64) -> bool {
+        let count = self.segments.len();
+        self.keys >= count * SEGMENT_KEYS
+            && self.segments[segment_of(hasher, hash, count)].items.len() >= SEGMENT_KEYS_FULL
+    }
+
+    /// Distributes the keys over `count` segments. Each reuses the memory of the earlier ones.
+    fn divide(&mut self, hasher: Hasher, count: usize) {
+        let share = self.keys / count + 1;
         let mut segments = SmallVec::<[Segment; 1]>::with_capacity(count);
         for mut segment in self.segments.drain(..) {
             segment.items.iter().for_each(Item::prefetch_key);
-            let half = segment.items.len() / 2 + 1;
-            let first = segments.len();
-            for _ in 0..2 {
-                segments.push(Segment::with_capacity(half));
-            }
             for item in segment.items.drain() {
                 let hash = hasher.hash(item.key());
                 let index = segment_of(hasher, hash, count);
-                debug_assert!(index - first < 2);
+                if index >= segments.len() {
+                    segments.resize_with(index + 1, || Segment::with_capacity(share));
+                }
                 segments[index].items.insert_unique(spread(hash), item, |present| {
                     spread(hasher.hash(present.key()))
                 });
             }
         }
+        segments.resize_with(count, || Segment::with_capacity(share));
         self.segments = segments;
     }
 }
@@ -218,10 +225,8 @@ impl Segment {
 }
 
 fn segment_of(hasher: Hasher, hash: u64, segments: usize) -> usize {
-    debug_assert!(segments.is_power_of_two());
     let within_shard = hash.checked_shl(hasher.shard_bits).unwrap_or(0);
-    let shift = u64::BITS - segments.trailing_zeros();
-    usize::try_from(within_shard.checked_shr(shift).unwrap_or(0))
+    usize::try_from((u128::from(within_shard) * segments as u128) >> u64::BITS)
         .expect("an index below the number of segments")
 }
 
@@ -230,8 +235,9 @@ fn segment_start(hasher: Hasher, shard: usize, index: usize, segments: usize) ->
     if index == segments {
         return None;
     }
-    let shift = u64::BITS - hasher.shard_bits - segments.trailing_zeros();
-    Some(hasher.hashes(shard).start() | (index as u64).checked_shl(shift).unwrap_or(0))
+    let within_shard =
+        ((index as u128) << (u64::BITS - hasher.shard_bits)).div_ceil(segments as u128);
+    Some(hasher.hashes(shard).start() | u64::try_from(within_shard).expect("a part of the shard"))
 }
 
 /// Hashes of a short page: a `SCAN` with the default `COUNT` needs eleven.
@@ -244,6 +250,34 @@ const SHRUNK_MIN: usize = 8;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_segment_starts_at_its_lowest_hash_whatever_their_number() {
+        for (shard_bits, shard) in [(0, 0), (1, 1), (10, 0), (10, 1023)] {
+            let hasher = Hasher { seed: 7, shard_bits };
+            for count in 1..60 {
+                assert_eq!(segment_of(hasher, *hasher.hashes(shard).end(), count), count - 1);
+                for index in 1..count {
+                    let start = segment_start(hasher, shard, index, count).unwrap();
+                    assert_eq!(hasher.shard(start), shard);
+                    assert_eq!(segment_of(hasher, start, count), index);
+                    assert_eq!(segment_of(hasher, start - 1, count), index - 1);
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_large_table_stays_dense_and_keeps_its_keys() {
+        let (hasher, mut table) = (Hasher { seed: 7, shard_bits: 0 }, Segments::default());
+        for name in (0..30_000_u32).map(u32::to_le_bytes) {
+            table.put(hasher, hasher.hash(&name), Item::named(&name));
+            let room: usize = table.segments.iter().map(|it| it.items.capacity()).sum();
+            assert!(table.keys < 4000 || 3 * table.keys >= 2 * room, "{} in {room}", table.keys);
+        }
+        let has = |name: [u8; 4]| table.find(hasher, hasher.key(&name)).is_some();
+        assert!((0..30_000_u32).map(u32::to_le_bytes).all(has));
+    }
 
     #[test]
     fn short_pages_are_short_and_have_every_key_while_keys_come_and_go() {
