@@ -31,6 +31,9 @@ pub struct Side {
     pub operations_per_second: f64,
     /// Processor microseconds of all server processes per operation.
     pub server_us: f64,
+    /// The same for the master alone, or for the only server. Zero in reports of release 0.1.0.
+    #[serde(default)]
+    pub master_us: f64,
     /// Processor microseconds of the client per operation.
     pub client_us: f64,
     /// Median latency in microseconds.
@@ -142,23 +145,26 @@ impl<'a> Bench<'a> {
             Some(refill) => stop = Stop::Operations(refill.run(stop).context(name)?.operations),
             None => drop(self.load.run(Stop::After(plan.warm_up)).context(name)?),
         }
-        let pids = self.system.pids();
-        let before = cpu_time(&pids)?;
+        let (pids, master) = (self.system.pids(), self.system.master_pids()?);
+        let (before, master_before) = (cpu_time(&pids)?, cpu_time(&master)?);
         let outcome = self.load.run(stop).context(name)?;
         let server_cpu = cpu_time(&pids)?.saturating_sub(before);
+        let master_cpu = cpu_time(&master)?.saturating_sub(master_before);
         if self.reads_only && outcome.misses > 0 {
             let message = format!("{name}: {} reads found nothing", outcome.misses);
             return Err(Error::new(message));
         }
-        Ok(Side::new(&outcome, server_cpu))
+        Ok(Side::new(&outcome, server_cpu, master_cpu))
     }
 }
 
 impl Side {
-    fn new(outcome: &Outcome, server_cpu: Duration) -> Self {
+    fn new(outcome: &Outcome, server_cpu: Duration, master_cpu: Duration) -> Self {
+        let each_us = |cpu: Duration| cpu.as_secs_f64() * 1e6 / outcome.operations.max(1) as f64;
         Self {
             operations_per_second: outcome.throughput(),
-            server_us: server_cpu.as_secs_f64() * 1e6 / outcome.operations.max(1) as f64,
+            server_us: each_us(server_cpu),
+            master_us: each_us(master_cpu),
             client_us: outcome.client_us_per_operation(),
             p50_us: outcome.latency_us(50.0),
             p99_us: outcome.latency_us(99.0),

@@ -12,6 +12,7 @@ use crate::Result;
 use crate::cases::contests::Contest;
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
+use crate::cases::standard::{self, Standard};
 use crate::cases::{
     allocations, backends, counters, eviction, failover, feeds, footprint, gateway, large,
     listeners, locks, membership, security, snapshots,
@@ -25,35 +26,6 @@ use crate::system::redis::Redis;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::workload::Workload;
 
-/// The name of a row, its request, and what the ratio of throughputs must reach.
-struct Row(&'static str, &'static [&'static str], f64);
-
-/// For each type first what changes data, then what reads it.
-const TYPES: &[&[Row]] = &[
-    &[
-        Row("LPUSH vs Redis", PUSH, 0.9),
-        Row("LINDEX vs Redis", &["LINDEX", "l:KEY", "0"], 1.2),
-        Row("RPOP vs Redis", &["RPOP", "l:KEY"], 0.9),
-    ],
-    &[
-        Row("HSET vs Redis", &["HSET", "h:KEY", "field", "VALUE"], 0.9),
-        Row("HGET vs Redis", &["HGET", "h:KEY", "field"], 1.2),
-    ],
-    &[
-        Row("SADD vs Redis", &["SADD", "s:KEY", "VALUE"], 0.9),
-        Row("SISMEMBER vs Redis", &["SISMEMBER", "s:KEY", "VALUE"], 1.2),
-    ],
-    &[
-        Row("ZADD vs Redis", &["ZADD", "board", "SCORE", "KEY"], 0.9),
-        Row("ZSCORE vs Redis", &["ZSCORE", "board", "KEY"], 1.2),
-        Row("ZRANK vs Redis", &["ZRANK", "board", "KEY"], 1.2),
-    ],
-    &[Row("INCR vs Redis", &["INCR", "i:KEY"], 0.9)],
-    &[Row("XADD vs Redis", &["XADD", "x:KEY", "*", "field", "VALUE"], 0.9)],
-];
-
-const PUSH: &[&str] = &["LPUSH", "l:KEY", "VALUE"];
-
 /// A run of the suite.
 #[derive(Debug)]
 pub struct Suite {
@@ -63,12 +35,20 @@ pub struct Suite {
     /// Shared by the cases that leave a cluster as it was.
     warlock: Option<Warlock>,
     redis: Option<Redis>,
+    valkey: Option<Redis>,
 }
 
 impl Suite {
     /// A suite with these settings.
     pub fn new(settings: Settings) -> Self {
-        Self { settings, bars: Vec::new(), runs: Vec::new(), warlock: None, redis: None }
+        Self {
+            settings,
+            bars: Vec::new(),
+            runs: Vec::new(),
+            warlock: None,
+            redis: None,
+            valkey: None,
+        }
     }
 
     /// Runs `cases` and reports. A case that fails becomes a row that says why.
@@ -80,7 +60,7 @@ impl Suite {
             if let Err(error) = self.run_case(case) {
                 self.bars.push(Bar::failed(case.name(), &error));
                 // What failed may have left them in any state.
-                (self.warlock, self.redis) = (None, None);
+                self.stop_shared();
             }
             for bar in &self.bars[bars_before..] {
                 writeln!(progress, "  {}", bar.summary())?;
@@ -91,29 +71,22 @@ impl Suite {
     }
 
     fn run_case(&mut self, case: Case) -> Result<()> {
-        let one = Workload::default();
-        let deep = Workload { pipeline: 16, ..Workload::default() };
-        let reads = |workload: Workload, percent| Workload { reads_percent: percent, ..workload };
-        let half = Floor::AtLeast(0.5);
-        let most = Floor::AtLeast(0.8);
-        let contest = |name, workload, floor| Contest { case: case.name(), name, workload, floor };
+        let strings = |name, shape, least| Standard::strings(name, shape, Floor::AtLeast(least));
         match case {
-            Case::Set => self.contest(&contest("SET vs Redis", one, half)),
-            Case::SetPipelined => self.contest(&contest("SET, 16 in flight, vs Redis", deep, half)),
-            Case::Get => self.contest(&contest("GET vs Redis", reads(one, 100), most)),
+            Case::Set => self.compete(case, &strings("SET", (50, 1, 0), 1.0).with_master_cpu(0.85)),
+            Case::SetPipelined => {
+                self.compete(case, &strings("SET, 16 in flight,", (50, 16, 0), 1.3))
+            }
+            Case::Get => self.compete(case, &strings("GET", (50, 1, 100), 0.8)),
             Case::GetPipelined => {
-                self.contest(&contest("GET, 16 in flight, vs Redis", reads(deep, 100), most))
+                self.compete(case, &strings("GET, 16 in flight,", (50, 16, 100), 0.8))
             }
-            Case::Mixed => {
-                let name = "half GET, half SET, vs Redis";
-                self.contest(&contest(name, reads(one, 50), Floor::None))
-            }
-            Case::SetAlone => {
-                let alone = Workload { connections: 1, ..one };
-                self.contest(&contest("SET of one connection vs Redis", alone, Floor::None))
-            }
-            Case::Types => TYPES.iter().try_for_each(|rows| self.contest_type(rows)),
-            Case::Etcd => self.contest_etcd(&contest("SET vs etcd put", one, Floor::AtLeast(8.0))),
+            Case::Mixed => self
+                .compete(case, &Standard::strings("half GET, half SET,", (50, 1, 50), Floor::None)),
+            Case::SetAlone => self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.7)),
+            Case::Follower => self.compete_through_follower(),
+            Case::Types => self.compete_with_types(),
+            Case::Etcd => self.contest_etcd(),
             Case::Locks => self.measure_clients(locks::measure),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
             Case::ReadScripts => self.measure_read_scripts(),
@@ -125,6 +98,7 @@ impl Suite {
             Case::Handover => self.take_away_master(Departure::Asked),
             Case::Membership => self.change_membership(),
             Case::Memory => self.measure_memory(),
+            Case::ManyKeys => self.measure_many_keys(),
             Case::Large => self.measure_large(),
             Case::Sweeps => self.sweep(),
             Case::MemoryTypes => self.measure_types(),
@@ -149,31 +123,54 @@ impl Suite {
         }
     }
 
-    fn contest(&mut self, contest: &Contest) -> Result<()> {
-        let plan = self.settings.plan;
+    /// Compares the shared cluster with Redis and with Valkey.
+    fn compete(&mut self, case: Case, standard: &Standard) -> Result<()> {
+        let (plan, root) = (self.settings.plan, self.settings.data_root.clone());
         let (warlock, redis) = self.shared()?;
-        let (bars, runs) = contest.run(warlock, redis, plan)?;
-        self.bars.extend(bars);
-        self.runs.push(runs);
+        let result = standard.against(case.name(), warlock, redis, plan)?;
+        self.record(result);
+        // Redis comes first, so that a machine without Valkey still gets those figures.
+        let valkey = self.valkey.take().map_or_else(|| Redis::start_valkey(&root), Ok)?;
+        let result = standard.against(case.name(), self.shared()?.0, &valkey, plan)?;
+        self.record(result);
+        self.valkey = Some(valkey);
         Ok(())
     }
 
     /// Each type gets empty systems: else it would pay for snapshots of what the others have left.
-    fn contest_type(&mut self, rows: &[Row]) -> Result<()> {
-        self.stop_shared();
-        for &Row(name, words, floor) in rows {
-            let refill = if words[0] == "RPOP" { PUSH } else { &[] };
-            let owned = |words: &[&str]| words.iter().map(|&word| word.to_owned()).collect();
-            let (words, refill) = (owned(words), owned(refill));
-            let workload = Workload { pipeline: 16, words, refill, ..Workload::default() };
-            let (case, floor) = (Case::Types.name(), Floor::AtLeast(floor));
-            self.contest(&Contest { case, name, workload, floor })?;
+    fn compete_with_types(&mut self) -> Result<()> {
+        for commands in Standard::types() {
+            self.stop_shared();
+            commands.iter().try_for_each(|command| self.compete(Case::Types, command))?;
         }
         self.stop_shared();
         Ok(())
     }
 
-    fn contest_etcd(&mut self, contest: &Contest) -> Result<()> {
+    fn compete_through_follower(&mut self) -> Result<()> {
+        let (case, alone) = (Case::Follower, (1, 1, 100));
+        self.stop_shared();
+        let follower = self.shared()?.0.use_follower()?;
+        let name = "SET through a follower";
+        self.compete(case, &Standard::strings(name, (50, 1, 0), Floor::AtLeast(0.85)))?;
+        let name = "GET of one connection on a follower";
+        self.compete(case, &Standard::strings(name, alone, Floor::None))?;
+        standard::give_read_lease(self.shared()?.0, follower)?;
+        let name = "GET of one connection on a follower with a read lease";
+        self.compete(case, &Standard::strings(name, alone, Floor::AtLeast(1.0)))?;
+        self.stop_shared();
+        Ok(())
+    }
+
+    fn record(&mut self, (bars, runs): (Vec<Bar>, Runs)) {
+        self.bars.extend(bars);
+        self.runs.push(runs);
+    }
+
+    fn contest_etcd(&mut self) -> Result<()> {
+        let (case, workload) = (Case::Etcd.name(), Workload::default());
+        let contest =
+            Contest { case, name: "SET vs etcd put", workload, floor: Floor::AtLeast(8.0) };
         let plan = self.settings.plan;
         let etcd = Etcd::start(&self.settings.data_root)?;
         let (warlock, _) = self.shared()?;
@@ -234,6 +231,12 @@ impl Suite {
         let warlock = self.fresh()?;
         let redis = Redis::start(&self.settings.data_root)?;
         self.bars.extend(footprint::memory(&warlock, &redis, self.settings.memory_keys)?);
+        Ok(())
+    }
+
+    fn measure_many_keys(&mut self) -> Result<()> {
+        let (warlock, valkey) = (self.fresh()?, Redis::start_valkey(&self.settings.data_root)?);
+        self.bars.extend(footprint::many_keys(&warlock, &valkey, self.settings.plan)?);
         Ok(())
     }
 
@@ -376,9 +379,7 @@ impl Suite {
             let workload = Workload { pipeline, words: words.to_vec(), ..keys.clone() };
             let (case, floor) = (Case::ReadScripts.name(), Floor::AtLeast(1.0));
             let contest = Contest { case, name, workload, floor };
-            let (bars, runs) = contest.run(&mut warlock, &valkey, self.settings.plan)?;
-            self.bars.extend(bars);
-            self.runs.push(runs);
+            self.record(contest.run(&mut warlock, &valkey, self.settings.plan)?);
         }
         Ok(())
     }
@@ -427,7 +428,7 @@ impl Suite {
     }
 
     fn stop_shared(&mut self) {
-        (self.warlock, self.redis) = (None, None);
+        (self.warlock, self.redis, self.valkey) = (None, None, None);
     }
 
     /// A new cluster, with the machine to itself.

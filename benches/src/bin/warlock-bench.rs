@@ -10,7 +10,7 @@ use warlock_benches::report::Report;
 use warlock_benches::suite::{Case, Settings, Suite};
 use warlock_benches::{Context as _, Result};
 
-/// Measures Warlock side by side with Redis and etcd and prints a table of all bars.
+/// Measures Warlock side by side with Valkey, Redis and etcd and prints a table of all bars.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Arguments {

@@ -9,18 +9,18 @@ use crate::workload::Workload;
 
 /// One workload on two systems.
 #[derive(Clone, Debug)]
-pub struct Contest {
+pub struct Contest<'a> {
     /// Name of the case.
     pub case: &'static str,
     /// Name of the workload.
-    pub name: &'static str,
+    pub name: &'a str,
     /// What is sent.
     pub workload: Workload,
     /// What the ratio of throughputs must reach.
     pub floor: Floor,
 }
 
-impl Contest {
+impl Contest<'_> {
     /// Runs the contest; the ratios as bars, and the runs behind them.
     pub fn run(
         &self,

@@ -4,12 +4,13 @@ use std::thread;
 use std::time::Duration;
 
 use crate::Result;
+use crate::pairs::{Plan, compare};
 use crate::process::{cpu_time, resident_bytes};
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;
 use crate::system::warlock::Warlock;
-use crate::workload::KEY_LENGTH;
+use crate::workload::{KEY_LENGTH, Workload};
 
 /// Growth of resident memory per key beyond key and value. Both systems must be fresh.
 pub fn memory(warlock: &Warlock, redis: &Redis, keys: u64) -> Result<Vec<Bar>> {
@@ -27,6 +28,31 @@ pub fn memory(warlock: &Warlock, redis: &Redis, keys: u64) -> Result<Vec<Bar>> {
             .on(redis.description())
             .remark("for comparison"),
     ])
+}
+
+/// Resident memory of the largest node with 2.6 million values, and what a write costs then.
+/// Both systems must be fresh.
+pub fn many_keys(warlock: &Warlock, valkey: &Redis, plan: Plan) -> Result<Vec<Bar>> {
+    let many = Workload { keys: MANY_KEYS, pipeline: 16, ..Workload::default() };
+    let few = Workload { keys: MANY_KEYS / 10, ..many.clone() };
+    let systems = format!("{} / {}", warlock.description(), valkey.description());
+    let fill = |system: &dyn System, workload: &Workload| {
+        system.preload(workload.keys, workload.value_length)?;
+        Result::Ok(settled_memory(&system.pids())?.into_iter().max().unwrap_or(0) as f64 / 1e6)
+    };
+    let mut bars = Vec::new();
+    for (workload, floor) in [(few, Floor::None), (many, Floor::AtMost(1.05))] {
+        let (ours, theirs) = (fill(warlock, &workload)?, fill(valkey, &workload)?);
+        let bar = |figure: &str, floor, spread| {
+            let figure = format!("{} values of 64 B vs Valkey: {figure}", workload.keys);
+            Bar::measured("many-keys", figure, Unit::Times, floor, spread).on(&systems)
+        };
+        let memory = bar("memory of a node", floor, Spread::single(ours / theirs));
+        bars.push(memory.remark(format!("{ours:.0} MB against {theirs:.0} MB")));
+        let cpu = compare(warlock, valkey, &workload, plan)?.ratio(|side| side.master_us)?;
+        bars.push(bar("CPU of the master per pipelined SET", Floor::None, cpu));
+    }
+    Ok(bars)
 }
 
 fn bytes_per_key(system: &dyn System, keys: u64) -> Result<Vec<f64>> {
@@ -93,3 +119,5 @@ fn total_syncs(warlock: &Warlock) -> Result<f64> {
 }
 
 const VALUE_LENGTH: usize = 16;
+
+const MANY_KEYS: u64 = 2_600_000;

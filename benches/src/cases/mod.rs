@@ -16,3 +16,4 @@ pub mod locks;
 pub mod membership;
 pub mod security;
 pub mod snapshots;
+pub mod standard;

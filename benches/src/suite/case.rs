@@ -5,19 +5,21 @@ use clap::ValueEnum;
 /// A case of the suite, in the order of the report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Case {
-    /// SET against Redis, one operation in flight on each of 50 connections.
+    /// SET against Valkey and Redis, one operation in flight on each of 50 connections.
     Set,
-    /// SET against Redis, 16 in flight on each connection.
+    /// SET against Valkey and Redis, 16 in flight on each connection.
     SetPipelined,
-    /// GET on the master against Redis.
+    /// GET on the master against Valkey and Redis.
     Get,
-    /// GET on the master against Redis, 16 in flight on each connection.
+    /// GET on the master against Valkey and Redis, 16 in flight on each connection.
     GetPipelined,
-    /// Half GET, half SET against Redis.
+    /// Half GET, half SET against Valkey and Redis.
     Mixed,
-    /// SET of one connection against Redis.
+    /// SET of one connection against Valkey and Redis.
     SetAlone,
-    /// Commands of the other types against Redis, 16 in flight on each connection.
+    /// SET through a follower, and GET there without and with a read lease.
+    Follower,
+    /// Commands of the other types against Valkey and Redis, 16 in flight on each connection.
     Types,
     /// Locks of one client against Redis, and their hand-over to the next of a hundred.
     Locks,
@@ -43,6 +45,8 @@ pub enum Case {
     Membership,
     /// Memory per key.
     Memory,
+    /// Memory and processor time with 2.6 million values, against Valkey.
+    ManyKeys,
     /// Values of a million elements: one place in them, and all of them beside writers.
     Large,
     /// Commands on millions of keys or elements: whether they cost the mastership.
@@ -97,6 +101,7 @@ impl Case {
             Self::GetPipelined => "get-pipelined",
             Self::Mixed => "mixed",
             Self::SetAlone => "set-alone",
+            Self::Follower => "follower",
             Self::Types => "types",
             Self::Locks => "locks",
             Self::Scripts => "scripts",
@@ -110,6 +115,7 @@ impl Case {
             Self::Handover => "handover",
             Self::Membership => "membership",
             Self::Memory => "memory",
+            Self::ManyKeys => "many-keys",
             Self::Large => "large",
             Self::Sweeps => "sweeps",
             Self::MemoryTypes => "memory-types",

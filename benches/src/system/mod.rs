@@ -20,6 +20,11 @@ pub trait System {
     /// The server processes whose processor time counts.
     fn pids(&self) -> Vec<u32>;
 
+    /// The process of the master, which limits a cluster on separate machines. By default, all.
+    fn master_pids(&self) -> Result<Vec<u32>> {
+        Ok(self.pids())
+    }
+
     /// Connects a client for `workload` to where this system answers it best.
     fn connect(&self, workload: &Workload) -> Result<Box<dyn Load>>;
 

@@ -21,6 +21,7 @@ use crate::{Result, error::Context as _};
 pub struct Redis {
     process: OwnedProcess,
     address: SocketAddr,
+    name: &'static str,
     description: String,
     /// Where and how load connects.
     entrance: (SocketAddr, Access),
@@ -39,10 +40,10 @@ impl Redis {
     /// The same with Valkey: the program in the variable `VALKEY_SERVER`, or `valkey-server`.
     pub fn start_valkey(root: &Path) -> Result<Self> {
         let program = std::env::var("VALKEY_SERVER");
-        Self::start_program(root, "Valkey", program.as_deref().unwrap_or("valkey-server"))
+        Self::start_program(root, VALKEY, program.as_deref().unwrap_or("valkey-server"))
     }
 
-    fn start_program(root: &Path, name: &str, program: &str) -> Result<Self> {
+    fn start_program(root: &Path, name: &'static str, program: &str) -> Result<Self> {
         let directory = data_directory(root, "redis")?;
         let address = free_address()?;
         let mut command = Command::new(program);
@@ -61,7 +62,7 @@ impl Redis {
         let version = redis_version(&version_line);
         let description = format!("{name} {version}, 1 node, appendfsync always");
         let entrance = (address, Access::default());
-        Ok(Self { process, address, description, entrance, directory })
+        Ok(Self { process, address, name, description, entrance, directory })
     }
 
     /// Opens a port for TLS, and sends all further load there. The key is of Warlock's kind.
@@ -105,6 +106,16 @@ impl Redis {
         Ok(began.elapsed())
     }
 
+    /// `Redis` or `Valkey`.
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Whether it is Valkey.
+    pub fn is_valkey(&self) -> bool {
+        self.name == VALKEY
+    }
+
     /// Where clients reach it.
     pub const fn address(&self) -> SocketAddr {
         self.address
@@ -136,6 +147,8 @@ fn redis_version(line: &str) -> &str {
 }
 
 const PROGRAM: &str = "redis-server";
+
+const VALKEY: &str = "Valkey";
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

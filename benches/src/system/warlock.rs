@@ -58,6 +58,8 @@ pub struct Warlock {
     nodes: Vec<Node>,
     description: String,
     access: Access,
+    /// The index of the node that takes the load instead of the master.
+    follower: Option<usize>,
     directory: TempDir,
 }
 
@@ -131,7 +133,8 @@ impl Warlock {
         let version = version_line(&options.program, "--version")?;
         let version = version.rsplit(' ').next().unwrap_or_default();
         let description = format!("Warlock {version}, {} nodes, fsync", nodes.len());
-        let cluster = Self { supervisor, nodes, description, access: Access::default(), directory };
+        let access = Access::default();
+        let cluster = Self { supervisor, nodes, description, access, follower: None, directory };
         cluster.wait_healthy(options.patience)?;
         Ok(cluster)
     }
@@ -140,6 +143,12 @@ impl Warlock {
     pub fn use_access(&mut self, access: Access, name: &str) {
         self.access = access;
         self.description = format!("{}, {name}", self.description);
+    }
+
+    /// Has all further load go to a follower; gives its index.
+    pub fn use_follower(&mut self) -> Result<usize> {
+        let index = (self.master()? + 1) % self.nodes.len();
+        Ok(*self.follower.insert(index))
     }
 
     /// How load connects.
@@ -177,6 +186,15 @@ impl Warlock {
             return Err(Error::new(format!("n{master} is master but not one of {count} nodes")));
         }
         Err(Error::new("no node knows a master"))
+    }
+
+    /// The master that the first node to answer names. Any node may be down.
+    fn named_master(&self) -> Result<&Node> {
+        let statuses = self.nodes.iter().filter_map(|node| ClusterStatus::ask(node.client).ok());
+        let master = statuses.filter_map(|status| status.master).next();
+        let master = master.ok_or_else(|| Error::new("the cluster has no master"))?;
+        let node = self.nodes.get(usize::from(master).wrapping_sub(1));
+        node.ok_or_else(|| Error::new(format!("no node n{master}")))
     }
 
     /// Waits until a master is known and every node answers and has caught up.
@@ -321,14 +339,16 @@ impl System for Warlock {
         nodes.chain(children.filter(is_side)).collect()
     }
 
-    /// All connections go to the master.
+    fn master_pids(&self) -> Result<Vec<u32>> {
+        Ok(vec![self.named_master()?.pid()])
+    }
+
+    /// All connections go to the master, unless [`Warlock::use_follower`] has chosen another node.
     fn connect(&self, workload: &Workload) -> Result<Box<dyn Load>> {
-        // Any node may be down.
-        let statuses = self.nodes.iter().filter_map(|node| ClusterStatus::ask(node.client).ok());
-        let master = statuses.filter_map(|status| status.master).next();
-        let master = master.ok_or_else(|| Error::new("the cluster has no master"))?;
-        let node = self.nodes.get(usize::from(master).wrapping_sub(1));
-        let node = node.ok_or_else(|| Error::new(format!("no node n{master}")))?;
+        let node = match self.follower {
+            Some(index) => &self.nodes[index],
+            None => self.named_master()?,
+        };
         Ok(Box::new(RespLoad::connect_with(node.client, workload, &self.access)?))
     }
 }
