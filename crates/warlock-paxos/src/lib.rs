@@ -43,8 +43,8 @@ mod wire;
 pub use acceptor::{Acceptor, AcceptorState};
 pub use base::limits::{self, MESSAGE_LENGTH_MAX};
 pub use base::{
-    Ballot, Fault, Incarnation, Instant, LogTime, NodeId, Origin, ReconfigurationSlot, Run, Slot,
-    SlotRange, Span, SplitMix64, Timing, TimingError, View,
+    Ballot, Fault, Incarnation, Instant, LogTime, NodeId, Origin, ReconfigurationSlot, RoundTrips,
+    Run, Slot, SlotRange, Span, SplitMix64, Timing, TimingError, View,
 };
 pub use leader::{Leader, LeaderState, Support};
 pub use membership::{

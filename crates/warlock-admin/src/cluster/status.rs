@@ -45,6 +45,9 @@ pub(crate) struct Node {
     lease_ms_left: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead_ms: Option<i64>,
+    /// From the node that replied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) round_trip_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) snapshot: Option<Snapshot>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

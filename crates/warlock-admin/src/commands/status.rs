@@ -17,6 +17,9 @@ use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
 use crate::output::failure::Failure;
 use crate::output::{Output, counted, known, render};
 
+/// The round trip in milliseconds from which `status` mentions distances.
+const DISTANT_MS: u64 = 10;
+
 /// The JSON form of `status`.
 #[derive(Serialize)]
 struct Judged<'a> {
@@ -34,7 +37,7 @@ struct Members<'a> {
 
 /// Shows a verdict, a line about the cluster, and a table of its nodes.
 pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode, Failure> {
-    let (_, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
+    let (membership, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
     let (health, verdict, status) = (survey.health(), survey.verdict(), survey.status());
     let Status { cluster, view, master, nodes, .. } = status;
     let master = master.map(|id| format!(", master n{id}")).unwrap_or_default();
@@ -51,6 +54,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
+    text.extend(round_trips(membership.node, nodes).map(|it| format!("\n{it}\n")));
     text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
@@ -145,6 +149,14 @@ fn notes(nodes: &[Node]) -> impl Iterator<Item = String> {
         let clock = node.clock_ahead_ms.and_then(clock_error).map(|it| format!("n{id} {it}"));
         [disk, memory, snapshot, clock].into_iter().flatten()
     })
+}
+
+/// A line about the distances of the node that was asked, unless all peers are on its LAN.
+fn round_trips(from: u64, nodes: &[Node]) -> Option<String> {
+    let measured = || nodes.iter().filter_map(|node| Some((node.id, node.round_trip_ms?)));
+    let each: Vec<String> = measured().map(|(id, ms)| format!("n{id} {ms} ms")).collect();
+    let is_far = measured().any(|(_, ms)| ms >= DISTANT_MS);
+    is_far.then(|| format!("round trips from n{from}: {}", each.join(", ")))
 }
 
 /// Describes a wall clock that differs from the cluster's by a second or more.

@@ -80,6 +80,9 @@ pub struct NodeStatus {
     /// Milliseconds by which the node's wall clock is ahead of the date of the log, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub clock_ahead_ms: Option<i64>,
+    /// Whole milliseconds of a round trip from the reporting node, if the node answers.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub round_trip_ms: Option<u64>,
     /// The snapshot that the node is receiving, if the reporting node is its sender or receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotProgress>,

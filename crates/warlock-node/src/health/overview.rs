@@ -6,7 +6,8 @@ mod report;
 use std::collections::BTreeMap;
 
 use warlock_paxos::{
-    Ballot, Fault, Heartbeat, Instant, Membership, NodeId, Seat, Shortage, Slot, Span, Support,
+    Ballot, Fault, Heartbeat, Instant, Membership, NodeId, RoundTrips, Seat, Shortage, Slot, Span,
+    Support,
 };
 
 use self::placement::Placements;
@@ -64,6 +65,7 @@ pub struct Overview {
     lease_end: Option<Instant>,
     placements: Placements,
     patience: Span,
+    round_trips: RoundTrips,
     /// Since when this node executes what it executes, if that may take long.
     at_work: Option<Instant>,
     /// Why this node is excluded from its cluster, if it is.
@@ -101,6 +103,7 @@ impl Overview {
             lease_end: None,
             placements: Placements::default(),
             patience,
+            round_trips: RoundTrips::NONE,
             at_work: None,
             exclusion: None,
             obstacle: None,
@@ -217,6 +220,15 @@ impl Overview {
         if master.is_some() {
             self.obstacle = None;
         }
+    }
+
+    pub(crate) fn note_round_trips(&mut self, round_trips: RoundTrips) {
+        self.round_trips = round_trips;
+    }
+
+    /// The round trip to a peer that answers.
+    pub(crate) fn round_trip(&self, now: Instant, node: NodeId) -> Option<Span> {
+        self.round_trips.to(node).filter(|_| self.answers(now, node))
     }
 
     pub(crate) fn note_obstacle(&mut self, reason: Option<String>) {

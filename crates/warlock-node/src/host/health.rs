@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{
-    Ack, Ballot, Event, Fault, Heartbeat, Instant, LogTime, Membership, NodeId, Slot, mutant,
+    Ack, Ballot, Event, Fault, Heartbeat, Instant, LogTime, Membership, NodeId, RoundTrips, Slot,
+    mutant,
 };
 
 use super::{Control, Effect, Fatal, Host};
@@ -143,6 +144,10 @@ impl Host {
         if let Some(log) = self.shared.log_clock.at(now) {
             self.overview.note_wall_clock(now, node, wall_micros, log.date_micros());
         }
+    }
+
+    pub(super) fn handle_round_trips(&mut self, round_trips: RoundTrips) {
+        self.overview.note_round_trips(round_trips);
     }
 
     pub(super) fn handle_master(

@@ -242,6 +242,7 @@ impl Host {
                 self.shared.log_clock.publish(log, at);
                 self.note_wall_clock(at, self.node, wall_micros);
             }
+            Notice::RoundTrips(round_trips) => self.handle_round_trips(round_trips),
             Notice::SnapshotWanted => self.snapshots.want(),
             Notice::ReadLog { to, from } if from >= self.log.start() => {
                 out.push(Effect::Snapshot(SnapshotJob::ReadLog { to, from }));

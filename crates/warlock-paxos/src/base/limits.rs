@@ -74,6 +74,9 @@ pub const READS_ASKED_MAX: usize = 4096;
 /// far, and counting on from here does not overflow.
 pub const NUMBERS_END: u64 = 1 << 62;
 
+/// The longest round trip that is measured. A later reply to a heartbeat is ignored.
+pub const ROUND_TRIP_MAX: Span = Span::from_millis(5000);
+
 /// Heartbeats between two probes of an idle disk. At the usual ten per second, a hung disk is
 /// detected within ten seconds, and a sleeping disk is woken no more often.
 pub const PROBE_ROUNDS: u64 = 100;

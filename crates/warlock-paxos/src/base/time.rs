@@ -85,6 +85,13 @@ impl Span {
         Self(self.0.saturating_add(other.0))
     }
 
+    /// This wait, which suits a LAN, extended for `exchanges` requests and replies in a row. Each
+    /// gets twice the measured `round_trip`, because a measurement is the best case.
+    #[must_use]
+    pub const fn with_round_trips(self, exchanges: u64, round_trip: Self) -> Self {
+        self.plus(Self(round_trip.0.saturating_mul(2 * exchanges)))
+    }
+
     /// `parts_per_thousand` thousandths of this length.
     #[must_use]
     pub const fn per_mille(self, parts_per_thousand: u64) -> Self {

@@ -54,11 +54,17 @@ impl Candidacy {
         self.retired = !admitted;
     }
 
-    /// Waits a random time for the node that preempted this one.
-    pub(super) fn back_off(&mut self, now: Instant, timing: &Timing, random: &mut SplitMix64) {
+    /// Waits for the node that preempted this one: for `election`, and a random time.
+    pub(super) fn back_off(
+        &mut self,
+        now: Instant,
+        election: Span,
+        timing: &Timing,
+        random: &mut SplitMix64,
+    ) {
         if !mutant!(NoBackOff) {
             let jitter = random.span_below(timing.heartbeat());
-            self.waits_until = self.waits_until.max(now.after(timing.patience()).after(jitter));
+            self.waits_until = self.waits_until.max(now.after(election).after(jitter));
         }
     }
 

@@ -67,7 +67,7 @@ impl Leader {
     ///
     /// A master stops serving, waits for its slots in flight, releases the lease and asks a
     /// successor to lead: `to`, or else the best voter by priority and by its log. Answers with
-    /// [`Notice::HandedOver`] once the successor leads, or after one lease period.
+    /// [`Notice::HandedOver`] once the successor leads, or after a lease period and an election.
     pub fn handle_leave(&mut self, now: Instant, to: Option<NodeId>, out: &mut Outputs) {
         self.context.candidacy.pause(now, &self.context.timing);
         if self.leadership().is_some() {
@@ -221,7 +221,9 @@ impl Leader {
     }
 
     pub(super) fn back_off(&mut self, now: Instant) {
-        self.context.candidacy.back_off(now, &self.context.timing, &mut self.context.random);
+        let cx = &mut self.context;
+        let election = cx.with_distance(now, cx.timing.patience(), 1);
+        cx.candidacy.back_off(now, election, &cx.timing, &mut cx.random);
     }
 
     /// Ends the leadership and announces it.
@@ -255,8 +257,8 @@ impl Leader {
         self.step_down(now, Reason::HandedOver, out);
         if let Some(to) = successor {
             out.send(to, Message::HandOver(HandOver { ballot }));
-            self.handed_over =
-                is_requested.then(|| (ballot, now.after(self.context.timing.lease())));
+            let wait = self.context.with_distance(now, self.context.timing.lease(), 2);
+            self.handed_over = is_requested.then(|| (ballot, now.after(wait)));
         } else if is_requested {
             out.notify(Notice::HandedOver);
         }
@@ -289,8 +291,9 @@ impl Leader {
         let give_up = now.after(lease).after(lease).after(cx.random.span_below(lease));
         self.phase = Phase::Scouting { ballot, give_up };
         out.log(Event::Scouting(ballot));
-        let scout =
-            Scout::new(ballot, cx.membership.clone(), cx.progress.applied(), cx.timing.retry());
+        // The request also polls for the end of a grant, so it waits no longer than a reply needs.
+        let retry = cx.timing.retry().plus(cx.detector.electoral_round_trip(now, &cx.membership));
+        let scout = Scout::new(ballot, cx.membership.clone(), cx.progress.applied(), retry);
         out.push(Output::SpawnScout(scout));
     }
 

@@ -5,18 +5,18 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 
+use crate::base::limits::ROUND_TRIP_MAX;
 use crate::base::{Ballot, Instant, NodeId, Slot, Span, View};
+use crate::leader::distances::Distances;
 use crate::leader::upgrade::Support;
 use crate::membership::Membership;
 use crate::role::Mastership;
 use crate::wire::Standing;
 
-/// How many heartbeat rounds can still be answered.
-const ROUNDS_REMEMBERED: usize = 32;
-
 #[derive(Clone, Debug, Default, Hash)]
 struct Peer {
-    round_trip: Option<Instant>,
+    /// When the newest round that the peer has answered was sent.
+    answered: Option<Instant>,
     heard: Option<(Instant, Standing)>,
     /// The peer's acceptor has just started, and promises nothing yet (L2).
     silent: bool,
@@ -29,7 +29,9 @@ pub(super) struct FailureDetector {
     node: NodeId,
     patience: Span,
     peers: BTreeMap<NodeId, Peer>,
+    /// The rounds that can still be answered, and when they were sent.
     rounds: VecDeque<(u64, Instant)>,
+    pub(super) distances: Distances,
     released: Ballot,
     view: View,
 }
@@ -39,7 +41,7 @@ impl FailureDetector {
         let peers = membership.others(node).iter().map(|&other| (other, Peer::default())).collect();
         let view = membership.view();
         let (rounds, released) = (VecDeque::new(), Ballot::ZERO);
-        Self { node, patience, peers, rounds, released, view }
+        Self { node, patience, peers, rounds, distances: Distances::default(), released, view }
     }
 
     /// Switches to a new membership. What is known of the remaining peers is kept, but a master of
@@ -49,6 +51,7 @@ impl FailureDetector {
         for &other in membership.others(self.node).iter() {
             self.peers.entry(other).or_default();
         }
+        self.distances.enter(membership);
         self.view = membership.view();
     }
 
@@ -57,17 +60,20 @@ impl FailureDetector {
     }
 
     pub(super) fn note_round(&mut self, number: u64, sent: Instant) {
-        if self.rounds.len() == ROUNDS_REMEMBERED {
+        // One older round stays, to show how long this node has been asking.
+        let kept = ROUND_TRIP_MAX.max(self.patience);
+        while self.rounds.get(1).is_some_and(|(_, at)| sent.since(*at) > kept) {
             self.rounds.pop_front();
         }
         self.rounds.push_back((number, sent));
     }
 
     /// Records a round trip, which proves the connection as of the time when the round was sent.
-    pub(super) fn note_ack(&mut self, from: NodeId, number: u64) {
-        let sent = self.rounds.iter().find(|(round, _)| *round == number).map(|&(_, sent)| sent);
+    pub(super) fn note_ack(&mut self, now: Instant, from: NodeId, number: u64) {
+        let sent = self.rounds.iter().rfind(|(round, _)| *round == number).map(|&(_, sent)| sent);
         if let (Some(peer), Some(sent)) = (self.peers.get_mut(&from), sent) {
-            peer.round_trip = peer.round_trip.max(Some(sent));
+            peer.answered = peer.answered.max(Some(sent));
+            self.distances.note(from, now.since(sent).min(ROUND_TRIP_MAX));
         }
     }
 
@@ -161,15 +167,28 @@ impl FailureDetector {
         })
     }
 
-    /// Whether the reachable nodes, including this one, are enough for an election.
+    /// Whether the near nodes, including this one, are enough for an election.
     pub(super) fn is_quorum_connected(&self, now: Instant, membership: &Membership) -> bool {
-        membership.is_election_quorum(|node| self.reaches(now, node))
+        membership.is_election_quorum(|node| self.is_near(now, node))
     }
 
-    /// Whether a round trip with `node` has succeeded recently. This node reaches itself.
+    /// Whether a round trip with `node` has succeeded recently. The time that a reply needs for the
+    /// distance does not count. This node reaches itself.
     pub(super) fn reaches(&self, now: Instant, node: NodeId) -> bool {
-        let peer = self.peers.get(&node).and_then(|peer| peer.round_trip);
-        node == self.node || peer.is_some_and(|at| now.since(at) < self.patience)
+        let answered = self.peers.get(&node).and_then(|peer| peer.answered);
+        let is_recent = |at| now.since(at) < self.patience.plus(self.distances.to(node));
+        node == self.node || answered.is_some_and(is_recent)
+    }
+
+    /// Whether `node` is reachable, and its grants would arrive before the lease has run out.
+    pub(super) fn is_near(&self, now: Instant, node: NodeId) -> bool {
+        self.reaches(now, node) && self.distances.to(node) < self.patience
+    }
+
+    /// The longest round trip to a near elector, which bounds each step of an election.
+    pub(super) fn electoral_round_trip(&self, now: Instant, membership: &Membership) -> Span {
+        let near = membership.electors().iter().filter(|&&node| self.is_near(now, node));
+        near.map(|&node| self.distances.to(node)).max().unwrap_or(Span::ZERO)
     }
 
     pub(super) fn connected(&self, now: Instant) -> impl Iterator<Item = NodeId> + '_ {
@@ -235,9 +254,9 @@ mod tests {
         seen.note_heard(at(0), node(3), Standing::NoMaster);
         assert!(!seen.is_quorum_connected(at(0), &membership));
         seen.note_round(7, at(0));
-        seen.note_ack(node(2), 7);
+        seen.note_ack(at(0), node(2), 7);
         assert!(!seen.is_quorum_connected(at(1), &membership));
-        seen.note_ack(node(3), 7);
+        seen.note_ack(at(0), node(3), 7);
         assert!(seen.is_quorum_connected(at(399), &membership));
         assert!(!seen.is_quorum_connected(at(400), &membership));
     }
@@ -251,7 +270,7 @@ mod tests {
         seen.note_heard(at(399), node(2), master(4, 2));
         assert!(!seen.is_deaf(at(399), node(2)));
         assert!(seen.is_deaf(at(400), node(2)));
-        seen.note_ack(node(2), 8);
+        seen.note_ack(at(100), node(2), 8);
         assert!(!seen.is_deaf(at(499), node(2)));
         assert!(seen.is_deaf(at(500), node(2)));
         assert!(!seen.is_deaf(at(500), node(1)), "a node hears itself");
@@ -261,8 +280,8 @@ mod tests {
     fn an_answer_to_an_unknown_round_or_of_a_stranger_says_nothing() {
         let (_, mut seen) = five();
         seen.note_round(7, at(0));
-        seen.note_ack(node(2), 6);
-        seen.note_ack(node(9), 7);
+        seen.note_ack(at(0), node(2), 6);
+        seen.note_ack(at(0), node(9), 7);
         assert_eq!(seen.connected(at(0)).count(), 0);
     }
 
@@ -301,10 +320,27 @@ mod tests {
     fn a_closed_connection_ends_what_is_known_of_a_node() {
         let (_, mut seen) = five();
         seen.note_round(1, at(0));
-        seen.note_ack(node(2), 1);
+        seen.note_ack(at(0), node(2), 1);
         seen.note_heard(at(0), node(2), master(4, 2));
         seen.note_down(node(2));
         assert_eq!(seen.connected(at(0)).count(), 0);
         assert_eq!(seen.master(at(0)), None);
+    }
+
+    #[test]
+    fn a_far_node_is_reached_without_gaps_but_is_no_part_of_an_election() {
+        let (membership, mut seen) = five();
+        for round in 0..200 {
+            let now = at(10 * round);
+            seen.note_round(round, now);
+            let Some(answered) = round.checked_sub(90) else { continue };
+            seen.note_ack(now, node(2), answered);
+            seen.note_ack(now, node(3), round - 25);
+            assert_eq!(seen.connected(now.after(Span::from_millis(399))).count(), 2);
+            assert!(!seen.is_quorum_connected(now, &membership));
+            assert_eq!(seen.electoral_round_trip(now, &membership), Span::from_millis(250));
+        }
+        assert_eq!(seen.distances.to(node(2)), Span::from_millis(900));
+        assert_eq!(seen.connected(at(2390)).count(), 0, "silence is noticed as soon as on a LAN");
     }
 }

@@ -64,7 +64,7 @@ impl Leader {
     pub(super) fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Outputs) {
         let cx = &mut self.context;
         cx.candidacy.note_ballot(ack.promised, &cx.membership);
-        cx.detector.note_ack(from, ack.round);
+        cx.detector.note_ack(now, from, ack.round);
         cx.detector.note_silent(from, ack.silent);
         cx.health.note_reported(now, from, ack.fault);
         if ack.view < cx.membership.view() && from != cx.node {
@@ -172,6 +172,7 @@ impl Context {
         self.priorities.note_claim(now, self.node, &heartbeat);
         self.health.publish(now, &heartbeat, &self.membership, out);
         self.clocks.publish(now, out);
+        self.detector.distances.publish(out);
         let to = self.membership.everyone().clone();
         out.broadcast(to, Message::Heartbeat(heartbeat));
     }

@@ -15,6 +15,7 @@
 mod candidacy;
 mod clocks;
 mod digests;
+mod distances;
 mod election;
 mod failure_detector;
 mod health;
@@ -37,7 +38,7 @@ use self::priority::Priorities;
 use self::progress::ApplyProgress;
 pub use self::upgrade::Support;
 use self::upgrade::Upgrade;
-use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, SplitMix64, Timing};
+use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Span, SplitMix64, Timing};
 use crate::membership::{ChangeRequest, Membership, Refusal, Verdict};
 use crate::role::{Emit, Input, Notice, Outputs, Tell};
 use crate::wire::{
@@ -431,10 +432,16 @@ impl Phase {
 }
 
 impl Context {
-    /// Whether `node` answers heartbeats and has no fault, so that it may lead.
+    /// A wait that suits a LAN, extended for `exchanges` with the farthest voter that could lead.
+    fn with_distance(&self, now: Instant, on_lan: Span, exchanges: u64) -> Span {
+        on_lan
+            .with_round_trips(exchanges, self.detector.electoral_round_trip(now, &self.membership))
+    }
+
+    /// Whether `node` answers heartbeats in time and has no fault, so that it may lead.
     fn is_healthy(&self, now: Instant, node: NodeId) -> bool {
         let fault = self.health.fault(now, node).filter(|_| !mutant!(HungDiskCountsAsPresent));
-        self.detector.reaches(now, node) && fault.is_none()
+        self.detector.is_near(now, node) && fault.is_none()
     }
 
     /// Whether `node` answers heartbeats and can take part in a quorum.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::base::limits::SNAPSHOT_WINDOW_BYTES;
-use crate::base::{Instant, NodeId, Slot, Span};
+use crate::base::{Instant, NodeId, RoundTrips, Slot, Span};
 use crate::role::{Emit, Event, Notice, Outputs};
 use crate::wire::{Learn, Learned, Message, SnapshotChunk, SnapshotFetch};
 
@@ -80,8 +80,9 @@ struct Behind {
 #[derive(Clone, Debug, Hash)]
 pub(super) struct CatchUp {
     retry: Span,
-    /// How long to wait for a reply with data.
+    /// How long to wait for a reply with data, on a LAN.
     patience: Span,
+    round_trips: RoundTrips,
     /// The watermark that each peer has reported.
     decided: BTreeMap<NodeId, Slot>,
     /// What each connected peer has applied, and when it reported that.
@@ -106,6 +107,7 @@ impl CatchUp {
         Self {
             retry,
             patience: retry.per_mille(1000 * CONTENT_PATIENCE),
+            round_trips: RoundTrips::NONE,
             decided: BTreeMap::new(),
             applied: BTreeMap::new(),
             learning: None,
@@ -122,6 +124,10 @@ impl CatchUp {
 
     pub(super) const fn note_detour(&mut self, detour: Option<NodeId>) {
         self.detour = detour;
+    }
+
+    pub(super) fn note_round_trips(&mut self, round_trips: RoundTrips) {
+        self.round_trips = round_trips;
     }
 
     pub(super) fn note_decided(&mut self, node: NodeId, decided: Slot) {
@@ -276,7 +282,7 @@ impl CatchUp {
         fetching.part = fetching.part.max(bytes.len() as u64);
         fetching.requested = fetching.requested.max(end);
         fetching.attempts = 0;
-        fetching.ask_again_at = now.after(self.patience);
+        fetching.ask_again_at = now.after(self.round_trips.wait_for(fetching.node, self.patience));
         fetching.early.insert(offset, bytes);
         while let Some(bytes) = fetching.early.remove(&fetching.received) {
             let offset = fetching.received;
@@ -366,7 +372,7 @@ impl CatchUp {
             return;
         }
         assert!(self.learning.is_none(), "P5: log and snapshot are fetched at once");
-        fetching.ask_again_at = now.after(self.patience);
+        fetching.ask_again_at = now.after(self.round_trips.wait_for(fetching.node, self.patience));
         if fetching.requested > fetching.received {
             fetching.attempts += 1;
         }
@@ -381,7 +387,7 @@ impl CatchUp {
     }
 
     fn ask(&mut self, now: Instant, node: NodeId, learn: Learn, out: &mut Outputs) {
-        let ask_again_at = now.after(self.patience);
+        let ask_again_at = now.after(self.round_trips.wait_for(node, self.patience));
         self.learning = Some(Learning { node, from: learn.from, ask_again_at });
         out.send(node, Message::Learn(learn));
     }
@@ -406,7 +412,7 @@ impl CatchUp {
             written: received,
             part: 0,
             early: BTreeMap::new(),
-            ask_again_at: now.after(self.patience),
+            ask_again_at: now.after(self.round_trips.wait_for(node, self.patience)),
             attempts: 0,
         });
         self.fetch_more(out);

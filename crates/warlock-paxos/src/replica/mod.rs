@@ -23,7 +23,7 @@ use bytes::Bytes;
 
 pub use self::awake::Awake;
 use crate::base::limits::LEARNED_BYTES;
-use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, Slot, Timing};
+use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, RoundTrips, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
 use crate::replica::log::LogServer;
 use crate::replica::reads::Reads;
@@ -66,6 +66,7 @@ pub struct Replica {
     submissions: Submissions,
     reads: Reads,
     catch_up: CatchUp,
+    round_trips: RoundTrips,
     retired: bool,
 }
 
@@ -88,6 +89,7 @@ impl Replica {
             submissions: Submissions::new(node, incarnation, first_sequence, timing.lease()),
             reads: Reads::new(node, first_sequence, timing.heartbeat()),
             catch_up: CatchUp::new(timing.heartbeat()),
+            round_trips: RoundTrips::NONE,
             retired: false,
         }
     }
@@ -145,6 +147,7 @@ impl Replica {
                 Tell::Members { others, admitted } => self.handle_members(&others, admitted, out),
                 Tell::Chosen(pvalue) => self.handle_chosen(now, pvalue, out),
                 Tell::Mastership(mastership) => self.handle_mastership(now, mastership, out),
+                Tell::RoundTrips(round_trips) => self.note_round_trips(round_trips),
                 Tell::Heard { from, heartbeat } => self.handle_heard(now, from, &heartbeat, out),
                 other => panic!("routing brought {other:?} to the replica"),
             },
@@ -243,10 +246,29 @@ impl Replica {
         assert!(relay != Some(self.node), "{} would be its own relay", self.node);
         self.mastership = mastership;
         self.catch_up.note_detour(relay);
+        self.follow_round_trips();
         // The route to the same master may have changed, and lost what was in transit.
         self.submissions.send_again(mastership, out);
         self.submissions.flush(now, mastership, self.applied, out);
         self.reads.ask_again(now, mastership.map(|master| master.via), out);
+    }
+
+    fn note_round_trips(&mut self, round_trips: RoundTrips) {
+        self.round_trips = round_trips;
+        self.follow_round_trips();
+    }
+
+    /// Has each part wait as long as its replies need.
+    fn follow_round_trips(&mut self) {
+        let to = |node| self.round_trips.to(node).unwrap_or_default();
+        // A relay is taken to be as far from the master as this node is from any peer.
+        let to_master = self.mastership.map(|master| match master.detour() {
+            None => to(master.via),
+            Some(relay) => to(relay).plus(self.round_trips.longest()),
+        });
+        self.reads.note_round_trip(to_master.unwrap_or_default());
+        self.submissions.note_round_trip(to_master.unwrap_or_default());
+        self.catch_up.note_round_trips(self.round_trips.clone());
     }
 
     /// Handles a heartbeat, which carries its sender's log position.

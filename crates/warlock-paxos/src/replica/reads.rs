@@ -1,8 +1,8 @@
 //! Linearizable reads on a node without the lease (L3). The master names a slot, and the node reads
 //! its own state once it has applied that far.
 //!
-//! Every request has a new id, even a retry. So a late reply can never confirm a read that began
-//! after its request.
+//! Every read has a new id, so a late reply can never confirm a read that began after its request.
+//! A repeated request keeps the id, so the first reply counts however long it took.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -27,12 +27,15 @@ pub(super) struct Reads {
     next_id: u64,
     reads: BTreeMap<u64, Read>,
     retry: Span,
+    /// The round trip to the master.
+    round_trip: Span,
     awake_until: Option<Instant>,
 }
 
 impl Reads {
     pub(super) const fn new(node: NodeId, first_id: u64, retry: Span) -> Self {
-        Self { node, next_id: first_id, reads: BTreeMap::new(), retry, awake_until: None }
+        let reads = BTreeMap::new();
+        Self { node, next_id: first_id, reads, retry, round_trip: Span::ZERO, awake_until: None }
     }
 
     pub(super) fn ask(
@@ -44,13 +47,24 @@ impl Reads {
         out: &mut Outputs,
     ) {
         let read = Read { ticket, deadline, ask_again_at: None, index: None };
-        self.request(now, read, master, out);
+        let id = match mutant!(ReadIdReused) && self.reads.is_empty() {
+            false => self.next_id,
+            true => 1,
+        };
+        self.next_id = id + 1;
+        let earlier = self.reads.insert(id, read);
+        assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
+        self.request(now, id, master, out);
     }
 
-    /// Records the master's reply to the request `id`.
+    pub(super) const fn note_round_trip(&mut self, round_trip: Span) {
+        self.round_trip = round_trip;
+    }
+
+    /// Records a master's reply to the request `id`. A later reply would only name a later slot.
     pub(super) fn confirm(&mut self, id: u64, slot: Slot) {
         if let Some(read) = self.reads.get_mut(&id) {
-            read.index = Some(slot);
+            read.index.get_or_insert(slot);
             read.ask_again_at = None;
         }
     }
@@ -110,21 +124,14 @@ impl Reads {
         let ids: Vec<u64> =
             self.reads.iter().filter(|(_, read)| due(read)).map(|(&id, _)| id).collect();
         for id in ids {
-            if let Some(read) = self.reads.remove(&id) {
-                self.request(now, read, master, out);
-            }
+            self.request(now, id, master, out);
         }
     }
 
-    fn request(&mut self, now: Instant, mut read: Read, master: Option<NodeId>, out: &mut Outputs) {
-        let id = match mutant!(ReadIdReused) && self.reads.is_empty() {
-            false => self.next_id,
-            true => 1,
-        };
-        self.next_id = id + 1;
-        read.ask_again_at = master.map(|_| now.after(self.retry));
-        let earlier = self.reads.insert(id, read);
-        assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
+    fn request(&mut self, now: Instant, id: u64, master: Option<NodeId>, out: &mut Outputs) {
+        let Some(read) = self.reads.get_mut(&id) else { return };
+        let wait = self.retry.with_round_trips(1, self.round_trip);
+        read.ask_again_at = master.map(|_| now.after(wait));
         if let Some(to) = master {
             out.send(to, Message::ReadIndex(ReadIndex { asker: self.node, id }));
         }

@@ -39,6 +39,8 @@ pub(super) struct Submissions {
     bytes: usize,
     resend_at: Option<Instant>,
     resend_after: Span,
+    /// The round trip to the master.
+    round_trip: Span,
     /// How often all proposals were resent since one was last applied.
     resends: u32,
     awake_until: Option<Instant>,
@@ -63,6 +65,7 @@ impl Submissions {
             bytes: 0,
             resend_at: None,
             resend_after,
+            round_trip: Span::ZERO,
             resends: 0,
             awake_until: None,
         }
@@ -109,7 +112,7 @@ impl Submissions {
         let last = self.waiting.back().map(|last| last.sent.map(|sent| sent.ballot));
         assert!(last.is_none_or(|to| to == Some(ballot)), "Fate: proposals wait for two masters");
         if self.resend_at.is_none() && !self.waiting.is_empty() {
-            self.resend_at = Some(now.after(self.resend_after));
+            self.resend_at = Some(now.after(self.patience()));
         }
     }
 
@@ -147,7 +150,7 @@ impl Submissions {
             return None;
         }
         self.resends = 0;
-        self.resend_at = (self.waiting.len() > 1).then(|| now.after(self.resend_after));
+        self.resend_at = (self.waiting.len() > 1).then(|| now.after(self.patience()));
         self.pop().map(|submission| submission.ticket)
     }
 
@@ -168,6 +171,15 @@ impl Submissions {
             assert!(sent.is_none(), "Fate: a proposed submission is reported as not executed");
             out.notify(Notice::Failed { ticket, fate: Fate::NotExecuted });
         }
+    }
+
+    pub(super) const fn note_round_trip(&mut self, round_trip: Span) {
+        self.round_trip = round_trip;
+    }
+
+    /// How long a proposal may take. The master's own round to a quorum is shorter than a lease.
+    const fn patience(&self) -> Span {
+        self.resend_after.with_round_trips(1, self.round_trip)
     }
 
     pub(super) fn note_awake(&mut self, awake: Awake) {
@@ -200,7 +212,7 @@ impl Submissions {
             return;
         }
         self.resends = (self.resends + 1).min(RESENDS_DOUBLED);
-        let wait = self.resend_after.per_mille(1000 << self.resends);
+        let wait = self.patience().per_mille(1000 << self.resends);
         self.resend_at = (!self.waiting.is_empty()).then(|| now.after(wait));
         self.send_again(mastership, out);
     }

@@ -80,6 +80,10 @@ impl fmt::Display for Notice {
                 held.iter().try_for_each(|(node, slot)| write!(f, " {node} {slot}"))
             }
             Self::Clocks { log, .. } => write!(f, "log clock {log}"),
+            Self::RoundTrips(round_trips) => {
+                f.write_str("round trips")?;
+                round_trips.iter().try_for_each(|(node, it)| write!(f, " {node} {}ms", it.millis()))
+            }
             Self::SnapshotWanted => f.write_str("wants a snapshot to be taken"),
             Self::ReadLog { to, from } => write!(f, "reads its log from {from} for {to}"),
             Self::ReadSnapshot { to, slot, offset } => {

@@ -11,7 +11,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, Slot};
+use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, RoundTrips, Slot};
 use crate::membership::{Membership, MembershipRecord, Verdict};
 use crate::role::{Commander, Scout};
 use crate::wire::{Batch, Decision, Heartbeat, Memory, Message, PValue, ReadIndex, Record, Remind};
@@ -195,6 +195,8 @@ pub enum Tell {
     },
     /// To the replica: the master has changed; `None` if no master can take its proposals.
     Mastership(Option<Mastership>),
+    /// To the replica: the round trips to the peers have changed.
+    RoundTrips(RoundTrips),
     /// To the leader: the replica has applied more of the log.
     Applied {
         /// Every slot below is applied.
@@ -299,6 +301,8 @@ pub enum Notice {
         /// When they were read.
         at: Instant,
     },
+    /// The round trips to the peers have changed.
+    RoundTrips(RoundTrips),
     /// A peer is missing slots that this node no longer has. The host should take a snapshot.
     SnapshotWanted,
     /// The host must read as many decided batches from its log on disk as fit into one `Learned`,

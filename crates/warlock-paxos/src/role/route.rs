@@ -89,6 +89,7 @@ pub const fn addressee(tell: &Tell) -> RoleName {
         | Tell::Chosen(_)
         | Tell::Vouched { .. }
         | Tell::Ahead { .. }
+        | Tell::RoundTrips(_)
         | Tell::Mastership(_) => RoleName::Replica,
         Tell::Applied { .. }
         | Tell::Restored

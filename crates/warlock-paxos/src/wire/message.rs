@@ -404,7 +404,7 @@ pub struct Learned {
 pub struct ReadIndex {
     /// The node that wants to read. A relay may forward the request.
     pub asker: NodeId,
-    /// A unique id. Even a retry has a new one.
+    /// Identifies the read. A repeated request has the same id.
     pub id: u64,
 }
 

@@ -48,6 +48,7 @@ impl Collector for NodeCollector {
         let Some((shared, status)) = node else { return Ok(()) };
         cluster(out, &status)?;
         placement(out, &status)?;
+        round_trips(out, &status)?;
         let own = status.nodes.iter().find(|node| node.id == status.local);
         own.map_or(Ok(()), |own| member(out, own))?;
         consensus(out, shared)?;
@@ -121,6 +122,18 @@ fn placement(out: &mut Output<'_>, status: &Status) -> fmt::Result {
     let help = "1 if this node should hold a read lease, and does or is the master";
     out.gauge("read_lease", help, own.read_lease)?;
     out.gauge("priority", "The priority of this node for becoming the master", own.priority)
+}
+
+fn round_trips(out: &mut Output<'_>, status: &Status) -> fmt::Result {
+    let help = "Round trip to another member, in whole milliseconds. Absent while it is down";
+    let mut family =
+        out.0.encode_descriptor("member_round_trip_seconds", help, None, MetricType::Gauge)?;
+    for node in &status.nodes {
+        let Some(round_trip) = node.round_trip_ms.map(Duration::from_millis) else { continue };
+        let labels = [("member", node.id.to_string())];
+        ConstGauge::new(round_trip.as_secs_f64()).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
 }
 
 fn member(out: &mut Output<'_>, own: &NodeStatus) -> fmt::Result {

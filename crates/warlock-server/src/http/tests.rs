@@ -33,6 +33,7 @@ fn status() -> Status {
         lag: 0,
         lease_ms_left,
         clock_ahead_ms: None,
+        round_trip_ms: None,
         snapshot: None,
         trouble: None,
         disk_full: false,
@@ -394,6 +395,7 @@ fn metrics_reference_is_current() {
     let mut status = status();
     let own = &mut status.nodes[0];
     (own.lease_ms_left, own.clock_ahead_ms) = (Some(1), Some(1));
+    own.round_trip_ms = Some(1);
     own.snapshot =
         Some(SnapshotProgress { slot: 1, bytes: 1, total: 2, stage: SnapshotStage::Receiving });
     own.trouble = Some(Trouble { reason: "why".into(), is_refused: false, lasts_ms: None });

@@ -244,6 +244,7 @@ impl Host {
             | Notice::InstallSnapshot { .. }
             | Notice::Confirmed(_)
             | Notice::Fault { .. }
+            | Notice::RoundTrips(_)
             | Notice::HandedOver
             | Notice::ChangeAnswered { .. }
             | Notice::Retired

@@ -179,6 +179,7 @@ pub(super) fn node_status(id: u16) -> NodeStatus {
         lag: 0,
         lease_ms_left: None,
         clock_ahead_ms: None,
+        round_trip_ms: None,
         snapshot: None,
         disk_full: false,
         memory_full: false,

@@ -164,6 +164,7 @@ impl Overview {
                     applied: applied.position() - 1,
                     lag,
                     clock_ahead_ms: member.clock.ahead_ms(),
+                    round_trip_ms: self.round_trip(now, node).map(Span::millis),
                     lease_ms_left: lease_end.map(|end| end.since(now).millis()),
                     snapshot: None,
                     disk_full: member.shortage == Some(Shortage::Disk),

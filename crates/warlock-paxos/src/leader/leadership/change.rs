@@ -72,7 +72,7 @@ impl Leadership {
         if next.is_quorum(counts) {
             return Ok(next);
         }
-        if now < self.adopted_at.after(cx.timing.lease()) {
+        if now < self.adopted_at.after(cx.with_distance(now, cx.timing.lease(), 1)) {
             // A new master may not have heard from every node yet.
             return Err(Refusal::NotSettled);
         }
@@ -158,7 +158,7 @@ mod tests {
         let mut leader = Leader::new(ballot.node, membership, Timing::DEFAULT, state, now);
         let cx = &mut leader.context;
         cx.detector.note_round(1, now);
-        cx.detector.note_ack(observer, 1);
+        cx.detector.note_ack(now, observer, 1);
         let adopted = Adopted {
             ballot,
             decided: Slot::new(12),

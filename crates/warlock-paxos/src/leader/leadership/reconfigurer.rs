@@ -55,7 +55,8 @@ impl Reconfigurer {
         let is_alone = self.proposal.is_none() || mutant!(TwoChangesInFlight);
         assert!(is_alone, "M1: {next} beside another change");
         out.log(Event::Changing(next.clone()));
-        let (accepts, retry_at) = (Tally::default(), now.after(cx.timing.retry()));
+        let (accepts, retry_at) =
+            (Tally::default(), now.after(cx.with_distance(now, cx.timing.retry(), 1)));
         self.inherited = None;
         self.proposal
             .insert(ViewProposal { next, ticket, accepts, retry_at, is_decided: false })

@@ -33,7 +33,7 @@ impl Leadership {
             transfer.is_requested = true;
             return None;
         }
-        let deadline = now.after(cx.timing.heartbeat());
+        let deadline = drain_deadline(cx, now);
         self.stop_serving(Transfer { deadline, to, is_retiring: false, is_requested: true }, out);
         self.advance_transfer(cx, now, out)
     }
@@ -49,14 +49,14 @@ impl Leadership {
         out: &mut Outputs,
     ) -> Option<StepDown> {
         out.log(Event::GivingWay { node, priority });
-        let (deadline, to) = (now.after(cx.timing.heartbeat()), Some(node));
+        let (deadline, to) = (drain_deadline(cx, now), Some(node));
         self.stop_serving(Transfer { deadline, to, is_retiring: false, is_requested: false }, out);
         self.advance_transfer(cx, now, out)
     }
 
     /// Begins the transfer of a master that is not part of the next membership (M5).
     pub(super) fn begin_retiring(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
-        let (deadline, to) = (now.after(cx.timing.heartbeat()), None);
+        let (deadline, to) = (drain_deadline(cx, now), None);
         self.stop_serving(Transfer { deadline, to, is_retiring: true, is_requested: false }, out);
         if self.window.is_empty() {
             self.retire(cx, now, out);
@@ -120,7 +120,7 @@ impl Leadership {
     fn retire(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
         let transfer =
             self.transfer.as_mut().expect("L5: a master stops serving before it retires");
-        transfer.deadline = now.after(cx.timing.lease());
+        transfer.deadline = now.after(cx.with_distance(now, cx.timing.lease(), 1));
         self.lease.give_up();
         self.announce_decision(cx, out);
         self.release_lease(cx, out);
@@ -147,4 +147,9 @@ impl Leadership {
         };
         named.or_else(|| fit.max_by_key(rank)).filter(|&node| node != cx.node)
     }
+}
+
+/// Until when a leaving master waits for its slots in flight.
+fn drain_deadline(cx: &Context, now: Instant) -> Instant {
+    now.after(cx.with_distance(now, cx.timing.heartbeat(), 1))
 }

@@ -472,7 +472,10 @@ impl Scene {
                 receiving.extend_from_slice(bytes);
             }
             Notice::InstallSnapshot { slot } => self.install(id, slot),
-            Notice::Held(_) | Notice::Clocks { .. } | Notice::Log(Event::ClockStarted { .. }) => {}
+            Notice::Held(_)
+            | Notice::RoundTrips(_)
+            | Notice::Clocks { .. }
+            | Notice::Log(Event::ClockStarted { .. }) => {}
             Notice::SnapshotWanted => {
                 self.say(&format!("{id} {notice}"));
                 self.snapshot(id);

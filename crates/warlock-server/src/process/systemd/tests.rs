@@ -33,6 +33,7 @@ impl Node {
             lag: 0,
             lease_ms_left: None,
             clock_ahead_ms: None,
+            round_trip_ms: None,
             snapshot: None,
             trouble: None,
             disk_full: false,

@@ -326,6 +326,7 @@ fn status(master: Option<u16>) -> Status {
         lag: 0,
         lease_ms_left: (Some(id) == master).then_some(400),
         clock_ahead_ms: None,
+        round_trip_ms: None,
         snapshot: None,
         trouble: None,
         disk_full: false,

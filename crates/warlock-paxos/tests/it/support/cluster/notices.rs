@@ -85,6 +85,7 @@ impl Cluster {
             Notice::Log(warlock_paxos::Event::Changing(next)) => self.check_newcomers(index, &next),
             Notice::Master(_)
             | Notice::Confirmed(_)
+            | Notice::RoundTrips(_)
             | Notice::Fault { .. }
             | Notice::Clocks { .. }
             | Notice::Log(_) => {}
