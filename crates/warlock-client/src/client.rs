@@ -1,14 +1,17 @@
 //! The client: picks a node, calls, and moves on to another node when that is safe.
 
+mod repeat;
+
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_resp::Value;
 
-use crate::clock;
+pub(crate) use self::repeat::Repeated;
 use crate::command::Command;
 use crate::connection::Expected;
 use crate::error::Error;
@@ -52,18 +55,19 @@ pub struct Client {
 struct Shared {
     dialer: Arc<Dialer>,
     place: Mutex<Place>,
-    /// How long [`Client::repeat`] waits for one node.
+    /// How long [`Client::repeat`] waits for one node before it asks another as well.
     patience: Duration,
+    /// Milliseconds that it waits at least, because replies are known to take so long.
+    usual_ms: AtomicU64,
     lanes: Lanes,
 }
 
-/// What came of a command that was repeated until it had an answer.
-pub(crate) struct Repeated {
-    pub(crate) result: Result<Value, Error>,
-    /// A moment before the last attempt was sent, by `clock::now`.
-    pub(crate) sent: Duration,
-    /// Whether an earlier attempt may have been executed.
-    pub(crate) was_unknown: bool,
+/// The ends of a call.
+#[derive(Clone, Copy)]
+struct Deadlines {
+    /// Nothing is sent after this.
+    sending: Instant,
+    reply: Instant,
 }
 
 impl Client {
@@ -163,10 +167,10 @@ impl Client {
 
     /// How to reach this cluster at the addresses of `options`, and at no others.
     fn derive(&self, options: Options, node: Option<u64>) -> Dialer {
-        let Dialer { route, expected, .. } = self.dialer();
+        let Dialer { route, expected, round_trip_ms, .. } = self.dialer();
         let route = route.and_then(|own| Route::new(&options, own.login));
         let expected = Expected { node, ..expected };
-        Dialer { options, route, expected, members: None, subscription: None }
+        Dialer { options, route, expected, members: None, subscription: None, round_trip_ms }
     }
 
     fn dialer(&self) -> Dialer {
@@ -174,8 +178,9 @@ impl Client {
     }
 
     fn of_route(options: Options, route: Result<Route, &'static str>) -> Self {
-        let expected = Expected::default();
-        Self::of_dialer(Dialer { options, route, expected, members: None, subscription: None })
+        let (expected, round_trip_ms) = (Expected::default(), Arc::default());
+        let (members, subscription) = (None, None);
+        Self::of_dialer(Dialer { options, route, expected, members, subscription, round_trip_ms })
     }
 
     fn of_dialer(dialer: Dialer) -> Self {
@@ -186,11 +191,12 @@ impl Client {
     fn of_parts(dialer: Dialer, place: Place, patience: Duration) -> Self {
         assert!(!dialer.options.addresses.is_empty(), "a client needs the address of a node");
         let (dialer, place) = (Arc::new(dialer), Mutex::new(place));
-        Self { shared: Arc::new(Shared { dialer, place, patience, lanes: Lanes::new() }) }
+        let (usual_ms, lanes) = (AtomicU64::new(0), Lanes::new());
+        Self { shared: Arc::new(Shared { dialer, place, patience, usual_ms, lanes }) }
     }
 
     /// A client of the same nodes with a connection of its own, which listens on `channel` and
-    /// leaves a node that has not answered within `patience`.
+    /// also asks another node if one has not answered within `patience`.
     pub(crate) fn listening(
         &self,
         channel: &[u8],
@@ -232,8 +238,40 @@ impl Client {
     /// As for [`call`](Self::call).
     pub async fn identify(&self) -> Result<Option<Identity>, Error> {
         let (hello, timeout) = ([Command::new("HELLO").arg("3")], self.options().call_timeout);
-        self.execute(&hello, timeout).await.into_iter().try_for_each(|reply| reply.map(drop))?;
+        self.execute(&hello, Deadlines::after(timeout))
+            .await
+            .into_iter()
+            .try_for_each(|reply| reply.map(drop))?;
         Ok(self.shared.dialer.expected.home.identity())
+    }
+
+    /// For Warlock's own programs. Connects within the call timeout, but gives up after `patience`
+    /// unless a node may still answer.
+    ///
+    /// # Errors
+    /// As for [`call`](Self::call).
+    #[doc(hidden)]
+    pub async fn reach(&self, patience: Duration) -> Result<(), Error> {
+        let (began, options) = (Instant::now(), self.options());
+        let deadline = began + options.call_timeout;
+        let mut wait = options.backoff_min;
+        loop {
+            let Err(error) = self.seat(deadline, None).await else { return Ok(()) };
+            let is_hopeless = began.elapsed() >= patience && !self.is_connecting();
+            if !error.is_worth_repeating() || is_hopeless || Instant::now() + wait >= deadline {
+                return Err(error);
+            }
+            sleep(wait).await;
+            wait = (wait * 2).min(options.backoff_max);
+        }
+    }
+
+    /// For Warlock's own programs. The longest time that a node has taken to greet this client, or
+    /// one that was made from the same.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn round_trip(&self) -> Duration {
+        Duration::from_millis(self.shared.dialer.round_trip_ms.load(Ordering::Relaxed))
     }
 
     /// The options this client was made with.
@@ -289,17 +327,16 @@ impl Client {
             let reason = "the command changes a connection that other callers share";
             return all(commands, &Error::Usage(reason));
         }
-        self.execute(commands, timeout).await
+        self.execute(commands, Deadlines::after(timeout)).await
     }
 
-    /// Tries until a command was executed or may have been, or `timeout` has passed.
-    async fn execute(&self, commands: &[Command], timeout: Duration) -> Vec<Result<Value, Error>> {
-        let deadline = Instant::now() + timeout;
+    /// Tries until a command was executed or may have been, or the time for sending has passed.
+    async fn execute(&self, commands: &[Command], ends: Deadlines) -> Vec<Result<Value, Error>> {
         let mut wait = self.options().backoff_min;
         let mut earlier = None;
         loop {
             let began = Instant::now();
-            let results = self.attempt(commands, deadline, earlier).await;
+            let results = self.attempt(commands, ends, earlier).await;
             let repeat = |result: &Result<Value, Error>| {
                 result.as_ref().is_err_and(Error::is_worth_repeating)
             };
@@ -308,92 +345,41 @@ impl Client {
             }
             let pause = with_jitter(wait);
             // An attempt that the deadline cuts short would make a clear answer an unknown one.
-            if Instant::now() + pause + began.elapsed() >= deadline {
+            let needed = if self.is_connecting() { Duration::ZERO } else { began.elapsed() };
+            if Instant::now() + pause + needed >= ends.sending {
                 return results;
             }
             sleep(pause).await;
             wait = (wait * 2).min(self.options().backoff_max);
-            earlier = Some(results);
+            earlier = results.into_iter().find_map(Result::err);
         }
     }
 
-    /// Executes a command that does no harm twice, on one node after the other, until one answers
-    /// or the call timeout has passed.
-    pub(crate) async fn repeat(&self, command: &Command) -> Repeated {
-        self.repeat_until(command, Instant::now() + self.options().call_timeout).await
-    }
-
-    pub(crate) async fn repeat_until(&self, command: &Command, deadline: Instant) -> Repeated {
-        let attempt = |timeout| self.call_within(command, timeout);
-        self.repeat_with(attempt, deadline).await
-    }
-
-    /// Repeats commands that change nothing until all are answered, and returns their replies. They
-    /// may block for `wait`.
-    pub(crate) async fn read(
-        &self,
-        commands: &[Command],
-        wait: Duration,
-    ) -> Result<Vec<Value>, Error> {
-        let attempt = |timeout| async move {
-            let results = self.pipeline_within(commands, timeout + wait).await;
-            results.into_iter().collect::<Result<_, _>>().map(Value::Array)
-        };
-        let deadline = Instant::now() + self.options().call_timeout + wait;
-        Vec::from_value(self.repeat_with(attempt, deadline).await.result?)
-    }
-
-    async fn repeat_with<F: Future<Output = Result<Value, Error>>>(
-        &self,
-        attempt: impl Fn(Duration) -> F,
-        deadline: Instant,
-    ) -> Repeated {
-        let (options, patience) = (self.options(), self.shared.patience);
-        let mut was_unknown = false;
-        loop {
-            let sent = clock::now();
-            let left = deadline.saturating_duration_since(Instant::now());
-            let error = match attempt(left.min(patience)).await {
-                Err(error) if error.is_passing() => error,
-                // The denial says nothing about the attempt before it.
-                Err(error) if was_unknown && error.is_denied() => {
-                    return Repeated {
-                        result: Err(Error::Unknown(error.to_string())),
-                        sent,
-                        was_unknown,
-                    };
-                }
-                result => return Repeated { result, sent, was_unknown },
-            };
-            let is_hidden = was_unknown && !error.is_unknown();
-            was_unknown |= error.is_unknown();
-            // An attempt with hardly any time would only give up a good connection.
-            if error.is_tls() || Instant::now() + options.backoff_min + patience / 4 >= deadline {
-                let error = if is_hidden { Error::Unknown(error.to_string()) } else { error };
-                return Repeated { result: Err(error), sent, was_unknown };
-            }
-            sleep(with_jitter(options.backoff_min)).await;
-        }
-    }
-
-    /// One attempt on one node. When the deadline passes before there is a connection, what an
+    /// The present connection, or a new one. When the deadline passes before there is one, what an
     /// `earlier` attempt was told says more than that.
+    async fn seat(&self, deadline: Instant, earlier: Option<Error>) -> Result<Seat, Error> {
+        let Shared { dialer, place, .. } = &*self.shared;
+        let seat = timeout_at(deadline, async { place.lock().await.connect(dialer).await }).await;
+        let unconnected = || dialer.unconnected(place.try_lock().ok().as_deref());
+        seat.unwrap_or_else(|_| Err(earlier.unwrap_or_else(unconnected)))
+    }
+
+    fn is_connecting(&self) -> bool {
+        self.shared.place.try_lock().is_ok_and(|place| place.is_connecting())
+    }
+
+    /// One attempt on one node.
     async fn attempt(
         &self,
         commands: &[Command],
-        deadline: Instant,
-        earlier: Option<Vec<Result<Value, Error>>>,
+        ends: Deadlines,
+        earlier: Option<Error>,
     ) -> Vec<Result<Value, Error>> {
-        let Shared { dialer, place, .. } = &*self.shared;
-        let seat = async { place.lock().await.connect(dialer).await };
-        let Seat { link, admission, .. } = match timeout_at(deadline, seat).await {
-            Ok(Ok(seat)) => seat,
-            Ok(Err(error)) => return all(commands, &error),
-            Err(_) => {
-                let unconnected = dialer.unconnected(place.try_lock().ok().as_deref());
-                return earlier.unwrap_or_else(|| all(commands, &unconnected));
-            }
+        let Seat { link, admission, .. } = match self.seat(ends.sending, earlier).await {
+            Ok(seat) => seat,
+            Err(error) => return all(commands, &error),
         };
+        let (place, deadline) = (&self.shared.place, ends.reply);
         let results = link.exchange(commands, deadline).await;
         let bad_sign = |error: &Error| error.is_worth_repeating() || error.is_unknown();
         if results.iter().any(|result| result.as_ref().is_err_and(bad_sign)) {
@@ -405,6 +391,13 @@ impl Client {
             let _for_the_next_connection = self.shared.dialer.expected.home.admit(identity, None);
         }
         results
+    }
+}
+
+impl Deadlines {
+    fn after(timeout: Duration) -> Self {
+        let end = Instant::now() + timeout;
+        Self { sending: end, reply: end }
     }
 }
 

@@ -1,12 +1,14 @@
 //! A connection from nothing to the first command.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
@@ -20,6 +22,9 @@ use crate::options::Options;
 
 /// After many failed logins from an address, a node delays its verdicts by up to a second.
 const LOGIN_DELAY_MAX: Duration = Duration::from_millis(1500);
+
+/// How long a step of connecting goes on after it is overdue, while other nodes are tried.
+const OVERDUE_MAX: Duration = Duration::from_secs(15);
 
 /// A socket, with or without TLS.
 pub(crate) trait Transport: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -35,6 +40,8 @@ pub(crate) struct Connection {
     pub(crate) input: BytesMut,
     /// Whether the channel was asked for, and the user may listen to it.
     pub(crate) is_subscribed: bool,
+    /// How long the node took to answer the greeting.
+    pub(crate) round_trip: Duration,
 }
 
 /// Who may answer at an address.
@@ -45,43 +52,74 @@ pub(crate) struct Expected {
     pub(crate) node: Option<u64>,
 }
 
+/// Reports once that connecting takes longer than the connect timeout, with the likely reason.
+pub(crate) struct Alarm(Option<oneshot::Sender<String>>);
+
+impl Alarm {
+    pub(crate) fn new() -> (Self, oneshot::Receiver<String>) {
+        let (sender, receiver) = oneshot::channel();
+        (Self(Some(sender)), receiver)
+    }
+
+    /// Runs a step, also beyond the time when it is `due`: the node may only be far away.
+    async fn watch<T>(
+        &mut self,
+        due: Instant,
+        step: impl Future<Output = T>,
+        reason: &str,
+    ) -> Result<T, String> {
+        let mut step = pin!(step);
+        if let Ok(done) = timeout_at(due, &mut step).await {
+            return Ok(done);
+        }
+        if let Some(sender) = self.0.take() {
+            let _nobody_waits = sender.send(reason.to_owned());
+        }
+        timeout_at(due + OVERDUE_MAX, step).await.map_err(|_| reason.to_owned())
+    }
+}
+
 impl Connection {
-    /// Connects to one node within the connect timeout, and logs in. The error is the reason of a
-    /// `ConnectFailure`. With a `channel`, it is subscribed to that if the user may.
+    /// Connects to one node, and logs in. The error is the reason of a `ConnectFailure`. With a
+    /// `channel`, it is subscribed to that if the user may.
     pub(crate) async fn open(
         node: &str,
         (options, login): (&Options, &Login),
         expected: &Expected,
         channel: Option<&[u8]>,
+        mut alarm: Alarm,
     ) -> Result<(Self, Admission), String> {
         let patience = options.connect_timeout;
-        let deadline = Instant::now() + patience;
-        let silence = |_| format!("no answer within {patience:?}");
-        let socket = timeout_at(deadline, dial(node)).await.map_err(silence)?;
+        let due = Instant::now() + patience;
+        let silence = format!("no answer within {patience:?}");
+        let socket = alarm.watch(due, dial(node), &silence).await?;
         let socket = socket.map_err(|error| error.to_string())?;
         let stream: Box<dyn Transport> = match login.tls_for(node) {
             Some(tls) => {
-                let stream =
-                    timeout_at(deadline, tls.connect(node, socket)).await.map_err(|_| {
-                        format!("no TLS handshake within {patience:?}: it hangs, or has no TLS")
-                    })?;
+                let hangs =
+                    format!("no TLS handshake within {patience:?}: it hangs, or has no TLS");
+                let stream = alarm.watch(due, tls.connect(node, socket), &hangs).await?;
                 Box::new(stream.map_err(|error| Tls::reason(&error))?)
             }
             None => socket,
         };
         let (parser, input) = (ReplyParser::new(options.reply_limits), BytesMut::new());
-        let is_tls = login.tls_for(node).is_some();
-        let mut connection = Self { stream, is_tls, parser, input, is_subscribed: false };
+        let (is_tls, began) = (login.tls_for(node).is_some(), Instant::now());
+        let round_trip = Duration::ZERO;
+        let mut connection =
+            Self { stream, is_tls, parser, input, is_subscribed: false, round_trip };
         let delay = if login.auth().is_some() { LOGIN_DELAY_MAX } else { Duration::ZERO };
-        let greeted = timeout_at(deadline + delay, connection.greet(options, login)).await;
-        let admission = expected.home.admit(&greeted.map_err(silence)??, expected.node)?;
+        let greeted =
+            alarm.watch(due + delay, connection.greet(options, login), &silence).await??;
+        connection.round_trip = began.elapsed();
+        let admission = expected.home.admit(&greeted, expected.node)?;
         if let Some(channel) = channel {
             // A subscription is an entry of the log, so it needs a majority.
-            let deadline = if delay.is_zero() { deadline } else { Instant::now() + patience };
-            let subscribed = timeout_at(deadline, connection.subscribe(channel)).await;
-            connection.is_subscribed = subscribed.map_err(|_| {
-                format!("{NO_MAJORITY} it runs, but reaches no majority within {patience:?}")
-            })??;
+            let due = if delay.is_zero() { due } else { Instant::now() + patience };
+            let alone =
+                format!("{NO_MAJORITY} it runs, but reaches no majority within {patience:?}");
+            let subscribed = alarm.watch(due, connection.subscribe(channel), &alone).await??;
+            connection.is_subscribed = subscribed;
         }
         Ok((connection, admission))
     }

@@ -22,8 +22,9 @@ pub struct Options {
     pub name: Option<String>,
     /// Database that every command works on, from 0 to 15, unless an address names another.
     pub database: u8,
-    /// Longest wait for one node to accept the connection and to answer the greeting. A login
-    /// gets 1.5 seconds more, because nodes delay it after many wrong passwords.
+    /// How long one node has to accept the connection and to answer the greeting, before the next
+    /// one is tried as well. The first to answer is used. A login gets 1.5 seconds more, because
+    /// nodes delay it after many wrong passwords.
     pub connect_timeout: Duration,
     /// Deadline of a call, including retries, unless the call has its own.
     pub call_timeout: Duration,

@@ -1,16 +1,18 @@
 //! The node that a client uses, and the search for the next one.
 //!
-//! The given addresses are tried one after the other. An address that a node has named may lead
-//! nowhere from here, so it is tried in the background and delays the others only briefly.
+//! The given addresses are tried one after the other. An attempt that is overdue goes on in the
+//! background, because its node may only be far away. An address that a node has named may lead
+//! nowhere from here, so it delays the others only briefly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::connection::{Connection, Expected};
+use crate::connection::{Alarm, Connection, Expected};
 use crate::error::{ConnectFailure, Error, is_denial};
 use crate::identity::Admission;
 use crate::link::{Link, Listener};
@@ -33,6 +35,8 @@ pub(crate) struct Dialer {
     pub(crate) members: Option<Arc<Members>>,
     /// The channel that each connection subscribes to, and its listener.
     pub(crate) subscription: Option<(Vec<u8>, Arc<dyn Listener>)>,
+    /// Milliseconds of the slowest greeting, for all clients that were made from one.
+    pub(crate) round_trip_ms: Arc<AtomicU64>,
 }
 
 /// The given addresses, and how to log in.
@@ -53,7 +57,7 @@ pub(crate) struct Place {
     next: usize,
     /// Number of connections tried so far.
     attempts: u64,
-    /// The attempts on learned addresses. They outlast a round through the nodes.
+    /// At most one attempt for each address that outlasts a round through the nodes.
     trials: JoinSet<Attempt>,
     on_trial: BTreeSet<String>,
 }
@@ -109,13 +113,22 @@ impl Dialer {
         }
     }
 
-    async fn open(self: Arc<Self>, login: Login, target: (usize, String), serial: u64) -> Attempt {
+    async fn open(
+        self: Arc<Self>,
+        login: Login,
+        target: (usize, String),
+        serial: u64,
+        alarm: Alarm,
+    ) -> Attempt {
         let (index, address) = target;
         let (channel, listener) = self.subscription.clone().unzip();
         let way = (&self.options, &login);
-        let opened = Connection::open(&address, way, &self.expected, channel.as_deref()).await;
+        let opened =
+            Connection::open(&address, way, &self.expected, channel.as_deref(), alarm).await;
         let result = match opened {
             Ok((connection, admission)) => {
+                let took = u64::try_from(connection.round_trip.as_millis()).unwrap_or(u64::MAX);
+                self.round_trip_ms.fetch_max(took, Ordering::Relaxed);
                 let members = self.members.as_ref().filter(|_| admission.node().is_some());
                 let survey = members.and_then(|members| members.survey(&address, &login));
                 let link = Link::spawn(connection, serial, listener, survey);
@@ -146,18 +159,27 @@ impl Place {
             // A caller whose deadline passes here leaves the next node to the next caller.
             self.next = (index + 1) % count;
             self.attempts += 1;
-            let target = (index, nodes[index].clone());
-            let open = Arc::clone(dialer).open(route.login.clone(), target, self.attempts);
+            let (address, (alarm, overdue)) = (&nodes[index], Alarm::new());
+            let (login, target) = (route.login.clone(), (index, address.clone()));
+            let open = Arc::clone(dialer).open(login, target, self.attempts, alarm);
+            // An earlier trial may hang although the node is back, so a brief one runs beside it.
+            let brief = match self.on_trial.insert(address.clone()) {
+                true => {
+                    self.trials.spawn(open);
+                    None
+                }
+                false => Some(open),
+            };
             let found = if index < route.nodes.len() {
                 tokio::select! {
-                    attempt = open => self.take(attempt),
-                    Some(seat) = self.await_trials() => Some(seat),
+                    biased;
+                    found = self.await_attempt(address, brief) => found,
+                    Ok(reason) = overdue => {
+                        self.take((index, Err(ConnectFailure { address: address.clone(), reason })))
+                    }
                 }
             } else {
-                if self.on_trial.insert(nodes[index].clone()) {
-                    self.trials.spawn(open);
-                }
-                timeout(HEAD_START, self.await_trials()).await.ok().flatten()
+                timeout(HEAD_START, self.await_trials(None)).await.ok().flatten()
             };
             if let Some(seat) = found {
                 return Ok(seat);
@@ -174,15 +196,51 @@ impl Place {
         }
     }
 
-    /// The first trial that succeeds; `None` when all have failed. Safe to cancel.
-    async fn await_trials(&mut self) -> Option<Seat> {
+    /// Leaves the connection with this serial for the node of `other`, which has answered instead.
+    pub(crate) fn follow(&mut self, serial: u64, other: &Self) {
+        if self.seat.take_if(|seat| seat.link.serial == serial).is_some() {
+            self.next = other.next;
+        }
+    }
+
+    /// A place without a connection, which tries the node of this one last.
+    pub(crate) fn after(&self) -> Self {
+        Self { next: self.next + 1, ..Self::default() }
+    }
+
+    /// Whether a node has neither answered nor failed yet.
+    pub(crate) fn is_connecting(&self) -> bool {
+        !self.on_trial.is_empty()
+    }
+
+    /// The first seat that any attempt finds; `None` once the `brief` one has failed, or else the
+    /// trial of `address`.
+    async fn await_attempt(
+        &mut self,
+        address: &str,
+        brief: Option<impl Future<Output = Attempt>>,
+    ) -> Option<Seat> {
+        let Some(brief) = brief else { return self.await_trials(Some(address)).await };
+        tokio::select! {
+            biased;
+            Some(seat) = self.await_trials(None) => Some(seat),
+            attempt = brief => self.take(attempt),
+        }
+    }
+
+    /// The first trial that succeeds; `None` when all have failed, or that of the address `own`.
+    /// Safe to cancel.
+    async fn await_trials(&mut self, own: Option<&str>) -> Option<Seat> {
         loop {
             let Ok((index, result)) = self.trials.join_next().await? else { continue };
             let address = result.as_ref().map_or_else(|it| &*it.address, |it| &*it.address);
             self.on_trial.remove(address);
-            let is_over = result.as_ref().is_ok_and(|seat| seat.link.is_closed());
-            if !is_over && let Some(seat) = self.take((index, result)) {
-                return Some(seat);
+            let is_own = own == Some(address);
+            // A trial may have waited long for a caller.
+            let is_over = !is_own && result.as_ref().is_ok_and(|seat| seat.link.is_closed());
+            let seat = if is_over { None } else { self.take((index, result)) };
+            if seat.is_some() || is_own {
+                return seat;
             }
         }
     }

@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use crate::client::Client;
-use crate::clock::usable;
+use crate::clock::{self, usable};
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::inspect::{SessionId, SessionInfo, Token};
@@ -21,7 +21,7 @@ use crate::reply::FromValue;
 /// A session is renewed after one part in this many of its TTL.
 const RENEWAL_PARTS: u32 = 3;
 
-/// A node gets one part in this many of the TTL to answer, so that a renewal can try five.
+/// Another node is asked after one part in this many of the TTL, so that a renewal can try five.
 const PATIENCE_PARTS: u32 = 8;
 
 /// How often a session that may not subscribe asks what has become of its locks.
@@ -61,8 +61,8 @@ impl Client {
     /// Opens a session that lasts for `ttl` after each renewal, in whole milliseconds.
     ///
     /// The TTL is how long others wait for the locks of a process that has died. The session
-    /// survives an outage of half the TTL, and nodes must reply within an eighth of it. Ten seconds
-    /// suit most uses.
+    /// survives an outage of half the TTL. A node that has not replied within an eighth of it is
+    /// left if another one replies first. Ten seconds suit most uses.
     ///
     /// # Errors
     /// As for [`call`](Self::call); [`Error::Usage`] for a TTL beyond the [limits](crate::limits).
@@ -170,11 +170,18 @@ impl Core {
     async fn renew(&self) {
         let renew = self.command("SESSION.RENEW");
         let due = usable(self.ttl) - self.ttl / RENEWAL_PARTS;
+        let mut took_before = Duration::ZERO;
         loop {
             self.ledger.ending(due).await;
             let renewed = self.own.repeat(&renew).await;
             match renewed.result.map_err(|error| self.judge(error)) {
-                Ok(_) => self.ledger.prolong(renewed.sent + usable(self.ttl)),
+                Ok(_) => {
+                    self.ledger.prolong(renewed.sent + usable(self.ttl));
+                    // One slow renewal is a failover. Two in a row are distance.
+                    let took = clock::now().saturating_sub(renewed.sent);
+                    self.own.note_usual((took.min(took_before) * 2).min(self.ttl / RENEWAL_PARTS));
+                    took_before = took;
+                }
                 Err(error) => sleep(self.pause(&error)).await,
             }
         }

@@ -4,25 +4,36 @@
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
 use warlock_client::internal::Login;
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
+use super::survey::try_once;
 use crate::output::failure::Failure;
 
-/// Asks all listed nodes at once, and fails if two belong to different clusters. A node that does
-/// not respond within the connect timeout, or a quarter of the call timeout, is left out.
+/// The longest wait for the first answer.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
+
+/// Asks all listed nodes at once, and fails if two belong to different clusters. A node is left out
+/// if it takes longer than the connect timeout, and twice as long as the first that responds.
 pub(crate) async fn require_one_cluster(options: &Options, login: &Login) -> Result<(), Failure> {
     if options.addresses.len() < 2 {
         return Ok(());
     }
-    let patience = options.connect_timeout.min(options.call_timeout / 4);
+    let (began, patience) = (Instant::now(), ANSWER_MAX.min(options.call_timeout / 4));
     let mut answers = JoinSet::new();
     for (index, address) in options.addresses.iter().enumerate() {
-        let client = Client::with_login(single_try(address, options, patience), login.clone());
+        let options = try_once(address.clone(), options, patience);
+        let client = Client::with_login(options, login.clone());
         answers.spawn(async move { Some((index, client.identify().await.ok()??)) });
     }
-    let mut found = Vec::from_iter(answers.join_all().await.into_iter().flatten());
+    let (mut found, mut end) = (Vec::new(), began + patience);
+    while let Ok(Some(answer)) = timeout_at(end, answers.join_next()).await {
+        let Ok(Some(answer)) = answer else { continue };
+        found.push(answer);
+        end = end.min(began + options.connect_timeout.max(2 * began.elapsed()));
+    }
     found.sort_by_key(|(index, _)| *index);
     let Some(((first, home), others)) = found.split_first() else { return Ok(()) };
     let Some((other, _)) = others.iter().find(|(_, it)| !home.shares_cluster(it)) else {
@@ -32,15 +43,4 @@ pub(crate) async fn require_one_cluster(options: &Options, login: &Login) -> Res
     let message = format!("{first} and {other} belong to different clusters; nothing was done");
     Err(Failure::new(ErrorCode::InvalidUsage, message)
         .advise("List only nodes of one cluster in --addr or WARLOCK_ADDR."))
-}
-
-/// Options with a backoff so long that a client tries to connect only once.
-fn single_try(address: &str, options: &Options, patience: Duration) -> Options {
-    Options {
-        addresses: vec![address.to_owned()],
-        call_timeout: patience,
-        backoff_min: 2 * patience,
-        backoff_max: 2 * patience,
-        ..options.clone()
-    }
 }

@@ -1,6 +1,7 @@
 //! Talks to the nodes of a cluster, and judges what they report.
 
 pub(crate) mod addresses;
+pub(crate) mod distance;
 pub(crate) mod health;
 pub(crate) mod login;
 pub(crate) mod operator;

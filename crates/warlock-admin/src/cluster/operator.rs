@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Options, Value};
 use warlock_errors::{ErrorCode, split_reply};
 
+use super::distance::{Distance, REQUEST_MAX};
 use super::query::describe;
 use super::status::{Membership, Status};
 use crate::output::Output;
@@ -14,9 +15,8 @@ use crate::output::failure::Failure;
 
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How long one request may take. A reset includes a round through the log.
-const REQUEST_MAX: Duration = Duration::from_secs(3);
-/// How long to wait for a master. If several elections fail, more of them will not help.
+/// How long to wait for a master without `--timeout`. If several elections fail, more of them will
+/// not help.
 pub(crate) const ELECTION_MAX: Duration = Duration::from_secs(5);
 
 /// A connection to a cluster for the duration of one operator command.
@@ -26,16 +26,32 @@ pub(crate) struct Operator {
     options: Options,
     output: Output,
     deadline: Instant,
+    election_max: Duration,
 }
 
 impl Operator {
     /// Talks to the nodes of `client`, and to those that they name, for at most its call timeout.
     pub(crate) fn new(client: &Client, output: Output) -> Self {
-        let timeout = client.options().call_timeout;
-        let options =
-            Options { call_timeout: timeout.min(REQUEST_MAX), ..client.options().clone() };
-        let deadline = Instant::now() + timeout;
-        Self { client: client.with_options(options.clone()), options, output, deadline }
+        let (options, election_max) = (client.options().clone(), ELECTION_MAX);
+        let deadline = Instant::now() + options.call_timeout;
+        Self { client: client.clone(), options, output, deadline, election_max }
+    }
+
+    /// Connects, and fits the limit of each request to the distance. A `timeout` that the user has
+    /// given is also the time to wait for a node and for a master.
+    pub(crate) async fn connect(&mut self, timeout: Option<Duration>) -> Result<(), Failure> {
+        // Its connection closes again, because `secure` counts the clients of a node.
+        let probe = self.client.with_options(self.options.clone());
+        let distance = Distance::measure(&probe, timeout.unwrap_or(REQUEST_MAX)).await?;
+        self.options.call_timeout = distance.within(&self.client, REQUEST_MAX);
+        self.election_max = timeout.unwrap_or(distance.extend(ELECTION_MAX));
+        self.client = self.client.with_options(self.options.clone());
+        Ok(())
+    }
+
+    /// Whether to give up on an election that has lasted `since` then.
+    pub(crate) fn is_election_overdue(&self, since: Instant) -> bool {
+        since.elapsed() > self.election_max || self.is_late()
     }
 
     /// Talks only to the node that answers now, although `--addr` may list others.
@@ -56,8 +72,7 @@ impl Operator {
                     _ => return Err(failure(Error::Server(reply))),
                 },
                 Err(Error::Refused(reason)) => {
-                    let since = without_master.get_or_insert_with(Instant::now);
-                    if since.elapsed() > ELECTION_MAX || self.is_late() {
+                    if self.is_election_overdue(*without_master.get_or_insert_with(Instant::now)) {
                         self.output.progress_end();
                         return Err(Failure::new(ErrorCode::ClusterDown, reason));
                     }

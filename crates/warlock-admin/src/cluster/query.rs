@@ -9,7 +9,7 @@ use warlock_errors::ErrorCode;
 use super::status::Status;
 use crate::output::failure::Failure;
 
-/// How long a command that has failed may take to find out why.
+/// How long a command that has failed may take to find out why, besides connecting anew.
 const EXPLANATION_MAX: Duration = Duration::from_millis(300);
 
 /// The command `WARLOCK subcommand`.
@@ -41,7 +41,8 @@ pub(crate) async fn explain(failure: Failure, client: &Client) -> Failure {
     if !matches!(failure.code, ErrorCode::Unknown | ErrorCode::TimedOut) {
         return failure;
     }
-    let reply = client.call_within(&warlock("STATUS"), EXPLANATION_MAX).await.ok();
+    let patience = EXPLANATION_MAX + 4 * client.round_trip();
+    let reply = client.call_within(&warlock("STATUS"), patience).await.ok();
     match reply.and_then(|reply| parse::<Status>(&reply, "STATUS").ok()?.unready) {
         Some(reason) => Failure {
             message: format!("{}; the node reports: {reason}", failure.message),

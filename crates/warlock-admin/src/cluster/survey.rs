@@ -8,16 +8,17 @@ use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
+use super::distance::Distance;
 use super::health::Survey;
 use super::query::describe;
-use super::status::{Membership, Status};
+use super::status::{Membership, Node, Status};
 use crate::output::failure::Failure;
 
 /// How long the others may take to hear a node that has just started.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_millis(500);
 /// Pause between two surveys.
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long the other nodes have to reply.
+/// How long the other nodes have to reply, on a LAN.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Asks a node, and then the others that it names. Repeats this for `patience` while a voter is
@@ -52,7 +53,8 @@ pub(crate) async fn ready_node(client: &Client) -> Result<Client, Failure> {
         Ok(true) | Err(_) => return Ok(client.clone()),
     }
     for address in &options.addresses {
-        if describe(&single_try(address.clone(), client), "STATUS").await.is_ok_and(is_ready) {
+        if describe(&single_try(address.clone(), client, None), "STATUS").await.is_ok_and(is_ready)
+        {
             let addresses = vec![address.clone()];
             return Ok(client.with_options(Options { addresses, ..options.clone() }));
         }
@@ -64,16 +66,22 @@ async fn report(client: &Client) -> Result<(Membership, Status), Failure> {
     Ok((describe(client, "MEMBERSHIP").await?, describe(client, "STATUS").await?))
 }
 
-/// A client of one node, with a backoff so long that it tries to connect only once.
-pub(crate) fn single_try(address: String, client: &Client) -> Client {
-    let (options, backoff) = (client.options(), 2 * ANSWER_MAX);
-    client.with_options(Options {
+/// A client of one node that tries to connect only once. `node` is that node in a status.
+pub(crate) fn single_try(address: String, client: &Client, node: Option<&Node>) -> Client {
+    let distance = Distance::of(client).and_on(node.and_then(|node| node.round_trip_ms));
+    client.with_options(try_once(address, client.options(), distance.within(client, ANSWER_MAX)))
+}
+
+/// Options for one node, with a backoff so long that a client tries to connect only once.
+pub(crate) fn try_once(address: String, options: &Options, patience: Duration) -> Options {
+    Options {
         addresses: vec![address],
-        call_timeout: ANSWER_MAX.min(options.call_timeout),
-        backoff_min: backoff,
-        backoff_max: backoff,
+        connect_timeout: patience,
+        call_timeout: patience,
+        backoff_min: 2 * patience,
+        backoff_max: 2 * patience,
         ..options.clone()
-    })
+    }
 }
 
 /// Asks all nodes but `asked` concurrently, and returns the replies by node.
@@ -81,10 +89,10 @@ async fn ask_others(asked: u64, status: &Status, client: &Client) -> Vec<(u64, S
     let mut answers = JoinSet::new();
     for node in status.members().iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };
-        let client = single_try(address, client);
-        let id = node.id;
+        let client = single_try(address, client, Some(node));
+        let (id, patience) = (node.id, client.options().call_timeout);
         answers.spawn(async move {
-            let (membership, answer) = timeout(ANSWER_MAX, report(&client)).await.ok()?.ok()?;
+            let (membership, answer) = timeout(patience, report(&client)).await.ok()?.ok()?;
             // From here, an address such as 127.0.0.1 may lead to a different node.
             (membership.node == id).then_some((id, answer))
         });

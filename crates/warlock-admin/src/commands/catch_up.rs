@@ -11,22 +11,25 @@ use crate::cli::values::peer_address;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, warlock};
 use crate::cluster::status::{Membership, Node, Status};
+use crate::cluster::survey::try_once;
 use crate::output::failure::Failure;
 use crate::output::{Output, reply};
 
-/// How long the member behind a URL has to name its peer address.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// How long the member behind a URL has to name its peer address. A peer port refuses at once.
+const ANSWER_MAX: Duration = Duration::from_secs(15);
 
 /// The peer address of a member. A URL is its client address, where it is asked; if no node serves
 /// clients there, it is taken for the peer address.
-pub(super) async fn peer_of(member: &str, login: Login) -> Result<String, Failure> {
+pub(super) async fn peer_of(
+    member: &str,
+    login: Login,
+    timeout: Duration,
+) -> Result<String, Failure> {
     let written = peer_address(member).map_err(|it| Failure::new(ErrorCode::InvalidUsage, it))?;
     if !member.contains("://") {
         return Ok(written);
     }
-    // The backoff is so long that it tries only once.
-    let (call_timeout, backoff_min, backoff_max) = (ANSWER_MAX, 4 * ANSWER_MAX, 4 * ANSWER_MAX);
-    let options = Options { call_timeout, backoff_min, backoff_max, ..Options::new([member]) };
+    let options = try_once(member.to_owned(), &Options::new([member]), timeout.min(ANSWER_MAX));
     let client = Client::with_login(options, login);
     let asked = async {
         let node = describe::<Membership>(&client, "MEMBERSHIP").await?.node;

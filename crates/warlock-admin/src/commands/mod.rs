@@ -28,7 +28,7 @@ use self::backup::Order;
 use self::membership::Change;
 use crate::cli::export::Export;
 use crate::cli::manual::{completions, write_pages};
-use crate::cli::{Action, Arguments, Consent, LockAction};
+use crate::cli::{Action, Arguments, Consent, LockAction, UpgradeAction};
 use crate::cluster::addresses::require_one_cluster;
 use crate::cluster::login::{explain_refusal, login};
 use crate::cluster::operator::Operator;
@@ -37,7 +37,7 @@ use crate::import::import;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// How long one node may take to accept a connection, so that a request has time to try others.
+/// How long one node may take to accept a connection before others are tried as well.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 
 /// Runs the subcommand, and returns the exit status.
@@ -79,14 +79,27 @@ const fn uses_cluster(action: &Action) -> bool {
     )
 }
 
+/// Whether the subcommand sends requests through an [`Operator`]. The others limit their own.
+const fn needs_operator(action: &Action) -> bool {
+    use Action::{Audit, Backup, Check, Digest, Exec, Export, Feeds, Import, Locks, Members};
+    use Action::{Snapshot, Status, Token, Upgrade, Version, WaitReady, Watch};
+    let reads = matches!(action, Status | Check { .. } | Members | WaitReady | Audit { .. });
+    let copies = matches!(action, Backup { .. } | Export(_) | Import(_) | Watch(_) | Feeds);
+    let is_one_call = matches!(action, Token(_) | Digest | Snapshot | Version | Exec { .. });
+    let has_own_client = matches!(action, Locks(_) | Upgrade(UpgradeAction::Status));
+    uses_cluster(action) && !(reads || copies || is_one_call || has_own_client)
+}
+
 async fn dispatch(
     arguments: &Arguments,
     client: Client,
     login: Login,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
-    let operator = Operator::new(&client, *output);
-    let action = &arguments.action;
+    let (action, mut operator) = (&arguments.action, Operator::new(&client, *output));
+    if needs_operator(action) {
+        operator.connect(arguments.timeout).await?;
+    }
     if matches!(action, Action::Leave(_) | Action::Remove { .. } | Action::Replace { .. }) {
         upgrade::warn_of_removal(&client, output).await;
     }
@@ -101,7 +114,7 @@ async fn dispatch(
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
         Action::Join { member, observer } => {
-            let member = catch_up::peer_of(member, login).await?;
+            let member = catch_up::peer_of(member, login, arguments.timeout()).await?;
             catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
         }
         Action::Token(action) => token::run(action, &client, output).await?,

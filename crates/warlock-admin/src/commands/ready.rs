@@ -7,13 +7,14 @@ use tokio::time::sleep;
 use warlock_client::{Client, Error, Value};
 use warlock_errors::ErrorCode;
 
+use crate::cluster::distance::Distance;
 use crate::cluster::query::{describe, warlock};
 use crate::cluster::status::Status;
 use crate::cluster::survey::survey;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// How long one attempt may take.
+/// How long one attempt may take, on a LAN.
 const REQUEST_MAX: Duration = Duration::from_secs(1);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -26,8 +27,8 @@ pub(super) async fn wait_ready(client: &Client, output: &Output) -> Result<(), F
     let (addresses, timeout) = (&client.options().addresses, client.options().call_timeout);
     let left = || timeout.saturating_sub(began.elapsed());
     let place = addresses.join(",");
-    let mut earlier = None;
-    while let Some(reason) = unready(client, left().min(REQUEST_MAX)).await? {
+    let (mut earlier, mut distance) = (None, Distance::of(client));
+    while let Some(reason) = unready(client, left(), &mut distance).await? {
         if left() <= PAUSE {
             output.progress_end();
             // A request that the deadline cut short says nothing about the node.
@@ -50,9 +51,19 @@ pub(super) async fn wait_ready(client: &Client, output: &Output) -> Result<(), F
     Ok(())
 }
 
-/// Why the node is not ready yet. Fails if waiting cannot help.
-async fn unready(client: &Client, timeout: Duration) -> Result<Option<String>, Failure> {
-    let reported = async || describe::<Status>(client, "STATUS").await.map(|it| it.unready);
+/// Why the node is not ready yet. Fails if waiting cannot help. A status updates the `distance`.
+async fn unready(
+    client: &Client,
+    left: Duration,
+    distance: &mut Distance,
+) -> Result<Option<String>, Failure> {
+    let timeout = left.min(distance.extend(REQUEST_MAX));
+    let mut reported = async || {
+        let status = describe::<Status>(client, "STATUS").await;
+        *distance =
+            status.as_ref().map_or(Distance::of(client), |it| Distance::through(client, it));
+        status.map(|it| it.unready)
+    };
     Ok(match client.call_within(&warlock("READY"), timeout).await {
         // A joining node serves before it has its vote.
         // A user may be allowed to ask only whether it serves.

@@ -6,7 +6,7 @@ use serde_json::json;
 use warlock_errors::ErrorCode;
 
 use super::placement;
-use crate::cluster::operator::{ELECTION_MAX, Operator};
+use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
 use crate::output::Output;
 use crate::output::failure::Failure;
@@ -74,7 +74,7 @@ async fn await_master(operator: &Operator, output: &Output) -> Result<u64, Failu
         if let Some(master) = operator.status().await?.master {
             return Ok(master);
         }
-        if began.elapsed() > ELECTION_MAX {
+        if operator.is_election_overdue(began) {
             output.progress_end();
             return Err(Failure::new(ErrorCode::NoMaster, "there is no master to transfer from"));
         }

@@ -6,6 +6,7 @@ use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
 
 use crate::cli::UpgradeAction;
+use crate::cluster::distance::Distance;
 use crate::cluster::health::Survey;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, warlock};
@@ -65,8 +66,8 @@ pub(super) async fn run(
 /// feature version in force.
 pub(super) async fn warn_of_removal(client: &Client, output: &Output) {
     // Briefly: if no node answers, the removal itself reports that.
-    let client =
-        client.with_options(Options { call_timeout: SETTLING_MAX, ..client.options().clone() });
+    let call_timeout = Distance::of(client).within(client, SETTLING_MAX);
+    let client = client.with_options(Options { call_timeout, ..client.options().clone() });
     let Ok(status) = describe::<Status>(&client, "STATUS").await else { return };
     let is_old = status.feature_version.is_none();
     // The id of the node does not matter when there is only its report.

@@ -14,11 +14,12 @@ use warlock_client::{Client, Error, Event, FeedInfo, Options, Position, Reset, S
 use warlock_errors::ErrorCode;
 
 use crate::cli::watch::Watch;
+use crate::cluster::distance::Distance;
 use crate::output::failure::Failure;
 use crate::output::reply::{json_bytes, word};
 use crate::output::{Output, counted, render};
 
-/// The longest call timeout. A node that hangs is left after half of it.
+/// The longest call timeout on a LAN. A node that hangs is left after half of it.
 const CALL_MAX: Duration = Duration::from_secs(5);
 
 /// The pause after a call that no node has served.
@@ -32,7 +33,8 @@ pub(super) async fn watch(
     client: &Client,
     output: &Output,
 ) -> Result<(), Failure> {
-    let call_timeout = client.options().call_timeout.min(CALL_MAX);
+    client.reach(CALL_MAX).await.map_err(explain)?;
+    let call_timeout = Distance::of(client).extend(client.options().call_timeout.min(CALL_MAX));
     let client = client.with_options(Options { call_timeout, ..client.options().clone() });
     let client = client.with_discovery(true);
     let mut watcher = start(request, &client, output).await?;

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod calls;
+mod distance;
 mod failures;
 mod identities;
 mod key_locks;

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use warlock_client::{Client, Options};
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
@@ -20,6 +21,8 @@ pub(crate) enum Act {
     Close,
     /// Says nothing and goes on reading.
     Silence,
+    /// Does this once the semaphore has a permit, which stays.
+    Held(Arc<Semaphore>, Box<Self>),
 }
 
 /// Arguments of a request.
@@ -134,7 +137,12 @@ async fn serve(
         let arguments: Arguments = spans.request(&input).args().map(<[u8]>::to_vec).collect();
         input.drain(..consumed);
         log.lock().unwrap().push(arguments.clone());
-        match answers(&arguments) {
+        let mut act = answers(&arguments);
+        if let Act::Held(gate, then) = act {
+            drop(gate.acquire().await);
+            act = *then;
+        }
+        match act {
             Act::Reply(bytes) => stream.write_all(&bytes).await.ok()?,
             Act::Drip(bytes) => {
                 for byte in bytes {
@@ -147,7 +155,7 @@ async fn serve(
                 return None;
             }
             Act::Close => return None,
-            Act::Silence => {}
+            Act::Silence | Act::Held(..) => {}
         }
         stream.flush().await.ok()?;
     }

@@ -29,12 +29,13 @@ use self::target::{Target, directory_of, unwritten};
 use self::writer::{Conversion, WriteError, Written, on_thread};
 use super::signals::{STOPPING, Signals, ended_by};
 use crate::cli::export::Export;
+use crate::cluster::distance::Distance;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
-/// How long a node may take to reply while the source is being chosen.
+/// How long a node may take to reply while the source is being chosen, on a LAN.
 const REQUEST_MAX: Duration = Duration::from_secs(2);
 
 /// What `backup` or `export` is to write.
@@ -113,8 +114,11 @@ impl Job<'_> {
     /// Copies from a node that a master confirms to be up to date. Prefers followers, to keep the
     /// load off the master. Without a master, copies from the node that was asked.
     async fn run(mut self, asked: &Client) -> Result<ExitCode, Failure> {
-        let reply = asked.call_within(&warlock("STATUS"), REQUEST_MAX).await?;
-        let status: Status = parse(&reply, "STATUS")?;
+        asked.reach(REQUEST_MAX).await?;
+        let patience = Distance::of(asked).extend(REQUEST_MAX);
+        let status: Status =
+            parse(&asked.call_within(&warlock("STATUS"), patience).await?, "STATUS")?;
+        let patience = Distance::through(asked, &status).extend(REQUEST_MAX);
         let (options, mut addresses) = (asked.options(), status.followers());
         // The node that replied may be cut off from the other nodes of `--addr`.
         let named = options.addresses.iter().filter(|it| !addresses.contains(it)).cloned();
@@ -123,11 +127,11 @@ impl Job<'_> {
         for address in addresses {
             let client =
                 asked.with_options(Options { addresses: vec![address], ..options.clone() });
-            let Ok(Ok(client)) = timeout(REQUEST_MAX, client.current_node()).await else {
+            let Ok(Ok(client)) = timeout(patience, client.current_node()).await else {
                 continue;
             };
             // A read that waits until the node has every acknowledged write.
-            if let Err(error) = client.call_within(&warlock("READY"), REQUEST_MAX).await {
+            if let Err(error) = client.call_within(&warlock("READY"), patience).await {
                 if error.is_denied() {
                     return Err(error.into());
                 }

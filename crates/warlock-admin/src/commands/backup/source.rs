@@ -80,7 +80,8 @@ impl Source<'_> {
                 (offset..offer.bytes).step_by(step).take(count).map(command).collect();
             let began = Instant::now();
             let replies = self.client.pipeline_within(&commands, STALL_MAX).await;
-            count = if began.elapsed() < QUICK_MAX { PARTS_IN_FLIGHT } else { 1 };
+            let quick = QUICK_MAX + self.client.round_trip();
+            count = if began.elapsed() < quick { PARTS_IN_FLIGHT } else { 1 };
             for reply in replies {
                 let Value::Bulk(part) = reply.map_err(|error| self.failure(error))? else {
                     return Err(Failure::unexpected("BACKUP"));

@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::io;
 use std::process::{self, ExitCode};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::json;
@@ -25,7 +25,7 @@ const KILL_PARTS: u32 = 20;
 const WARNING_PARTS: u32 = 4;
 /// Pause before a waiter that has lost its session opens another.
 const REOPEN_PAUSE: Duration = Duration::from_millis(200);
-/// How long to wait for the cluster before exiting.
+/// How long to wait for the cluster before exiting, besides the time that it usually takes.
 const FAILOVER_MAX: Duration = Duration::from_secs(2);
 /// How long to ask why a lock was lost.
 const EXPLANATION_MAX: Duration = Duration::from_millis(500);
@@ -45,10 +45,13 @@ pub(super) async fn run(
 ) -> Result<ExitCode, Failure> {
     let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
     let client = client.with_options(Options { name: Some(name()), ..client.options().clone() });
+    let began = Instant::now();
     let mut session = tokio::select! {
         session = client.session(request.ttl) => session?,
         signal = signals.next() => return Ok(ended_by(signal.as_raw()).into()),
     };
+    // Opening the session took a connection and two writes. No later request needs more.
+    let usual = began.elapsed();
     output.progress(&format!("waiting for the lock {}", request.name));
     let waited = tokio::select! {
         waited = acquire(request, &client, &mut session, output) => waited,
@@ -57,19 +60,19 @@ pub(super) async fn run(
     };
     output.progress_end();
     let result = match waited {
-        Ok(Waited::NotGranted) => Err(not_granted(request, &client).await),
+        Ok(Waited::NotGranted) => Err(not_granted(request, &client, usual).await),
         Ok(Waited::Granted(ref guard)) => {
             if output.json {
                 output.remark("", &json!({ "lock": request.name, "token": guard.token().0 }));
             }
-            supervise(request, guard, &mut signals, output).await
+            supervise(request, guard, usual, &mut signals, output).await
         }
         Ok(Waited::Interrupted(signal)) => Ok(ended_by(signal.as_raw()).into()),
         Err(failure) => Err(failure),
     };
     // If the request is lost, the session expires with its TTL.
     tokio::select! {
-        _closed = timeout(FAILOVER_MAX, session.close()) => {}
+        _closed = timeout(FAILOVER_MAX + usual, session.close()) => {}
         _ = signals.next() => {}
     }
     result
@@ -122,6 +125,7 @@ async fn wait_limit(request: &LockRequest) {
 async fn supervise(
     request: &LockRequest,
     guard: &Guard,
+    usual: Duration,
     signals: &mut Signals,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
@@ -170,15 +174,15 @@ async fn supervise(
     let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
         (Some(status), None) => return Ok(status.into()),
-        _ => return Err(stopped(guard, reason).await),
+        _ => return Err(stopped(guard, reason, usual).await),
     };
     Err(Failure::new(ErrorCode::LockLost, message))
 }
 
 /// To its holder, a lock that it has lost the right to looks like one that has ended.
-async fn stopped(guard: &Guard, reason: Loss) -> Failure {
+async fn stopped(guard: &Guard, reason: Loss, usual: Duration) -> Failure {
     let message = format!("the program was stopped: {reason}");
-    match timeout(EXPLANATION_MAX, guard.check()).await {
+    match timeout(EXPLANATION_MAX + usual, guard.check()).await {
         Ok(Err(error)) if error.is_denied() => {
             Failure::new(ErrorCode::LockLost, format!("{message}; the user is denied: {error}"))
                 .advise(
@@ -203,9 +207,9 @@ fn name() -> String {
 }
 
 /// A wait outlasts an outage, so its end does not tell whether others had the lock.
-async fn not_granted(request: &LockRequest, client: &Client) -> Failure {
+async fn not_granted(request: &LockRequest, client: &Client, usual: Duration) -> Failure {
     let question = warlock_client::Command::new("LOCK.INFO").arg(&request.name);
-    if let Err(error) = client.call_within(&question, FAILOVER_MAX).await
+    if let Err(error) = client.call_within(&question, FAILOVER_MAX + usual).await
         && !error.is_denied()
     {
         return error.into();

@@ -82,7 +82,7 @@ impl Reports {
         for node in status.members().iter().filter(|it| it.id != asked.node) {
             unreached.insert(node.id, "its address is unknown".to_owned());
             let Some(address) = node.addr.clone() else { continue };
-            let (client, id) = (single_try(address, client), node.id);
+            let (client, id) = (single_try(address, client, Some(node)), node.id);
             answers.spawn(async move { (id, Report::of(&client).await) });
         }
         for (id, answer) in answers.join_all().await {
