@@ -133,13 +133,14 @@ pub const TOKEN_TTL_MAX_S: u64 = 30 * 86_400;
 pub(crate) const SEQUENCE_BITS: u32 = 40;
 
 /// A `CLIENT` command that covers the cluster fails once a member has sent nothing for so long.
+/// Four round trips are added.
 pub const QUERY_PATIENCE: Span = Span::from_millis(3_000);
 
 /// Bytes of its filters, which must fit into a note: some 2,000 client ids.
 pub const QUERY_LENGTH_MAX: usize = 32 * 1024;
 
 /// A member carries it out only if the sender has confirmed it within so long. One that resumes
-/// after a pause thus ignores what has waited in its sockets.
+/// after a pause thus ignores what has waited in its sockets. Two round trips are added.
 pub const QUERY_FRESH: Span = Span::from_millis(500);
 
 /// Results that a member keeps for senders that ask again, each for a few seconds.

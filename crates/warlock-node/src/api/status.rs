@@ -4,7 +4,7 @@
 use std::fmt;
 
 use serde::Serialize;
-use warlock_paxos::{Instant, Member};
+use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
@@ -45,6 +45,19 @@ impl Status {
     pub(crate) fn plain_peers(&self) -> Vec<u16> {
         let plain = self.nodes.iter().filter(|it| it.encrypted == Some(false));
         plain.map(|it| it.id).filter(|id| *id != self.local).collect()
+    }
+
+    /// The round trip to the farthest voter that answers.
+    #[must_use]
+    pub fn voters_round_trip(&self) -> Span {
+        let voters = self.nodes.iter().filter(|node| node.role != Role::Observer);
+        Span::from_millis(voters.filter_map(|node| node.round_trip_ms).max().unwrap_or(0))
+    }
+
+    /// How long a command may take: the `configured` time, unless the distance rules that out. It
+    /// travels to the master and back, may wait for a slot, and needs a round to a quorum.
+    pub(crate) fn request_timeout(&self, configured: Span) -> Span {
+        configured.max(Span::ZERO.with_round_trips(2, self.voters_round_trip()))
     }
 
     /// What is wrong with the reporting node, if anything.

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Slot, Span, mutant};
+use warlock_store::limits::PRESENCE_PATIENCE_MS;
 use warlock_store::{Directive, Presence, Process};
 
 use crate::api::worker::{Chunk, ConnectionId};
@@ -47,6 +48,8 @@ pub(crate) struct ClientLiveness {
     answered: Option<(Slot, Instant)>,
     /// When each node last reported that it reaches the master through a relay.
     relayed: BTreeMap<NodeId, Instant>,
+    /// Since when each node owes an answer, and when its time was last extended.
+    awaited: BTreeMap<NodeId, (Instant, Instant)>,
     /// The nodes that the leader notifies at once, and when each was last seen with clients.
     listening: BTreeMap<NodeId, Instant>,
     /// When this node was last in touch with the log; `None` once its clients were interrupted.
@@ -72,6 +75,7 @@ impl ClientLiveness {
     /// Allows all reports again at once: a new master doubts what its predecessor was told.
     pub(crate) fn note_new_master(&mut self) {
         self.reported.clear();
+        self.awaited.clear();
     }
 
     /// The nodes whose clients wait for the proposals of others, if that set has changed.
@@ -98,6 +102,27 @@ impl ClientLiveness {
             if has_clients && !is_heard && !mutant!(AbsentStay) && self.may_report(now, node) {
                 reports.push(Chunk::of(Directive::Absent(&process.node.to_le_bytes())));
             }
+        }
+        reports
+    }
+
+    /// The master's reports on nodes whose answer needs more time, because a question is decided,
+    /// travels there and back, and may then wait for a slot.
+    pub(crate) fn report_awaited(&mut self, now: Instant, overview: &Overview) -> Vec<Chunk> {
+        let needed = Span::ZERO.with_round_trips(2, overview.round_trips().longest());
+        let is_far = needed.millis() > PRESENCE_PATIENCE_MS / 2;
+        let owes = |it: &&Presence| is_far && (it.is_in_doubt || it.asked_slot.is_some());
+        let (mut before, mut reports) = (mem::take(&mut self.awaited), Vec::new());
+        for Presence { process, .. } in self.presences.iter().filter(owes) {
+            let node = NodeId::new(process.node);
+            let known = before.remove(&node);
+            let (since, mut extended) = known.unwrap_or((now, now));
+            let is_due = known.is_none() || now.since(extended) >= REPEATED_AFTER;
+            if is_due && now.since(since) < needed && overview.answers(now, node) {
+                reports.push(Chunk::of(Directive::Awaited(&process.node.to_le_bytes())));
+                extended = now;
+            }
+            self.awaited.insert(node, (since, extended));
         }
         reports
     }
@@ -178,7 +203,7 @@ pub(crate) fn cancellation(cancelled: Vec<ConnectionId>) -> Chunk {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Membership, View};
+    use warlock_paxos::{Heartbeat, Membership, View};
 
     use super::*;
     use crate::apply::pauses::Pauses;
@@ -203,6 +228,23 @@ mod tests {
         let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
         let [report] = &liveness.report_absent(at(0), &overview)[..] else { panic!("one") };
         assert_eq!(report.entries, Chunk::of(Directive::Absent(&[2, 0])).entries);
+    }
+
+    #[test]
+    fn the_master_awaits_a_far_node_for_a_few_round_trips() {
+        let (local, far, patience) = (NodeId::new(1), NodeId::new(2), Span::from_millis(60_000));
+        let members = Membership::new(View::new(1), [1, 2, 3].map(NodeId::new));
+        for (round_trip, expected) in [(1, vec![]), (300, vec![0, 300, 600, 900])] {
+            let own = PeerFacts::default();
+            let mut overview =
+                Overview::new(local, String::new(), &members, [].into(), own, patience);
+            overview.note_peer(at(0), far, Some(PeerFacts::default()));
+            overview.note_heartbeat(at(0), far, &Heartbeat::first(View::new(1)), Slot::FIRST);
+            overview.note_round_trips([(far, Span::from_millis(round_trip))].into_iter().collect());
+            let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
+            let is_reported = |ms: &u64| !liveness.report_awaited(at(*ms), &overview).is_empty();
+            assert_eq!((0..5000).step_by(100).filter(is_reported).collect::<Vec<_>>(), expected);
+        }
     }
 
     #[test]

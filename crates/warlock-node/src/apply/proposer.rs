@@ -6,6 +6,7 @@ use std::mem;
 use warlock_paxos::{Awake, Instant, Span};
 
 use crate::api::roles::ToReplica;
+use crate::api::status::Status;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::held_back::HeldBack;
 use crate::apply::pauses::Pauses;
@@ -16,6 +17,7 @@ const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The commands of this node that have not been applied or refused yet.
 #[derive(Debug)]
 pub(crate) struct Proposer {
+    configured_timeout: Span,
     /// How long a command may take before it gets an error.
     timeout: Span,
     held_back: HeldBack,
@@ -30,7 +32,23 @@ impl Proposer {
     pub(crate) fn new(timeout: Span) -> Self {
         let (held_back, pending) = (HeldBack::default(), VecDeque::new());
         let pauses = Pauses::default();
-        Self { timeout, held_back, pauses, pending, pending_bytes: 0, next_ticket: 1 }
+        Self {
+            configured_timeout: timeout,
+            timeout,
+            held_back,
+            pauses,
+            pending,
+            pending_bytes: 0,
+            next_ticket: 1,
+        }
+    }
+
+    /// Leaves commands the time that the distances in `status` need.
+    pub(crate) fn follow(&mut self, status: &Status) {
+        // While the master is lost, the distance to the next one is still to come.
+        if status.master.is_some() {
+            self.timeout = status.request_timeout(self.configured_timeout);
+        }
     }
 
     /// Queues a chunk behind all earlier ones.

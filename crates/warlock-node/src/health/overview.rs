@@ -226,6 +226,10 @@ impl Overview {
         self.round_trips = round_trips;
     }
 
+    pub(crate) const fn round_trips(&self) -> &RoundTrips {
+        &self.round_trips
+    }
+
     /// The round trip to a peer that answers.
     pub(crate) fn round_trip(&self, now: Instant, node: NodeId) -> Option<Span> {
         self.round_trips.to(node).filter(|_| self.answers(now, node))

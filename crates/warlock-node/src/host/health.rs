@@ -105,6 +105,7 @@ impl Host {
     pub(super) fn check_health(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
         self.overview.note_work(self.runner.watch_work(now, &self.shared.store));
         self.publish_status(now);
+        self.proposer.follow(&self.shared.status.lock());
         self.overview.log_vacancy(now);
         // A batch that another thread is applying may be part of the digest already.
         let is_digest_due = self.divergence.is_due_at_tick(now, self.runner.applied());

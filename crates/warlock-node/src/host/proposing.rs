@@ -155,7 +155,11 @@ impl Host {
         let Some(master) = self.overview.master() else { return };
         if master.node == self.node && self.shared.lease.held(|| now).is_some() {
             let deadline = now.after(self.proposer.timeout());
-            for chunk in self.liveness.report_absent(now, &self.overview) {
+            let mut reports = self.liveness.report_absent(now, &self.overview);
+            if self.shared.store.feature_version() >= Directive::AWAITED_FEATURE_VERSION {
+                reports.extend(self.liveness.report_awaited(now, &self.overview));
+            }
+            for chunk in reports {
                 out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
             }
         }

@@ -26,6 +26,7 @@ impl Host {
             local: self.node,
             membership,
             heard: members.filter(|node| self.overview.answers(now, *node)).collect(),
+            round_trip: self.overview.round_trips().longest(),
             chunks: self.proposer.progress(),
             is_uploading: !self.uploads.is_idle(),
         };

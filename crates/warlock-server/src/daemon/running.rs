@@ -40,7 +40,7 @@ use crate::security;
 use crate::settings::Settings;
 use crate::tls::Certificates;
 
-/// How long a stopping node waits for each step of its leadership transfer.
+/// How long a stopping node waits for each step of its leadership transfer, on a LAN.
 const STOP_PATIENCE: Duration = Duration::from_millis(1000);
 
 /// How long a stopping node lets replies go out.
@@ -146,13 +146,15 @@ impl Running {
         shared.stopping.store(true, Ordering::Release);
         gateway.iter().for_each(GatewayServer::stop);
         if orderly {
+            let round_trip = shared.status.lock().voters_round_trip();
+            let distance = Duration::from_nanos(Span::ZERO.with_round_trips(3, round_trip).nanos());
             // First, because no request can finish while there is no master.
-            finish(gateway.as_ref(), REQUEST_PATIENCE).await;
+            finish(gateway.as_ref(), REQUEST_PATIENCE + distance).await;
             tracing::info!("stopping: transferring leadership");
             (&*router).tell_leader(ToLeader::Transfer(None));
-            let _ = tokio::time::timeout(STOP_PATIENCE, hand_overs.recv()).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE + distance, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
-            let _ = tokio::time::timeout(STOP_PATIENCE, succession(&router)).await;
+            let _ = tokio::time::timeout(STOP_PATIENCE + distance, succession(&router)).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, drain(&router, &shared)).await;
         }
         shared.lease.publish(None);

@@ -14,7 +14,7 @@ use super::handshake::{
     self, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Preamble, Purpose, Reply,
     Welcome,
 };
-use super::limits::{CALL_TIME_MAX, SEEK_TIME_MAX};
+use super::limits::{HANDSHAKE_TIME_MAX, SEEK_TIME_MAX};
 use super::secure::Credentials;
 
 /// The nodes that dialed.
@@ -41,7 +41,7 @@ pub(crate) async fn await_callers(
         let Ok((socket, from)) = accepted else { continue };
         // A caller that fails the handshake is not a member.
         let heard = callers.hear(socket, from.ip(), credentials, key, since_micros);
-        let _ = timeout(CALL_TIME_MAX, heard).await;
+        let _ = timeout(HANDSHAKE_TIME_MAX, heard).await;
     }
     callers
 }

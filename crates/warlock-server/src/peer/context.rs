@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use rustix::net::sockopt;
@@ -15,7 +16,7 @@ use warlock_wal::ClusterKey;
 
 use super::BootBook;
 use super::handshake::{Lane, LocalIdentity};
-use super::limits::{KEEPALIVE, UNACKNOWLEDGED_MAX};
+use super::limits::{KEEPALIVE, RENEWAL_TIME_MAX, UNACKNOWLEDGED_MAX};
 use super::outbox::Outbox;
 use super::secure::{Credentials, Terms};
 use crate::metrics::PeerMetrics;
@@ -127,6 +128,8 @@ pub(super) struct Link {
     pub(super) metrics: PeerMetrics,
     /// How many lanes the peer accepts; zero while that is unknown.
     pub(super) lanes: watch::Sender<u8>,
+    /// How long the last handshake with the peer took, which is a few round trips.
+    pub(super) handshake: Mutex<Duration>,
 }
 
 /// Both directions of one lane.
@@ -166,7 +169,13 @@ impl Link {
             snapshots: lane(false),
             metrics: metrics.clone(),
             lanes: watch::Sender::new(0),
+            handshake: Mutex::default(),
         }
+    }
+
+    /// How long the renewal of two lanes may take. Each may be refused once for lack of TLS.
+    pub(super) fn renewal_time(&self) -> Duration {
+        RENEWAL_TIME_MAX + *self.handshake.lock() * 6
     }
 
     pub(super) const fn lane(&self, lane: Lane) -> &LaneLink {
@@ -185,7 +194,11 @@ pub(super) fn tune(stream: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepidle(stream, KEEPALIVE)?;
     sockopt::set_tcp_keepintvl(stream, KEEPALIVE / 5)?;
     sockopt::set_tcp_keepcnt(stream, 5)?;
-    let patience = u32::try_from(UNACKNOWLEDGED_MAX.as_millis()).unwrap_or(u32::MAX);
-    sockopt::set_tcp_user_timeout(stream, patience)?;
-    Ok(())
+    expect_acknowledgements(stream, Duration::ZERO)
+}
+
+/// Has the system end a connection whose bytes are not acknowledged. Its `handshake` took so long.
+pub(super) fn expect_acknowledgements(stream: &TcpStream, handshake: Duration) -> io::Result<()> {
+    let patience = u32::try_from((UNACKNOWLEDGED_MAX + handshake).as_millis()).unwrap_or(u32::MAX);
+    Ok(sockopt::set_tcp_user_timeout(stream, patience)?)
 }

@@ -10,11 +10,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use warlock_node::{PeerFacts, Rejection};
 
-use super::context::{Context, Link, PeerEvent, tune};
+use super::context::{Context, Link, PeerEvent, expect_acknowledgements, tune};
 use super::handshake::{
     Accept, HandshakeError, Hello, Lane, Mismatch, Purpose, Reply, check_member,
 };
-use super::limits::{HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX, RETRY_MAX};
+use super::limits::{HANDSHAKE_TIME_MAX, RETRY_MAX, STEP_TIME_MAX};
 use super::outbox::Outbox;
 use super::pump::pump;
 use super::request::{self, Introduced};
@@ -177,7 +177,7 @@ impl Dialer {
                 sleep(RETRY_MAX).await;
             }
         };
-        let connected = timeout(RENEWAL_TIME_MAX, connect).await;
+        let connected = timeout(self.link.renewal_time(), connect).await;
         let (streams, accept) = connected.map_err(|_| "it could not be renewed")?;
         let is_same = accept.boots.starts.newest() == accepted.boots.starts.newest();
         is_same.then_some(streams).ok_or("the peer has started again")
@@ -214,7 +214,7 @@ impl Dialer {
     ) -> Result<(Connection, Accept), DialError> {
         let (context, peer, address) = (&*self.context, self.link.node, self.address());
         let (key, boots) = (context.key().ok_or(Mismatch::NoCluster)?, &context.boots);
-        let before = boots.memory(peer);
+        let (before, began) = (boots.memory(peer), Instant::now());
         let hello = || Hello {
             purpose: purpose(lane),
             record: context.membership_record().filter(|_| !boots.is_barred()),
@@ -225,6 +225,7 @@ impl Dialer {
             request::introduce_member(|| socket(address, lane), &context.credentials, &key, hello);
         let introduced = match introduced.await {
             Err(HandshakeError::Connect(_, error)) => return Err(DialError::Connect(error)),
+            Err(HandshakeError::Silence) => return Err(DialError::Timeout(STEP_TIME_MAX)),
             other => other,
         };
         let Introduced { stream, terms, reply, version } = introduced.inspect_err(|error| {
@@ -235,6 +236,9 @@ impl Dialer {
         })?;
         match reply {
             Reply::Accept(accept) => {
+                let took = began.elapsed();
+                *self.link.handshake.lock() = took;
+                expect_acknowledgements(stream.socket(), took).map_err(DialError::Connect)?;
                 let record = async {
                     check_member(&context.membership.lock(), peer, accept.incarnation)?;
                     boots.note_rejection(peer, None).await;

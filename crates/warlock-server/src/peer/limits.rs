@@ -17,22 +17,22 @@ pub(super) const STRING_LENGTH_MAX: usize = 300;
 /// Fits the largest membership and boot list. Bounds the memory for an unauthenticated host.
 pub(super) const HANDSHAKE_LENGTH_MAX: usize = 24 * 1024;
 
-/// The timeout for connecting and for the handshake.
-pub(super) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The timeout for each step of a handshake: connecting, TLS, and each message. A step takes one
+/// round trip, and none is measured yet.
+pub(super) const STEP_TIME_MAX: Duration = Duration::from_secs(2);
 
-/// The timeout of a request to join. The member that is asked has to ask others.
-pub(super) const JOIN_TIME_MAX: Duration = Duration::from_secs(5);
+/// Round trips by which the reply to a request may take longer. A member calls a joining node back,
+/// and has to ask others.
+pub(super) const REPLY_ROUND_TRIPS: u32 = 8;
 
-/// The timeout for calling a joining node back, which happens within a handshake.
-pub(super) const CALL_TIME_MAX: Duration = Duration::from_secs(1);
+/// The timeout of a whole handshake or request, however its steps proceed.
+pub(super) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(30);
 
-const _: () = assert!(CALL_TIME_MAX.as_millis() < HANDSHAKE_TIME_MAX.as_millis());
-
-/// How long a connection that has to be renewed may last. Its dialer may learn of that later than
-/// its listener. A new connection waits no longer for the end of the old one.
+/// How long a connection that has to be renewed may last, on a LAN. Its dialer may learn of that
+/// later than its listener. A new connection waits no longer for the end of the old one.
 pub(super) const RENEWAL_TIME_MAX: Duration = Duration::from_secs(4);
 
-const _: () = assert!(HANDSHAKE_TIME_MAX.as_millis() < RENEWAL_TIME_MAX.as_millis());
+const _: () = assert!(STEP_TIME_MAX.as_millis() < RENEWAL_TIME_MAX.as_millis());
 
 /// Most secrets that a dialer offers, and most warrants of a successor: one in force, and the next.
 pub(super) const SECRETS_MAX: usize = 2;
@@ -70,7 +70,8 @@ pub(super) const WRITE_FRAMES_MAX: usize = 64;
 pub(super) const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes that the peer's system does not acknowledge for so long end the connection: after a
-/// partition a new one is made sooner than the old one would send again.
+/// partition a new one is made sooner than the old one would send again. The time that the
+/// handshake took is added, which covers a retransmission at any distance.
 pub(super) const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(2);
 
 /// The receive buffer of an idle connection in bytes; it grows with the frames that arrive.
@@ -84,7 +85,7 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(10);
 pub(super) const RETRY_MAX: Duration = Duration::from_millis(250);
 
 /// The longest time between two dials, so a listening node has heard every member that reaches it.
-pub(crate) const SEEK_TIME_MAX: Duration = HANDSHAKE_TIME_MAX.saturating_add(RETRY_MAX);
+pub(crate) const SEEK_TIME_MAX: Duration = STEP_TIME_MAX.saturating_add(RETRY_MAX);
 
 /// The same if earlier dials were refused at once. It suffices for one of several initial members:
 /// a member would have to miss them all.

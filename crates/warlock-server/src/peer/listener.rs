@@ -17,7 +17,7 @@ use super::admit::{Closed, Inbound, admit};
 use super::context::{Context, PeerEvent};
 use super::frame::FrameBuffer;
 use super::handshake::{HandshakeError, Lane, Mismatch};
-use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX};
+use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX};
 use super::retry::LogLimiter;
 use super::secure::{Credentials, Incoming};
 use crate::process::files::HANDSHAKES_MAX;
@@ -122,9 +122,10 @@ impl Listener {
     async fn receive(&self, inbound: Inbound, stream: Incoming) -> io::Result<String> {
         let overdue = async {
             self.context.outlived(inbound.terms, Credentials::requires_tls).await;
-            sleep(RENEWAL_TIME_MAX).await;
+            sleep(inbound.link.renewal_time()).await;
         };
-        let turn = timeout(RENEWAL_TIME_MAX, inbound.link.lane(inbound.lane).turn.lock());
+        let turn =
+            timeout(inbound.link.renewal_time(), inbound.link.lane(inbound.lane).turn.lock());
         let Ok(_turn) = turn.await else {
             return Ok("the connection that it renews has not ended".to_owned());
         };

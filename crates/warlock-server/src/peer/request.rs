@@ -1,9 +1,7 @@
 //! The dialer's side of the handshake, and the requests that consist of one handshake.
 
-use std::time::Duration;
-
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use warlock_node::{BootstrapReply, Rejection, StartRejection, WRONG_CLUSTER};
 use warlock_wal::{ClusterKey, Secret};
 
@@ -11,7 +9,7 @@ use super::handshake::{
     self, Accept, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity, Preamble, Purpose,
     Reply, TLS_REQUIRED, Welcome,
 };
-use super::limits::CALL_TIME_MAX;
+use super::limits::{HANDSHAKE_TIME_MAX, STEP_TIME_MAX};
 use super::secure::{Credentials, Stream, Terms};
 use crate::keyring::Keys;
 
@@ -47,7 +45,7 @@ pub(crate) async fn probe(
 ) -> Result<BootstrapReply, HandshakeError> {
     let hello = Hello::request(local, Purpose::Probe);
     let request = async { introduce(&mut Stream::Plain(connect(address).await?), &hello).await };
-    bootstrap_reply(within(CALL_TIME_MAX, address, request).await?)
+    bootstrap_reply(within(address, request).await?)
 }
 
 /// Asks a member of this node's cluster what it has. It does not record a boot of this node.
@@ -104,14 +102,15 @@ pub(crate) async fn probe_former(
         exchange.write(stream, handshake::ending(reason, rejection, warrants)).await?;
         Ok(Relative::Ended)
     };
-    within(CALL_TIME_MAX, address, request).await
+    within(address, request).await
 }
 
 /// Runs a handshake without a proof, as a node that belongs to no cluster.
 pub(super) async fn introduce(stream: &mut Stream, hello: &Hello) -> Result<Reply, HandshakeError> {
+    let began = Instant::now();
     Welcome::decode(&begin(stream, &[]).await?.1)?;
     handshake::write(stream, &hello.encode()).await?;
-    Reply::decode(&handshake::read_body(stream).await?)
+    Reply::decode(&handshake::read_reply(stream, began.elapsed()).await?)
 }
 
 /// Runs a handshake as a member of the cluster whose identity files have `key`. It uses TLS if this
@@ -142,7 +141,7 @@ async fn prove(
     first: &ClusterKey,
     hello: impl FnOnce() -> Hello,
 ) -> Result<Introduced, HandshakeError> {
-    let accepted = keys.accepted(first);
+    let (accepted, began) = (keys.accepted(first), Instant::now());
     let (preamble, body) = begin(&mut stream, &accepted).await?;
     let open = |key: &ClusterKey| {
         let mut exchange = Exchange::on(&stream, Some(key), &preamble);
@@ -153,7 +152,7 @@ async fn prove(
     let (mut exchange, welcome, terms) = member.map_or_else(|| open(&first.ended()), Ok)?;
     let Welcome { version, .. } = Welcome::decode(&welcome)?;
     exchange.write(&mut stream, hello().encode()).await?;
-    let body = exchange.read(&mut stream).await?;
+    let body = exchange.open(&handshake::read_reply(&mut stream, began.elapsed()).await?)?;
     let reply = match Reply::decode(&body)? {
         reply if !is_successor => reply,
         // A successor may say that this cluster has ended, and nothing else.
@@ -194,20 +193,26 @@ async fn ask_member(
 ) -> Result<Reply, HandshakeError> {
     let hello = || Hello::request(local, purpose.clone());
     let request = introduce_member(|| connect(address), credentials, key, hello);
-    Ok(within(CALL_TIME_MAX, address, request).await?.reply)
+    Ok(within(address, request).await?.reply)
 }
 
 pub(super) async fn connect(address: &str) -> Result<TcpStream, HandshakeError> {
-    TcpStream::connect(address).await.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
+    let connected = timeout(STEP_TIME_MAX, TcpStream::connect(address)).await;
+    let connected = connected.map_err(|_| HandshakeError::Silence)?;
+    connected.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
 }
 
+/// Bounds a whole request, and names the `address` that was silent.
 pub(super) async fn within<T>(
-    time_max: Duration,
     address: &str,
     request: impl Future<Output = Result<T, HandshakeError>>,
 ) -> Result<T, HandshakeError> {
-    let timed_out = |_| HandshakeError::Timeout(address.into(), time_max);
-    timeout(time_max, request).await.map_err(timed_out)?
+    let timed_out = |limit| Err(HandshakeError::Timeout(address.into(), limit));
+    match timeout(HANDSHAKE_TIME_MAX, request).await {
+        Ok(Err(HandshakeError::Silence)) => timed_out(STEP_TIME_MAX),
+        Ok(result) => result,
+        Err(_) => timed_out(HANDSHAKE_TIME_MAX),
+    }
 }
 
 pub(super) fn bootstrap_reply(reply: Reply) -> Result<BootstrapReply, HandshakeError> {

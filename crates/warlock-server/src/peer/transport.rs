@@ -8,7 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use warlock_paxos::{Durable, MESSAGE_VERSION, Membership, Message, NodeId};
 use warlock_store::Reader;
 use warlock_wal::ClusterKey;
@@ -189,11 +189,7 @@ impl Transport {
         let link = Link::new(node, vec![address.to_owned()], &self.metrics.peer(node));
         // Another connection of this lane delays a snapshot at most.
         let dialer = Dialer::new(Arc::new(link), Lane::Snapshots, Arc::clone(&self.context));
-        async move {
-            // The operator's request times out with a handshake, and should get the reason first.
-            let found = timeout(limits::CALL_TIME_MAX, dialer.connect(Purpose::Messages)).await;
-            found.unwrap_or(Err(DialError::Timeout(limits::CALL_TIME_MAX))).map(drop)
-        }
+        async move { dialer.connect(Purpose::Messages).await.map(drop) }
     }
 
     /// Asks each peer for its keyring, at all of its addresses.

@@ -29,7 +29,7 @@ pub(crate) const WATCH_FLAG: &str = "--watch=";
 const END_PATIENCE: Timespec = Timespec { tv_sec: 5, tv_nsec: 0 };
 
 /// After so long the lease is over anyway.
-const TELLING_PATIENCE: Duration = Duration::from_secs(1);
+const TELLING_PATIENCE: Duration = Duration::from_secs(2);
 
 /// A node's handle on its watcher. The node also works without one.
 #[derive(Clone, Debug, Default)]

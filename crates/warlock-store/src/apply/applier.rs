@@ -361,6 +361,7 @@ impl Applier {
             (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
             (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
+            (Directive::Awaited(node), _) => clients::note_awaited(keyspace, node),
             (Directive::Evict(named), _) => {
                 self.chooser.note_applied(named);
                 let own = mutant!(VictimsOfNode).then(|| Chooser::default().choose(keyspace, true));

@@ -53,6 +53,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         | Directive::Present
         | Directive::Relayed
         | Directive::Alive(_)
+        | Directive::Awaited(_)
         | Directive::Absent(_)
         | Directive::Address(_)
         | Directive::Nothing => Ok(()),

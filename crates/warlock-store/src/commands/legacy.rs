@@ -57,7 +57,7 @@ static EARLIER: &[Differences] = &[
             "xdelex",
             "xnack",
         ],
-        missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "EVICT", "MODULES", "WATCH"],
+        missing_directives: &["ADDRESS", "ADMIN", "ALIVE", "AWAITED", "EVICT", "MODULES", "WATCH"],
         missing_settings: &[
             "module-commands",
             "remembered",

@@ -11,6 +11,7 @@
 //!   places but receive nothing, and are removed after [`PRESENCE_PATIENCE_MS`].
 //! - A node may die at any other time too. A blocked client therefore takes something only after a
 //!   sign of life of its node; see [`offers`].
+//! - The master extends the time of a node that it hears, if an answer cannot arrive so soon.
 
 pub(crate) mod blocked;
 mod grants;
@@ -64,6 +65,16 @@ pub(crate) fn note_absent(keyspace: &mut Keyspace, node: &[u8]) {
     if let Ok(node) = node.try_into().map(u16::from_le_bytes) {
         forget_node(&mut keyspace.scope(CLIENTS), node);
     }
+}
+
+/// Gives the node with this id its full time again for the answers that it owes.
+pub(crate) fn note_awaited(keyspace: &mut Keyspace, id: &[u8]) {
+    let Ok(id) = id.try_into().map(u16::from_le_bytes) else { return };
+    let Some(node) = keyspace.state.clients.node(id) else { return };
+    let end_us = patience_end_us(&keyspace.state);
+    let question = node.question.map(|question| Question { end_us, ..question });
+    let node = Node { patience_end_us: node.patience_end_us.map(|_| end_us), question, ..node };
+    put_node(&mut keyspace.scope(CLIENTS), id, Some(node));
 }
 
 /// Forgets these connections of the process that proposed it.

@@ -44,6 +44,8 @@ pub enum Directive<'a> {
     Alive(&'a [u8]),
     /// The master does not hear the node with this id.
     Absent(&'a [u8]),
+    /// The master hears the node with this id, whose answer needs more time for the distance.
+    Awaited(&'a [u8]),
     /// Evict these [victims](crate::Applier::choose_victims), as far as that is still right.
     Evict(&'a [u8]),
     /// Nothing that anybody would want.
@@ -51,6 +53,9 @@ pub enum Directive<'a> {
 }
 
 impl<'a> Directive<'a> {
+    /// The feature version that has [`Self::Awaited`].
+    pub const AWAITED_FEATURE_VERSION: u32 = 2;
+
     /// The directive that has these words.
     #[must_use]
     pub fn parse(request: &Request<'a>) -> Self {
@@ -74,6 +79,7 @@ impl<'a> Directive<'a> {
             b"RELAYED" => Self::Relayed,
             b"ALIVE" => Self::Alive(content),
             b"ABSENT" => Self::Absent(content),
+            b"AWAITED" => Self::Awaited(content),
             b"EVICT" => Self::Evict(content),
             _ => Self::Nothing,
         }
@@ -101,6 +107,7 @@ impl<'a> Directive<'a> {
             Self::Relayed => [b"RELAYED", b""],
             Self::Alive(content) => [b"ALIVE", content],
             Self::Absent(content) => [b"ABSENT", content],
+            Self::Awaited(content) => [b"AWAITED", content],
             Self::Evict(content) => [b"EVICT", content],
             Self::Nothing => [b"NOTHING", b""],
         }
@@ -145,7 +152,7 @@ mod tests {
     fn every_directive_comes_back() {
         let with_content = [
             Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
-            Watch, Evict,
+            Watch, Evict, Awaited,
         ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];

@@ -139,6 +139,24 @@ fn a_silent_node_holds_up_only_its_own_queues_and_not_for_ever() {
 }
 
 #[test]
+fn a_node_that_the_master_awaits_gets_its_full_time_again() {
+    for answers in [true, false] {
+        let mut trio = waiting(&[(21, "BLPOP q 0")]);
+        trio.ask(11, "RPUSH q a");
+        trio.pass(PRESENCE_PATIENCE_MS - 1);
+        trio.direct(10, Directive::Awaited(&2_u16.to_le_bytes()));
+        trio.pass(PRESENCE_PATIENCE_MS - 1);
+        assert_eq!(trio.told(), NOTHING);
+        if answers {
+            assert_eq!(answer(&mut trio), ["21 [q a]"]);
+        } else {
+            trio.pass(1);
+            assert_eq!(trio.told(), ["21 -UNBLOCKED"]);
+        }
+    }
+}
+
+#[test]
 fn a_lock_that_expires_is_offered_even_to_the_last_proposer() {
     let mut trio = waiting(&[(21, "LOCK.ACQUIRE l next PX 9000 BLOCK 0")]);
     trio.pass(1001);

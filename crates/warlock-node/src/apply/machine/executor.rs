@@ -114,6 +114,7 @@ impl Executor {
             | Directive::Unblock(_)
             | Directive::Cancel(_)
             | Directive::Alive(_)
+            | Directive::Awaited(_)
             | Directive::Present => return false,
         }
         true

@@ -45,6 +45,9 @@ struct Cluster {
     are_cuts_known: bool,
     /// Decides which notes are lost or repeated.
     chance: Option<SplitMix64>,
+    /// Milliseconds that a note travels, and those that do, with their arrival.
+    delay: u64,
+    travelling: VecDeque<(u64, (usize, usize, Bytes))>,
 }
 
 impl Cluster {
@@ -58,6 +61,8 @@ impl Cluster {
             held: Vec::new(),
             are_cuts_known: true,
             chance: None,
+            delay: 0,
+            travelling: VecDeque::new(),
         }
     }
 
@@ -101,7 +106,7 @@ impl Cluster {
     }
 
     fn deliver(&mut self) {
-        while let Some((from, to, body)) = self.notes.pop_front() {
+        while let Some((from, to, body)) = self.next_note() {
             assert!(body.len() <= NOTE_BODY_MAX);
             match self.chance.as_mut().map(|chance| chance.next_u64() % 8) {
                 _ if self.is_cut(from, to) => {
@@ -116,13 +121,21 @@ impl Cluster {
         }
     }
 
+    fn next_note(&mut self) -> Option<(usize, usize, Bytes)> {
+        self.travelling.extend(self.notes.drain(..).map(|note| (self.millis + self.delay, note)));
+        let has_arrived = self.travelling.front()?.0 <= self.millis;
+        has_arrived.then(|| self.travelling.pop_front())?.map(|(_, note)| note)
+    }
+
     /// Plays the host of a member, and then its worker.
     fn host(&mut self, index: usize, act: impl FnOnce(&mut Queries, &Situation<'_>) -> Actions) {
         let is_heard = |other: &usize| !(self.are_cuts_known && self.is_cut(index, *other));
         let heard = (0..3).filter(is_heard).map(node).collect();
         let Member { desk, queries, chunks } = &mut self.members[index];
         let (now, local, membership) = (desk.turn.front.now(), node(index), &self.membership);
-        let at = Situation { now, local, membership, heard, chunks: *chunks, is_uploading: false };
+        let (round_trip, chunks) = (Span::from_millis(2 * self.delay), *chunks);
+        let at =
+            Situation { now, local, membership, heard, round_trip, chunks, is_uploading: false };
         let Actions { notes, answers } = act(queries, &at);
         self.notes
             .extend(notes.into_iter().map(|(to, it)| (index, usize::from(to.number()) - 1, it)));
@@ -207,6 +220,17 @@ fn a_list_has_each_of_ten_thousand_clients_once_although_notes_are_lost_and_repe
     assert!(ids(&cluster.ask(0, "CLIENT LIST")) == expected);
     assert_eq!(ids(&cluster.ask(2, "CLIENT LIST SCOPE NODE")), [3_000_000_001]);
     assert_eq!(ids(&cluster.ask(2, "CLIENT LIST ID 2000000005 9")), [2_000_000_005]);
+}
+
+#[test]
+fn commands_reach_members_at_any_distance() {
+    for delay in [100, 300, 500, 1000] {
+        let mut cluster = Cluster { delay, ..Cluster::new() };
+        let _victims = [1, 2].map(|index| cluster.connect(index, 7));
+        assert_eq!(ids(&cluster.ask(0, "CLIENT LIST")).len(), 5, "{delay}");
+        assert_eq!(cluster.ask(0, "CLIENT KILL ADDR 192.0.2.1:7"), ":2\r\n", "{delay}");
+        assert_eq!(cluster.ask(0, "CLIENT PAUSE 60000 WRITE"), OK, "{delay}");
+    }
 }
 
 #[test]

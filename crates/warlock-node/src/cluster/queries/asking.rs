@@ -11,11 +11,11 @@ use warlock_paxos::{Instant, NodeId, Span};
 
 use super::Situation;
 use super::letter::{Head, Part, Post};
-use crate::api::limits::{LISTS_GATHERED_MAX, QUERY_PATIENCE};
+use crate::api::limits::LISTS_GATHERED_MAX;
 use crate::api::queries::{ID_LENGTH, Query, QueryId};
 use crate::api::worker::{Answer, ConnectionId};
 
-/// A question without an answer is repeated after this long.
+/// A question without an answer is repeated after this long, on a LAN.
 const REPEATED_AFTER: Span = Span::from_millis(250);
 
 const TOO_MANY: &str = "ERR too many clients list the connections of the cluster: try again";
@@ -56,7 +56,7 @@ impl Asking {
         let members = at.membership.members().iter().map(|member| member.node).filter(is_asked);
         let members = members.map(|node| (node, Progress::default())).collect();
         let ask =
-            Ask { asker, query, begun: at.now, deadline: at.now.after(QUERY_PATIENCE), members };
+            Ask { asker, query, begun: at.now, deadline: at.now.after(at.patience()), members };
         self.asks.insert(QueryId { node: at.local.number(), at: self.last }, ask);
     }
 
@@ -67,7 +67,7 @@ impl Asking {
     /// Takes a part of a result. One that is not the next is ignored.
     pub(super) fn note_part(
         &mut self,
-        now: Instant,
+        at: &Situation<'_>,
         id: QueryId,
         from: NodeId,
         part: Part,
@@ -85,7 +85,7 @@ impl Asking {
             (progress.is_complete, progress.asked) = (progress.bytes.len() >= part.total, None);
             // Only a list is long. The result of another query is not kept for longer.
             if matches!(ask.query, Query::List(_)) && !progress.is_complete {
-                ask.deadline = now.after(QUERY_PATIENCE);
+                ask.deadline = at.now.after(at.patience());
             }
         }
     }
@@ -132,7 +132,7 @@ impl Asking {
                 return false;
             }
             if !is_queued {
-                ask.put_questions(at.now, id, post);
+                ask.put_questions(at, id, post);
             }
             lists += usize::from(is_list);
             true
@@ -157,9 +157,10 @@ impl Asking {
 }
 
 impl Ask {
-    fn put_questions(&mut self, now: Instant, id: QueryId, post: &mut Post) {
+    fn put_questions(&mut self, at: &Situation<'_>, id: QueryId, post: &mut Post) {
+        let (now, wait) = (at.now, REPEATED_AFTER.with_round_trips(1, at.round_trip));
         for (&node, progress) in &mut self.members {
-            let is_due = progress.asked.is_none_or(|asked| now.since(asked) >= REPEATED_AFTER);
+            let is_due = progress.asked.is_none_or(|asked| now.since(asked) >= wait);
             if is_due && !progress.is_complete {
                 progress.asked = Some(now);
                 let (offset, query) =

@@ -24,6 +24,7 @@ use self::asking::Asking;
 use self::letter::{Head, Letter, Post};
 use self::pauses::Pauses;
 use self::serving::{Serving, Verdict};
+use crate::api::limits::QUERY_PATIENCE;
 use crate::api::queries::{Query, QueryId};
 use crate::api::worker::{Answer, ConnectionId};
 
@@ -35,10 +36,19 @@ pub(crate) struct Situation<'a> {
     pub(crate) membership: &'a Membership,
     /// The members that answer heartbeats, and this node.
     pub(crate) heard: Vec<NodeId>,
+    /// The round trip to the farthest member.
+    pub(crate) round_trip: Span,
     /// How many chunks this node has taken for the log, and how many of those have their answer.
     pub(crate) chunks: (u64, u64),
     /// A long command is on its way into the log, and not counted among the chunks.
     pub(crate) is_uploading: bool,
+}
+
+impl Situation<'_> {
+    /// How long a member may be silent. A result takes two exchanges, and may wait for the log.
+    const fn patience(&self) -> Span {
+        QUERY_PATIENCE.with_round_trips(2, self.round_trip)
+    }
 }
 
 /// What the host has to do.
@@ -110,8 +120,8 @@ impl Queries {
 
     /// Repeats what has no answer, and tells the other members of the pause in force.
     pub(crate) fn handle_tick(&mut self, at: &Situation<'_>) -> Actions {
-        self.serving.expire(at.now);
-        self.pauses.expire(at.now);
+        self.serving.expire(at);
+        self.pauses.expire(at.now, at.patience());
         self.asking.probe(&mut self.post);
         for member in at.membership.members().iter().filter(|it| it.node != at.local) {
             self.spread(at.now, member.node);
@@ -165,7 +175,7 @@ impl Queries {
             }
             Head::Ask { id, echo, offset, query } => {
                 let workers = if is_for_all_workers(&query) { self.workers } else { 1 };
-                match self.serving.admit(at.now, id, echo, &query, workers) {
+                match self.serving.admit(at, id, echo, &query, workers) {
                     Verdict::New => self.carry_out(at.now, Some(id), &query, out),
                     Verdict::Known => self.serving.send(at, from, id, offset, &mut self.post),
                     Verdict::Unconfirmed => {
@@ -181,7 +191,7 @@ impl Queries {
                     self.post.send(from, Head::Ask { id, echo: Some(clock), offset, query });
                 }
             }
-            Head::Part { id, part } => self.asking.note_part(at.now, id, from, part, &letter.bytes),
+            Head::Part { id, part } => self.asking.note_part(at, id, from, part, &letter.bytes),
             Head::Probe { id } => self.post.send(from, Head::hears(id, &at.heard)),
             Head::Hears { id, nodes } => self.asking.note_heard(id, from, nodes),
             Head::Ended { id } => {

@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, Span};
 
-use crate::api::limits::{PAUSES_MAX, QUERY_PATIENCE};
+use crate::api::limits::PAUSES_MAX;
 use crate::api::queries::{Query, QueryId};
 
 #[derive(Debug, Default)]
@@ -50,8 +50,8 @@ impl Pauses {
     }
 
     /// Forgets the pauses that are over on all members.
-    pub(super) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, pause| now < pause.until.after(QUERY_PATIENCE));
+    pub(super) fn expire(&mut self, now: Instant, patience: Span) {
+        self.0.retain(|_, pause| now < pause.until.after(patience));
     }
 
     pub(super) fn is_ended(&self, id: QueryId) -> bool {

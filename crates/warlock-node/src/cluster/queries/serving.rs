@@ -10,7 +10,7 @@ use warlock_paxos::{Instant, NodeId};
 
 use super::Situation;
 use super::letter::{Head, PART_LENGTH, Part, Post};
-use crate::api::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_PATIENCE, QUERY_RESULTS_MAX};
+use crate::api::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_RESULTS_MAX};
 use crate::api::queries::{Query, QueryId};
 
 #[derive(Debug, Default)]
@@ -47,17 +47,18 @@ impl Serving {
     /// Takes a question that so many `workers` would have to answer.
     pub(super) fn admit(
         &mut self,
-        now: Instant,
+        at: &Situation<'_>,
         id: QueryId,
         echo: Option<u64>,
         query: &Query,
         workers: usize,
     ) -> Verdict {
+        let (now, fresh) = (at.now, QUERY_FRESH.with_round_trips(1, at.round_trip));
         if let Some(entry) = self.entries.get_mut(&id) {
             entry.asked = now;
             return Verdict::Known;
         }
-        let is_fresh = |echo: Instant| echo <= now && now.since(echo) <= QUERY_FRESH;
+        let is_fresh = |echo: Instant| echo <= now && now.since(echo) <= fresh;
         if !echo.map(Instant::from_nanos).is_some_and(is_fresh) {
             return Verdict::Unconfirmed;
         }
@@ -129,8 +130,10 @@ impl Serving {
     }
 
     /// Drops the results that nobody can ask for any more.
-    pub(super) fn expire(&mut self, now: Instant) {
-        self.entries.retain(|_, entry| now.since(entry.asked) <= QUERY_PATIENCE.plus(QUERY_FRESH));
+    pub(super) fn expire(&mut self, at: &Situation<'_>) {
+        // The asker may be twice as far from some member as this node, and wait accordingly.
+        let kept = at.patience().plus(QUERY_FRESH).with_round_trips(3, at.round_trip);
+        self.entries.retain(|_, entry| at.now.since(entry.asked) <= kept);
         self.settling.retain(|id, _| self.entries.contains_key(id));
     }
 

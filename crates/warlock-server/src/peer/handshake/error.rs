@@ -7,7 +7,7 @@ use warlock_node::{NO_CLUSTER, WRONG_CLUSTER};
 use warlock_wal::ClusterId;
 
 use super::Mismatch;
-use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
+use crate::peer::limits::{STEP_TIME_MAX, VERSION_MAX, VERSION_MIN};
 
 /// The refusal of a running node to one that was restored or recovered from the same state later.
 pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
@@ -24,6 +24,8 @@ pub(crate) enum HandshakeError {
     Connect(String, io::Error),
     #[error("{0} gave no answer within {1:?}")]
     Timeout(String, Duration),
+    #[error("no answer within {STEP_TIME_MAX:?}")]
+    Silence,
     #[error("connection lost in the handshake: {0}")]
     Io(io::Error),
     #[error(
@@ -68,6 +70,9 @@ impl From<io::Error> for HandshakeError {
         if error.kind() == io::ErrorKind::UnexpectedEof {
             // The text of the TLS library is for programmers.
             return Self::Io(io::Error::new(error.kind(), "closed by the peer"));
+        }
+        if error.kind() == io::ErrorKind::TimedOut {
+            return Self::Silence;
         }
         let is_tls = error.get_ref().is_some_and(|it| it.is::<rustls::Error>());
         if is_tls { Self::Tls(error.to_string()) } else { Self::Io(error) }

@@ -21,7 +21,6 @@ use super::handshake::{
     Admission, Exchange, HandshakeError, Hello, LocalIdentity, Purpose, Reply, TLS_REQUIRED,
     Welcome,
 };
-use super::limits::JOIN_TIME_MAX;
 use super::request::{begin, bootstrap_reply, connect, introduce, introduce_member, within};
 use super::secure::{Credentials, Stream};
 use crate::keyring::Fingerprint;
@@ -64,7 +63,7 @@ pub(crate) async fn join(
             }
         }
     };
-    match within(JOIN_TIME_MAX, address, request).await? {
+    match within(address, request).await? {
         Reply::Join(reply, admission) => Ok((reply, admission)),
         Reply::Refuse { reason, .. } => Ok((JoinReply::Refused(reason), None)),
         Reply::Accept(_) | Reply::Bootstrap(_) | Reply::Former(_) | Reply::Keys(_) => {
@@ -92,7 +91,7 @@ pub(crate) async fn bootstrap(
         exchange.write(&mut stream, hello.encode()).await?;
         Reply::decode(&exchange.read(&mut stream).await?)
     };
-    bootstrap_reply(within(JOIN_TIME_MAX, address, request).await?)
+    bootstrap_reply(within(address, request).await?)
 }
 
 /// Uses TLS if this node must, or if the listener says so.

@@ -13,11 +13,13 @@ use std::io;
 use std::sync::Arc;
 
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use warlock_wal::{ClusterId, ClusterKey, Secret};
 
 pub(super) use self::socket::{Incoming, Outgoing};
 pub(crate) use self::stream::{Session, Stream};
 pub(crate) use self::tls::Chains;
+use super::limits::STEP_TIME_MAX;
 use crate::keyring::{Fingerprint, Keyring, Keys, fingerprint};
 use crate::tls::FIRST_BYTE;
 
@@ -87,20 +89,22 @@ impl Credentials {
         self.verifies_peers || self.keyring.keys().standing().is_required
     }
 
-    /// Begins TLS on a connection that this node dialed. Has no time limit.
+    /// Begins TLS on a connection that this node dialed.
     pub(crate) async fn encrypt(&self, socket: TcpStream) -> io::Result<Stream> {
         let chains = Arc::clone(&self.chains);
-        tls::aside(async move { tls::connect(chains(), socket).await }).await
+        timeout(STEP_TIME_MAX, tls::aside(async move { tls::connect(chains(), socket).await }))
+            .await?
     }
 
-    /// Takes an incoming connection, with TLS if its first byte says so. Has no time limit.
+    /// Takes an incoming connection, with TLS if its first byte says so.
     pub(crate) async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
         let mut first = [0];
-        if socket.peek(&mut first).await? == 0 || first != [FIRST_BYTE] {
+        if timeout(STEP_TIME_MAX, socket.peek(&mut first)).await?? == 0 || first != [FIRST_BYTE] {
             return Ok(Stream::Plain(socket));
         }
         let chains = Arc::clone(&self.chains);
-        tls::aside(async move { tls::accept(chains(), socket).await }).await
+        timeout(STEP_TIME_MAX, tls::aside(async move { tls::accept(chains(), socket).await }))
+            .await?
     }
 
     /// Returns when a connection with these `terms` should be replaced: its secret is retired, or
