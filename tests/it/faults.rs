@@ -6,6 +6,7 @@ mod clocks;
 mod crash;
 mod disk;
 mod exactly_once;
+mod lease_length;
 mod memory;
 mod partition;
 mod pause;

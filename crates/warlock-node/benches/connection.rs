@@ -79,6 +79,7 @@ fn filled() -> Reader {
 fn turn() -> Turn {
     let status = Status {
         feature_version: 1,
+        lease: warlock_node::api::status::LeaseStatus::default(),
         unready: None,
         cluster: String::new(),
         view: 1,

@@ -78,13 +78,15 @@ pub trait Embedder {
 /// Builds the host and the roles from what recovery found. The replica is not started yet.
 #[must_use]
 pub fn assemble(
-    options: HostOptions,
+    mut options: HostOptions,
     shared: Arc<Shared>,
     machine: Machine,
     states: RoleStates,
     timing: Timing,
     now: Instant,
 ) -> (Host, NodeState) {
+    options.overview.note_settings(timing);
+    shared.lease.length.publish(timing.lease());
     let (node, membership) = (options.node, options.overview.membership());
     let (applied, log_bytes) = (states.leader.applied, states.log_bytes());
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
@@ -131,6 +133,9 @@ pub fn handle_notice(node: &mut impl Embedder, notice: Notice) {
         && let Some(are_noted) = node.with_starts(|starts| starts.note_clocks(at, log, wall_micros))
     {
         node.tell_leader(ToLeader::ClocksNoted(are_noted));
+    }
+    if let Notice::Timing(timing) = notice {
+        node.with_starts(|starts| starts.set_patience(timing.patience()));
     }
     node.with_host(|host, now, out| host.handle_notice(now, notice, out));
 }

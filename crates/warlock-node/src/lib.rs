@@ -38,7 +38,7 @@ pub use api::logins::{DenialKind, LoginVerdict, Logins};
 pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
 pub use api::secrets::Secrets;
 pub use api::shared::{
-    Counters, Freshness, LeaseCell, LeaseHeld, LogClockCell, Shared, SnapshotHistory,
+    Counters, Freshness, LeaseCell, LeaseHeld, LeaseLength, LogClockCell, Shared, SnapshotHistory,
 };
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;

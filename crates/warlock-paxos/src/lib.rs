@@ -59,9 +59,9 @@ pub use role::{
 };
 pub use wire::{
     Ack, Batch, Boot, BootReport, Boots, Decision, Declined, DecodeError, Durable, FeatureVersion,
-    HandOver, Heartbeat, Horizon, InForce, Learn, Learned, MESSAGE_VERSION, MESSAGE_VERSION_MIN,
-    MalformedBatch, Memory, Message, Met, MetMember, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue,
-    Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Record, Release, Remind, Reminded,
-    Shortage, SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership, encode,
-    encode_membership,
+    HandOver, Heartbeat, Horizon, InForce, Learn, Learned, LeaseLengths, MESSAGE_VERSION,
+    MESSAGE_VERSION_MIN, MalformedBatch, Memory, Message, Met, MetMember, P1a, P1b, P2a, P2aView,
+    P2b, P2bView, PValue, Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Record,
+    Release, Remind, Reminded, Shortage, SnapshotChunk, SnapshotFetch, Stamp, Standing, decode,
+    decode_membership, encode, encode_membership,
 };

@@ -228,6 +228,7 @@ impl World {
             trust: Trust { syncs_since_damage: u64::MAX / 2, ..Trust::default() },
             incarnation: incarnation_of(&self.new_seed()),
             clock_record: ClockRecord::default(),
+            lease: Self::TIMING.lease(),
             listed: BTreeMap::new(),
             image: None,
             is_replaced: false,

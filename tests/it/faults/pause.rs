@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
-use warlock_tests::{Client, Cluster, Fate, Register, Traffic, eventually};
+use warlock_tests::{Client, Cluster, Fate, Register, Traffic, done, eventually};
 
 /// Length of the lease that the clusters of these tests have, by default.
 const LEASE: Duration = Duration::from_millis(500);
@@ -53,23 +53,31 @@ fn a_paused_master_answers_nothing_stale_when_it_runs_on() {
 
 #[test]
 fn leases_outlast_a_restart_with_a_shorter_one() {
-    let mut cluster = Cluster::builder().set("consensus.lease_ms", "3000").start();
+    let mut cluster = Cluster::start();
     let register = Register::new("register");
+    // The settings say less, and the log is replayed only after the silence has begun.
+    done(cluster.node(1), &["lease", "3s"]);
     let old = cluster.master();
     let mut reader = cluster.node(old).connect();
+    eventually("the master trusts the longer lease", || {
+        let status = cluster.node(old).status()?;
+        let left = status["nodes"][usize::from(old) - 1]["lease_ms_left"].as_u64();
+        if left > Some(2500) { Ok(()) } else { Err(status.to_string()) }
+    });
     assert!(matches!(register.raise(&mut reader), Fate::Done(_)));
-    // Settings are changed on one node after the other. Those that agree refuse the old master.
+    cluster.node_mut(old).pause();
     let others = cluster.others(old);
     for &other in &others {
-        cluster.node_mut(other).terminate();
-        cluster.node_mut(other).start_with(&["--consensus.lease_ms", "500"]);
+        cluster.node_mut(other).kill();
+        cluster.node_mut(other).start();
     }
     let mut writer = cluster.node(others[0]).connect();
     eventually("the others elect one of them", || register.raise(&mut writer).done().map(drop));
-    // What the old master answers for as long as it believes in its lease.
-    while let Fate::Done(_) = register.read(&mut reader) {
-        register.raise(&mut writer);
-    }
+    let floor = register.expect();
+    reader.queue(&["GET", "register"]);
+    reader.flush().expect("the kernel takes requests for a paused process");
+    cluster.node_mut(old).resume();
+    register.judge(floor, &Fate::of(reader.receive()));
 }
 
 /// Writes two reads into each socket without waiting for replies. What they may show at least.

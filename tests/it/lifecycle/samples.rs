@@ -198,6 +198,7 @@ impl Generator {
         }
         let lock_bytes = self.draw.one(&["200", "100"]);
         self.run(&format!("CONFIG SET maxmemory-lock-bytes {lock_bytes} maxmemory 1gb"));
+        self.run(&format!("CONFIG SET consensus.lease_ms {}", 500 + number));
         let names = self.draw.one(&["vadd", "ft.add,ft.create"]);
         let reply = self.node.pipeline(&[words(&format!("CONFIG SET module-commands {names}"))]);
         let reply = text(&reply[0]);

@@ -203,6 +203,15 @@ pub(crate) enum Action {
         #[command(flatten)]
         consent: Consent,
     },
+    /// Show the length of the master lease, or change it while the cluster runs.
+    ///
+    /// A length that is set here is stored in the cluster, and precedes consensus.lease_ms in the
+    /// settings of the nodes. The command returns when it is in force on every node that answers.
+    Lease {
+        /// From 50ms to 60s; or `reset`, to go by the settings of the nodes again.
+        #[arg(value_name = "DURATION", value_parser = values::lease)]
+        length: Option<Duration>,
+    },
     /// Make another node the master.
     ///
     /// If a healthy voter has a higher priority than the new master, the leadership moves to it
@@ -464,6 +473,7 @@ impl Arguments {
             | Action::Replace { .. }
             | Action::Promote { .. }
             | Action::Readdress { .. }
+            | Action::Lease { length: Some(_) }
             | Action::Upgrade(UpgradeAction::Finish)
             | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)
             | Action::Cert(CertAction::RotateCa { .. })
@@ -474,6 +484,7 @@ impl Arguments {
             | Action::Secure(_)
             | Action::Cert(_)
             | Action::Audit { .. }
+            | Action::Lease { length: None }
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members

@@ -54,6 +54,23 @@ pub(super) fn wait(text: &str) -> Result<Duration, String> {
     }
 }
 
+/// Parses the length of the master lease, or as zero a word for none. A number without a unit is
+/// seconds or milliseconds, whichever gives a possible length.
+pub(super) fn lease(text: &str) -> Result<Duration, String> {
+    if ["reset", "default", "unset"].iter().any(|word| text.eq_ignore_ascii_case(word)) {
+        return Ok(Duration::ZERO);
+    }
+    let allowed = Duration::from_millis(50)..=Duration::from_secs(60);
+    let readings = [Ok(wait(text)?), parse_duration(text, Duration::from_millis(1))];
+    match readings.map(|it| it.ok().filter(|it| it.is_zero() || allowed.contains(it))) {
+        [Some(one), Some(other)] if one != other => {
+            Err(format!("it needs a unit: {text}s or {text}ms"))
+        }
+        [Some(length), _] | [None, Some(length)] => Ok(length),
+        [None, None] => Err("it must be from 50ms to 60s, or `reset`".to_owned()),
+    }
+}
+
 /// Parses the TTL of a session.
 pub(super) fn ttl(text: &str) -> Result<Duration, String> {
     if text.ends_with(|last: char| last.is_ascii_digit()) {
@@ -81,6 +98,17 @@ mod tests {
         assert_eq!(wait("0h"), Ok(Duration::ZERO));
         for wrong in ["", "s", "1w", "-1s", "1gb", "0ms", "999us", "4294967296d"] {
             assert!(duration(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_lease_needs_a_unit_only_where_it_is_ambiguous() {
+        let lengths = [("2s", 2000), ("2", 2000), ("2000", 2000), ("50ms", 50), ("1m", 60_000)];
+        for (text, millis) in lengths.into_iter().chain([("reset", 0), ("0", 0)]) {
+            assert_eq!(lease(text), Ok(Duration::from_millis(millis)), "{text}");
+        }
+        for wrong in ["50", "60", "49ms", "60001", "61s", "soon", ""] {
+            assert!(lease(wrong).is_err(), "{wrong}");
         }
     }
 

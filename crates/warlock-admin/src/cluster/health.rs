@@ -1,11 +1,12 @@
 //! Judges a cluster from the reports of its nodes: whether it serves, and which failures it
 //! survives.
 
+use std::cmp::Reverse;
 use std::iter;
 
 use serde::Serialize;
 
-use super::status::{Node, Status};
+use super::status::{Node, ShortLease, Status};
 use crate::output::failures;
 
 /// No cluster has more voters.
@@ -16,7 +17,7 @@ const VOTERS_MAX: usize = 7;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Health {
     Healthy,
-    /// It serves, but a voter is missing or has a problem.
+    /// It serves, but a voter is missing or has a problem, or the lease is too short for a link.
     Degraded,
     /// It has no master.
     Stopped,
@@ -44,6 +45,13 @@ impl Survey {
                 node.read_lease = node.local_reads && own.read_lease;
             }
         }
+        // A node measures only its own links.
+        let findings = iter::once(&status).chain(others.iter().map(|(_, report)| report));
+        let findings = findings.filter_map(|it| it.lease.as_ref()?.too_short.as_ref());
+        let worst = findings.min_by_key(|it| Reverse(it.needed_ms)).cloned();
+        if let Some(lease) = &mut status.lease {
+            lease.too_short = worst;
+        }
         Self { asked, status, others }
     }
 
@@ -63,10 +71,16 @@ impl Survey {
         if node == self.asked { Some(&self.status) } else { other }
     }
 
+    /// The link that needs the longest lease, if the lease is too short for any.
+    pub(crate) fn short_lease(&self) -> Option<&ShortLease> {
+        self.status.lease.as_ref()?.too_short.as_ref()
+    }
+
     pub(crate) fn health(&self) -> Health {
         match self.status.master {
             None => Health::Stopped,
             Some(_) if self.lacks_voter() || self.voters().any(Node::is_full) => Health::Degraded,
+            Some(_) if self.short_lease().is_some() => Health::Degraded,
             Some(_) => Health::Healthy,
         }
     }
@@ -95,6 +109,16 @@ impl Survey {
         if problems.is_empty() {
             let behind = self.voter_ids().filter(|node| self.misses_master(*node));
             problems.extend(behind.map(|node| format!("n{node} does not know the master yet")));
+        }
+        if let Some(found) = self.short_lease() {
+            problems.push(found.reason.clone());
+            // A voter that is too far away answers, but may be no help in an election.
+            let survives = if found.only_read_leases {
+                format!(", survives {survives}")
+            } else {
+                String::new()
+            };
+            return format!("degraded{survives}: {}", problems.join(", "));
         }
         match problems.is_empty() {
             true => format!("healthy, survives {survives}"),
@@ -249,6 +273,24 @@ mod tests {
         let survey = Survey::new(1, status(&[], &[]), vec![(3, own)]);
         assert_eq!(survey.verdict(), "degraded, survives no failure: something is wrong with n3");
         assert!(!survey.can_spare(2));
+    }
+
+    #[test]
+    fn a_lease_that_is_too_short_for_any_node_is_not_healthy() {
+        let with = |too_short| {
+            let lease = json!({
+                "length_ms": 500, "source": "settings", "wished_by": [1], "heartbeat_ms": 100,
+                "setting_ms": 500, "too_short": too_short,
+            });
+            Status { lease: serde_json::from_value(lease).unwrap(), ..status(&[], &[]) }
+        };
+        let far = json!({
+            "node": 2, "round_trip_ms": 440, "needed_ms": 1800, "only_read_leases": false,
+            "reason": "too far",
+        });
+        let survey = Survey::new(1, with(json!(null)), vec![(3, with(far))]);
+        assert_eq!(survey.health(), Health::Degraded);
+        assert_eq!(survey.verdict(), "degraded: too far");
     }
 
     #[test]

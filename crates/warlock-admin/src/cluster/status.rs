@@ -19,11 +19,39 @@ pub(crate) struct Status {
     /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) feature_version: Option<u32>,
+    /// Release 0.1.0 does not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lease: Option<Lease>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
+}
+
+/// The length of the master lease on a node.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Lease {
+    pub(crate) length_ms: u64,
+    /// `settings`, `cluster` or `change`.
+    pub(crate) source: String,
+    pub(crate) wished_by: Vec<u64>,
+    heartbeat_ms: u64,
+    pub(crate) setting_ms: u64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) too_short: Option<ShortLease>,
+}
+
+/// A link for which the lease is too short.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct ShortLease {
+    node: u64,
+    round_trip_ms: u64,
+    pub(crate) needed_ms: u64,
+    pub(crate) only_read_leases: bool,
+    pub(crate) reason: String,
 }
 
 /// One member.

@@ -2,6 +2,7 @@
 
 mod backup;
 mod catch_up;
+mod lease;
 mod locks;
 mod membership;
 mod node;
@@ -110,6 +111,7 @@ async fn dispatch(
         Action::Members => status::members(&client, output).await?,
         Action::WaitReady => ready::wait_ready(&client, output).await?,
         Action::Upgrade(action) => upgrade::run(*action, &client, operator, output).await?,
+        Action::Lease { length } => lease::run(*length, &operator, output).await?,
         Action::Secure(action) => security::secure(action, arguments, &operator, output).await?,
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,

@@ -8,6 +8,7 @@ use serde_json::json;
 use warlock_client::Client;
 use warlock_errors::{AdminExit, ErrorCode};
 
+use super::lease;
 use super::placement;
 use super::upgrade::Progress;
 use crate::cluster::health::Health;
@@ -55,6 +56,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
     text.extend(round_trips(membership.node, nodes).map(|it| format!("\n{it}\n")));
+    text.extend(lease::notes(&survey).map(|it| format!("\n{it}\n")));
     text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use warlock_paxos::{
     Acceptor, Awake, Ballot, Batch, ChangeRequest, Fault, Instant, Leader, LogTime, Membership,
-    NodeId, Output, Refusal, Replica, Shortage, Slot,
+    NodeId, Output, Refusal, Replica, Shortage, Slot, Span,
 };
 
 /// A request to the acceptor.
@@ -14,6 +14,8 @@ use warlock_paxos::{
 pub enum ToAcceptor {
     /// The fault that this node has and when it began, or `None` once it is over.
     Fault(Option<(Fault, Instant)>),
+    /// The longest grant that the acceptor asked to have recorded is durable.
+    GrantRecorded,
 }
 
 impl ToAcceptor {
@@ -21,6 +23,7 @@ impl ToAcceptor {
     pub fn deliver(self, acceptor: &mut Acceptor) {
         match self {
             Self::Fault(fault) => acceptor.note_fault(fault),
+            Self::GrantRecorded => acceptor.note_grant_recorded(),
         }
     }
 }
@@ -50,6 +53,8 @@ pub enum ToLeader {
     Transfer(Option<NodeId>),
     /// The priority of this node changed.
     Priority(u32),
+    /// This node now wishes a lease of this length.
+    Lease(Span),
     /// Propose the newest feature version that every member supports.
     FinishUpgrade,
     /// Change the membership.
@@ -93,6 +98,7 @@ impl ToLeader {
             Self::Died(ballot) => leader.handle_death(now, ballot, out),
             Self::Transfer(to) => leader.handle_leave(now, to, out),
             Self::Priority(priority) => leader.note_priority(priority),
+            Self::Lease(length) => leader.wish_lease(now, length, out),
             Self::FinishUpgrade => leader.finish_upgrade(now),
             Self::Change { ticket, request, dry_run: false } => {
                 leader.handle_change(now, ticket, &request, out);

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
 use warlock_paxos::limits::DATE_DRIFT_MICROS;
-use warlock_paxos::{Instant, LogTime, Membership, Run, Span, mutant};
+use warlock_paxos::{Instant, LogTime, Membership, Run, Span, Timing, mutant};
 use warlock_store::Reader;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
@@ -24,6 +24,8 @@ use crate::api::status::Status;
 /// Holds the end of the lease while the leader serves reads, and zero otherwise.
 #[derive(Debug, Default)]
 pub struct LeaseCell {
+    /// How long a lease is.
+    pub length: LeaseLength,
     end: AtomicU64,
 }
 
@@ -52,6 +54,41 @@ impl LeaseCell {
     /// Publishes the end of the lease, or that there is none to serve reads under.
     pub fn publish(&self, end: Option<Instant>) {
         self.end.store(end.map_or(0, Instant::nanos), Ordering::Release);
+    }
+}
+
+/// What the core and the workers tell each other about the length of the lease.
+#[derive(Debug)]
+pub struct LeaseLength {
+    in_force: AtomicU64,
+    requested: Mutex<Option<Span>>,
+}
+
+impl Default for LeaseLength {
+    fn default() -> Self {
+        let in_force = AtomicU64::new(Timing::DEFAULT.lease().nanos());
+        Self { in_force, requested: Mutex::default() }
+    }
+}
+
+impl LeaseLength {
+    /// The length that is in force on this node.
+    #[must_use]
+    pub fn in_force(&self) -> Span {
+        Span::from_nanos(self.in_force.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn publish(&self, length: Span) {
+        self.in_force.store(length.nanos(), Ordering::Relaxed);
+    }
+
+    /// Records that an operator is setting this length. The log may need it to get a master.
+    pub(crate) fn request(&self, length: Span) {
+        *self.requested.lock() = Some(length);
+    }
+
+    pub(crate) fn take_request(&self) -> Option<Span> {
+        self.requested.lock().take()
     }
 }
 

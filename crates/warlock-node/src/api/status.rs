@@ -1,11 +1,15 @@
 //! What a node knows of its cluster, as `WARLOCK STATUS`, `INFO`, `ROLE` and the status page show
 //! it.
 
+mod lease;
+
 use std::fmt;
 
 use serde::Serialize;
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
+
+pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -21,6 +25,8 @@ pub struct Status {
     pub unready: Option<String>,
     /// The feature version in force, as far as this node has applied the log.
     pub feature_version: u32,
+    /// How long the master lease is, and whether that is enough.
+    pub lease: LeaseStatus,
     /// Every member, by node id.
     pub nodes: Vec<NodeStatus>,
     /// The reporting node; not part of the JSON.

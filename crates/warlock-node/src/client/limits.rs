@@ -56,8 +56,6 @@ pub struct Limits {
     pub polling: Span,
     /// Longest client or library name, in bytes.
     pub name_length: usize,
-    /// Reads of a connection in `READONLY` mode show a state no older than this.
-    pub staleness: Span,
 }
 
 impl Limits {
@@ -80,7 +78,6 @@ impl Limits {
         idle: None,
         polling: Span::from_millis(2),
         name_length: 256,
-        staleness: Span::from_millis(500),
     };
 
     /// Unsent replies past which a connection is not read, in bytes.

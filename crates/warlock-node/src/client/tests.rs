@@ -183,6 +183,7 @@ impl Desk {
 fn status() -> Status {
     Status {
         feature_version: 1,
+        lease: crate::api::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,
@@ -220,7 +221,8 @@ fn a_ticket_that_is_refused_means_that_nothing_ran() {
 #[test]
 fn reads_that_may_be_old_ask_once_in_a_while() {
     let mut desk = Desk::new();
-    let bound = desk.turn.front.limits.staleness.nanos();
+    let bound = 200_000_000;
+    desk.turn.shared.lease.length.publish(Span::from_nanos(bound));
     desk.clock.set(1_000);
     desk.turn.begin();
     desk.receive("READONLY\r\nGET k\r\n");

@@ -39,7 +39,7 @@ pub struct RecoveryOptions<'a> {
     pub seed: Secret,
     /// Random bits that differ from start to start.
     pub entropy: u64,
-    /// For how long this start grants a lease.
+    /// For how long this start grants a lease, until it records another length.
     pub grant: Span,
     /// The newest feature version that this program supports.
     pub feature_version: FeatureVersion,

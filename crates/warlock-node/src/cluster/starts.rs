@@ -126,6 +126,11 @@ impl StartRegister {
         }
     }
 
+    /// Follows a change of the lease.
+    pub const fn set_patience(&mut self, patience: Span) {
+        self.patience = patience;
+    }
+
     /// What this node says of itself.
     #[must_use]
     pub fn life(&self) -> BootReport {

@@ -5,4 +5,5 @@ pub(crate) mod clocks;
 pub(crate) mod disk_reads;
 pub(crate) mod divergence;
 pub(crate) mod events;
+pub(crate) mod lease;
 pub(crate) mod overview;

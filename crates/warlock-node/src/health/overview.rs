@@ -1,5 +1,6 @@
 //! Collects what this node knows about the members of its cluster and their health.
 
+mod lease;
 mod placement;
 mod report;
 
@@ -7,11 +8,12 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{
     Ballot, Fault, Heartbeat, Instant, Membership, NodeId, RoundTrips, Seat, Shortage, Slot, Span,
-    Support,
+    Support, Timing,
 };
 
 use self::placement::Placements;
 use crate::health::clocks::ClockError;
+use crate::health::lease::LeaseWatch;
 
 /// What a peer reported about itself in the handshake.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +50,10 @@ struct Member {
     /// What it said last about feature versions; `None` until it is heard.
     support: Option<Support>,
     clock: ClockError,
+    /// The length of the lease that it wishes, as it said last.
+    wished: Option<Span>,
+    /// It has just restarted, and promises nothing yet (L2).
+    is_silent: bool,
 }
 
 /// The cluster as one node sees it.
@@ -62,6 +68,7 @@ pub struct Overview {
     membership: Membership,
     members: BTreeMap<NodeId, Member>,
     master: Option<Ballot>,
+    lease: LeaseWatch,
     lease_end: Option<Instant>,
     placements: Placements,
     patience: Span,
@@ -100,6 +107,7 @@ impl Overview {
             membership: Membership::unknown(),
             members: BTreeMap::new(),
             master: None,
+            lease: LeaseWatch::new(local, Timing::DEFAULT),
             lease_end: None,
             placements: Placements::default(),
             patience,
@@ -141,6 +149,8 @@ impl Overview {
                 shortage: None,
                 support: None,
                 clock: ClockError::default(),
+                wished: None,
+                is_silent: false,
             });
             member.seat = entry.seat;
             if !entry.address.is_empty() {
@@ -280,6 +290,7 @@ impl Overview {
         member.heard = Some(now);
         member.applied = member.applied.max(heartbeat.applied);
         member.shortage = heartbeat.shortage;
+        member.wished = heartbeat.lengths.map(|lengths| lengths.wished);
         member.support = Some(Support::of(heartbeat));
         if member.goal.is_none() {
             member.goal = Some(applied);

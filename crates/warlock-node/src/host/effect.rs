@@ -1,7 +1,7 @@
 //! The effects that the host returns. [`route_effect`](crate::assembly::route_effect) carries them
 //! out.
 
-use warlock_paxos::{LogTime, Membership, NodeId, Slot, SnapshotChunk};
+use warlock_paxos::{LogTime, Membership, NodeId, Slot, SnapshotChunk, Span};
 use warlock_wal::WalError;
 
 use crate::api::notes::Note;
@@ -52,6 +52,9 @@ pub enum Control {
     },
     /// Answer the join request with this ticket.
     Joined(u64, JoinReply),
+    /// Durably record in the identity that a grant of the lease can last this long (L2), and then
+    /// deliver [`ToAcceptor::GrantRecorded`].
+    RecordGrant(Span),
     /// The leadership transfer is complete: a node that is stopping may exit.
     HandedOver,
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::{
     Ack, Ballot, Event, Fault, Heartbeat, Instant, LogTime, Membership, NodeId, RoundTrips, Slot,
-    mutant,
+    Timing, mutant,
 };
 
 use super::{Control, Effect, Fatal, Host};
@@ -30,6 +30,7 @@ impl Host {
     pub fn note_ack(&mut self, from: NodeId, ack: &Ack) {
         let recorded = if mutant!(ResetCountsAccepted) { ack.held } else { ack.recorded };
         self.overview.note_recorded(from, recorded);
+        self.overview.note_silent(from, ack.silent);
     }
 
     /// Records why this node is excluded from its cluster, or that it no longer is (P7).
@@ -95,6 +96,13 @@ impl Host {
         self.overview.voters() == 1 || master.is_some_and(|ballot| ballot.node != self.node)
     }
 
+    /// Whether this node is the master, and can have no successor until restarted voters have ended
+    /// their silence (L2).
+    #[must_use]
+    pub fn awaits_silence(&self, now: Instant) -> bool {
+        self.overview.awaits_silence(now)
+    }
+
     /// The cluster's wall-clock time in microseconds, if this node knows a master with a quorum.
     #[must_use]
     pub fn working_date(&self, now: Instant) -> Option<u64> {
@@ -104,6 +112,8 @@ impl Host {
     /// Refreshes `status`, and runs the periodic checks of the state, the disk and memory.
     pub(super) fn check_health(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
         self.overview.note_work(self.runner.watch_work(now, &self.shared.store));
+        let wished = self.overview.watch_lease(now, &self.shared);
+        out.extend(wished.map(|length| Effect::Leader(ToLeader::Lease(length))));
         self.publish_status(now);
         self.proposer.follow(&self.shared.status.lock());
         self.overview.log_vacancy(now);
@@ -174,6 +184,12 @@ impl Host {
             self.enqueue(now, chunk, out);
         }
         self.propose(now, out);
+    }
+
+    pub(super) fn handle_timing(&mut self, now: Instant, timing: Timing) {
+        self.shared.lease.length.publish(timing.lease());
+        self.overview.note_timing(timing);
+        self.publish_status(now);
     }
 
     pub(super) fn handle_membership(

@@ -232,6 +232,8 @@ impl Host {
                 self.overview.note_lease(end);
                 self.report_liveness(now, out);
             }
+            Notice::Timing(timing) => self.handle_timing(now, timing),
+            Notice::RecordGrant(grant) => out.push(Effect::Control(Control::RecordGrant(grant))),
             Notice::Master(master) => self.handle_master(now, master, out),
             Notice::Held(held) => {
                 self.replication.note_held(held);

@@ -143,6 +143,7 @@ fn identity() -> Identity {
 fn status() -> Status {
     Status {
         feature_version: 1,
+        lease: warlock_node::api::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

@@ -115,6 +115,7 @@ impl Follower {
             granted: false,
             fault: None,
             silent: false,
+            length: None,
         };
         self.host.note_ack(from, &ack);
     }

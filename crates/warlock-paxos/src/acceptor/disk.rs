@@ -72,6 +72,10 @@ impl DiskMonitor {
         }
     }
 
+    pub(super) const fn set_limit(&mut self, limit: Span) {
+        self.limit = limit;
+    }
+
     pub(super) const fn note_host_fault(&mut self, fault: Option<(Fault, Instant)>) {
         self.host_fault = fault;
     }

@@ -31,7 +31,7 @@ use self::recovery::Recovery;
 use self::watermarks::Watermarks;
 use crate::base::{Ballot, Fault, Incarnation, Instant, NodeId, Slot, SlotRange, Span, Timing};
 use crate::membership::Membership;
-use crate::role::{Emit, Input, Output, Outputs, Tell};
+use crate::role::{Emit, Input, Notice, Output, Outputs, Tell};
 use crate::wire::{
     Ack, Batch, Heartbeat, Message, P1a, P1b, P2a, P2b, PValue, Reconfiguration, Record, Release,
 };
@@ -41,6 +41,7 @@ use crate::wire::{
 pub struct Acceptor {
     node: NodeId,
     incarnation: Incarnation,
+    /// That of the settings. Heartbeats say how long the lease in force is.
     timing: Timing,
     /// The highest ballot promised or accepted.
     ballot: Ballot,
@@ -226,10 +227,11 @@ impl Acceptor {
         let ballot = heartbeat.ballot;
         let is_current =
             ballot.node == from && ballot.view == self.membership.view() && ballot >= self.ballot;
-        let granted = heartbeat.lease
-            && is_current
-            && self.may_vote()
-            && self.grants.grant(now, ballot, &self.timing);
+        let asked = heartbeat.lengths.map(|lengths| lengths.in_force);
+        let may_grant = heartbeat.lease && is_current && self.may_vote();
+        let grant =
+            may_grant.then(|| self.grants.grant(now, ballot, asked, &self.timing)).flatten();
+        let granted = grant.is_some();
         if granted && self.disk.is_idle() {
             // No accept will carry the last watermark to the disk, and other nodes may rely on it.
             self.persist_decided(now, out);
@@ -253,9 +255,11 @@ impl Acceptor {
             granted,
             fault: self.disk.fault(now),
             silent: self.grants.is_silent(now) || self.has_lost_state(),
+            length: grant.map(|timing| timing.lease()),
         };
         out.send(from, Message::Ack(ack));
         if from == self.node {
+            asked.into_iter().for_each(|lease| self.follow_lease(now, lease, out));
             self.disk.probe(now, heartbeat.round, out);
             self.request_recovery(heartbeat.round, out);
         }
@@ -325,6 +329,11 @@ impl Acceptor {
         self.watermarks.note_synced(persists, self.disk.outstanding());
     }
 
+    /// Handles the host's report that it has carried out [`Notice::RecordGrant`].
+    pub fn note_grant_recorded(&mut self) {
+        self.grants.note_recorded();
+    }
+
     /// Records a fault of this node that the host has found, with the instant when it began.
     pub const fn note_fault(&mut self, fault: Option<(Fault, Instant)>) {
         self.disk.note_host_fault(fault);
@@ -385,6 +394,14 @@ impl Acceptor {
 
     pub(crate) fn accepted(&self) -> impl Iterator<Item = (Slot, Ballot)> + '_ {
         self.accepted.ballots()
+    }
+
+    /// Adapts to the `lease` that is in force on this node.
+    fn follow_lease(&mut self, now: Instant, lease: Span, out: &mut Outputs) {
+        self.disk.set_limit(lease);
+        if let Some(grant) = self.grants.plan_record(now, self.timing.with_lease(lease).grant()) {
+            out.notify(Notice::RecordGrant(grant));
+        }
     }
 
     fn may_vote(&self) -> bool {

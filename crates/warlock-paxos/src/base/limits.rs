@@ -77,6 +77,9 @@ pub const NUMBERS_END: u64 = 1 << 62;
 /// The longest round trip that is measured. A later reply to a heartbeat is ignored.
 pub const ROUND_TRIP_MAX: Span = Span::from_millis(5000);
 
+/// The longest lease. A peer that asks for more gets this, so that it cannot block elections.
+pub const LEASE_MAX: Span = Span::from_millis(60_000);
+
 /// Heartbeats between two probes of an idle disk. At the usual ten per second, a hung disk is
 /// detected within ten seconds, and a sleeping disk is woken no more often.
 pub const PROBE_ROUNDS: u64 = 100;

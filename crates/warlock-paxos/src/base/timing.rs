@@ -2,7 +2,7 @@
 
 use crate::base::{Instant, Span};
 
-/// The tunable durations of a cluster. They must be equal on all nodes.
+/// The tunable durations of a node. Only the clock error must be equal on all nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timing {
     lease: Span,
@@ -50,6 +50,13 @@ impl Timing {
         Ok(Self { lease, heartbeat, clock_error_per_mille })
     }
 
+    /// The same with another lease. A shorter lease still holds four heartbeats.
+    #[must_use]
+    pub fn with_lease(&self, lease: Span) -> Self {
+        let most = if lease < self.lease { lease.per_mille(250) } else { self.heartbeat };
+        Self { lease, heartbeat: self.heartbeat.min(most).max(Span::from_millis(1)), ..*self }
+    }
+
     /// The nominal lease duration L.
     #[must_use]
     pub const fn lease(&self) -> Span {
@@ -68,6 +75,15 @@ impl Timing {
         self.lease.per_mille(1000 + self.clock_error_per_mille)
     }
 
+    /// The same with a lease that is shortened, if need be, until its grant is at most `grant`.
+    pub(crate) fn within_grant(&self, grant: Span) -> Self {
+        if self.grant() <= grant {
+            return *self;
+        }
+        let thousandths = grant.nanos() / (1000 + self.clock_error_per_mille);
+        self.with_lease(Span::from_nanos(thousandths * 1000))
+    }
+
     /// Until when a master may trust grants that it asked for at `sent`: L(1-rho) later (L1).
     #[must_use]
     pub const fn lease_end(&self, sent: Instant) -> Instant {
@@ -75,7 +91,8 @@ impl Timing {
     }
 
     /// The least that any other node's clock has advanced while this node's advanced by `span`.
-    pub(crate) const fn least_elsewhere(&self, span: Span) -> Span {
+    #[must_use]
+    pub const fn least_elsewhere(&self, span: Span) -> Span {
         span.per_mille(1000 - 2 * self.clock_error_per_mille)
     }
 

@@ -73,6 +73,11 @@ impl Candidacy {
         self.waits_until = now.after(timing.lease()).after(timing.lease());
     }
 
+    /// Shortens a wait that began under a longer lease.
+    pub(super) fn limit_wait(&mut self, now: Instant, timing: &Timing) {
+        self.waits_until = self.waits_until.min(now.after(timing.lease()).after(timing.lease()));
+    }
+
     /// Whether to campaign now. There is a `precedence` while the conditions for an election hold.
     /// They must hold for a random time, so that candidates rarely collide.
     pub(super) fn is_due(

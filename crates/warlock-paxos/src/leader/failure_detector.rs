@@ -55,6 +55,10 @@ impl FailureDetector {
         self.view = membership.view();
     }
 
+    pub(super) const fn set_patience(&mut self, patience: Span) {
+        self.patience = patience;
+    }
+
     fn counts(&self, ballot: Ballot) -> bool {
         ballot > self.released && ballot.view >= self.view
     }

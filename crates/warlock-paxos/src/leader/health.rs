@@ -72,6 +72,10 @@ impl Health {
         }
     }
 
+    pub(super) const fn set_timeout(&mut self, timeout: Span) {
+        self.patience = timeout.per_mille(1000 * STANDSTILL);
+    }
+
     /// Records the fault that `node` reports about itself, with how long it has lasted.
     pub(super) fn note_reported(
         &mut self,

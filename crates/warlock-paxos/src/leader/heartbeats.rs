@@ -34,6 +34,11 @@ impl Heartbeats {
         self.shortage = shortage;
     }
 
+    /// Makes the next heartbeat due.
+    pub(super) fn hasten(&mut self, now: Instant) {
+        self.due_at = self.due_at.min(now);
+    }
+
     /// Notifies the replica and the host if the master, or the route to it, has changed.
     pub(super) fn publish_mastership(&mut self, mastership: Option<Mastership>, out: &mut Outputs) {
         if core::mem::replace(&mut self.mastership, mastership) != mastership {
@@ -93,6 +98,10 @@ impl Leader {
             return;
         }
         cx.candidacy.note_ballot(heartbeat.ballot, &cx.membership);
+        if cx.membership.is_member(from) {
+            cx.lease_length.note_heartbeat(now, from, heartbeat);
+            cx.settle_lease(now, out);
+        }
         cx.detector.note_heard(now, from, heartbeat.standing);
         cx.detector.note_support(from, Support::of(heartbeat));
         cx.note_claim(now, from, heartbeat);
@@ -115,8 +124,8 @@ impl Leader {
             let (round, promised) =
                 (self.context.heartbeats.round(), self.context.candidacy.ballot_seen());
             let (view, held, recorded) = (heartbeat.view, Slot::FIRST, Slot::FIRST);
-            let (granted, fault, silent) = (true, None, false);
-            let ack = Ack { round, view, promised, held, recorded, granted, fault, silent };
+            let (granted, fault, silent, length) = (true, None, false, None);
+            let ack = Ack { round, view, promised, held, recorded, granted, fault, silent, length };
             self.handle_ack(now, from, &ack, out);
         }
         self.publish_mastership(now, out);
@@ -165,6 +174,7 @@ impl Context {
             shortage: self.heartbeats.shortage,
             is_upgrade_manual: self.upgrade.own().is_manual,
             priority: self.claim(now, lead.as_ref().is_some_and(|lead| !lead.is_leaving())),
+            lengths: Some(self.lease_length.lengths()),
         };
         if let Some(lead) = lead {
             lead.fill_heartbeat(self, now, &mut heartbeat);

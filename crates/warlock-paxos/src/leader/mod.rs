@@ -21,6 +21,7 @@ mod failure_detector;
 mod health;
 mod heartbeats;
 mod leadership;
+mod lease_length;
 mod priority;
 mod progress;
 mod upgrade;
@@ -34,6 +35,7 @@ use self::failure_detector::FailureDetector;
 use self::health::Health;
 use self::heartbeats::Heartbeats;
 use self::leadership::{Leadership, StepDown};
+use self::lease_length::LeaseLength;
 use self::priority::Priorities;
 use self::progress::ApplyProgress;
 pub use self::upgrade::Support;
@@ -85,7 +87,9 @@ enum Phase {
 struct Context {
     node: NodeId,
     membership: Membership,
+    /// With the lease in force.
     timing: Timing,
+    lease_length: LeaseLength,
     random: SplitMix64,
     candidacy: Candidacy,
     detector: FailureDetector,
@@ -121,6 +125,7 @@ impl Leader {
             upgrade: Upgrade::new(state.feature_version, now.after(timing.patience())),
             priorities: Priorities::default(),
             listeners: Vec::new(),
+            lease_length: LeaseLength::new(timing),
             node,
             membership,
             timing,
@@ -175,6 +180,7 @@ impl Leader {
     /// `wall` is the reading of this node's wall clock.
     pub fn handle_timeout(&mut self, now: Instant, wall: LogTime, out: &mut Outputs) {
         if now >= self.context.heartbeats.due_at() {
+            self.context.settle_lease(now, out);
             self.context.clocks.read_wall_clock(now, wall, &self.context.timing);
             self.publish_mastership(now, out);
             self.check_deadlines(now, out);

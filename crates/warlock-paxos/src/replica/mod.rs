@@ -280,6 +280,9 @@ impl Replica {
         out: &mut Outputs,
     ) {
         if from == self.node {
+            if let Some(lengths) = heartbeat.lengths {
+                self.submissions.note_lease(lengths.in_force);
+            }
             return;
         }
         self.catch_up.note_decided(from, heartbeat.decided);

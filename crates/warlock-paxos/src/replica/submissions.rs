@@ -182,6 +182,10 @@ impl Submissions {
         self.resend_after.with_round_trips(1, self.round_trip)
     }
 
+    pub(super) const fn note_lease(&mut self, lease: Span) {
+        self.resend_after = lease;
+    }
+
     pub(super) fn note_awake(&mut self, awake: Awake) {
         self.awake_until = Some(awake.until);
         self.waiting.iter_mut().for_each(|it| it.deadline = awake.postponed(it.deadline));

@@ -73,6 +73,8 @@ impl fmt::Display for Notice {
             Self::ReadReady { ticket, allowed: false } => write!(f, "refuses read {ticket}"),
             Self::Serve(Some(_)) => f.write_str("serves local reads"),
             Self::Serve(None) => f.write_str("serves no local reads"),
+            Self::Timing(timing) => write!(f, "has a lease of {} ms", timing.lease().millis()),
+            Self::RecordGrant(span) => write!(f, "records grants of {} ms", span.millis()),
             Self::Master(Some(ballot)) => write!(f, "sees master {ballot}"),
             Self::Master(None) => f.write_str("sees no master"),
             Self::Held(held) => {

@@ -11,7 +11,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, RoundTrips, Slot};
+use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, RoundTrips, Slot, Span, Timing};
 use crate::membership::{Membership, MembershipRecord, Verdict};
 use crate::role::{Commander, Scout};
 use crate::wire::{Batch, Decision, Heartbeat, Memory, Message, PValue, ReadIndex, Record, Remind};
@@ -288,6 +288,11 @@ pub enum Notice {
     },
     /// Local reads are linearizable until the instant; not at all with `None` (L3).
     Serve(Option<Instant>),
+    /// The lease in force on this node has another length now.
+    Timing(Timing),
+    /// The host must durably record that a grant can last this long, in place of the earlier
+    /// record, and then tell the acceptor (L2). No other such notice comes before that.
+    RecordGrant(Span),
     /// The master has changed, as this node sees it.
     Master(Option<Ballot>),
     /// For each node, the slot below which it holds the log, as the master knows it (for `WAIT`).

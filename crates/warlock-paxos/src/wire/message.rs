@@ -318,6 +318,18 @@ pub struct Heartbeat {
     pub is_upgrade_manual: bool,
     /// The sender's priority while it leads or is fit to, else 0. Since message version 2.
     pub priority: u32,
+    /// How long a lease is for the sender. Since message version 2: without it, both ends have the
+    /// same lease in their settings.
+    pub lengths: Option<LeaseLengths>,
+}
+
+/// The lengths of a lease, as one node has them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
+pub struct LeaseLengths {
+    /// What the node's own settings and state call for.
+    pub wished: Span,
+    /// What the node goes by. A master asks for grants of this length (L1).
+    pub in_force: Span,
 }
 
 /// A resource that keeps a node from taking more data.
@@ -349,6 +361,7 @@ impl Heartbeat {
             shortage: None,
             is_upgrade_manual: false,
             priority: 0,
+            lengths: None,
         }
     }
 }
@@ -374,6 +387,9 @@ pub struct Ack {
     pub fault: Option<(Fault, Span)>,
     /// The acceptor has just started and promises no new ballot yet (L2).
     pub silent: bool,
+    /// The length of the granted lease, which may be less than was asked for (L1). Since message
+    /// version 2: without it, both ends have the same lease in their settings.
+    pub length: Option<Span>,
 }
 
 /// Asks a replica for decided slots.

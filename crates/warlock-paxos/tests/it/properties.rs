@@ -6,11 +6,11 @@ use proptest::prelude::*;
 use warlock_paxos::limits::NUMBERS_END;
 use warlock_paxos::{
     Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion, HandOver, Heartbeat, InForce,
-    Incarnation, Instant, Learn, Learned, LogTime, Member, Membership, MembershipRecord, Message,
-    NodeId, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
-    ReadIndexed, Reconfiguration, Release, Seat, Slot, SlotRange, SnapshotChunk, SnapshotFetch,
-    Span, Stamp, Standing, Tally, Timing, UsedIds, View, decode, decode_membership, encode,
-    encode_membership,
+    Incarnation, Instant, Learn, Learned, LeaseLengths, LogTime, Member, Membership,
+    MembershipRecord, Message, NodeId, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue,
+    Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Release, Seat, Slot, SlotRange,
+    SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Tally, Timing, UsedIds, View, decode,
+    decode_membership, encode, encode_membership,
 };
 
 fn ballots() -> impl Strategy<Value = Ballot> {
@@ -122,6 +122,10 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                 shortage: None,
                 is_upgrade_manual: round % 2 == 0,
                 priority: u32::from(round % 3 == 0),
+                lengths: digest.map(|(_, nanos)| LeaseLengths {
+                    wished: Span::from_nanos(nanos),
+                    in_force: Span::from_nanos(round),
+                }),
             })
         },
     )
@@ -193,7 +197,18 @@ fn messages() -> impl Strategy<Value = Message> {
             |(round, promised, held, recorded, [granted, faulty, silent])| {
                 let view = promised.view;
                 let fault = faulty.then_some((Fault::Disk, Span::from_nanos(round)));
-                Message::Ack(Ack { round, view, promised, held, recorded, granted, fault, silent })
+                let length = granted.then_some(Span::from_nanos(round));
+                Message::Ack(Ack {
+                    round,
+                    view,
+                    promised,
+                    held,
+                    recorded,
+                    granted,
+                    fault,
+                    silent,
+                    length,
+                })
             }
         ),
         (slots(), any::<bool>()).prop_map(|(from, wait)| Message::Learn(Learn { from, wait })),
@@ -309,6 +324,9 @@ proptest! {
         if let Message::Heartbeat(heartbeat) = &mut message {
             heartbeat.is_upgrade_manual = false;
             heartbeat.priority = 0;
+            heartbeat.lengths = None;
+        } else if let Message::Ack(ack) = &mut message {
+            ack.length = None;
         } else if let Message::P1a(p1a) = &mut message {
             p1a.rest = None;
         } else if let Message::P1b(p1b) = &mut message {

@@ -104,7 +104,6 @@ pub(super) fn front_limits(settings: &Settings, room: usize) -> Limits {
     limits.idle = client.idle_timeout.map(span);
     limits.polling = span(client.polling);
     limits.data = settings.backend.memory_max;
-    limits.staleness = settings.consensus.lease;
     limits.memory = client.memory_max;
     limits.output_hard = client.output_bytes_max;
     limits.output_soft = limits.output_soft.min(client.output_bytes_max);

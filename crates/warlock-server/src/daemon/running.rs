@@ -37,7 +37,7 @@ use crate::runtime::applying::ApplyThread;
 use crate::runtime::router::{Outlets, Router};
 use crate::runtime::{VERSION, disk, local_identity, roles, tasks, timing};
 use crate::security;
-use crate::settings::Settings;
+use crate::settings::{Durability, Settings};
 use crate::tls::Certificates;
 
 /// How long a stopping node waits for each step of its leadership transfer, on a LAN.
@@ -52,6 +52,9 @@ const REQUEST_PATIENCE: Duration = Duration::from_secs(2);
 /// How long closing the log may take. Without `durability.mode = fsync` it flushes a whole file
 /// system, and a log that was not closed counts as lost after a reboot.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(8);
+
+/// How long a master that is told to stop keeps serving while restarted voters are silent.
+const SILENCE_PATIENCE: Duration = Duration::from_secs(6);
 
 /// A node whose tasks and threads run.
 pub(super) struct Running {
@@ -130,6 +133,7 @@ impl Running {
         spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
         spawn_local(Bootstrapper::new(settings, bootstrap, identity, charters).run(statements));
         spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
+        spawn_local(tasks::run_grants(Rc::clone(&router)));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
         let (clients, data, http) = (front.address, settings.data_dir.display(), listeners.http);
@@ -141,6 +145,9 @@ impl Running {
     /// Stops the node. If `orderly`, it first transfers leadership and sends pending replies.
     pub(super) async fn stop(self, orderly: bool) {
         let Self { shared, router, front, http, gateway, mut hand_overs, .. } = self;
+        if orderly {
+            let _ = tokio::time::timeout(SILENCE_PATIENCE, end_of_silence(&router)).await;
+        }
         // Answers to earlier transfers say nothing about the one that follows.
         while hand_overs.try_recv().is_ok() {}
         shared.stopping.store(true, Ordering::Release);
@@ -232,6 +239,14 @@ fn spawn_watchers(
     spawn_local(KeyKeeper::new(settings.node_id, Arc::clone(shared), Rc::clone(router)).run());
 }
 
+/// Returns when a successor could be elected. In a quick rolling restart all other voters may still
+/// be silent (L2), and the cluster would have no master for the rest of a lease.
+async fn end_of_silence(router: &Router) {
+    while router.with_host(|host, now, _| host.awaits_silence(now)) {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}
+
 /// Returns when another node leads. Until then this node's vote may be needed: of three nodes the
 /// third may just have been started, and be silent (L2).
 async fn succession(router: &Router) {
@@ -270,9 +285,8 @@ fn boot_book(
     let (patience, now) = (timing(settings).patience(), clock::now());
     let register = StartRegister::new(settings.node_id, life, identity.notes(), patience, now);
     let identity = Arc::new(Mutex::new(identity));
-    let own = timing(settings).grant();
-    let earlier_end = now.after(identity.lock().longest_grant()).after(own);
-    let boots = BootBook::new(register, Arc::clone(&identity), inbox).granting(own, earlier_end);
+    let syncs = settings.durability == Durability::Fsync;
+    let boots = BootBook::new(register, Arc::clone(&identity), inbox).syncing(syncs);
     boots.note_work(Some(worked_until_micros));
     (identity, Arc::new(boots))
 }

@@ -47,6 +47,7 @@ fn status() -> Status {
     };
     Status {
         feature_version: 1,
+        lease: warlock_node::api::status::LeaseStatus::default(),
         unready: None,
         cluster: "blue <script>\"&'".into(),
         view: 1,

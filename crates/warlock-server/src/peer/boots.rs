@@ -3,17 +3,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 use std::{io, mem};
 
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as Turn, mpsc, oneshot};
-use warlock_node::{Rejection, StartRegister};
-use warlock_paxos::{Boot, BootReport, Durable, Instant, Membership, Message, Met, NodeId, Span};
+use warlock_node::{LogThrottle, Rejection, StartRegister};
+use warlock_paxos::{Boot, BootReport, Durable, Membership, Message, Met, NodeId, Span};
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Lineage};
 
 use super::PeerEvent;
 use super::handshake::{FormerMember, Hello, Mismatch};
 use crate::process::clock;
+
+/// Pause after a failed attempt to record the longest grant.
+const RECORD_AGAIN: Duration = Duration::from_secs(1);
 
 /// The register of boots and the cluster's lineage, shared by all connections and the core.
 pub(crate) struct BootBook {
@@ -24,8 +28,8 @@ pub(crate) struct BootBook {
     inbox: mpsc::UnboundedSender<PeerEvent>,
     /// Set while this boot is excluded from the cluster.
     is_out: AtomicBool,
-    /// For how long this node grants leases, and when those of its earlier starts have ended.
-    grants: Option<(Span, Instant)>,
+    /// A sync of the identity file reaches the disk.
+    syncs: bool,
     /// This node knows a master with a quorum.
     works: AtomicBool,
     /// Until when it did: a date, in microseconds.
@@ -51,7 +55,7 @@ impl BootBook {
             turn,
             inbox,
             is_out,
-            grants: None,
+            syncs: true,
             works: AtomicBool::new(false),
             worked_until: AtomicU64::new(0),
             lineage,
@@ -59,9 +63,9 @@ impl BootBook {
         }
     }
 
-    /// Says for how long this node grants leases, and when those of earlier starts have ended.
-    pub(crate) fn granting(mut self, grant: Span, earlier_end: Instant) -> Self {
-        self.grants = Some((grant, earlier_end));
+    /// Says whether a sync of the identity file reaches the disk.
+    pub(crate) const fn syncing(mut self, syncs: bool) -> Self {
+        self.syncs = syncs;
         self
     }
 
@@ -179,18 +183,39 @@ impl BootBook {
         if !self.register.lock().has_news(clock::now()) {
             return Ok(());
         }
-        // On its own thread: neither the core nor its shutdown may wait for a hung disk.
+        self.in_turn(Self::write_now).await?;
+        // The inbox is closed if the node is stopping.
+        let _ = self.inbox.send(PeerEvent::Met);
+        Ok(())
+    }
+
+    /// Durably records how long a grant of the lease can last (L2). Tries until it has succeeded.
+    pub(crate) async fn record_grant(self: &Arc<Self>, grant: Span) {
+        let record = move |book: &Self| {
+            book.identity.lock().record_grant(grant, book.syncs).map_err(io::Error::other)
+        };
+        let mut complaints = LogThrottle::default();
+        while let Err(error) = self.in_turn(record).await {
+            if complaints.lasts(clock::now()) {
+                tracing::error!(%error, "cannot record the new lease in the identity file");
+            }
+            tokio::time::sleep(RECORD_AGAIN).await;
+        }
+    }
+
+    /// Runs `write` on its own thread: neither the core nor its shutdown may wait for a hung disk.
+    async fn in_turn(
+        self: &Arc<Self>,
+        write: impl FnOnce(&Self) -> io::Result<()> + Send + 'static,
+    ) -> io::Result<()> {
         let (turn, book) = (Arc::clone(&self.turn).lock_owned().await, Arc::clone(self));
         let (done, outcome) = oneshot::channel();
         std::thread::Builder::new().name("identity".to_owned()).spawn(move || {
             let _turn = turn;
             // The caller may have timed out.
-            let _ = done.send(book.write_now());
+            let _ = done.send(write(&book));
         })?;
-        outcome.await.map_err(|_| io::Error::other("the identity was not written"))??;
-        // The inbox is closed if the node is stopping.
-        let _ = self.inbox.send(PeerEvent::Met);
-        Ok(())
+        outcome.await.map_err(|_| io::Error::other("the identity was not written"))?
     }
 
     /// Writes down all that this node knows, as it is about to end.
@@ -204,9 +229,6 @@ impl BootBook {
 
     fn write_now(&self) -> io::Result<()> {
         let mut identity = self.identity.lock();
-        if let Some((grant, _)) = self.grants.filter(|(_, end)| clock::now() >= *end) {
-            identity.end_earlier_grants(grant).map_err(io::Error::other)?;
-        }
         let notes = self.register.lock().notes();
         identity.remember(notes.clone()).map_err(io::Error::other)?;
         self.register.lock().recorded(clock::now(), &notes);

@@ -266,6 +266,7 @@ async fn answered_heartbeats_measure_the_round_trip() {
             granted: false,
             fault: None,
             silent: false,
+            length: None,
         })
     };
     two.transport.send(node(1), &ack(7));

@@ -35,6 +35,7 @@ pub(crate) mod tests {
     pub(crate) fn shared() -> Shared {
         let status = Status {
             feature_version: 1,
+            lease: warlock_node::api::status::LeaseStatus::default(),
             unready: None,
             cluster: String::new(),
             view: 1,

@@ -20,7 +20,7 @@ use warlock_node::{
 };
 use warlock_paxos::{
     Ballot, Change, Durable, FeatureVersion, Input, Instant, Message, NodeId, Notice, Output, P1b,
-    P2b, Record, RoleName, Slot, SnapshotChunk, View, addressee, route_message,
+    P2b, Record, RoleName, Slot, SnapshotChunk, Span, View, addressee, route_message,
 };
 use warlock_wal::ClusterKey;
 
@@ -59,6 +59,8 @@ pub(crate) struct Router {
     pub(super) acceptor: Mailbox<AcceptorItem>,
     pub(super) leader: Mailbox<LeaderItem>,
     pub(super) replica: Mailbox<ReplicaItem>,
+    /// The grants that are to be recorded in the identity file.
+    pub(super) grants: Mailbox<Span>,
     scouts: Mailboxes<Ballot, (NodeId, P1b)>,
     commanders: Mailboxes<(Ballot, Slot), (NodeId, P2b)>,
     log: RefCell<LogWriter>,
@@ -96,6 +98,7 @@ impl Router {
             acceptor: Mailbox::default(),
             leader: Mailbox::default(),
             replica: Mailbox::default(),
+            grants: Mailbox::default(),
             scouts: Mailboxes::default(),
             commanders: Mailboxes::default(),
             log: RefCell::new(LogWriter::new(log, ballot)),
@@ -163,6 +166,7 @@ impl Router {
         self.acceptor.close();
         self.leader.close();
         self.replica.close();
+        self.grants.close();
         self.scouts.close_all();
         self.commanders.close_all();
     }
@@ -391,6 +395,7 @@ impl Embedder for &Router {
             }
             Control::Join { address, observer } => _ = self.outlets.joins.send((address, observer)),
             Control::Joined(ticket, reply) => self.joins.borrow_mut().answer(ticket, reply),
+            Control::RecordGrant(grant) => self.grants.push(grant),
             Control::HandedOver => _ = self.outlets.handed_over.send(()),
         }
     }

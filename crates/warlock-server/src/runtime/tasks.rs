@@ -9,7 +9,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender};
 use tokio::sync::oneshot;
 use warlock_node::api::worker::WorkerRequest;
 use warlock_node::assembly::{self, Embedder};
-use warlock_node::{BootstrapReply, Fatal, LogUse, Statement, TICK, ToReplica, Work};
+use warlock_node::{BootstrapReply, Fatal, LogUse, Statement, TICK, ToAcceptor, ToReplica, Work};
 use warlock_paxos::{Input, Message, NodeId, Tell};
 
 use super::disk::DiskEvent;
@@ -103,6 +103,16 @@ fn write_starts(router: &Router) {
             tracing::error!(%error, "cannot record the boots of peers in the identity file");
         }
     });
+}
+
+/// Records the longest grant of the lease whenever the acceptor asks for it (L2).
+pub(crate) async fn run_grants(router: Rc<Router>) {
+    while router.grants.wait(None).await {
+        while let Some(grant) = router.grants.pop() {
+            router.boots.record_grant(grant).await;
+            (&*router).tell_acceptor(ToAcceptor::GrantRecorded);
+        }
+    }
 }
 
 pub(crate) async fn run_disk(router: Rc<Router>, mut events: UnboundedReceiver<DiskEvent>) {

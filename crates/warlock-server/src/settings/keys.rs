@@ -438,8 +438,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "consensus.lease_ms",
-        comment: "Master lease in milliseconds, the same on all nodes. A failover can take about \
-                  this long.",
+        comment: "Master lease in milliseconds. A failover can take about this long. The longest \
+                  of all nodes applies, unless `warlock-admin lease` has set one.",
         kind: Kind::Time(50, 60_000, Milliseconds),
         standard: Standard::Default("500"),
     },

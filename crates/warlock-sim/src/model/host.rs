@@ -243,6 +243,8 @@ impl Host {
             | Notice::WriteSnapshot { .. }
             | Notice::InstallSnapshot { .. }
             | Notice::Confirmed(_)
+            | Notice::Timing(_)
+            | Notice::RecordGrant(_)
             | Notice::Fault { .. }
             | Notice::RoundTrips(_)
             | Notice::HandedOver

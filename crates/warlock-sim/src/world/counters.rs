@@ -82,6 +82,12 @@ counters! {
     disk_zeroed,
     /// Newest snapshots damaged, of nodes that had more to go on from.
     snapshot_spoilt,
+    /// Leases that an operator set for the cluster.
+    lease_set,
+    /// Starts with an edited lease in the settings.
+    lease_edited,
+    /// Records of another longest grant.
+    grant_recorded,
     /// Machines that got the next version of the program.
     upgraded,
     /// Nodes that got the old program back.

@@ -42,7 +42,7 @@ impl World {
         }
         let index = self.random.index(self.nodes.len());
         let weights = self.profile.weights;
-        let faults: [(u64, Strike); 29] = [
+        let faults: [(u64, Strike); 30] = [
             (weights.kill, Self::kill_process),
             (weights.power_loss, Self::lose_power),
             (weights.power_loss_of_all, Self::lose_power_everywhere),
@@ -72,6 +72,7 @@ impl World {
             (weights.upgrade, Self::upgrade),
             (weights.second_copy, Self::start_second_copy),
             (weights.address, Self::give_address_away),
+            (weights.lease, Self::set_lease),
         ];
         let mut choice = self.random.below(faults.iter().map(|(weight, _)| weight).sum());
         for (weight, strike) in faults {

@@ -5,6 +5,7 @@ pub(super) mod clock_record;
 mod embedder;
 mod engine;
 pub(super) mod front;
+mod lease;
 pub(super) mod log;
 pub(super) mod peers;
 mod roles;
@@ -16,7 +17,9 @@ use std::sync::Arc;
 
 use warlock_node::assembly::Embedder;
 use warlock_node::{Bootstrap, Host, Shared, SnapshotWorker, StartRegister, ToLeader, Work};
-use warlock_paxos::{Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Slot};
+use warlock_paxos::{
+    Ballot, FeatureVersion, Incarnation, Instant, LogTime, Node, NodeId, Slot, Span,
+};
 use warlock_wal::{DiskImage, FaultyDisk, Identity, Wal};
 
 use super::World;
@@ -66,6 +69,8 @@ pub(super) struct SimNode {
     /// Identifies the current data directory.
     pub(super) incarnation: Incarnation,
     pub(super) clock_record: ClockRecord,
+    /// The lease in its settings.
+    pub(super) lease: Span,
     /// The initial members in its settings.
     pub(super) listed: BTreeMap<NodeId, String>,
 }
@@ -94,6 +99,8 @@ pub(super) struct Process {
     pub(super) wal: Wal<FaultyDisk>,
     pub(super) desk: SnapshotWorker<FaultyDisk>,
     pub(super) identity: Identity<FaultyDisk>,
+    /// The longest grant that is still to be recorded in the identity.
+    pub(super) unrecorded_grant: Option<Span>,
     pub(super) founding: Bootstrap,
     /// Decides which boots of peers are accepted.
     pub(super) starts: StartRegister,

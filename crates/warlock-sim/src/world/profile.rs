@@ -16,6 +16,8 @@ const FLIPS: u64 = 0xf11b;
 const COPIES: u64 = 0xc0b1e5;
 /// The same of addresses that are given away.
 const ADDRESSES: u64 = 0xadd4;
+/// The same of changes of the lease.
+const LEASES: u64 = 0x1ea5e;
 /// The same of runs in which the power fails while a disk hangs.
 const BLACKOUTS: u64 = 0xb1ac;
 
@@ -67,6 +69,7 @@ pub(super) struct Weights {
     pub(super) second_copy: u64,
     pub(super) blackout: u64,
     pub(super) address: u64,
+    pub(super) lease: u64,
 }
 
 /// What clients do, each with its weight.
@@ -199,6 +202,11 @@ impl FaultProfile {
         let mut addresses = Random::new(seed ^ ADDRESSES);
         let often = addresses.between(10, 30);
         profile.weights.address = if addresses.chance(250) { often } else { 0 };
+        let mut leases = Random::new(seed ^ LEASES);
+        if leases.chance(200) {
+            // How long a master may freeze follows from one length of the lease.
+            (profile.weights.lease, profile.weights.freeze) = (leases.between(5, 25), 0);
+        }
         let mut applying = Random::new(seed ^ APPLYING);
         profile.long_batch = applying.pick(&[0, 100, 200, 1_000, usize::MAX, usize::MAX]);
         profile.applying = applying.pick(&[1, 20, 300, 4_000]) * MILLISECOND;

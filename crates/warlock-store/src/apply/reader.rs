@@ -452,6 +452,12 @@ impl Reader {
         self.shared.settings.read().memory_max
     }
 
+    /// The milliseconds of the master lease that an operator has set for the cluster.
+    #[must_use]
+    pub fn lease_ms(&self) -> Option<u64> {
+        self.shared.settings.read().lease_ms
+    }
+
     /// Whether `request` may take a lock from the reserve of a full cache. The log decides.
     #[must_use]
     pub fn may_use_reserve(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {

@@ -149,6 +149,9 @@ pub(crate) const USE_BUCKETS_PER_STEP: usize = 8192;
 /// Uses of keys that a replica tells another one at once. Each takes ten bytes.
 pub const USE_SAMPLES_MAX: usize = 4096;
 
+/// Milliseconds that the master lease may have, as in the settings of a node.
+pub(crate) const LEASE_MS: std::ops::RangeInclusive<u64> = 50..=60_000;
+
 /// Bytes of the largest value that counts as a lock in a new cluster: `maxmemory-lock-bytes`.
 pub(crate) const LOCK_BYTES: u64 = 256;
 

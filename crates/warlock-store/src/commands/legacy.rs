@@ -63,6 +63,7 @@ static EARLIER: &[Differences] = &[
             "remembered",
             "maxmemory",
             "maxmemory-lock-bytes",
+            "consensus.lease_ms",
             "maxmemory-samples",
             "lfu-log-factor",
             "lfu-decay-time",

@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use warlock_resp::decimal;
-use warlock_resp::units::parse_size;
+use warlock_resp::units::{parse_duration, parse_size};
 
 use super::events::Classes;
-use crate::base::limits::{MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
+use crate::base::limits::{LEASE_MS, MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
 use crate::storage::uses::Ranking;
 
 /// What `CONFIG SET` changes for the whole cluster.
@@ -22,11 +23,13 @@ pub struct Settings {
     pub(crate) memory_max: Option<u64>,
     /// Bytes of the largest value that counts as a lock. Without a limit there is no reserve.
     pub(crate) lock_bytes: Option<u64>,
+    /// Milliseconds of the master lease, if an operator has replaced that of the nodes.
+    pub(crate) lease_ms: Option<u64>,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 9] = [
+    pub const NAMES: [&str; 10] = [
         NOTIFIED,
         EVICTION,
         MEMORY_MAX,
@@ -36,7 +39,11 @@ impl Settings {
         DECAY_TIME,
         MODULE_COMMANDS,
         Self::REMEMBERED,
+        Self::LEASE,
     ];
+
+    /// The setting that holds the length of the master lease. No step depends on it.
+    pub const LEASE: &str = "consensus.lease_ms";
 
     /// The setting that holds parameters without an effect, as `name=value` with spaces between
     /// them. A change adds to those that it has.
@@ -56,6 +63,7 @@ impl Settings {
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
+            Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
             LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
             _ => self.eviction.name().to_owned(),
         }
@@ -82,6 +90,7 @@ impl Settings {
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
+            Self::LEASE => self.lease_ms = parse_lease(value)?,
             _ => return Err("there is no such setting"),
         }
         Ok(())
@@ -91,6 +100,12 @@ impl Settings {
     #[must_use]
     pub const fn memory_max(&self) -> Option<u64> {
         self.memory_max
+    }
+
+    /// The milliseconds of the master lease that an operator has set for the cluster.
+    #[must_use]
+    pub const fn lease_ms(&self) -> Option<u64> {
+        self.lease_ms
     }
 
     /// Whether locks get memory beyond the limit when nothing is left to evict.
@@ -164,6 +179,15 @@ fn parse_memory_max(text: &[u8]) -> Result<Option<u64>, &'static str> {
         1..MIB => Err("a limit below 1mb leaves no room for data: add the unit, as in 512mb"),
         bytes @ MIB..=MEMORY_MAX_MOST => Ok(Some(bytes)),
         _ => Err("argument must be at most 64tb"),
+    }
+}
+
+fn parse_lease(text: &[u8]) -> Result<Option<u64>, &'static str> {
+    let time = parse_duration(text, Duration::from_millis(1)).ok();
+    match time.and_then(|time| u64::try_from(time.as_micros().div_ceil(1000)).ok()) {
+        Some(0) => Ok(None),
+        Some(millis) if LEASE_MS.contains(&millis) => Ok(Some(millis)),
+        _ => Err("argument must be from 50 to 60000 milliseconds, or 0 for the nodes' settings"),
     }
 }
 
@@ -346,6 +370,17 @@ mod tests {
         assert!(changed(settings.clone(), &longest).is_some());
         assert!(changed(settings.clone(), &format!("{longest}x")).is_none());
         assert!(changed(settings, "d").is_none());
+    }
+
+    #[test]
+    fn a_lease_is_a_time_within_limits() {
+        for (text, millis) in [("50", 50), ("60000", 60_000), ("1.5s", 1500), ("200ms", 200)] {
+            assert_eq!(parse_lease(text.as_bytes()), Ok(Some(millis)));
+        }
+        assert_eq!(parse_lease(b"0"), Ok(None));
+        for text in ["49", "60001", "-1", "", "soon", "2", "1us"] {
+            assert!(parse_lease(text.as_bytes()).is_err(), "{text}");
+        }
     }
 
     #[test]

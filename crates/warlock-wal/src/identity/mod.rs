@@ -212,13 +212,15 @@ impl<D: Disk> Identity<D> {
         self.longest_grant
     }
 
-    /// Records that the leases of earlier boots have ended, and that this one's last for `grant`.
-    pub fn end_earlier_grants(&mut self, grant: Span) -> Result<(), IdentityError> {
-        if self.longest_grant == grant {
-            return Ok(());
-        }
+    /// Durably replaces the [longest grant](Self::longest_grant). `syncs` is whether a sync of one
+    /// file reaches the disk; if not, the whole disk is synced.
+    pub fn record_grant(&mut self, grant: Span, syncs: bool) -> Result<(), IdentityError> {
         self.longest_grant = grant;
-        self.store()
+        self.store()?;
+        if !syncs {
+            self.disk.sync_all().doing("sync", IDENTITY_FILE)?;
+        }
+        Ok(())
     }
 
     /// Replaces the notes. A barred directory stays barred.

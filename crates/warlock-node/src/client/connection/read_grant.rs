@@ -52,7 +52,9 @@ impl ReadGrant {
         let lease = shared.lease.held(|| front.now());
         let may_be_stale = || match level {
             ReadLevel::Linearizable => false,
-            ReadLevel::Bounded => shared.freshness.within(front.limits.staleness, || front.now()),
+            ReadLevel::Bounded => {
+                shared.freshness.within(shared.lease.length.in_force(), || front.now())
+            }
             ReadLevel::Any => true,
         };
         (lease.is_some() || may_be_stale()).then_some(Permit { lease })

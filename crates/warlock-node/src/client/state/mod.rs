@@ -165,7 +165,7 @@ impl ConnectionState {
 pub(crate) enum ReadLevel {
     /// Not at all: a read sees every write that was acknowledged before it arrived.
     Linearizable,
-    /// Up to [`Limits::staleness`](super::limits::Limits::staleness) (`READONLY`).
+    /// Up to the length of the lease in force (`READONLY`).
     Bounded,
     /// As stale as this node's state is (`READONLY ANY`).
     Any,

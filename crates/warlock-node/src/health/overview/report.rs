@@ -116,7 +116,9 @@ impl Overview {
             return Some(self.obstacle.clone().unwrap_or_else(|| NO_CLUSTER.to_owned()));
         }
         if self.membership.is_election_quorum(|node| self.absence(now, node).is_none()) {
-            let obstacle = self.obstacle.as_deref().unwrap_or("electing one");
+            let too_short = self.lease.too_short().filter(|it| !it.only_read_leases);
+            let obstacle = self.obstacle.clone().or(too_short.map(|it| it.reason));
+            let obstacle = obstacle.as_deref().unwrap_or("electing one");
             return Some(format!("no master: {obstacle}"));
         }
         let absent = self.absent(now);
@@ -188,6 +190,7 @@ impl Overview {
                 self.has_missed(self.local, applied, lag).then(reason)
             }),
             feature_version: FeatureVersion::FIRST.number(),
+            lease: self.lease_status(now),
             nodes,
             local: self.local.number(),
             ballot: self.master.map(|ballot| ballot.to_string()).unwrap_or_default(),

@@ -1,11 +1,12 @@
 //! The master's side of the lease: tracks which heartbeat rounds a quorum has granted (L1).
 
 use alloc::collections::VecDeque;
+use alloc::vec::Vec;
 
 use crate::base::{Instant, NodeId, Run, Timing};
 use crate::membership::{Membership, Tally};
 
-/// How many rounds can still be granted. The lease of an older one would have ended.
+/// How many rounds can still be answered, unless more have been sent since the last granted one.
 const ROUNDS_REMEMBERED: usize = 16;
 
 #[derive(Clone, Debug, Hash)]
@@ -14,7 +15,26 @@ struct Round {
     sent: Instant,
     /// The run of the log clock reading in this round's heartbeat.
     run: Option<Run>,
-    grants: Tally,
+    /// Who has granted it, and until when each grant can be trusted. The latest end comes first.
+    grants: Vec<(NodeId, Instant)>,
+}
+
+impl Round {
+    fn add(&mut self, from: NodeId, end: Instant) {
+        if mutant!(DuplicateAnswersCount) || self.grants.iter().all(|(node, _)| *node != from) {
+            self.grants.insert(self.grants.partition_point(|(_, it)| *it >= end), (from, end));
+        }
+    }
+
+    /// Until when the grants of a quorum can be trusted.
+    fn end(&self, membership: &Membership) -> Option<Instant> {
+        let mut tally = Tally::default();
+        let last = self.grants.iter().find(|(node, _)| {
+            tally.add(membership, *node);
+            tally.is_quorum(membership)
+        });
+        last.map(|(_, end)| *end)
+    }
 }
 
 /// The lease of one ballot, as far as its master can prove it.
@@ -22,6 +42,8 @@ struct Round {
 pub(super) struct MasterLease {
     rounds: VecDeque<Round>,
     end: Option<Instant>,
+    /// The newest round that a quorum has granted.
+    granted: Option<u64>,
     /// The newest run that a quorum has heard.
     told: Option<Run>,
 }
@@ -29,14 +51,16 @@ pub(super) struct MasterLease {
 impl MasterLease {
     /// Records that round `number`, with a clock reading of `run`, is about to request the lease.
     pub(super) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
-        if self.rounds.len() == ROUNDS_REMEMBERED {
+        let is_over = |round: &Round| Some(round.number) <= self.granted;
+        while self.rounds.len() >= ROUNDS_REMEMBERED && self.rounds.front().is_some_and(is_over) {
             self.rounds.pop_front();
         }
-        self.rounds.push_back(Round { number, sent, run, grants: Tally::default() });
+        self.rounds.push_back(Round { number, sent, run, grants: Vec::new() });
     }
 
-    /// Counts a grant for round `number`. Returns whether it extended the lease or made a new run
-    /// known to a quorum. Only grants of one round are summed, and count from when it was sent.
+    /// Counts a grant with the lease of `timing` for round `number`. Returns whether it extended
+    /// the lease or made a new run known to a quorum. Only grants of one round are summed, and
+    /// count from when it was sent.
     pub(super) fn grant(
         &mut self,
         number: u64,
@@ -52,17 +76,16 @@ impl MasterLease {
         let Some(round) = self.rounds.iter_mut().find(|round| round.number == number) else {
             return false;
         };
-        round.grants.add(membership, from);
-        if !round.grants.is_quorum(membership) {
-            return false;
-        }
-        let told = round.run > self.told;
-        self.told = self.told.max(round.run);
         let sent = if mutant!(LeaseFromReply) { now } else { round.sent };
-        let end = match mutant!(LeaseWithoutMargin) {
+        let trusted = match mutant!(LeaseWithoutMargin) {
             false => timing.lease_end(sent),
             true => sent.after(timing.lease()),
         };
+        round.add(from, trusted);
+        let Some(end) = round.end(membership) else { return false };
+        let told = round.run > self.told;
+        self.told = self.told.max(round.run);
+        self.granted = self.granted.max(Some(number));
         let longer = self.end.is_none_or(|known| known < end);
         if longer {
             self.end = Some(end);
@@ -128,6 +151,20 @@ mod tests {
         assert_eq!(lease.end(), Some(sent.after(Span::from_millis(475))));
         assert!(lease.is_held(sent.after(Span::from_nanos(474_999_999))));
         assert!(!lease.is_held(sent.after(Span::from_millis(475))));
+    }
+
+    #[test]
+    fn a_round_is_trusted_for_the_shortest_grant_of_its_best_quorum() {
+        let (mut lease, sent) = (MasterLease::default(), Instant::from_nanos(0));
+        // Far more rounds may be on their way than are remembered on a LAN.
+        (1..100).for_each(|number| lease.begin_round(number, sent, None));
+        for (node, granted, trusted) in
+            [(1, 4000, None), (2, 200, Some(190)), (3, 2000, Some(1900))]
+        {
+            let timing = Timing::DEFAULT.with_lease(Span::from_millis(granted));
+            lease.grant(1, NodeId::new(node), LATER, &three(), &timing);
+            assert_eq!(lease.end(), trusted.map(|it| sent.after(Span::from_millis(it))));
+        }
     }
 
     #[test]

@@ -132,7 +132,11 @@ impl Leadership {
             self.replication.note_ack(from, ack);
         }
         let before = self.lease.end();
-        if ack.granted && self.lease.grant(ack.round, from, now, &cx.membership, &cx.timing) {
+        let grant = match mutant!(AskedLeaseTrusted) {
+            false => cx.lease_length.of_grant(ack.length),
+            true => cx.timing,
+        };
+        if ack.granted && self.lease.grant(ack.round, from, now, &cx.membership, &grant) {
             assert!(
                 self.lease.end() >= before,
                 "L1: a grant shortened the lease of {}",

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use warlock_paxos::{
     Acceptor, AcceptorState, Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion,
     HandOver, Heartbeat, InForce, Incarnation, Instant, Leader, LeaderState, Learn, Learned,
-    LogTime, Membership, MembershipRecord, Memory, Message, Node, NodeEffect, NodeId, NodeState,
-    Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
-    ReadIndexed, Reconfiguration, Release, Remind, Reminded, Replica, ReplicaState, Shortage, Slot,
-    SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View, decode, encode,
+    LeaseLengths, LogTime, Membership, MembershipRecord, Memory, Message, Node, NodeEffect, NodeId,
+    NodeState, Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose,
+    ReadIndex, ReadIndexed, Reconfiguration, Release, Remind, Reminded, Replica, ReplicaState,
+    Shortage, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View,
+    decode, encode,
 };
 
 use super::random::Random;
@@ -74,6 +75,10 @@ impl Liar<'_> {
             shortage: self.flag().then_some(Shortage::Disk),
             is_upgrade_manual: false,
             priority: 0,
+            lengths: self.random.chance(20).then(|| LeaseLengths {
+                wished: Span::from_nanos(self.number()),
+                in_force: Span::from_nanos(self.number()),
+            }),
         }
     }
 
@@ -204,6 +209,7 @@ impl Liar<'_> {
                 granted: self.flag(),
                 fault: self.random.chance(100).then_some((Fault::Disk, Span::from_millis(600))),
                 silent: self.flag(),
+                length: self.flag().then(|| Span::from_nanos(self.number())),
             }),
             14 => Message::Learn(Learn { from: self.slot(), wait: self.flag() }),
             15 => Message::Learned(Learned {
@@ -355,6 +361,7 @@ impl Victim {
             granted: true,
             fault: None,
             silent: false,
+            length: None,
         };
         self.node.receive(from, Message::Ack(ack));
         let unhappy = Heartbeat {

@@ -484,6 +484,8 @@ impl Scene {
             Notice::Master(_)
             | Notice::Diverged { .. }
             | Notice::Confirmed(_)
+            | Notice::Timing(_)
+            | Notice::RecordGrant(_)
             | Notice::Fault { .. }
             | Notice::HandedOver
             | Notice::InForce(_)

@@ -44,9 +44,9 @@ pub(crate) struct LocalIdentity {
     pub(crate) cluster: String,
     pub(crate) node: NodeId,
     pub(crate) incarnation: Incarnation,
-    /// Must be equal on all nodes: a grant protects only a master that assumes the same (L1).
+    /// That of the settings. Release 0.1.0 assumes that every grant has this length (L1).
     pub(crate) lease: Span,
-    /// Must be equal for the same reason.
+    /// Must be equal on all nodes: a grant protects only a master that assumes the same (L1).
     pub(crate) clock_error_per_mille: u64,
     /// The version of `warlockd`.
     pub(crate) version: String,

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 
 use warlock_node::{NO_CLUSTER, compare_clusters, incarnation_of};
-use warlock_paxos::{Incarnation, Membership, NodeId};
+use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId};
 use warlock_wal::ClusterId;
 
 use super::{Hello, LocalIdentity, Preamble, Purpose, SECRET_REPLACED, TLS_REQUIRED};
@@ -116,9 +116,10 @@ impl Hello {
             let remedy = "all nodes use redis, with the same modules, or none does";
             return differs("backend.kind", &remote.backend, &local.backend, remedy);
         }
-        if remote.lease != local.lease {
+        // Later releases state the length of each grant. An old listener makes this check itself.
+        if remote.lease != local.lease && self.feature_version == FeatureVersion::FIRST.number() {
             let (theirs, own) = (remote.lease.millis(), local.lease.millis());
-            let remedy = "a lease is safe only if all agree";
+            let remedy = "release 0.1.0 needs the same on all nodes: change it after the upgrade";
             return differs("consensus.lease_ms", &theirs, &own, remedy);
         }
         let (theirs, own) = (remote.clock_error_per_mille, local.clock_error_per_mille);

@@ -201,7 +201,10 @@ fn every_disagreement_has_its_reason() {
     };
     assert!(refusal(|h| h.identity.cluster = "red".into()).starts_with("cluster.name differs"));
     assert!(refusal(|h| h.to = NodeId::new(3)).starts_with("wrong node: "));
-    let lease = refusal(|h| h.identity.lease = Span::from_millis(400));
+    let mut shorter = hello();
+    shorter.identity.lease = Span::from_millis(400);
+    assert_eq!(shorter.check(&local), Ok(()));
+    let lease = Hello { feature_version: 1, ..shorter }.check(&local).unwrap_err().to_string();
     assert!(lease.starts_with("consensus.lease_ms differs: 400 on n1, 500 on n2"), "{lease}");
     assert!(refusal(|h| h.identity.clock_error_per_mille = 1).contains("clock_error_max"));
     let seed = Secret::new([1; 32]);

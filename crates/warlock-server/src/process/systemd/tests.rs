@@ -46,6 +46,7 @@ impl Node {
         };
         Arc::new(Status {
             feature_version: 1,
+            lease: warlock_node::api::status::LeaseStatus::default(),
             unready: master.is_none().then(|| "no master: electing one".to_owned()),
             cluster: "test".to_owned(),
             view: 1,

@@ -339,6 +339,7 @@ fn status(master: Option<u16>) -> Status {
     };
     Status {
         feature_version: 1,
+        lease: warlock_node::api::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

@@ -117,6 +117,7 @@ impl Embedder for Embedded<'_> {
     fn control(&mut self, control: Control) {
         match control {
             Control::Members(membership) => self.world.enter_membership(self.index, &membership),
+            Control::RecordGrant(grant) => self.world.order_grant_record(self.index, grant),
             // Simulated operators add nodes and stop processes themselves.
             Control::Join { .. }
             | Control::Joined(..)

@@ -158,7 +158,7 @@ impl World {
         let mut ops = process.syncing.iter();
         let is_answer_waiting = ops.any(|op| matches!(op, LogOp::Persist { .. }));
         let stuck = self.time - process.syncing_since;
-        let counts = is_answer_waiting && stuck > STUCK_LEASES * Self::TIMING.lease().nanos();
+        let counts = is_answer_waiting && stuck > STUCK_LEASES * self.longest_lease().nanos();
         counts.then_some(stuck)
     }
 

@@ -41,6 +41,7 @@ impl World {
         }
         self.counters.starts += 1;
         self.maybe_edit_list(index);
+        self.maybe_edit_lease(index);
         let crash = !self.is_calm && self.random.rarely(self.profile.crash_in_recovery);
         let (entropy, steps) = (self.random.bits(), self.random.between(1, 24));
         let seed = self.new_seed();
@@ -95,7 +96,7 @@ impl World {
             former: None,
             seed,
             entropy,
-            grant: Self::TIMING.grant(),
+            grant: self.timing_of(index).grant(),
             feature_version: self.nodes[index].feature_version,
             boot: 0,
             syncs: true,
@@ -116,8 +117,8 @@ impl World {
         let long_batch = self.long_batch();
         let options = self.host_options(index, &recovery, overview, long_batch);
         let Recovery { wal, snapshots, applier, reader, roles, identity, life, .. } = recovery;
-        let patience = Self::TIMING.patience();
-        let mut starts = StartRegister::new(node, life, identity.notes(), patience, now);
+        let timing = self.timing_of(index);
+        let mut starts = StartRegister::new(node, life, identity.notes(), timing.patience(), now);
         starts.enter(now, &membership);
         self.nodes[index].incarnation = identity.incarnation();
         self.nodes[index].trust.lost_power = false;
@@ -126,7 +127,7 @@ impl World {
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let ballot = roles.leader.ballot;
         let (host, mut roles) =
-            assembly::assemble(options, Arc::clone(&shared), machine, roles, Self::TIMING, now);
+            assembly::assemble(options, Arc::clone(&shared), machine, roles, timing, now);
         roles.replica.limit_log(self.profile.log_kept, 16 * self.profile.log_kept);
         roles.acceptor.limit_accepted(ACCEPTED_BYTES_MAX / BACKLOG_SCALE);
         if self.stays_newest() {
@@ -144,6 +145,7 @@ impl World {
             wal,
             desk: SnapshotWorker::new(snapshots),
             identity,
+            unrecorded_grant: None,
             founding,
             starts,
             log: VecDeque::new(),
@@ -220,6 +222,7 @@ impl World {
         let log = LogUse { written: process.wal.stats().bytes_written, held: process.wal.bytes() };
         let (tells, ballot) = (process.starts.handle_tick(now), process.ballot);
         self.embedded(index).with_host(|host, now, out| host.handle_tick(now, log, ballot, out));
+        self.record_grant(index);
         self.record_met(index);
         if tells {
             self.tell_met(index);

@@ -39,7 +39,8 @@ impl Exported {
         let usual = Settings::default();
         let settings = usual.clone().changed(stored, |_| true).unwrap_or_default();
         let names = Settings::NAMES.into_iter().filter(|name| {
-            ![LOCK_BYTES, MODULE_COMMANDS].contains(name) && settings.get(name) != usual.get(name)
+            ![LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE].contains(name)
+                && settings.get(name) != usual.get(name)
         });
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
     }

@@ -1,7 +1,7 @@
 //! Finds the parameters and knobs of `CONFIG` by name or pattern.
 
 use warlock_resp::Request;
-use warlock_store::Pattern;
+use warlock_store::{Pattern, Settings};
 
 use super::knobs::{KNOBS, Knob};
 use super::parameters::{ALIASES, Change, PARAMETERS, Parameter};
@@ -32,6 +32,10 @@ impl Entry {
         let (store, changed) = (&node.shared.store, node.front.tuning.changed_value(self.name()));
         match self {
             Self::Parameter(("maxmemory", ..)) => node.memory_max().to_string(),
+            Self::Parameter((Settings::LEASE, ..)) => {
+                let in_force = node.shared.lease.length.in_force().millis();
+                node.settings().lease_ms().unwrap_or(in_force).to_string()
+            }
             Self::Parameter((name, _, Change::Cluster)) => {
                 let local = changed.filter(|_| !store.has_setting(name));
                 local.unwrap_or_else(|| node.settings().get(name))
@@ -92,7 +96,6 @@ fn all() -> impl Iterator<Item = (&'static str, Entry)> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use warlock_store::Settings;
     use warlock_store::conformance::with_request;
 
     use super::*;

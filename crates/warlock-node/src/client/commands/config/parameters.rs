@@ -46,6 +46,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
         Setting("client.request_bytes_max"),
     ),
     ("cluster-enabled", |_| "no".to_owned(), Never("every node has all keys")),
+    ("consensus.lease_ms", |_| String::new(), Cluster),
     ("databases", |_| DATABASES.to_string(), Never("the number of databases is fixed")),
     ("dir", |front| front.identity.data_dir.display().to_string(), Setting("data_dir")),
     ("http-auth", |_| String::new(), Security),
@@ -120,6 +121,8 @@ pub(super) const ALIASES: &[(&str, &str)] = &[
     ("commandlog-slow-execution-max-len", "slowlog-max-len"),
     ("hash-max-ziplist-entries", "hash-max-listpack-entries"),
     ("hash-max-ziplist-value", "hash-max-listpack-value"),
+    ("lease-ms", "consensus.lease_ms"),
+    ("lease_ms", "consensus.lease_ms"),
     ("list-max-ziplist-size", "list-max-listpack-size"),
     ("min-slaves-max-lag", "min-replicas-max-lag"),
     ("min-slaves-to-write", "min-replicas-to-write"),
@@ -140,6 +143,10 @@ const ABSENT: &[(&[&str], &str)] = &[
     (&["bind"], "the node listens on client.listen in its settings"),
     (&["aof_", "bgsave", "bio", "server_cpulist", "server-cpulist"], "pin the node with taskset"),
     (&["cluster-"], "every node has all keys, and `warlock-admin` changes the members"),
+    (
+        &["consensus", "heartbeat", "lease"],
+        "a running cluster changes only consensus.lease_ms, and its heartbeats follow that",
+    ),
     (
         &["daemonize", "pidfile", "supervised", "syslog-", "oom-score-adj", "shutdown-"],
         "the node runs in the foreground, and leaves that to its service manager",

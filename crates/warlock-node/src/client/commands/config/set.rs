@@ -1,6 +1,6 @@
 //! `CONFIG SET`: checks every parameter of the request, and then changes all of them.
 
-use warlock_paxos::Slot;
+use warlock_paxos::{Slot, Span};
 use warlock_resp::{ReplyWriter, units};
 use warlock_store::{Settings, access};
 
@@ -15,6 +15,7 @@ use crate::client::commands::call::{Call, Next, NodeView, Outcome, SYNTAX, shown
 use crate::client::commands::client::covers_cluster;
 use crate::client::front::Front;
 use crate::client::worker::Turn;
+use crate::health::lease::{carries_master, needed};
 
 const NOT_UPGRADED: &str =
     "it needs a newer feature version than the cluster has: see `warlock-admin upgrade status`";
@@ -53,6 +54,10 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
         }
     }
     let Plan { mut adjustments, settings, named, mut changes } = plan;
+    if let Some(length) = settings.lease_ms().map(Span::from_millis) {
+        check_lease(node, length)?;
+        node.shared.lease.length.request(length);
+    }
     adjustments.retain(|_| !call.is_being_queued());
     let query = spreading(&adjustments).filter(|query| covers_cluster(node, query)).map(Box::new);
     adjust(node.front, adjustments);
@@ -70,6 +75,17 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
     }
     changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));
     call.act(audit_text(&found), changes)
+}
+
+/// Refuses a lease under which this node's links would not let it be master.
+fn check_lease(node: NodeView<'_>, length: Span) -> Result<(), String> {
+    let lease = &node.status().lease;
+    if lease.settings.is_none_or(|it| carries_master(&it.with_lease(length), lease.round_trip)) {
+        return Ok(());
+    }
+    let (trip, needed) = (lease.round_trip.millis(), needed(lease.round_trip).millis());
+    let why = format!("it is too short for the round trip of {trip} ms to a voter: set {needed}");
+    Err(refusal(Settings::LEASE, &why))
 }
 
 /// Carries out [`Query::Configure`] on this node: all of it, or nothing.

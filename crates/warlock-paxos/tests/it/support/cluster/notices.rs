@@ -86,6 +86,8 @@ impl Cluster {
             Notice::Master(_)
             | Notice::Confirmed(_)
             | Notice::RoundTrips(_)
+            | Notice::Timing(_)
+            | Notice::RecordGrant(_)
             | Notice::Fault { .. }
             | Notice::Clocks { .. }
             | Notice::Log(_) => {}

@@ -1,0 +1,97 @@
+//! `lease`: shows the length of the master lease, and changes it.
+
+use std::time::Duration;
+
+use warlock_client::{Command, Error};
+use warlock_errors::ErrorCode;
+
+use crate::cluster::health::Survey;
+use crate::cluster::operator::Operator;
+use crate::cluster::status::Lease;
+use crate::cluster::survey::survey;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// Shows the lease, after setting it to `length` if there is one. Zero removes the stored length.
+pub(super) async fn run(
+    length: Option<Duration>,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let wanted = length.map(|it| u64::try_from(it.as_micros().div_ceil(1000)).unwrap_or(u64::MAX));
+    if let Some(millis) = wanted {
+        store(millis, operator).await?;
+    }
+    let lease = loop {
+        let (_, survey) = survey(operator.client(), Duration::ZERO).await?;
+        let Some(lease) = survey.status().lease.clone() else {
+            let message = "this node is of release 0.1.0, whose lease is that of its settings";
+            return Err(Failure::new(ErrorCode::CommandRejected, message).advise("Upgrade it."));
+        };
+        let mut all = survey.reports().filter_map(|it| it.lease.as_ref());
+        match wanted.and_then(|millis| all.find(|it| !it.has_reached(millis))) {
+            Some(other) => {
+                operator.pause(&format!("it is stored, but {}", other.summary())).await?
+            }
+            None => break lease,
+        }
+    };
+    output.progress_end();
+    let warning = lease.too_short.as_ref().map(|it| format!("warning: {}\n", it.reason));
+    output.show(&lease, &format!("{}\n{}", lease.summary(), warning.unwrap_or_default()));
+    Ok(())
+}
+
+/// The lines of `status` about the lease. The usual one, that of all settings, needs none.
+pub(super) fn notes(survey: &Survey) -> impl Iterator<Item = String> {
+    let leases = || survey.reports().filter_map(|it| it.lease.as_ref());
+    let is_unusual = leases().any(|it| it.cluster_ms.is_some() || it.length_ms != it.setting_ms);
+    let summary = survey.status().lease.as_ref().filter(|_| is_unusual).map(Lease::summary);
+    // The verdict of a node that is not ready says only what that node has found.
+    let too_short = survey.short_lease().filter(|it| !survey.verdict().contains(&it.reason));
+    summary.into_iter().chain(too_short.map(|it| it.reason.clone()))
+}
+
+/// Repeats the command until the log has it. A node without a master uses the new length to get
+/// one, so the first attempts may fail.
+async fn store(millis: u64, operator: &Operator) -> Result<(), Failure> {
+    let command = Command::new("CONFIG").arg("SET").arg("consensus.lease_ms");
+    let command = command.arg(millis.to_string());
+    loop {
+        match operator.client().call(&command).await {
+            Ok(_) => return Ok(()),
+            Err(error @ (Error::Refused(_) | Error::Unknown(_))) => {
+                operator.pause(&error.to_string()).await?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+impl Lease {
+    /// Whether the node has stored `millis`, or nothing for zero, and goes by that.
+    fn has_reached(&self, millis: u64) -> bool {
+        match millis {
+            0 => {
+                self.cluster_ms.is_none()
+                    && self.source == "settings"
+                    && self.length_ms >= self.setting_ms
+            }
+            _ => self.cluster_ms == Some(millis) && self.length_ms == millis,
+        }
+    }
+
+    /// The length in force, and where it comes from.
+    fn summary(&self) -> String {
+        let nodes = Vec::from_iter(self.wished_by.iter().map(|id| format!("n{id}"))).join(", ");
+        let source = match (self.source.as_str(), self.cluster_ms) {
+            ("cluster", _) => "as set for the cluster".to_owned(),
+            ("settings", None) => format!("from consensus.lease_ms in the settings of {nodes}"),
+            ("settings", Some(stored)) => format!(
+                "from the settings of {nodes}, in place of the {stored} ms set for the cluster"
+            ),
+            _ => "and is being changed".to_owned(),
+        };
+        format!("the lease is {} ms, {source}", self.length_ms)
+    }
+}
