@@ -19,9 +19,9 @@ use crate::api::stalls::Stalls;
 use crate::api::statistics::Statistics;
 use crate::api::status::Status;
 
-/// The master lease as workers see it (L3).
+/// The master lease (L3) or a read lease, as workers see it.
 ///
-/// Holds the end of the lease while the leader serves reads, and zero otherwise.
+/// Holds the end of the lease while reads may be served under it, and zero otherwise.
 #[derive(Debug, Default)]
 pub struct LeaseCell {
     /// How long a lease is.
@@ -29,7 +29,7 @@ pub struct LeaseCell {
     end: AtomicU64,
 }
 
-/// Proof that this node held the master lease when it was made; good for one read.
+/// Proof that this node held the lease when it was made; good for one read.
 #[derive(Debug)]
 pub struct LeaseHeld<'a> {
     _cell: &'a LeaseCell,
@@ -147,6 +147,8 @@ impl LogClockCell {
 pub struct Shared {
     /// Whether local reads are linearizable now.
     pub lease: LeaseCell,
+    /// Whether local reads are linearizable now, if no pending batch may change what they read.
+    pub read_lease: LeaseCell,
     /// How fresh local reads without a lease are known to be.
     pub freshness: Freshness,
     /// Estimate of the log time.
@@ -213,6 +215,10 @@ pub struct Counters {
     pub proposals_unknown: AtomicU64,
     /// Reads that needed an answer of the master, because this node holds no lease.
     pub reads_confirmed: AtomicU64,
+    /// Reads that were answered at once under a read lease.
+    pub reads_leased: AtomicU64,
+    /// Reads under a read lease that had to wait for a pending batch.
+    pub reads_waited: AtomicU64,
     /// Snapshots taken or received.
     pub snapshots: AtomicU64,
     /// One while this node takes a snapshot, else zero.
@@ -252,6 +258,7 @@ impl Shared {
     pub fn new(store: Reader, status: Status) -> Self {
         Self {
             lease: LeaseCell::default(),
+            read_lease: LeaseCell::default(),
             freshness: Freshness::default(),
             log_clock: LogClockCell::default(),
             stalls: Stalls::default(),

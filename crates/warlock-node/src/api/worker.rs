@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, Slot};
 use warlock_store::entry::{self, Arrival, Head, Kind};
 pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
@@ -63,6 +63,8 @@ pub enum WorkerRequest {
         worker: usize,
         /// Repeated in the answer.
         ticket: u64,
+        /// Under a read lease, the reads wait only for the slots below this one.
+        needs: Option<Slot>,
     },
     /// Say how many followers hold everything that this node has applied so far (`WAIT`).
     Wait {

@@ -1,10 +1,12 @@
 //! Decides where each batch is applied: inline, or on a thread of its own if it may take long.
 
-use warlock_paxos::{FeatureVersion, Instant, LogTime, Slot, Span};
-use warlock_store::{Applier, Reader, Replaced, Restored};
+use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Slot, Span};
+use warlock_store::entry::Entries;
+use warlock_store::{Applier, Forecast, Pending, Reader, Replaced, Restored};
 use warlock_wal::SnapshotMeta;
 
 use crate::apply::machine::{Decided, Machine, Work};
+use crate::apply::uploads::NAME_LENGTH;
 
 /// A batch that takes longer delays heartbeats. Most take a tenth of this.
 pub(crate) const SLOW_BATCH: Span = Span::from_millis(5);
@@ -31,6 +33,8 @@ pub(crate) struct BatchRunner {
     inspection: Option<(u64, Instant)>,
     /// The first slot that is not applied.
     applied: Slot,
+    /// What the batches that are not applied may change, once this node has wanted a read lease.
+    forecast: Option<Forecast>,
     /// The newest feature version of this program.
     supported: FeatureVersion,
     /// The log needs a newer program, so the node is about to stop.
@@ -62,6 +66,7 @@ impl BatchRunner {
             busy_since: None,
             inspection: None,
             applied,
+            forecast: None,
             supported,
             is_outdated: false,
             long_batch,
@@ -79,6 +84,21 @@ impl BatchRunner {
         let is_news = !self.is_outdated && version > self.supported;
         self.is_outdated |= is_news;
         is_news.then(|| outdated(version, self.supported))
+    }
+
+    /// Tells the readers of `store` of a batch that other nodes may reveal before it is applied.
+    pub(crate) fn note_pending(&mut self, slot: Slot, batch: &Batch, store: &Reader) {
+        let (stamp, proposals) = (batch.stamp(), batch.proposals());
+        let pending = Pending {
+            slot: slot.position(),
+            log_time_us: stamp.log_time.micros(),
+            date_ahead_us: stamp.log_time.date_ahead(),
+            feature_version: stamp.feature_version.number(),
+        };
+        let applier = self.machine.as_mut().map(|machine| &*machine.applier());
+        let entries = proposals.iter().map(|proposal| Entries::new(&proposal.commands));
+        let new = || Forecast::new(store.clone(), NAME_LENGTH);
+        self.forecast.get_or_insert_with(new).add(pending, entries, applier);
     }
 
     /// Applies as much of a batch as is safe inline. If the work is incomplete afterwards, the
@@ -109,6 +129,7 @@ impl BatchRunner {
     /// if it was.
     pub(crate) fn finish(&mut self, machine: Box<Machine>, slot: Slot) -> Option<Instant> {
         (self.machine, self.applied) = (Some(machine), slot.next());
+        self.settle();
         self.busy_since.take()
     }
 
@@ -117,7 +138,14 @@ impl BatchRunner {
         let replaced = self.machine().applier().install(restored);
         self.machine().restored(meta.log_time);
         self.applied = meta.slot;
+        self.settle();
         replaced
+    }
+
+    fn settle(&mut self) {
+        if let Some((forecast, machine)) = self.forecast.as_mut().zip(self.machine.as_mut()) {
+            forecast.settle(machine.applier());
+        }
     }
 
     /// Records how long an inline batch took. The cost of a command cannot always be predicted, so

@@ -9,6 +9,7 @@ mod compounds;
 mod config;
 mod dates;
 mod errands;
+mod leases;
 mod listening;
 mod listing;
 mod logins;
@@ -204,7 +205,7 @@ fn a_lease_that_ends_within_a_turn_ends_local_reads_at_once() {
     desk.clock.set(100);
     desk.receive("GET k\r\n");
     assert_eq!(desk.replies(), "", "the turn began before the lease ended, the read did not");
-    assert!(matches!(desk.finish(), [WorkerRequest::Index { worker: 0, ticket: 1 }]));
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { worker: 0, ticket: 1, needs: None }]));
     desk.answer(Answer::Indexed { ticket: 1, allowed: true });
     assert_eq!(desk.replies(), "$-1\r\n");
 }

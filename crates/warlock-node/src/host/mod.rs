@@ -184,8 +184,9 @@ impl Host {
                 self.enqueue(now, cancellation(vec![connection]), out);
             }
             WorkerRequest::Tell(bulletins) => self.broadcast(bulletins, out),
-            WorkerRequest::Index { worker, ticket } => {
-                count(&self.shared.counters.reads_confirmed, 1);
+            WorkerRequest::Index { worker, ticket, needs } => {
+                let asks_master = self.shared.read_lease.held(|| now).is_none();
+                count(&self.shared.counters.reads_confirmed, asks_master.into());
                 let ticket = self.reads.open(worker, ticket);
                 let deadline = now.after(self.proposer.timeout());
                 out.push(Effect::Replica(ToReplica::Read { ticket, deadline }));

@@ -168,6 +168,8 @@ fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         ("proposals", "Proposals made for this node's clients", &it.proposals),
         ("proposals_unknown", "Proposals answered with -UNKNOWN", &it.proposals_unknown),
         ("reads_confirmed", "Reads that needed the master's confirmation", &it.reads_confirmed),
+        ("reads_leased", "Reads answered at once under a read lease", &it.reads_leased),
+        ("reads_waited", "Reads under a read lease that waited for a write", &it.reads_waited),
         ("snapshots", "Snapshots taken or received", &it.snapshots),
         ("snapshot_sent_bytes", "Snapshot bytes sent to peers", &it.snapshot_sent_bytes),
         ("snapshot_received_bytes", "Snapshot bytes received", &it.snapshot_received_bytes),

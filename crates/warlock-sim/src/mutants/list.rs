@@ -66,6 +66,7 @@ const LOCKS: &[&str] = &["--test", "store", "locks::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const COMPOUNDS: &[&str] = &["--test", "store", "readers::compound::"];
+const PENDING: &[&str] = &["--test", "store", "readers::pending::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
@@ -238,6 +239,10 @@ pub const MUTANTS: &[Mutant] = &[
     stored("read", "CompoundReadTorn", "a read-only script unlocks between commands", COMPOUNDS),
     stored("read", "ReleasedShardNotCompared", "a change of a large value is missed", COMPOUNDS),
     stored("read", "FlushedScriptStillRuns", "a worker keeps a removed script", COMPOUNDS),
+    stored("read", "PendingKeysIgnored", "a holder reads what a pending batch names", PENDING),
+    stored("read", "PendingTimeIgnored", "a holder shows what a pending batch expires", PENDING),
+    stored("read", "PendingDroppedEarly", "the batch that is next is no longer pending", PENDING),
+    stored("read", "IndirectEffectsIgnored", "a pending batch changes only what it names", PENDING),
     simulated("front end", "NotExecutedForUnknown", "unknown is reported as not executed"),
     simulated("front end", "WriteRetried", "a write is forwarded again without proof"),
     simulated("front end", "StateKeptAfterEmpty", "an empty request leaves parser state"),

@@ -21,6 +21,7 @@ use crate::commands::legacy::Version;
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
 use crate::commands::table::{Class, CommandSpec};
+use crate::keyspace::pending::{Area, Outlook};
 use crate::keyspace::refusals::{Addressee, Context};
 use crate::keyspace::scope::compound::{Attempt, Obstacle};
 use crate::keyspace::scope::{Budget, Scope};
@@ -109,6 +110,17 @@ impl CompoundReader {
         asking: &Asking<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> ReadOutcome {
+        self.read_beside(compound, asking, None, reply)
+    }
+
+    /// The same [beside](Reader::read_beside) the pending batches of an outlook.
+    pub fn read_beside(
+        &mut self,
+        compound: Compound<'_>,
+        asking: &Asking<'_>,
+        outlook: Option<&Outlook<'_>>,
+        reply: &mut ReplyWriter<'_>,
+    ) -> ReadOutcome {
         if !self.has_keys() || usize::from(asking.db) >= DATABASES {
             return ReadOutcome::NeedsLog;
         }
@@ -116,13 +128,14 @@ impl CompoundReader {
         self.runner.prepare(asking, Version(version));
         reply.bound(asking.reply_max.min(self.shared.reply_max()).min(COMPOUND_REPLY_LENGTH));
         // All attempts share the budget, and the fuel.
-        let (mut now_us, mut first, mut budget) = (asking.now_us, None, Budget::of(SHORT_READ));
+        let (mut first, mut budget) = (None, Budget::of(SHORT_READ));
+        let mut now_us = outlook.map_or(asking.now_us, |outlook| outlook.time_us(asking.now_us));
         for _ in 0..TRIES {
             let mut attempt = Attempt::default();
             let mut scope = Scope::of_reader(&self.shared, asking.db.into(), now_us, first.take());
             scope.begin_attempt(&mut attempt);
             scope.read_as(asking.user);
-            scope.budget = budget;
+            (scope.budget, scope.outlook) = (budget, outlook);
             if !asking.counts_uses {
                 scope.decline_uses();
             }
@@ -234,6 +247,9 @@ impl Runner {
             Class::Read => step.execute(spec),
             Class::Connection(command) => answer_here(&mut step, command),
             Class::Write => {
+                if let Some(outlook) = step.scope.outlook {
+                    outlook.depend_on_area(Area::Scripts);
+                }
                 // Compiling takes too long for the applier to wait.
                 let (shared, may_compile) = (step.scope.shared, !step.scope.has_locks());
                 match self.catalog.find(shared, (spec, &request), may_compile) {

@@ -5,6 +5,7 @@ pub(crate) mod applier;
 pub(crate) mod backend;
 pub(crate) mod compound;
 pub(crate) mod fetch;
+pub(crate) mod forecast;
 pub(crate) mod reader;
 mod rights;
 pub(crate) mod transaction;

@@ -17,6 +17,7 @@ use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{Lookups, Removals};
+use crate::keyspace::pending::Outlook;
 use crate::keyspace::prefetch;
 use crate::keyspace::room::Need;
 use crate::keyspace::scope::Scope;
@@ -91,12 +92,45 @@ impl Reader {
     pub fn read_checked(
         &self,
         spec: &CommandSpec,
-        (user, db): (User, u8),
+        asker: (User, u8),
         request: &Request<'_>,
         now_us: u64,
         reply: &mut ReplyWriter<'_>,
         lookups: &mut Lookups,
     ) -> ReadOutcome {
+        self.read_beside(spec, asker, request, (now_us, None), reply, lookups)
+    }
+
+    /// The batches below `horizon` that are [pending](crate::Forecast), if there are any.
+    #[must_use]
+    #[inline]
+    pub fn outlook(&self, horizon: u64) -> Option<Outlook<'_>> {
+        self.shared.pending.get()?.outlook(horizon)
+    }
+
+    /// Has `outlook` judge a read by its words alone. That is needed before a
+    /// [listing](Self::listing), and before a backing Redis [answers](Self::proxy).
+    pub fn judge_words(&self, spec: &CommandSpec, request: Request<'_>, outlook: &Outlook<'_>) {
+        spec.note_reach(outlook);
+        if spec.name == "sort_ro" {
+            outlook.depend_on_every_key();
+        }
+        spec.visit_keys(request, |key, _| outlook.depend_on_unseen(self.hash(key)));
+    }
+
+    /// Like [`read_checked`](Self::read_checked), beside the pending batches of an outlook. If one
+    /// of them may change the reply, there is none, and the outlook tells what is
+    /// [awaited](Outlook::awaited).
+    pub fn read_beside(
+        &self,
+        spec: &CommandSpec,
+        (user, db): (User, u8),
+        request: &Request<'_>,
+        (now_us, outlook): (u64, Option<&Outlook<'_>>),
+        reply: &mut ReplyWriter<'_>,
+        lookups: &mut Lookups,
+    ) -> ReadOutcome {
+        let now_us = outlook.map_or(now_us, |outlook| outlook.time_us(now_us));
         let db = usize::from(db);
         if db >= DATABASES {
             reply.error("ERR DB index is out of range");
@@ -108,12 +142,13 @@ impl Reader {
         }
         if !self.shared.hasher().is_seeded() || (self.has_redis() && spec.is_proxied()) {
             // Nothing is known yet of where keys are, or they are not here.
+            outlook.inspect(|outlook| self.judge_words(spec, *request, outlook));
             return ReadOutcome::NeedsLog;
         }
         let (mut first, mut long) = (None, None);
         for _ in 0..TRIES {
             let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
-            scope.may_take_long = long.is_some();
+            (scope.may_take_long, scope.outlook) = (long.is_some(), outlook);
             if !self.counts_uses {
                 scope.decline_uses();
             }

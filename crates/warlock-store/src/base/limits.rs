@@ -93,6 +93,17 @@ pub const COMPOUND_SOURCE_LENGTH: usize = 128 * 1024;
 /// Keys that a compound read may have to read from an engine. Each use of a large value counts too.
 pub const COMPOUND_ENGINE_READS: u32 = 16;
 
+/// Places for the names that pending batches change, on the holder of a read lease. With 1,000 keys
+/// pending, one read of another key in 300 waits in vain.
+pub(crate) const PENDING_MARKS: usize = 1 << 15;
+
+/// Blocked clients that move elements or read several streams. Beyond so many, a holder no longer
+/// looks at each of them for each batch, and its reads wait for all pending batches.
+pub const LINKED_WAITERS_MAX: usize = 4096;
+
+/// If pending batches correct the date by more microseconds, reads wait for them.
+pub const DATE_SPREAD_US_MAX: u64 = 10_000;
+
 /// Bytes of compiled scripts at which a reader of compound reads forgets them all.
 pub(crate) const CATALOG_BYTES: usize = 16 * 1024 * 1024;
 

@@ -174,6 +174,9 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         self.is_read = spec.class == Class::Read;
         if !self.is_read {
             self.protect_feeds(spec)?;
+        } else if let Some(outlook) = self.scope.outlook {
+            spec.note_reach(outlook);
+            outlook.check()?;
         }
         self.scope.judges_feeds = spec.may_name_keys();
         let function = Version(self.scope.shared.version()).function(spec);
@@ -325,6 +328,7 @@ pub(crate) fn look<'s>(
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {
         Err(CommandError::Undecided) => Some(Retry::InLog),
+        _ if step.scope.is_overtaken() => Some(Retry::InLog),
         Err(CommandError::Contended(shard)) => Some(Retry::From(shard)),
         Err(CommandError::Long) => Some(Retry::Long),
         _ if !step.scope.is_consistent() => Some(Retry::From(step.scope.first_lock())),

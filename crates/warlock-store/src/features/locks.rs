@@ -58,6 +58,7 @@ use crate::base::limits::{
 };
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
+use crate::keyspace::pending::Name;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::FIRST_VERSION;
 use crate::keyspace::sight::{LOCK_CHANNEL, Named};
@@ -254,7 +255,14 @@ impl<'a> Locks<'_, 'a> {
     }
 
     pub(crate) fn claim(&mut self, number: u64) -> Outcome<Option<Claim>> {
-        let found = self.get_with_user(&numbered(CLAIM, number))?;
+        let found = self.get_with_user::<Claim>(&numbered(CLAIM, number))?;
+        if let Some((outlook, (claim, _))) = self.scope.outlook.zip(found.as_ref()) {
+            match (&claim.names[..], claim.missing) {
+                ([name], None) => outlook.depend_on(Name::Lock(self.scope.hasher.hash(name))),
+                // What happens at other names, or to its client, may grant or end it.
+                _ => outlook.depend_on_all(),
+            }
+        }
         Ok(found.map(|(claim, user)| Claim { user, ..claim }))
     }
 

@@ -25,11 +25,12 @@ use self::guard::Guard;
 use self::uses::Noting;
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
 use crate::base::error::{CommandError, FEED_DENIED, Outcome, TOO_MUCH};
-use crate::base::limits::{ELEMENT_BYTES, SHORT_READ};
+use crate::base::limits::{DATABASES, ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
 use crate::keyspace::counts::LookupCounter;
 use crate::keyspace::events::Notification;
 use crate::keyspace::feeds::FeedIndex;
+use crate::keyspace::pending::{Name, Outlook};
 use crate::keyspace::room::Need;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
@@ -99,6 +100,8 @@ pub(crate) struct Scope<'a> {
     noting: Noting,
     /// Present if a reader executes several commands as one.
     attempt: Option<&'a mut Attempt>,
+    /// Present if a reader holds a read lease, and batches are pending.
+    pub(crate) outlook: Option<&'a Outlook<'a>>,
     role: Role<'a>,
     locks: Locks<'a>,
 }
@@ -179,6 +182,7 @@ impl<'a> Scope<'a> {
             loaded: None,
             noting: Noting::default(),
             attempt: None,
+            outlook: None,
             role,
             locks: Locks::default(),
         }
@@ -272,6 +276,12 @@ impl<'a> Scope<'a> {
     /// The item of `key`, if it is there.
     #[inline]
     pub(crate) fn get(&mut self, key: Key<'_>) -> Outcome<Option<&Item>> {
+        // Whoever reads a hidden database says what that depends on.
+        let outlook = self.outlook.filter(|_| self.table < DATABASES);
+        if let Some(outlook) = outlook {
+            outlook.depend_on(Name::Key(key.hash));
+            outlook.check()?;
+        }
         let shard = self.lock(self.hasher.shard(key.hash))?;
         if self.attempt.is_some() {
             self.note_if_cold(shard, key)?;
@@ -287,6 +297,9 @@ impl<'a> Scope<'a> {
                 return Ok(None);
             }
         };
+        if let Some(outlook) = outlook {
+            outlook.depend_on_item(item);
+        }
         if let Some(attempt) = &mut self.attempt {
             attempt.note_item(item, self.shared.has_engine)?;
         }
@@ -306,6 +319,12 @@ impl<'a> Scope<'a> {
         let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
         self.lookups.note(item.is_some());
         Ok(item.inspect(|_| self.note_use(shard, key)))
+    }
+
+    /// Whether a pending batch may change what this reader has looked at.
+    #[inline]
+    pub(crate) fn is_overtaken(&self) -> bool {
+        self.outlook.is_some_and(|outlook| outlook.awaited().is_some())
     }
 
     /// A feed tells of every key under its prefix (C4).

@@ -2,8 +2,8 @@
 //! before it releases its locks.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
@@ -17,6 +17,7 @@ use crate::base::limits::{
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::RemovalCounters;
+use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::state::State;
@@ -85,6 +86,8 @@ pub(crate) struct Shared {
     /// Those of the listings under way; no part of the state.
     pub(crate) read_views: ReadViews,
     pub(crate) usage: Usage,
+    /// Made when the first batch is pending; no part of the state.
+    pub(crate) pending: OnceLock<Marks>,
 }
 
 #[derive(Debug)]
@@ -185,6 +188,7 @@ impl Shared {
             long_reads: RwLock::new(()),
             read_views: ReadViews::default(),
             usage: Usage::default(),
+            pending: OnceLock::new(),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
         };
         for counters in &shared.counters {

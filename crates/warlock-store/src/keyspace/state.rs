@@ -169,8 +169,12 @@ impl State {
     /// Whether the data is halfway to being [overfull](Self::is_overfull), and cannot wait for the
     /// master's victims any longer.
     pub(crate) fn is_out_of_patience(&self) -> bool {
-        let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE) / 2);
-        self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
+        self.memory_max.is_some_and(|most| self.stats.used_bytes >= Self::patience_bytes(most))
+    }
+
+    /// The size from which that is so, if the data may take `most` bytes.
+    pub(crate) fn patience_bytes(most: u64) -> u64 {
+        most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE) / 2)
     }
 
     /// Records that a key with this hash was made.

@@ -253,6 +253,18 @@ impl<'a> Entries<'a> {
     }
 }
 
+/// The head of an entry of which `start` may be only a part, and its first words that are whole.
+pub(crate) fn beginning(start: &[u8]) -> Option<(Head, Vec<&[u8]>)> {
+    let (head, words) = Head::decode(start)?;
+    let (count, mut rest) = number(words)?;
+    let whole = std::iter::from_fn(|| {
+        let word;
+        (word, rest) = element(rest)?;
+        Some(word)
+    });
+    Some((head, whole.take(count).collect()))
+}
+
 /// Notes where the arguments of the first of `entries` are, and returns its head and its end.
 fn find_arguments(entries: &[u8], spans: &mut RequestSpans) -> Option<(Head, usize)> {
     spans.clear();

@@ -178,7 +178,7 @@ impl<'a> Stop<'a> {
         }
     }
 
-    fn parse(request: Request<'a>) -> Option<Self> {
+    pub(crate) fn parse(request: Request<'a>) -> Option<Self> {
         Some(match (request.name(), request.arg(1)?) {
             (b"LOOK", _) => Self::Look,
             (b"COUNT", _) => Self::Count,

@@ -1,6 +1,7 @@
 //! Readers on other threads see every command whole or not at all.
 
 mod compound;
+mod pending;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;

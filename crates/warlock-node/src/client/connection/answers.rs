@@ -93,7 +93,7 @@ impl<C: Connections> Courier<'_, C> {
 
     fn indexed(&mut self, ticket: u64, allowed: bool) {
         let Some((asked, waiting)) = self.turn.read_indexes.answered(ticket) else { return };
-        if allowed {
+        if let Some(asked) = asked.filter(|_| allowed) {
             // The local state is now at least as fresh as the request.
             self.turn.shared.freshness.note(asked);
         }

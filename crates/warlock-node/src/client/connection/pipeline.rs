@@ -127,6 +127,7 @@ impl Pipeline {
             turn.stats.end_lap(turn.front.now());
         }
         self.deferred = Some(deferred);
+        self.share_ticket(turn);
         self.report_fault();
     }
 

@@ -2,11 +2,12 @@
 
 mod compound;
 
+use warlock_paxos::Slot;
 use warlock_resp::{Request, glance};
 use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 
 use super::pipeline::Pipeline;
-use super::read_grant::Permit;
+use super::read_grant::{Obstacle, Permit};
 use super::request::Step;
 use crate::api::replies::NO_MASTER;
 use crate::client::commands::Needs;
@@ -39,21 +40,27 @@ impl Pipeline {
             return self.await_read_index(turn);
         };
         self.state.note_command(spec, request);
-        if spec.is_listing()
-            && let Some(running) = self.start_listing(&permit, spec, request, now_us, turn)
-        {
-            // Only a key that is there has too many fields for one step.
-            turn.stats.count_lookups(Lookups { hits: spec.lists_fields().into(), misses: 0 });
-            return self.continue_listing(running, turn);
+        let is_leased = permit.is_leased();
+        if spec.is_listing() {
+            permit.outlook().inspect(|it| turn.shared.store.judge_words(spec, request, it));
+            if let Some(obstacle) = permit.obstacle() {
+                return self.await_pending(obstacle, turn);
+            }
+            if let Some(running) = self.start_listing(&permit, spec, request, now_us, turn) {
+                // Only a key that is there has too many fields for one step.
+                turn.stats.count_lookups(Lookups { hits: spec.lists_fields().into(), misses: 0 });
+                turn.stats.count_leased(is_leased);
+                return self.continue_listing(running, turn);
+            }
         }
         let (store, start) = (self.state.reader(&turn.shared.store), self.output.buffer().len());
         let mut lookups = Lookups::default();
-        let mut read_at = |_: &Permit<'_>, now_us| {
+        let mut read_at = |permit: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = self.reply();
             reply.limit(turn.memory.reply_limit(turn.now));
-            let outcome =
-                store.read_checked(spec, asker, &request, now_us, &mut reply, &mut lookups);
+            let at = (now_us, permit.outlook());
+            let outcome = store.read_beside(spec, asker, &request, at, &mut reply, &mut lookups);
             if reply.is_cut() {
                 turn.memory.note_cut(&turn.front.limits, turn.now);
                 self.output.trim();
@@ -65,6 +72,9 @@ impl Pipeline {
         let is_answered = read_at(&permit, now_us)
             || (level == ReadLevel::Any
                 && [store.log_time_us(), 0].into_iter().any(|at| read_at(&permit, at)));
+        if let Some(obstacle) = permit.obstacle() {
+            return self.await_pending(obstacle, turn);
+        }
         if !is_answered {
             self.submit(spec, request, turn);
         } else if self.must_read_again(turn) {
@@ -72,6 +82,7 @@ impl Pipeline {
             return Step::Blocked;
         }
         turn.stats.count_lookups(lookups);
+        turn.stats.count_leased(is_leased && is_answered);
         Step::Done
     }
 
@@ -83,14 +94,20 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> bool {
         let (level, database) = (self.state.reads, self.state.database);
-        let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
-        let Some(needs_lease) = permit.map(|permit| permit.needs_lease()) else { return false };
-        let now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
+        let mut now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
+        let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
+            return false;
+        };
+        if let Some(outlook) = permit.outlook() {
+            turn.shared.store.judge_words(spec, request, outlook);
+            now_us = outlook.time_us(now_us);
+        }
+        let (needs_lease, is_leased) = (permit.needs_lease(), permit.is_leased());
         let batch = turn.batcher.proxied_batch();
         let is_next = self.in_flight.all() == 0 || self.in_flight.proxied_batch() == Some(batch);
         // The reply to a tracked read could arrive after the invalidation of its key.
-        let is_tracked = self.state.tracking.is_some();
-        if !is_next || is_tracked || !turn.shared.store.proxies(spec, database, now_us) {
+        let may_pass = is_next && self.state.tracking.is_none() && permit.obstacle().is_none();
+        if !may_pass || !turn.shared.store.proxies(spec, database, now_us) {
             return false;
         }
         self.state.note_command(spec, request);
@@ -103,12 +120,16 @@ impl Pipeline {
         self.in_flight.note_proxied(batch);
         self.in_flight.push(named, length, spec.is_heavy(&request), turn.now);
         turn.stats.submitted(named);
+        turn.stats.count_leased(is_leased);
         true
     }
 
     /// Whether a connection command with these needs cannot run without a read index.
     pub(super) fn lacks_read_index(&self, needs: Needs, turn: &Turn) -> bool {
-        let lacks = |level| self.read_grant.permit(level, &turn.front, &turn.shared).is_none();
+        let lacks = |level| {
+            let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
+            permit.is_none_or(|permit| permit.outlook().is_some())
+        };
         let is_unready =
             || self.read_grant.is_idle() && turn.shared.status.lock().unready.is_some();
         let awaits_answer = || lacks(self.state.reads) && !self.read_grant.is_answered();
@@ -131,10 +152,29 @@ impl Pipeline {
             self.reply().error(error.as_deref().unwrap_or(NO_MASTER));
             return Step::Done;
         }
-        if self.read_grant.want() {
-            turn.read_indexes.want(self.id);
+        if self.read_grant.want(None) {
+            turn.read_indexes.want(self.id, None);
         }
         Step::Blocked
+    }
+
+    /// Has a read under a read lease wait until the batches that may change its reply are applied.
+    #[cold]
+    fn await_pending(&mut self, obstacle: Obstacle, turn: &mut Turn) -> Step {
+        turn.stats.count_waited(self.read_grant.is_idle());
+        // Only a ticket for every write lets later reads that accept some staleness pass.
+        let obstacle = Some(obstacle).filter(|_| self.state.reads == ReadLevel::Linearizable);
+        if self.read_grant.want(obstacle) {
+            turn.read_indexes.want(self.id, obstacle.map(|it| Slot::new(it.awaited)));
+        }
+        Step::Blocked
+    }
+
+    /// Has the reads of a pipeline wait together, or each of them might wait for a later write.
+    pub(super) fn share_ticket(&mut self, turn: &mut Turn) {
+        if self.deferred_count() > 1 && self.read_grant.widen() {
+            turn.read_indexes.widen();
+        }
     }
 
     /// Takes the answer to a read index request.

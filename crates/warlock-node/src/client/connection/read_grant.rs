@@ -1,23 +1,68 @@
 //! The right of a connection to read local state (L3).
 
 use warlock_paxos::mutant;
+use warlock_store::Outlook;
 
 use super::deferred::Deferred;
-use crate::api::shared::{LeaseHeld, Shared};
+use crate::api::shared::Shared;
 use crate::client::front::Front;
 use crate::client::state::ReadLevel;
 
 /// Proof that a read may see local state. Only [`ReadGrant::permit`] creates one.
 pub(super) struct Permit<'a> {
-    /// The master lease, if that is the proof. Otherwise a master confirmed the read after it
-    /// arrived, or the client accepts stale data.
-    lease: Option<LeaseHeld<'a>>,
+    basis: Basis,
+    /// The pending batches, if the proof holds only for what they cannot change.
+    outlook: Option<Outlook<'a>>,
 }
 
-impl Permit<'_> {
-    pub(super) const fn needs_lease(&self) -> bool {
-        self.lease.is_some()
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Basis {
+    MasterLease,
+    ReadLease,
+    /// A ticket that was requested after the read arrived.
+    Ticket,
+    /// The client accepts stale data.
+    Staleness,
+}
+
+impl<'a> Permit<'a> {
+    /// Whether the proof is the master lease.
+    pub(super) fn needs_lease(&self) -> bool {
+        self.basis == Basis::MasterLease
     }
+
+    /// Whether the proof is a read lease, and the read has not waited.
+    pub(super) fn is_leased(&self) -> bool {
+        self.basis == Basis::ReadLease
+    }
+
+    /// Whether the read is linearizable.
+    pub(super) fn is_exact(&self) -> bool {
+        self.basis != Basis::Staleness
+    }
+
+    /// What has to judge the read. Without it, the proof holds for the whole state.
+    pub(super) const fn outlook(&self) -> Option<&Outlook<'a>> {
+        self.outlook.as_ref()
+    }
+
+    /// The pending batches that keep the proof from holding for what the read has looked at.
+    #[inline]
+    pub(super) fn obstacle(&self) -> Option<Obstacle> {
+        let outlook = self.outlook.as_ref()?;
+        let (awaited, horizon) = (outlook.awaited()?, outlook.horizon());
+        // A key that is written all the time must not be waited for again and again.
+        Some(Obstacle { awaited, horizon: Some(horizon).filter(|it| *it > awaited) })
+    }
+}
+
+/// The pending batches that one read waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Obstacle {
+    /// They are below this slot.
+    pub(super) awaited: u64,
+    /// Afterwards the read is judged again by the others below this slot, if there are any.
+    horizon: Option<u64>,
 }
 
 /// Tracks the read index that the first deferred requests of a connection wait for.
@@ -28,12 +73,16 @@ pub(super) struct ReadGrant(Stage);
 enum Stage {
     #[default]
     Idle,
-    /// The connection waits for the worker to request a ticket.
-    Wanted,
+    /// The connection waits for the worker to request a ticket: one for the obstacle of its first
+    /// request, or else one that covers every write.
+    Wanted(Option<Obstacle>),
     /// The ticket was requested when `covered` deferred requests preceded the first write.
-    Asked { ticket: u64, covered: usize },
+    Asked { ticket: u64, covered: usize, horizon: Option<u64> },
     /// The ticket was answered for the first `covered` deferred requests.
     Answered { covered: usize, allowed: bool },
+    /// The obstacle of the first request is gone. No batch from `horizon` on had been revealed when
+    /// the request arrived.
+    Resumed { horizon: u64 },
 }
 
 impl ReadGrant {
@@ -45,11 +94,6 @@ impl ReadGrant {
         front: &Front,
         shared: &'a Shared,
     ) -> Option<Permit<'a>> {
-        if self.0 != Stage::Idle {
-            let is_confirmed = matches!(self.0, Stage::Answered { allowed: true, .. });
-            return is_confirmed.then_some(Permit { lease: None });
-        }
-        let lease = shared.lease.held(|| front.now());
         let may_be_stale = || match level {
             ReadLevel::Linearizable => false,
             ReadLevel::Bounded => {
@@ -57,39 +101,64 @@ impl ReadGrant {
             }
             ReadLevel::Any => true,
         };
-        (lease.is_some() || may_be_stale()).then_some(Permit { lease })
+        let (basis, outlook) = match self.0 {
+            Stage::Idle if shared.lease.held(|| front.now()).is_some() => {
+                (Basis::MasterLease, None)
+            }
+            Stage::Idle if may_be_stale() => (Basis::Staleness, None),
+            // Whatever was revealed while the lease lasted is applied or pending by now.
+            Stage::Idle if shared.read_lease.held(|| front.now()).is_some() => {
+                (Basis::ReadLease, shared.store.outlook(u64::MAX))
+            }
+            Stage::Resumed { horizon } => (Basis::Ticket, shared.store.outlook(horizon)),
+            Stage::Answered { allowed: true, .. } => (Basis::Ticket, None),
+            Stage::Idle | Stage::Wanted(_) | Stage::Asked { .. } | Stage::Answered { .. } => {
+                return None;
+            }
+        };
+        Some(Permit { basis, outlook })
     }
 
     /// Starts waiting for a ticket. Returns false if the connection already does.
-    pub(super) fn want(&mut self) -> bool {
-        let is_new = self.is_idle();
+    pub(super) const fn want(&mut self, obstacle: Option<Obstacle>) -> bool {
+        let is_new = matches!(self.0, Stage::Idle | Stage::Resumed { .. });
         if is_new {
-            self.0 = Stage::Wanted;
+            self.0 = Stage::Wanted(obstacle);
         }
         is_new
+    }
+
+    /// Wants a ticket that covers every write instead of one obstacle. Returns whether that is new.
+    pub(super) const fn widen(&mut self) -> bool {
+        let is_narrow = matches!(self.0, Stage::Wanted(Some(_)));
+        if is_narrow {
+            self.0 = Stage::Wanted(None);
+        }
+        is_narrow
     }
 
     /// Assigns the deferred reads to `ticket`, which is about to be requested. Returns whether any
     /// were waiting for one.
     pub(super) fn cover(&mut self, ticket: u64, deferred: Option<&Deferred>) -> bool {
-        if self.0 != Stage::Wanted {
-            return false;
-        }
+        let Stage::Wanted(obstacle) = self.0 else { return false };
         let deferred =
             deferred.filter(|it| it.len() > 0).expect("a ticket is wanted for a request");
         // The first request may be a write that was allowed when it was deferred, and no longer is.
-        let covered = deferred.before_barrier().max(1);
-        self.0 = Stage::Asked { ticket, covered };
+        let covered = if obstacle.is_some() { 1 } else { deferred.before_barrier().max(1) };
+        self.0 = Stage::Asked { ticket, covered, horizon: obstacle.and_then(|it| it.horizon) };
         true
     }
 
     /// Takes the answer to `ticket`. Returns whether the connection was waiting for it.
     pub(super) fn answer(&mut self, ticket: u64, allowed: bool, later: Option<&Deferred>) -> bool {
-        let Stage::Asked { ticket: asked, covered } = self.0 else { return false };
+        let Stage::Asked { ticket: asked, covered, horizon } = self.0 else { return false };
         if asked == ticket {
             let absorbed = later.filter(|_| mutant!(LaterReadsAbsorbed));
             let covered = absorbed.map_or(covered, Deferred::before_barrier);
-            self.0 = Stage::Answered { covered, allowed };
+            self.0 = match horizon {
+                Some(horizon) if allowed => Stage::Resumed { horizon },
+                Some(_) | None => Stage::Answered { covered, allowed },
+            };
         }
         asked == ticket
     }
@@ -97,11 +166,12 @@ impl ReadGrant {
     /// Records that one of the covered requests has run.
     pub(super) const fn spend(&mut self) {
         match &mut self.0 {
-            Stage::Asked { covered: 0 | 1, .. } | Stage::Answered { covered: 0 | 1, .. } => {
-                self.revoke();
-            }
+            Stage::Asked { covered: 0 | 1, .. }
+            | Stage::Answered { covered: 0 | 1, .. }
+            | Stage::Wanted(Some(_))
+            | Stage::Resumed { .. } => self.revoke(),
             Stage::Asked { covered, .. } | Stage::Answered { covered, .. } => *covered -= 1,
-            Stage::Idle | Stage::Wanted => {}
+            Stage::Idle | Stage::Wanted(None) => {}
         }
     }
 

@@ -48,6 +48,7 @@ impl Pipeline {
             let kind = self.deferred_kind(request, turn);
             if kind != DeferredKind::Barrier || !self.write_with_deferred_reads(request, turn) {
                 self.defer(request, kind);
+                self.share_ticket(turn);
             }
             return;
         }

@@ -11,6 +11,7 @@ use warlock_store::{CommandSpec, Context, Directive};
 
 use super::closing::Fault;
 use super::pipeline::Pipeline;
+use super::read_grant::Permit;
 use super::request::Step;
 use crate::api::logins::DenialKind;
 use crate::api::replies::{NO_MASTER, NOT_EXECUTED};
@@ -119,9 +120,12 @@ impl Pipeline {
             Proof::WithMaster => ReadLevel::Linearizable,
             Proof::WhenReady => self.state.reads,
         };
+        // A verdict depends only on the users, but an operator may be shown any part of the state.
+        let is_admin = matches!(command.sensitivity(request), Sensitivity::Admin);
         let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
-        let is_exact = permit.as_ref().is_some_and(|it| it.needs_lease())
-            || (permit.is_some() && self.read_grant.is_answered());
+        let permit =
+            permit.filter(|it| it.obstacle().is_none() && !(is_admin && it.outlook().is_some()));
+        let is_exact = permit.as_ref().is_some_and(Permit::is_exact);
         let is_proven = permit.is_some() || mutant!(LoginJudgedByStaleUsers);
         let is_pointless =
             || self.read_grant.is_idle() && is_pointless(proof, &self.state.login, turn);

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use warlock_paxos::{Instant, Span};
 use warlock_store::{Class, CommandSpec, Lookups};
 
+use crate::api::shared::Counters;
 use crate::api::tally::{Count, Errors, Tally, is_same};
 
 /// Numbers of commands, bytes received and bytes sent.
@@ -138,6 +139,8 @@ impl CommandSums {
 #[derive(Debug, Default)]
 pub(crate) struct Stats {
     requests: u64,
+    /// Reads under a read lease that were answered at once, and that had to wait.
+    leased: [u64; 2],
     /// Received and sent.
     bytes: [u64; 2],
     transfers: [u64; 2],
@@ -163,6 +166,24 @@ struct Run {
 impl Stats {
     pub(crate) const fn count_request(&mut self) {
         self.requests += 1;
+    }
+
+    pub(crate) const fn count_leased(&mut self, is_leased: bool) {
+        self.leased[0] += is_leased as u64;
+    }
+
+    pub(crate) const fn count_waited(&mut self, is_first_wait: bool) {
+        self.leased[1] += is_first_wait as u64;
+    }
+
+    /// Moves the counts of reads under a read lease to those of the node.
+    pub(crate) fn report_leased(&mut self, counters: &Counters) {
+        let totals = [&counters.reads_leased, &counters.reads_waited];
+        for (total, count) in totals.into_iter().zip(mem::take(&mut self.leased)) {
+            if count > 0 {
+                total.fetch_add(count, Ordering::Relaxed);
+            }
+        }
     }
 
     pub(crate) const fn count_input(&mut self, bytes: usize) {

@@ -4,7 +4,9 @@ use std::mem;
 
 use warlock_paxos::Span;
 use warlock_resp::{ReplyWriter, Request};
-use warlock_store::{Asking, CommandSpec, Compound, CompoundReader, Observer, ReadOutcome, Reader};
+use warlock_store::{
+    Asking, CommandSpec, Compound, CompoundReader, Observer, Outlook, ReadOutcome, Reader,
+};
 
 use crate::api::statistics::SlowCommand;
 use crate::api::worker::Bulletin;
@@ -45,13 +47,13 @@ impl Compounds {
     pub(crate) fn read(
         &mut self,
         compound: Compound<'_>,
-        asking: &Asking<'_>,
+        (asking, outlook): (&Asking<'_>, Option<&Outlook<'_>>),
         peer: Option<String>,
         reply: &mut ReplyWriter<'_>,
     ) -> ReadOutcome {
         let (slow_from, peer) = (self.slow_from, peer.map(|it| (asking.client.connection, it)));
         self.recorder().begin_read(slow_from, peer);
-        self.reader.read(compound, asking, reply)
+        self.reader.read_beside(compound, asking, outlook, reply)
     }
 
     /// Counts the last read, which has this reply. Returns its slow commands.

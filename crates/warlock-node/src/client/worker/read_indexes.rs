@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use warlock_paxos::Instant;
+use warlock_paxos::{Instant, Slot};
 
 use crate::api::worker::ConnectionId;
 use crate::client::limits::TICKETS_IN_FLIGHT;
@@ -14,6 +14,10 @@ pub(crate) struct ReadIndexes {
     unasked: Vec<ConnectionId>,
     /// The next ticket is needed even if no connection waits for it.
     is_wanted: bool,
+    /// The next ticket has to cover every write, not only those below `awaited`.
+    needs_all: bool,
+    /// The highest slot that a read under a read lease has named for the next ticket.
+    awaited: Option<Slot>,
     in_flight: Vec<Ticket>,
     last_number: u64,
 }
@@ -21,23 +25,32 @@ pub(crate) struct ReadIndexes {
 #[derive(Debug)]
 struct Ticket {
     number: u64,
-    asked: Instant,
+    /// When it was requested, if it covers every write that was acknowledged by then.
+    fresh_from: Option<Instant>,
     connections: Vec<ConnectionId>,
 }
 
 impl ReadIndexes {
-    /// Adds a connection to the next ticket.
-    pub(crate) fn want(&mut self, connection: ConnectionId) {
+    /// Adds a connection to the next ticket. It may wait for the slots below `awaited` alone.
+    pub(crate) fn want(&mut self, connection: ConnectionId, awaited: Option<Slot>) {
         self.unasked.push(connection);
+        self.needs_all |= awaited.is_none();
+        self.awaited = self.awaited.max(awaited);
+    }
+
+    /// Has the next ticket cover every write.
+    pub(crate) const fn widen(&mut self) {
+        self.needs_all = true;
     }
 
     /// Has the next ticket requested, and returns its number.
     pub(crate) const fn want_next(&mut self) -> u64 {
-        self.is_wanted = true;
+        (self.is_wanted, self.needs_all) = (true, true);
         self.last_number + 1
     }
 
-    /// The number of the ticket to request now, if any; see [`Turn::finish`](super::Turn::finish).
+    /// The number of the ticket to request now, if any, and the slot that is enough for it; see
+    /// [`Turn::finish`](super::Turn::finish).
     ///
     /// Reads never join a ticket in flight. Its answer may have been computed before they arrived,
     /// and then proves nothing about them (etcd #20418).
@@ -45,26 +58,29 @@ impl ReadIndexes {
         &mut self,
         now: Instant,
         mut cover: impl FnMut(ConnectionId, u64) -> bool,
-    ) -> Option<u64> {
+    ) -> Option<(u64, Option<Slot>)> {
         if (self.unasked.is_empty() && !self.is_wanted) || self.in_flight.len() >= TICKETS_IN_FLIGHT
         {
             return None;
         }
         let number = self.last_number + 1;
+        let needs_all = mem::take(&mut self.needs_all);
+        let needs = self.awaited.take().filter(|_| !needs_all);
         let mut connections = mem::take(&mut self.unasked);
         connections.retain(|&connection| cover(connection, number));
         if !mem::take(&mut self.is_wanted) && connections.is_empty() {
             return None;
         }
         self.last_number = number;
-        self.in_flight.push(Ticket { number, asked: now, connections });
-        Some(number)
+        let fresh_from = needs.is_none().then_some(now);
+        self.in_flight.push(Ticket { number, fresh_from, connections });
+        Some((number, needs))
     }
 
-    /// Removes an answered ticket. Returns when it was requested, and its connections.
-    pub(crate) fn answered(&mut self, ticket: u64) -> Option<(Instant, Vec<ConnectionId>)> {
+    /// Removes an answered ticket. Returns when the state was fresh by it, and its connections.
+    pub(crate) fn answered(&mut self, ticket: u64) -> Option<(Option<Instant>, Vec<ConnectionId>)> {
         let index = self.in_flight.iter().position(|open| open.number == ticket)?;
-        let Ticket { asked, connections, .. } = self.in_flight.swap_remove(index);
-        Some((asked, connections))
+        let Ticket { fresh_from, connections, .. } = self.in_flight.swap_remove(index);
+        Some((fresh_from, connections))
     }
 }

@@ -69,7 +69,7 @@ impl Core {
                 self.chunks += 1;
                 self.commands += chunk.calls.len();
             }
-            &WorkerRequest::Index { worker, ticket } => {
+            &WorkerRequest::Index { worker, ticket, .. } => {
                 assert!(!self.tickets.contains(&(worker, ticket)), "a ticket was used twice");
                 self.tickets.push((worker, ticket));
             }
@@ -101,7 +101,7 @@ impl Core {
             // A record for the audit trail, which nobody waits for.
             WorkerRequest::Write(chunk) if chunk.calls.is_empty() => {}
             WorkerRequest::Write(chunk) => self.apply(&chunk),
-            WorkerRequest::Index { worker, ticket } => {
+            WorkerRequest::Index { worker, ticket, .. } => {
                 let allowed = self.allowed;
                 self.queues[worker].push(Answer::Indexed { ticket, allowed });
             }

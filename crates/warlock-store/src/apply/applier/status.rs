@@ -3,6 +3,7 @@
 use super::Applier;
 use crate::base::deadline::Clock;
 use crate::features::feeds;
+use crate::keyspace::Keyspace;
 use crate::keyspace::clients::{Presence, Process};
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
@@ -99,6 +100,15 @@ impl Applier {
     #[must_use]
     pub fn may_end_lease(&self, log_time_us: u64) -> bool {
         self.locks.may_reprieve(log_time_us)
+    }
+
+    /// The log time from which a batch ends locks or sessions, or goes on with that.
+    pub(crate) const fn locks_due_us(&self) -> Option<u64> {
+        self.locks.first_due_us
+    }
+
+    pub(crate) const fn keyspace(&self) -> &Keyspace {
+        &self.keyspace
     }
 
     /// Whether any client is blocked.

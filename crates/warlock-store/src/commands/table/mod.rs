@@ -9,6 +9,7 @@ mod check;
 mod key_slot;
 mod lookups;
 mod need;
+mod reach;
 mod reply;
 pub(super) mod reserved;
 pub mod usage;

@@ -19,7 +19,7 @@ use crate::keyspace::state::State;
 use crate::value::item::Item;
 
 /// Where a key is: its table and its hash.
-pub(super) type Place = (usize, u64);
+pub(crate) type Place = (usize, u64);
 
 /// How large a cache is kept.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +77,7 @@ pub(super) fn slot_of(content: &[u8]) -> Option<u64> {
     content.first_chunk().copied().map(u64::from_le_bytes)
 }
 
-fn decode(content: &[u8]) -> impl Iterator<Item = (Place, u64)> {
+pub(crate) fn decode(content: &[u8]) -> impl Iterator<Item = (Place, u64)> {
     let (victims, _) = content.get(size_of::<u64>()..).unwrap_or_default().as_chunks::<VICTIM>();
     victims.iter().take(VICTIMS_MAX).filter_map(|[table, numbers @ ..]| {
         let table = Some(usize::from(*table)).filter(|table| *table < DATABASES)?;

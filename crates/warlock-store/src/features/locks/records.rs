@@ -6,6 +6,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::{DEADLINES, LINE, Locks};
 use crate::base::error::Outcome;
+use crate::keyspace::pending::Name;
 use crate::value::sorted::SortedSet;
 
 impl Locks<'_, '_> {
@@ -38,7 +39,15 @@ impl Locks<'_, '_> {
         name: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
     ) -> Outcome<Option<T>> {
-        self.ranking(&line_of(name), look)
+        let Some(outlook) = self.scope.outlook else { return self.ranking(&line_of(name), look) };
+        outlook.depend_on(Name::Lock(self.scope.hasher.hash(name)));
+        self.ranking(&line_of(name), |line| {
+            // The reader may not look at each of these claims.
+            if line.len() > 1 {
+                outlook.depend_on_all();
+            }
+            look(line)
+        })
     }
 
     pub(super) fn ranking<T>(

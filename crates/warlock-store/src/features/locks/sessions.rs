@@ -14,6 +14,7 @@ use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
 use crate::features::shadows;
 use crate::keyspace::events::Notification;
+use crate::keyspace::pending::Name;
 use crate::keyspace::stats::Deadlines;
 use crate::log::entry::User;
 
@@ -114,6 +115,9 @@ impl Locks<'_, '_> {
     }
 
     pub(crate) fn session_record(&mut self, id: u64) -> Outcome<Option<Session>> {
+        if let Some(outlook) = self.scope.outlook {
+            outlook.depend_on(Name::Session(id));
+        }
         let found = self.get_with_user(&numbered(SESSION, id))?;
         Ok(found.map(|(session, user)| Session { user, ..session }))
     }

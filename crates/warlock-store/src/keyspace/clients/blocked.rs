@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 use std::sync::Arc;
 
+use smallvec::{SmallVec, smallvec};
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Client;
 use crate::base::limits::SEATS_PER_TRY;
 use crate::base::placement::{Hasher, Key};
+use crate::log::entry::Entries;
 
 /// What a blocked client waits for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
@@ -65,6 +67,22 @@ impl Waiter {
         if self.wanted >= Wanted::Entry { self.keys.len() as u64 } else { 0 }
     }
 
+    /// How serving it at one key changes another, if it does.
+    fn link(&self, hasher: Hasher) -> Option<Link> {
+        let from = || self.keys.iter().map(|key| hasher.hash(key)).collect();
+        match self.wanted {
+            Wanted::Element => {
+                let (_, [name, _, target, _]) = Entries::new(&self.entry).first_words().next()?;
+                let moves = ["blmove", "brpoplpush"].map(str::as_bytes);
+                let is_move = moves.iter().any(|it| name.eq_ignore_ascii_case(it));
+                is_move.then(|| Link { from: from(), to: smallvec![hasher.hash(target)] })
+            }
+            // Each of its streams records that the consumer was seen.
+            Wanted::Delivery => (self.keys.len() > 1).then(|| Link { from: from(), to: from() }),
+            Wanted::Member | Wanted::Entry | Wanted::Grant { .. } | Wanted::Sweep { .. } => None,
+        }
+    }
+
     fn entries(&self, hasher: Hasher) -> impl Iterator<Item = QueueEntry> {
         let Self { place, db, wanted, .. } = *self;
         self.keys.iter().map(move |key| QueueEntry {
@@ -74,6 +92,13 @@ impl Waiter {
             place,
         })
     }
+}
+
+/// The hashes of the keys at which a client waits, and of those that it changes when it is served.
+#[derive(Debug)]
+pub(crate) struct Link {
+    pub(crate) from: SmallVec<[u64; 2]>,
+    pub(crate) to: SmallVec<[u64; 2]>,
 }
 
 /// A place in the queue of a key. Keys with equal hashes share a queue, which costs a futile retry.
@@ -98,6 +123,7 @@ pub(crate) struct BlockedClients {
     waiters: BTreeMap<Client, Arc<Waiter>>,
     queues: BTreeMap<QueueEntry, Client>,
     deadlines: BTreeSet<(u64, Client)>,
+    links: BTreeMap<Client, Link>,
     /// Databases and keys whose queues have to be looked at; none between two steps.
     ready: VecDeque<(usize, Vec<u8>)>,
     /// The same for clients whose claims have to be looked at.
@@ -120,6 +146,7 @@ impl BlockedClients {
             *self.with_timeout.entry(client.node).or_default() += 1;
         }
         self.deadlines.extend(waiter.deadline_us.map(|us| (us, client)));
+        self.links.extend(waiter.link(hasher).map(|link| (client, link)));
         self.retried += waiter.retried();
         self.waiters.insert(client, Arc::new(waiter));
     }
@@ -136,6 +163,7 @@ impl BlockedClients {
             self.deadlines.remove(&(us, client));
             self.with_timeout.entry(client.node).and_modify(|count| *count -= 1);
         }
+        self.links.remove(&client);
         self.retried -= waiter.retried();
         Some(waiter)
     }
@@ -225,7 +253,7 @@ impl BlockedClients {
         self.waiters.is_empty()
     }
 
-    pub(super) fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.waiters.len() as u64
     }
 
@@ -248,6 +276,21 @@ impl BlockedClients {
     /// and who is served leaves the queues of all its keys.
     pub(super) fn tries(&self) -> u64 {
         self.retried + self.queues.len().saturating_sub(self.waiters.len()) as u64 / SEATS_PER_TRY
+    }
+
+    /// Whether a member of a consumer group waits.
+    pub(crate) const fn has_consumers(&self) -> bool {
+        self.keys[1] > 0
+    }
+
+    pub(crate) fn links(&self) -> impl ExactSizeIterator<Item = &Link> + Clone {
+        self.links.values()
+    }
+
+    /// Those whose deadline has come at this log time.
+    pub(crate) fn due_at(&self, log_time_us: u64) -> impl Iterator<Item = &Waiter> {
+        let due = self.deadlines.iter().take_while(move |(us, _)| *us <= log_time_us);
+        due.filter_map(|(_, client)| self.waiters.get(client).map(Arc::as_ref))
     }
 
     pub(crate) fn first_deadline(&self) -> Option<(u64, Client)> {

@@ -94,6 +94,10 @@ impl Offers {
         all.filter(move |(_, offers)| offers.values().any(|it| it.node == node)).map(|(it, _)| it)
     }
 
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        self.by_subject.keys()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.by_subject.is_empty()
     }

@@ -104,6 +104,7 @@ impl<'a> Scope<'a> {
         };
         match attempt.obstacle {
             Some(obstacle) => Err(obstacle),
+            None if self.is_overtaken() => Err(Obstacle::Undecided),
             None if self.is_exhausted() => Err(Obstacle::Unsuited),
             None if self.is_consistent() && attempt.released.iter().all(is_unchanged) => Ok(()),
             None => Err(Obstacle::Changed),

@@ -29,6 +29,8 @@ pub(super) fn general(node: NodeView<'_>, page: &mut Page) {
     page.line("evicted_keys", removals.evicted);
     page.line("keyspace_hits", lookups.hits);
     page.line("keyspace_misses", lookups.misses);
+    page.line("reads_leased", shared.counters.reads_leased.load(Ordering::Relaxed));
+    page.line("reads_waited", shared.counters.reads_waited.load(Ordering::Relaxed));
     let [channels, patterns, shard_channels] = shared.store.client_counts().topics;
     page.line("pubsub_channels", channels);
     page.line("pubsub_patterns", patterns);

@@ -8,6 +8,7 @@ use warlock_store::{Addressee, Asking, CommandSpec, Compound, ReadOutcome};
 use crate::api::statistics::SlowCommand;
 use crate::client::commands::{Command, Needs};
 use crate::client::connection::pipeline::Pipeline;
+use crate::client::connection::read_grant::Permit;
 use crate::client::connection::request::Step;
 use crate::client::front::registry::Mark;
 use crate::client::limits::SCRIPTS_FOLLOWING;
@@ -82,8 +83,8 @@ impl Pipeline {
     /// Tries a script, or else the open transaction.
     fn read_compound(&mut self, script: Option<Compound<'_>>, turn: &mut Turn) -> Verdict {
         let (now_us, level) = (turn.log_time_us(), self.state.reads);
-        let is_permitted = self.read_grant.permit(level, &turn.front, &turn.shared).is_some();
-        if !is_permitted && !mutant!(CompoundReadStale) {
+        let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
+        if permit.is_none() && !mutant!(CompoundReadStale) {
             return Verdict::Unanswered(self.await_read_index(turn));
         }
         let state = &self.state;
@@ -103,11 +104,16 @@ impl Pipeline {
         let peer = is_monitored.then(|| state.client.peer().monitored().to_string());
         let start = self.output.buffer().len();
         let reply = &mut ReplyWriter::new(self.output.buffer(), state.protocol);
-        let outcome = turn.compounds.read(compound, &asking, peer, reply);
+        let outlook = permit.as_ref().and_then(Permit::outlook);
+        let outcome = turn.compounds.read(compound, (&asking, outlook), peer, reply);
         // Each may use its whole budget, so a pipeline of them has to yield to other clients.
         turn.time_slice.note_work(true, 0);
+        let is_leased = permit.as_ref().is_some_and(Permit::is_leased);
         if outcome == ReadOutcome::NeedsLog {
-            return Verdict::NeedsLog;
+            return match permit.and_then(|permit| permit.obstacle()) {
+                Some(obstacle) => Verdict::Unanswered(self.await_pending(obstacle, turn)),
+                None => Verdict::NeedsLog,
+            };
         }
         if self.must_read_again(turn) {
             turn.compounds.take_back();
@@ -118,6 +124,7 @@ impl Pipeline {
             let now = turn.front.surroundings.wall();
             turn.front.slow_log.enter(Some(&self.state.client), words, took, now);
         }
+        turn.stats.count_leased(is_leased);
         Verdict::Answered
     }
 }

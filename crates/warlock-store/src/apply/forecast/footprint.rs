@@ -1,0 +1,251 @@
+//! Marks what the entries of one batch name, and bounds how much they add to the data.
+//!
+//! What is not understood may change everything.
+
+use warlock_resp::{Request, RequestSpans, decimal};
+
+use crate::apply::reader::Reader;
+use crate::base::limits::{KEPT_REPLY_LENGTH, PARTS};
+use crate::base::placement::Hasher;
+use crate::commands::table::{Class, CommandSpec};
+use crate::features::eviction::victims;
+use crate::keyspace::Keyspace;
+use crate::keyspace::pending::{Area, Marks, Name};
+use crate::log::directive::Directive;
+use crate::log::entry::{self, Entries, Head, Kind};
+use crate::log::transaction::Stop;
+
+/// The footprint of one batch, while it is entered into the marks.
+pub(super) struct Footprint<'a> {
+    reader: &'a Reader,
+    marks: &'a Marks,
+    /// Present if the applier holds no lock, so that a look at the state cannot wait.
+    keyspace: Option<&'a Keyspace>,
+    hasher: Hasher,
+    /// The slot after that of the batch.
+    mark: u64,
+    growth: u64,
+}
+
+impl<'a> Footprint<'a> {
+    pub(super) fn new(
+        (reader, marks): (&'a Reader, &'a Marks),
+        keyspace: Option<&'a Keyspace>,
+        mark: u64,
+    ) -> Self {
+        Self { reader, marks, keyspace, hasher: reader.shared.hasher(), mark, growth: BATCH_GROWTH }
+    }
+
+    pub(super) fn add(&mut self, head: Head, request: Request<'_>, part_name_length: usize) {
+        match head.kind {
+            Kind::Command(_) => self.command(request),
+            Kind::Transaction => self.transaction(request.arg(1).unwrap_or_default()),
+            Kind::Directive => {
+                self.grow_by_words(request);
+                self.directive(Directive::parse(&request), part_name_length);
+            }
+        }
+    }
+
+    /// The most bytes that the entries add to the data, apart from feeds and blocked clients.
+    pub(super) const fn growth(&self) -> u64 {
+        self.growth
+    }
+
+    fn directive(&mut self, directive: Directive<'_>, part_name_length: usize) {
+        match directive {
+            Directive::Limit(_)
+            | Directive::Configure(_)
+            | Directive::Admin(_)
+            | Directive::Modules(_) => self.area(Area::Rules),
+            Directive::Evict(named) => {
+                victims::decode(named).for_each(|((_, hash), _)| self.name(Name::Key(hash)));
+            }
+            Directive::Run(names) => {
+                self.growth = u64::MAX;
+                if self.long_command(names.get(..part_name_length).unwrap_or(names)).is_none() {
+                    self.area(Area::Rules);
+                }
+            }
+            // Some of these let blocked clients be served, which is an indirect effect.
+            Directive::Keep(_)
+            | Directive::Drop(_)
+            | Directive::Reset(_)
+            | Directive::Address(_)
+            | Directive::Track
+            | Directive::Watch(_)
+            | Directive::TimeOut(_)
+            | Directive::Unblock(_)
+            | Directive::Cancel(_)
+            | Directive::Present
+            | Directive::Relayed
+            | Directive::Alive(_)
+            | Directive::Absent(_)
+            | Directive::Nothing => {}
+        }
+    }
+
+    /// Marks a command that came in parts, if the beginning of its first part tells enough.
+    fn long_command(&self, first_part: &[u8]) -> Option<()> {
+        let mut scope = self.keyspace?.view(PARTS);
+        let part = scope.string(scope.key(first_part)).ok()??;
+        let start: Vec<&[u8]> = part.parts(0..part.len().min(LOOKED_AT)).collect();
+        let start = start.concat();
+        let (Head { kind: Kind::Command(_), .. }, words) = entry::beginning(&start)? else {
+            return None;
+        };
+        let mut words = &words[..];
+        let mut spec = self.reader.lookup(words.first()?)?;
+        while spec.is_guard {
+            words = words.get(CommandSpec::GUARD_LENGTH..)?;
+            spec = self.reader.lookup(words.first()?)?;
+        }
+        match words.get(1) {
+            _ if spec.class == Class::Read || spec.group == "pubsub" => {}
+            Some(key) if spec.has_one_key() && spec.group != "feed" => self.key(key),
+            Some(_) | None => {
+                self.all_data();
+                self.area(Area::Scripts);
+            }
+        }
+        Some(())
+    }
+
+    fn transaction(&mut self, parts: &[u8]) {
+        let (mut entries, mut spans) = (Entries::new(parts), RequestSpans::default());
+        while let Some(part) = entries.next(&mut spans) {
+            let Ok((head, request)) = part else { return self.area(Area::Rules) };
+            match (head.kind, Stop::parse(request)) {
+                (Kind::Command(_), _) => self.command(request),
+                (_, Some(Stop::Once(_))) => self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH),
+                (_, Some(Stop::Look | Stop::Count | Stop::Speak(_) | Stop::Track)) => {
+                    self.grow_by_words(request);
+                }
+                (_, Some(Stop::Act(_)) | None) => self.area(Area::Rules),
+            }
+        }
+    }
+
+    fn command(&mut self, mut request: Request<'_>) {
+        self.grow_by_words(request);
+        let mut found = self.reader.lookup(request.name());
+        while let Some(guard) = found.filter(|it| it.is_guard) {
+            if request.len() <= CommandSpec::GUARD_LENGTH {
+                return;
+            }
+            if guard.name == CommandSpec::ONCE {
+                self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH);
+            }
+            request = request.skip(CommandSpec::GUARD_LENGTH);
+            found = self.reader.lookup(request.name());
+        }
+        let Some(spec) = found else { return self.all_data() };
+        match spec.group {
+            _ if spec.class != Class::Write => {}
+            "pubsub" => {}
+            "lock" => self.lock_command(spec, request),
+            "scripting" => self.script(spec, request),
+            "feed" => self.all_data(),
+            _ => self.write(spec, request),
+        }
+    }
+
+    fn write(&mut self, spec: &CommandSpec, request: Request<'_>) {
+        let has_keys = spec.visit_keys(request, |key, may_change| {
+            if may_change {
+                self.key(key);
+            }
+        });
+        if !has_keys {
+            self.all_data();
+        }
+        self.grow(match (spec.group, spec.name) {
+            (_, "setrange" | "xreadgroup" | "xclaim" | "xautoclaim" | "xnack") => u64::MAX,
+            (_, name) if name.ends_with("store") || name.starts_with("georadius") => u64::MAX,
+            ("string", _) | (_, "del" | "unlink" | "expire" | "pexpire" | "persist") => 0,
+            (_, "expireat" | "pexpireat" | "rename" | "renamenx" | "move") => 0,
+            ("hash" | "list" | "set" | "sorted-set" | "geo" | "stream" | "hyperloglog", _) => {
+                ITEM_GROWTH
+            }
+            _ => u64::MAX,
+        });
+    }
+
+    /// What a command does to other locks than those it names, it does by way of claims that wait
+    /// or have several names. A read that finds such a claim waits for all batches.
+    fn lock_command(&mut self, spec: &CommandSpec, request: Request<'_>) {
+        self.grow(ITEM_GROWTH);
+        let first = request.arg(1).unwrap_or_default();
+        let session = || Name::Session(decimal::parse(first).unwrap_or(0).cast_unsigned());
+        match spec.name {
+            "session.open" => {}
+            "session.renew" => self.name(session()),
+            "session.close" => {
+                self.name(session());
+                self.area(Area::SessionKeys);
+            }
+            "lock.acquire" | "lock.extend" | "lock.release" | "lock.cancel" | "lock.force" => {
+                let others = request.args().skip_while(|it| !it.eq_ignore_ascii_case(b"ALSO"));
+                for name in others.chain([first]) {
+                    self.name(Name::Lock(self.hasher.hash(name)));
+                }
+            }
+            _ => self.all_data(),
+        }
+    }
+
+    /// A script may write keys that it does not declare.
+    fn script(&self, spec: &CommandSpec, request: Request<'_>) {
+        if !spec.runs_script() || matches!(spec.name, "eval" | "eval_ro") {
+            self.area(Area::Scripts);
+        }
+        // A SHA-1 always stands for the same flags, whereas a function may be replaced.
+        let is_known_to_read = || {
+            let matters = self.marks.of_area(Area::Data) < self.mark;
+            let may_look = self.keyspace.is_some() && spec.name == "evalsha";
+            matters && may_look && self.reader.only_reads(spec, &request)
+        };
+        if spec.runs_script() && !spec.only_reads(&request) && !is_known_to_read() {
+            self.all_data();
+        }
+    }
+
+    /// Every read of data waits, so it does not matter what else the command would lead to before
+    /// it is applied.
+    fn all_data(&self) {
+        self.area(Area::Data);
+    }
+
+    fn area(&self, area: Area) {
+        self.marks.raise_area(area, self.mark);
+    }
+
+    fn key(&self, key: &[u8]) {
+        self.name(Name::Key(self.hasher.hash(key)));
+    }
+
+    fn name(&self, name: Name) {
+        self.marks.raise(name, self.mark);
+    }
+
+    fn grow_by_words(&mut self, request: Request<'_>) {
+        self.grow(request.args().map(|word| WORD_GROWTH + BYTE_GROWTH * word.len() as u64).sum());
+    }
+
+    const fn grow(&mut self, bytes: u64) {
+        self.growth = self.growth.saturating_add(bytes);
+    }
+}
+
+/// Bytes at the start of a long command in which its key is looked for.
+const LOOKED_AT: usize = 4096;
+
+/// What a batch adds by itself, such as the records of nodes and of locks that end.
+const BATCH_GROWTH: u64 = 1024;
+
+/// What a word and each of its bytes add at most: a member may be stored in several indexes.
+const WORD_GROWTH: u64 = 128;
+const BYTE_GROWTH: u64 = 4;
+
+/// What a command adds when a small value takes the encoding of a large one.
+const ITEM_GROWTH: u64 = 16 * 1024;

@@ -1,0 +1,57 @@
+//! Which words of a request may be keys, and what a read depends on besides the keys that it looks
+//! up. Both err on the side of too much, also for a request that is malformed.
+
+use warlock_resp::Request;
+
+use super::{CommandSpec, KeySpec, Place};
+use crate::keyspace::pending::Outlook;
+
+impl CommandSpec {
+    /// Calls `visit` with each word that may be a key, and with whether the command may change it.
+    /// Returns whether the command has keys at all.
+    pub(crate) fn visit_keys(
+        &self,
+        request: Request<'_>,
+        mut visit: impl FnMut(&[u8], bool),
+    ) -> bool {
+        let spec = self.specific(&request).unwrap_or(self);
+        let at = |place: i8| usize::from(place.unsigned_abs());
+        for KeySpec { place, flags } in spec.keys.iter().flatten() {
+            let (first, end, step) = match *place {
+                _ if spec.has_keys_in_options() => (1, usize::MAX, 1),
+                Place::Range { first, last: last @ 0.., step } => (first, at(last) + 1, step),
+                Place::Range { first, step, .. } => (first, usize::MAX, step),
+                Place::Counted { index, step } => (index + 1, usize::MAX, step),
+                Place::Behind(_) => (1, usize::MAX, 1),
+            };
+            let may_change = !flags.starts_with("RO") || spec.has_keys_in_options();
+            for place in (at(first)..end.min(request.len())).step_by(at(step)) {
+                visit(&request[place], may_change);
+            }
+        }
+        spec.keys[0].is_some()
+    }
+
+    /// Whether the word after its name is its only key, whatever follows.
+    pub(crate) fn has_one_key(&self) -> bool {
+        let is_first = |it: KeySpec| matches!(it.place, Place::Range { first: 1, last: 1, .. });
+        self.keys[0].is_some_and(is_first) && self.keys[1].is_none() && !self.has_keys_in_options()
+    }
+
+    /// Whether it changes keys that its key specifications do not show as changed.
+    fn has_keys_in_options(&self) -> bool {
+        matches!(self.name, "sort" | "georadius" | "georadiusbymember" | "xreadgroup")
+    }
+
+    /// Notes what this read depends on apart from the keys, locks and sessions that it looks up.
+    pub(crate) fn note_reach(&self, outlook: &Outlook<'_>) {
+        match self.name {
+            _ if self.may_name_keys() => {}
+            "lock.check" | "lock.info" => {}
+            "dbsize" | "keys" | "scan" | "randomkey" | "key.prefix" | "key.range" => {
+                outlook.depend_on_every_key();
+            }
+            _ => outlook.depend_on_all(),
+        }
+    }
+}
