@@ -14,8 +14,8 @@ use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
-    allocations, backends, counters, eviction, failover, feeds, footprint, gateway, large,
-    listeners, locks, membership, security, snapshots,
+    allocations, backends, counters, distance, eviction, failover, feeds, footprint, gateway,
+    large, listeners, locks, membership, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -120,6 +120,7 @@ impl Suite {
             Case::Feeds => self.measure_feeds(),
             Case::Gateway => self.measure_gateway(),
             Case::Registry => self.measure_registry(),
+            Case::Distance => self.measure_distance(),
         }
     }
 
@@ -425,6 +426,13 @@ impl Suite {
             empty @ None => empty.insert(Redis::start(root)?),
         };
         Ok((warlock, redis))
+    }
+
+    fn measure_distance(&mut self) -> Result<()> {
+        self.stop_shared();
+        let Settings { warlockd, data_root, bulk_seconds, .. } = &self.settings;
+        self.bars.extend(distance::measure(warlockd, data_root, *bulk_seconds)?);
+        Ok(())
     }
 
     fn stop_shared(&mut self) {

@@ -4,6 +4,7 @@ pub mod allocations;
 pub mod backends;
 pub mod contests;
 pub mod counters;
+pub mod distance;
 pub mod eviction;
 pub mod failover;
 pub mod feeds;

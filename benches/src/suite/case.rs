@@ -89,6 +89,8 @@ pub enum Case {
     Gateway,
     /// Look-ups in the domain registry, with 100,000 and with a million hyperties.
     Registry,
+    /// Bulk writes against plain TCP, and latencies, with 80 ms between the nodes.
+    Distance,
 }
 
 impl Case {
@@ -137,6 +139,7 @@ impl Case {
             Self::Feeds => "feeds",
             Self::Gateway => "gateway",
             Self::Registry => "registry",
+            Self::Distance => "distance",
         }
     }
 }

@@ -34,6 +34,8 @@ pub struct Settings {
     pub disk_keys: u64,
     /// Requests of one run against a full cache.
     pub cache_requests: usize,
+    /// Seconds for which one load of the case `distance` fills its link.
+    pub bulk_seconds: u64,
 }
 
 impl Settings {
@@ -57,6 +59,7 @@ impl Settings {
             restart_keys: 1_000_000,
             disk_keys: 1 << 22,
             cache_requests: 300_000,
+            bulk_seconds: 12,
         }
     }
 
@@ -79,6 +82,7 @@ impl Settings {
             restart_keys: 200_000,
             disk_keys: 1 << 19,
             cache_requests: 90_000,
+            bulk_seconds: 4,
             ..self
         }
     }

@@ -18,7 +18,7 @@ use warlock_paxos::{
 
 const MILLISECOND: u64 = 1_000_000;
 const WALL: LogTime = LogTime::from_micros(1_000_000_000_000);
-/// What a message takes.
+/// What a message takes, unless the nodes are set apart.
 const LATENCY: u64 = MILLISECOND;
 
 /// How long an election takes at most where nothing hinders it: until the old master is missed,
@@ -139,6 +139,8 @@ pub enum Reply {
 pub struct Mesh {
     nodes: Vec<Node>,
     links: Links,
+    /// What a message takes, in nanoseconds.
+    latency: u64,
     /// What a lane of a link carries in a second, in bytes.
     rate: u64,
     /// Until when each lane of a link has something to carry: content, and all else.
@@ -156,12 +158,19 @@ impl Mesh {
     /// A cluster that starts with these links.
     #[must_use]
     pub fn new(links: Links, seed: u64) -> Self {
+        Self::of_version(links, seed, FeatureVersion::FIRST)
+    }
+
+    /// The same with programs that support this feature version.
+    #[must_use]
+    pub fn of_version(links: Links, seed: u64, version: FeatureVersion) -> Self {
         let voters: Vec<NodeId> = links.nodes().map(NodeId::new).collect();
         let membership = Membership::new(View::new(1), voters.iter().copied());
-        let nodes = voters.iter().map(|&id| start(id, &membership, seed)).collect();
+        let nodes = voters.iter().map(|&id| start(id, &membership, seed, version)).collect();
         let mut mesh = Self {
             nodes,
             links,
+            latency: LATENCY,
             rate: u64::MAX,
             busy: BTreeMap::new(),
             time: 0,
@@ -196,6 +205,11 @@ impl Mesh {
     /// Makes all links slow: so many bytes a second.
     pub const fn slow_down(&mut self, rate: u64) {
         self.rate = rate;
+    }
+
+    /// Makes all links long: a message takes `one_way`.
+    pub const fn set_apart(&mut self, one_way: Span) {
+        self.latency = one_way.nanos();
     }
 
     /// Lets time pass.
@@ -332,7 +346,7 @@ impl Mesh {
             let begin = self.busy.get(&lane).copied().unwrap_or(0).max(self.time);
             let end = begin + self.carrying(&message);
             self.busy.insert(lane, end);
-            let key = (end + LATENCY, self.serial);
+            let key = (end + self.latency, self.serial);
             self.network.insert(key, (from, to.number(), message));
         }
     }
@@ -362,7 +376,7 @@ impl Mesh {
     }
 }
 
-fn start(id: NodeId, membership: &Membership, seed: u64) -> Node {
+fn start(id: NodeId, membership: &Membership, seed: u64, version: FeatureVersion) -> Node {
     let (timing, now) = (Timing::DEFAULT, Instant::from_nanos(0));
     let acceptor = AcceptorState {
         ballot: Ballot::ZERO,
@@ -381,7 +395,7 @@ fn start(id: NodeId, membership: &Membership, seed: u64) -> Node {
         log_time: LogTime::ZERO,
         noted: None,
         seed: seed * 100 + u64::from(id.number()),
-        feature_version: FeatureVersion::FIRST,
+        feature_version: version,
         state_lost: false,
     };
     let replica = ReplicaState {

@@ -62,6 +62,12 @@ pub const PART_BYTES_MAX: usize = 128 * 1024;
 /// Bytes of this node's parts in flight: what a fast network and fast disks take in one round.
 pub const PARTS_IN_FLIGHT_MAX: usize = 1024 * 1024;
 
+/// The same far from the other nodes: what 1 Gbit/s carries in 200 ms.
+pub(crate) const FAR_PARTS_IN_FLIGHT_MAX: usize = 24 * 1024 * 1024;
+
+/// With so many bytes on their way to the log, a node may be the cause of a longer round trip.
+pub(crate) const LOADED_BYTES: usize = 96 * 1024;
+
 /// Bytes of parts that a voter may lag. On a slow link its clients wait a second or two for them.
 pub const PARTS_BEHIND_MAX: usize = 2 * 1024 * 1024;
 

@@ -1,6 +1,6 @@
 //! The state of a node that its workers read directly, without a message to the core.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
@@ -114,6 +114,31 @@ impl Freshness {
     }
 }
 
+/// What the host has measured of the way through the log, for the windows of the workers.
+#[derive(Debug, Default)]
+pub struct PaceCell {
+    distance: AtomicU64,
+    long_bytes_ahead: AtomicUsize,
+}
+
+impl PaceCell {
+    pub(crate) fn publish(&self, distance: Span, long_bytes_ahead: usize) {
+        self.distance.store(distance.nanos(), Ordering::Relaxed);
+        self.long_bytes_ahead.store(long_bytes_ahead, Ordering::Relaxed);
+    }
+
+    /// The round trips between nodes that a write of this node needs.
+    pub(crate) fn distance(&self) -> Span {
+        Span::from_nanos(self.distance.load(Ordering::Relaxed))
+    }
+
+    /// A connection may send another long command behind one that has no reply yet, while its
+    /// worker has fewer bytes of other long commands in flight.
+    pub(crate) fn long_bytes_ahead(&self) -> usize {
+        self.long_bytes_ahead.load(Ordering::Relaxed)
+    }
+}
+
 /// The log clock as workers see it: the last anchor, and how long ago that was.
 #[derive(Debug, Default)]
 pub struct LogClockCell {
@@ -153,6 +178,8 @@ pub struct Shared {
     pub freshness: Freshness,
     /// Estimate of the log time.
     pub log_clock: LogClockCell,
+    /// How far writes have to go.
+    pub pace: PaceCell,
     /// When the sockets of clients were left unread.
     pub stalls: Stalls,
     /// State machine, for readers.
@@ -261,6 +288,7 @@ impl Shared {
             read_lease: LeaseCell::default(),
             freshness: Freshness::default(),
             log_clock: LogClockCell::default(),
+            pace: PaceCell::default(),
             stalls: Stalls::default(),
             store,
             status: Mutex::new(Arc::new(status)),

@@ -1,6 +1,7 @@
 //! The path of a command from its proposal to its execution by the state machine.
 
 pub mod backlog;
+pub(crate) mod distance;
 pub(crate) mod held_back;
 pub(crate) mod liveness;
 pub(crate) mod machine;

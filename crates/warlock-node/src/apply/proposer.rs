@@ -5,9 +5,11 @@ use std::mem;
 
 use warlock_paxos::{Awake, Instant, Span};
 
+use crate::api::limits::LOADED_BYTES;
 use crate::api::roles::ToReplica;
 use crate::api::status::Status;
 use crate::api::worker::{Chunk, ConnectionId};
+use crate::apply::distance::Distance;
 use crate::apply::held_back::HeldBack;
 use crate::apply::pauses::Pauses;
 
@@ -22,6 +24,7 @@ pub(crate) struct Proposer {
     timeout: Span,
     held_back: HeldBack,
     pauses: Pauses,
+    pub(crate) distance: Distance,
     /// Open submissions in order: the ticket, the length of the commands, and their callers.
     pending: VecDeque<(u64, usize, Chunk)>,
     pending_bytes: usize,
@@ -37,6 +40,7 @@ impl Proposer {
             timeout,
             held_back,
             pauses,
+            distance: Distance::default(),
             pending,
             pending_bytes: 0,
             next_ticket: 1,
@@ -99,6 +103,11 @@ impl Proposer {
     /// Whether nothing of this node is on its way to the log.
     pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_empty()
+    }
+
+    /// Whether this node has so much on its way to the log that it may fill a link.
+    pub(crate) const fn is_loaded(&self) -> bool {
+        self.pending_bytes >= LOADED_BYTES
     }
 
     /// How many chunks it has taken, and how many of them are resolved.

@@ -1,28 +1,30 @@
 //! Paces the commands that would delay others. Expensive commands wait for each other, and long
 //! ones enter the log in parts.
 //!
-//! The parts are interleaved with other commands, and a [`SendWindow`] limits how many are in
+//! The parts are interleaved with other commands, and a [`LogWindow`] limits how many are in
 //! flight. Once all parts are in the log, the command follows as an entry that names them. Until
 //! then it has certainly not been executed, so one that would take too long is refused as soon as
 //! that is clear. The slowest link sets the pace, because the clients behind it wait for the whole
 //! log.
+//!
+//! A connection may have several commands here. They are executed, or refused, in their order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use warlock_paxos::{Instant, NodeId, Origin, Slot, Span};
 use warlock_store::Directive;
 
 use crate::api::limits::{
-    BEHIND_PATIENCE, BEHIND_SLOTS_MAX, HELD_UP, PART_BYTES_MAX, PARTS_BEHIND_MAX,
-    PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
+    BEHIND_PATIENCE, BEHIND_SLOTS_MAX, FAR_PARTS_IN_FLIGHT_MAX, HELD_UP, PART_BYTES_MAX,
+    PARTS_BEHIND_MAX, PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
 };
 use crate::api::worker::{Chunk, ConnectionId};
-use crate::util::window::SendWindow;
+use crate::util::log_window::{LogWindow, SLOWEST_RATE, carried, rate};
 
 /// The long commands of this node's clients, in the order in which they came.
 #[derive(Debug)]
 pub(crate) struct Uploads {
-    room: SendWindow,
+    room: LogWindow,
     waiting: VecDeque<Upload>,
     /// Parts that the log has not taken yet, in their order.
     in_flight: VecDeque<Part>,
@@ -49,7 +51,10 @@ struct Upload {
     number: u64,
     /// Who waits, and the entry.
     chunk: Chunk,
+    /// When it came, or the connection's previous command left.
     began: Instant,
+    /// It will not be executed, and waits only for its turn to be refused.
+    is_lost: bool,
     /// How much of the entry was given to the log.
     sent: usize,
     /// How much of it the log has.
@@ -84,9 +89,13 @@ impl Hopeless {
     }
 }
 
+/// The worker and the connection of a command.
+type Sender = (usize, Option<ConnectionId>);
+
 #[derive(Debug)]
 struct Running {
     ticket: u64,
+    sender: Sender,
     weight: usize,
     began: Instant,
 }
@@ -96,6 +105,8 @@ struct Part {
     ticket: u64,
     upload: u64,
     length: usize,
+    /// The bytes of this part and of those that were in flight before it.
+    in_flight: usize,
     sent: Instant,
 }
 
@@ -107,7 +118,7 @@ impl Uploads {
             running: VecDeque::new(),
             rests_until: Instant::from_nanos(0),
             long_command,
-            room: SendWindow::new(part_bytes, part_bytes, part_bytes.max(PARTS_IN_FLIGHT_MAX)),
+            room: LogWindow::new(part_bytes, part_bytes, part_bytes.max(PARTS_IN_FLIGHT_MAX)),
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             trail: VecDeque::new(),
@@ -129,27 +140,73 @@ impl Uploads {
         self.next += 1;
         let length = chunk.entries.len();
         let kept = if length < self.long_command { length } else { 0 };
-        self.waiting.push_back(Upload { number, chunk, began: now, sent: kept, kept, names });
+        let (began, is_lost) = (now, false);
+        self.waiting.push_back(Upload { number, chunk, began, is_lost, sent: kept, kept, names });
+    }
+
+    /// Sets the round trips that a write of this node needs.
+    pub(crate) fn set_distance(&mut self, now: Instant, distance: Span) {
+        self.room.set_distance(distance);
+        let first = (self.long_command / 2).max(carried(SLOWEST_RATE, self.room.distance()));
+        let most = if self.room.is_far() { FAR_PARTS_IN_FLIGHT_MAX } else { PARTS_IN_FLIGHT_MAX };
+        self.room.set_limits(first, most.max(first));
+        self.room.expire(now);
+    }
+
+    /// The bytes of commands that keep the links busy while earlier ones need their two rounds.
+    pub(crate) fn bytes_ahead(&self) -> usize {
+        if self.room.is_far() { 3 * self.room.bytes() } else { 0 }
+    }
+
+    /// The commands that wait behind no other of their connection, and their places.
+    fn firsts(&self) -> impl Iterator<Item = (usize, &Upload)> {
+        let mut seen = BTreeSet::new();
+        self.waiting.iter().enumerate().filter(move |(_, upload)| seen.insert(upload.sender()))
+    }
+
+    /// The commands whose refusal would overtake no reply, and their places.
+    fn refusable(&self) -> impl Iterator<Item = (usize, &Upload)> {
+        let running: BTreeSet<Sender> = self.running.iter().map(|it| it.sender).collect();
+        self.firsts().filter(move |(_, upload)| !running.contains(&upload.sender()))
+    }
+
+    fn next_to_run(&self) -> Option<usize> {
+        self.firsts().find(|(_, upload)| upload.is_kept()).map(|(index, _)| index)
+    }
+
+    /// Removes a command. The time of its connection's next one begins now.
+    fn take(&mut self, now: Instant, index: usize) -> Option<Upload> {
+        let upload = self.waiting.remove(index)?;
+        let mut later = self.waiting.range_mut(index..);
+        if let Some(next) = later.find(|it| it.sender() == upload.sender()) {
+            next.began = now;
+        }
+        Some(upload)
     }
 
     /// Whether a command of this `weight` may run. Slow commands get at most half of the time.
     fn may_run(&self, now: Instant, weight: usize) -> bool {
         let weights = self.running.iter().map(|running| running.weight);
-        let is_light = weights.sum::<usize>().saturating_add(weight) <= WEIGHT_MAX;
+        // Far from the other nodes, commands spend most of their round on the way.
+        let rounds =
+            1 + self.room.distance().nanos() / HELD_UP.nanos() + u64::from(self.room.is_far());
+        let is_light =
+            weights.sum::<usize>().saturating_add(weight) as u64 <= WEIGHT_MAX as u64 * rounds;
         now >= self.rests_until && (self.running.is_empty() || is_light)
     }
 
     /// Gives the log what there is room for, by way of `submit`, which returns the ticket.
     pub(crate) fn go_on(&mut self, now: Instant, mut submit: impl FnMut(Chunk) -> u64) {
-        while let Some(index) = self.waiting.iter().position(Upload::is_kept)
+        while let Some(index) = self.next_to_run()
             && self.may_run(now, self.waiting[index].chunk.weight)
         {
-            let Some(Upload { mut chunk, names, .. }) = self.waiting.remove(index) else { break };
-            let weight = chunk.weight;
+            let Some(upload) = self.take(now, index) else { break };
+            let (sender, weight) = (upload.sender(), upload.chunk.weight);
+            let Upload { mut chunk, names, .. } = upload;
             if !names.is_empty() {
                 chunk.entries = Chunk::of(Directive::Run(&names)).entries;
             }
-            self.running.push_back(Running { ticket: submit(chunk), weight, began: now });
+            self.running.push_back(Running { ticket: submit(chunk), sender, weight, began: now });
         }
         if !self.orphans.is_empty() {
             submit(Chunk::of(Directive::Drop(&std::mem::take(&mut self.orphans))));
@@ -158,22 +215,26 @@ impl Uploads {
             self.busy = None;
             return;
         }
-        if self.bytes_behind(now) > PARTS_BEHIND_MAX {
+        if self.bytes_behind(now) > PARTS_BEHIND_MAX + self.bytes_ahead() {
             return;
         }
         let mut on_the_way: usize = self.in_flight.iter().map(|part| part.length).sum();
-        for upload in &mut self.waiting {
+        let piece = self.room.piece(PART_BYTES_MAX);
+        for upload in self.waiting.iter_mut().filter(|upload| !upload.is_lost) {
             while upload.sent < upload.chunk.entries.len() {
                 if on_the_way >= self.room.bytes() {
                     self.room.note_full();
                     return;
                 }
                 let rest = &upload.chunk.entries[upload.sent..];
-                let length = rest.len().min(PART_BYTES_MAX).min(self.room.bytes() - on_the_way);
+                // Remainders of the window would split parts further in each round.
+                let room = if self.room.is_far() { piece } else { self.room.bytes() - on_the_way };
+                let length = rest.len().min(piece).min(room);
                 let ticket = submit(Chunk::of(Directive::Keep(&rest[..length])));
-                self.in_flight.push_back(Part { ticket, upload: upload.number, length, sent: now });
                 upload.sent += length;
                 on_the_way += length;
+                let (upload, in_flight) = (upload.number, on_the_way);
+                self.in_flight.push_back(Part { ticket, upload, length, in_flight, sent: now });
             }
         }
     }
@@ -202,11 +263,11 @@ impl Uploads {
     /// Records that the submission with this ticket was applied in `slot`. Tickets come in order.
     pub(crate) fn applied(&mut self, now: Instant, slot: Slot, ticket: u64, origin: Origin) {
         if let Some(Running { began, .. }) = self.running.pop_front_if(|it| it.ticket == ticket) {
-            let took = now.since(began);
+            let took = now.since(began.after(self.room.distance().per_mille(2000)));
             self.rests_until = if took > HELD_UP { now.after(took) } else { now };
         }
         let Some(part) = self.in_flight.pop_front_if(|part| part.ticket == ticket) else { return };
-        self.room.note_round_trip(now.since(part.sent));
+        self.room.note_answer(now, part.sent, part.in_flight);
         self.trail.push_back((slot, part.length));
         if let Some((_, done)) = &mut self.busy {
             *done += part.length;
@@ -234,48 +295,59 @@ impl Uploads {
         self.waiting.iter_mut().for_each(|it| it.began = it.began.after(pause).min(now));
     }
 
-    /// Records that this ticket's submission failed. Returns the command that it was part of.
-    pub(crate) fn failed(&mut self, ticket: u64) -> Option<Chunk> {
+    /// Records that this ticket's submission failed. The command that it was part of is lost.
+    pub(crate) fn failed(&mut self, ticket: u64) {
         self.running.retain(|running| running.ticket != ticket);
-        let part = self.in_flight.pop_front_if(|part| part.ticket == ticket)?;
-        self.give_up(|upload| upload.number == part.upload)
+        if let Some(part) = self.in_flight.pop_front_if(|part| part.ticket == ticket) {
+            self.lose(|upload| upload.number == part.upload);
+        }
+    }
+
+    /// Nobody waits for the commands of this connection any more. They are lost.
+    pub(crate) fn forget(&mut self, worker: usize, connection: ConnectionId) {
+        self.lose(|upload| upload.sender() == (worker, Some(connection)));
+    }
+
+    fn lose(&mut self, is_meant: impl Fn(&Upload) -> bool) {
+        self.waiting.iter_mut().for_each(|upload| upload.is_lost |= is_meant(upload));
+    }
+
+    /// Gives a lost command back, once its turn has come.
+    pub(crate) fn next_lost(&mut self, now: Instant) -> Option<Chunk> {
+        self.give_up(now, |upload| upload.is_lost)
     }
 
     /// Gives a command back that has waited for its turn for longer than `patience`.
     pub(crate) fn overdue(&mut self, now: Instant, patience: Span) -> Option<Chunk> {
-        self.give_up(|upload| upload.is_kept() && now.since(upload.began) > patience)
-    }
-
-    /// Nobody waits for the command of this connection any more: gives it back.
-    pub(crate) fn forget(&mut self, worker: usize, connection: ConnectionId) -> Option<Chunk> {
-        self.give_up(|upload| {
-            let calls = &upload.chunk.calls;
-            upload.chunk.worker == worker && calls.iter().any(|call| call.connection == connection)
-        })
+        self.give_up(now, |upload| upload.is_kept() && now.since(upload.began) > patience)
     }
 
     /// Gives a command back that will not be in the log within `patience`, as far as can be seen.
     pub(crate) fn hopeless(&mut self, now: Instant, patience: Span) -> Option<Hopeless> {
         let (since, done) = self.busy?;
         let span = now.since(since);
-        if span < RATE_KNOWN_AFTER || done == 0 {
+        // Far from the other nodes, windows need many rounds to grow, and the average is too low.
+        if span < RATE_KNOWN_AFTER.plus(self.room.distance().per_mille(10_000)) || done == 0 {
             return None;
         }
-        let time_of = |bytes: usize| span.nanos().saturating_mul(bytes as u64) / done as u64;
+        let latest = if self.room.is_far() { self.room.rate() } else { 0 };
+        let rate = rate(done, span).max(latest).max(1);
+        let time_of = |bytes: usize| Span::from_millis(bytes as u64 * 1000 / rate);
+        let refusable: BTreeSet<usize> = self.refusable().map(|(index, _)| index).collect();
         let mut ahead = 0;
-        let (number, takes) = self.waiting.iter().find_map(|upload| {
+        let (number, takes) = self.waiting.iter().enumerate().find_map(|(index, upload)| {
             ahead += upload.chunk.entries.len() - upload.kept;
-            let takes = now.since(upload.began).plus(Span::from_nanos(time_of(ahead)));
-            (takes > patience).then_some((upload.number, takes))
+            let takes = now.since(upload.began).plus(time_of(ahead));
+            (takes > patience && refusable.contains(&index)).then_some((upload.number, takes))
         })?;
-        let chunk = self.give_up(|upload| upload.number == number)?;
-        let alone = Span::from_nanos(time_of(chunk.entries.len()));
+        let chunk = self.give_up(now, |upload| upload.number == number)?;
+        let alone = time_of(chunk.entries.len());
         Some(Hopeless { chunk, takes, alone })
     }
 
-    fn give_up(&mut self, is_meant: impl FnMut(&Upload) -> bool) -> Option<Chunk> {
-        let index = self.waiting.iter().position(is_meant)?;
-        let upload = self.waiting.remove(index)?;
+    fn give_up(&mut self, now: Instant, is_meant: impl Fn(&Upload) -> bool) -> Option<Chunk> {
+        let (index, _) = self.refusable().find(|(_, upload)| is_meant(upload))?;
+        let upload = self.take(now, index)?;
         self.orphans.extend_from_slice(&upload.names);
         Some(upload.chunk)
     }
@@ -283,7 +355,11 @@ impl Uploads {
 
 impl Upload {
     fn is_kept(&self) -> bool {
-        self.kept == self.chunk.entries.len()
+        self.kept == self.chunk.entries.len() && !self.is_lost
+    }
+
+    fn sender(&self) -> Sender {
+        (self.chunk.worker, self.chunk.calls.first().map(|call| call.connection))
     }
 }
 
@@ -406,8 +482,10 @@ mod tests {
         log.go_on(0);
         log.0.applied(at(1), Slot::FIRST, 1, origin(41));
         log.go_on(1);
-        assert!(log.0.failed(9).is_none(), "somebody else's ticket");
-        assert_eq!(log.0.failed(2).expect("a part of it").calls.len(), 1);
+        log.0.failed(9);
+        assert!(log.0.next_lost(at(1)).is_none(), "somebody else's ticket");
+        log.0.failed(2);
+        assert_eq!(log.0.next_lost(at(1)).expect("a part of it").calls.len(), 1);
         while log.0.in_flight.pop_front().is_some() {}
         assert_eq!(log.go_on(2), 1, "the first part is to be dropped");
         assert!(log.0.is_idle());
@@ -418,11 +496,47 @@ mod tests {
         let mut log = Log::new();
         log.0.begin(at(0), chunk(5, 3 * LENGTH));
         log.go_on(0);
-        assert!(log.0.forget(0, ConnectionId(6)).is_none());
-        assert!(log.0.forget(0, ConnectionId(5)).is_some());
+        log.0.forget(0, ConnectionId(6));
+        assert!(log.0.next_lost(at(0)).is_none());
+        log.0.forget(0, ConnectionId(5));
+        assert!(log.0.next_lost(at(0)).is_some());
         assert_eq!(log.go_on(1), 0);
         log.0.applied(at(2), Slot::FIRST, 1, origin(41));
         assert_eq!(log.go_on(2), 1, "what was on its way is to be dropped");
+    }
+
+    #[test]
+    fn commands_of_one_connection_overlap_and_end_in_their_order() {
+        let mut log = Log::new();
+        log.0.set_distance(at(0), Span::from_millis(80));
+        // The last one needs no parts, and could run at once.
+        for length in [2 * LENGTH, 3 * LENGTH, 30] {
+            log.0.begin(at(0), chunk(5, length));
+        }
+        assert_eq!(log.go_on(0), 2, "a part of each long one");
+        log.0.applied(at(80), Slot::FIRST, 1, origin(41));
+        log.0.failed(2);
+        assert!(log.0.next_lost(at(80)).is_none(), "the first has not run");
+        assert_eq!(log.go_on(80), 1);
+        assert!(log.1[2].entries.ends_with(&name_of(origin(41))));
+        assert!(log.0.next_lost(at(80)).is_none(), "the first has no reply");
+        assert!(log.0.overdue(at(99_000), Span::ZERO).is_none());
+        log.0.applied(at(160), Slot::FIRST, 3, origin(43));
+        assert_eq!(log.go_on(160), 0, "the second has no reply");
+        assert_eq!(log.0.next_lost(at(160)).unwrap().entries.len(), 3 * LENGTH);
+        assert_eq!(log.go_on(160), 1);
+        assert_eq!(log.1[3].entries, [7; 30]);
+    }
+
+    #[test]
+    fn distance_is_no_reason_to_rest() {
+        let mut log = Log::new();
+        log.0.set_distance(at(0), Span::from_millis(160));
+        log.0.begin(at(0), chunk(5, 30));
+        log.go_on(0);
+        log.0.applied(at(220), Slot::FIRST, 1, origin(41));
+        log.0.begin(at(220), chunk(5, 30));
+        assert_eq!(log.go_on(220), 1);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 //! single request are those of [`warlock_resp::limits`].
 
 use warlock_paxos::Span;
-use warlock_paxos::limits::BATCH_BYTES;
+use warlock_paxos::limits::{BATCH_BYTES, FAR_BATCH_BYTES};
 use warlock_resp::RequestLimits;
 use warlock_resp::limits::UNAUTHENTICATED_MEMORY;
 use warlock_store::limits::STRING_LENGTH_MAX;
@@ -27,7 +27,7 @@ pub struct Limits {
     /// Commands of one connection that have no reply yet, from 1. At the limit its socket is not
     /// read, so a longer pipeline waits in the kernel and then in the client.
     pub pipeline_depth: usize,
-    /// Bytes of a connection's unanswered commands. Checked before each, so one always fits.
+    /// The most that a worker's window of the log grows to, in bytes. One command always fits.
     pub pipeline_bytes: usize,
     /// How long the log may take for a command. If the log is too busy to time it out, the client
     /// is told shortly afterwards that the outcome is unknown.
@@ -157,11 +157,17 @@ pub const CHUNK_LENGTH: usize = 112 * 1024;
 /// Longest request in bytes, whatever the settings say: that of the longest value.
 pub const REQUEST_LENGTH_MAX: usize = STRING_LENGTH_MAX;
 
-/// A connection's initial bytes in the log. It adapts to delay, up to [`Limits::pipeline_bytes`].
+/// A worker's initial bytes in the log. They follow its rate, up to [`Limits::pipeline_bytes`].
 pub const PIPELINE_BYTES: usize = 256 * 1024;
 
-/// The least that it becomes: a slot's worth on the slowest links.
+/// The least that they become: a slot's worth on the slowest links.
 pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
+
+/// Bytes that a connection may have in the log, however much the others have.
+pub(crate) const PIPELINE_SHARE_MIN: usize = 2 * 1024;
+
+/// The longest command that enters the log whole, far from the other nodes and on fast links.
+pub(crate) const WHOLE_COMMAND_MAX: usize = 512 * 1024;
 
 /// Bytes of a worker's commands that keep a disk backend's log busy: per microsecond of the fastest
 /// round, and at least. More would only delay other clients.
@@ -270,6 +276,7 @@ const _: () = {
     assert!(limits.output_soft < limits.output_hard);
     assert!(limits.output_hard < limits.memory);
     assert!(CHUNK_LENGTH + 2 * LONG_COMMAND <= BATCH_BYTES);
+    assert!(CHUNK_LENGTH + WHOLE_COMMAND_MAX <= FAR_BATCH_BYTES);
     assert!(limits.pipeline_bytes <= limits.in_flight_total);
     assert!(limits.request.request_length <= REQUEST_LENGTH_MAX);
     // The longest key with the longest value, and what stands around them.

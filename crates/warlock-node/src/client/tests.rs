@@ -8,6 +8,7 @@ mod commands;
 mod compounds;
 mod config;
 mod dates;
+mod distance;
 mod errands;
 mod leases;
 mod listening;

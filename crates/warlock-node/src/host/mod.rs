@@ -247,10 +247,10 @@ impl Host {
             }
             Notice::RoundTrips(round_trips) => self.handle_round_trips(round_trips),
             Notice::SnapshotWanted => self.snapshots.want(),
-            Notice::ReadLog { to, from } if from >= self.log.start() => {
-                out.push(Effect::Snapshot(SnapshotJob::ReadLog { to, from }));
+            Notice::ReadLog { to, from, bytes } if from >= self.log.start() => {
+                out.push(Effect::Snapshot(SnapshotJob::ReadLog { to, from, bytes }));
             }
-            Notice::ReadLog { to, from } => {
+            Notice::ReadLog { to, from, .. } => {
                 out.push(Effect::Replica(ToReplica::LogRead { to, from, batches: Vec::new() }));
             }
             Notice::ReadSnapshot { to, slot, offset } => {
@@ -315,6 +315,7 @@ impl Host {
         self.give_up_reset(now, out);
         self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.replication.take_due(now, &self.overview), out);
+        self.follow_distance(now);
         self.pace_uploads(now, out);
         self.refuse_slow_uploads(now, out);
         if self.runner.is_stalled(now, &self.shared.store) {

@@ -75,12 +75,9 @@ impl Host {
         fate: Fate,
         out: &mut Vec<Effect>,
     ) {
-        let unready = self.shared.status.lock().unready.clone();
-        let explained =
-            unready.map(|reason| format!("CLUSTERDOWN {reason}; the command was not executed"));
-        let not_executed = explained.as_deref().unwrap_or(NOT_EXECUTED);
+        let not_executed = self.not_executed();
         let error = match fate {
-            Fate::NotExecuted => not_executed,
+            Fate::NotExecuted => &not_executed,
             Fate::Unknown => {
                 count(&self.shared.counters.proposals_unknown, 1);
                 UNKNOWN
@@ -89,15 +86,36 @@ impl Host {
         let chunk = self.proposer.resolve(ticket);
         self.liveness.note_failure(&chunk);
         answer_all(refusal(&chunk, error), out);
-        if let Some(chunk) = self.uploads.failed(ticket) {
-            answer_all(refusal(&chunk, not_executed), out);
-        }
+        self.uploads.failed(ticket);
         self.propose(now, out);
         self.upload(now, out);
     }
 
+    /// The error for a command that was not executed, with the cause if that is known.
+    fn not_executed(&self) -> String {
+        let unready = self.shared.status.lock().unready.clone();
+        let explain = |reason| format!("CLUSTERDOWN {reason}; the command was not executed");
+        unready.map_or_else(|| NOT_EXECUTED.to_owned(), explain)
+    }
+
+    /// Has the windows of this node follow the round trips that its writes need.
+    pub(super) fn follow_distance(&mut self, now: Instant) {
+        let (membership, is_loaded) = (self.overview.membership(), self.proposer.is_loaded());
+        let peers = membership.everyone().iter().copied();
+        let measured = peers.filter_map(|it| Some((it, self.overview.round_trip(now, it)?)));
+        self.proposer.distance.note(measured, is_loaded);
+        if let Some(master) = self.overview.master() {
+            let distance = self.proposer.distance.of_write(self.node, master.node, membership);
+            self.uploads.set_distance(now, distance);
+            self.shared.pace.publish(distance, self.uploads.bytes_ahead());
+        }
+    }
+
     /// Submits the long commands, and parts of them, that may go now.
     pub(super) fn upload(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        while let Some(chunk) = self.uploads.next_lost(now) {
+            answer_all(refusal(&chunk, &self.not_executed()), out);
+        }
         let deadline = now.after(self.proposer.timeout());
         self.uploads.go_on(now, |chunk| {
             let ticket = self.proposer.next_ticket();
@@ -114,7 +132,7 @@ impl Host {
         }
     }
 
-    /// Refuses the long command of a connection whose client is gone.
+    /// Refuses the long commands of a connection whose client is gone.
     pub(super) fn cancel_upload(
         &mut self,
         now: Instant,
@@ -122,10 +140,8 @@ impl Host {
         connection: ConnectionId,
         out: &mut Vec<Effect>,
     ) {
-        if let Some(chunk) = self.uploads.forget(worker, connection) {
-            answer_all(refusal(&chunk, NOT_EXECUTED), out);
-            self.upload(now, out);
-        }
+        self.uploads.forget(worker, connection);
+        self.pace_uploads(now, out);
     }
 
     /// Refuses the long commands that have taken, or would take, too long.

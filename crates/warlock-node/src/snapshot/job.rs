@@ -52,6 +52,8 @@ pub enum SnapshotJob {
         to: NodeId,
         /// The first slot wanted.
         from: Slot,
+        /// The most to read, unless the first batch is larger.
+        bytes: usize,
     },
     /// Close the files of a downloader that has stopped.
     Close(Downloader),

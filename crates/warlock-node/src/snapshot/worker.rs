@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use warlock_paxos::limits::{LEARNED_BYTES, SNAPSHOT_CHUNK_BYTES};
+use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
 use warlock_store::{Restore, Restored, SnapshotStep, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::{
@@ -129,8 +129,12 @@ impl<D: Disk> SnapshotWorker<D> {
             }
             SnapshotJob::Sweep(sweep) => self.sweeping = Some(sweep),
             SnapshotJob::Read { to, slot, offset } => return Some(self.read(to, slot, offset)),
-            SnapshotJob::ReadLog { to, from } => {
-                return Some(SnapshotEvent::LogRead { to, from, batches: self.read_log(to, from) });
+            SnapshotJob::ReadLog { to, from, bytes } => {
+                return Some(SnapshotEvent::LogRead {
+                    to,
+                    from,
+                    batches: self.read_log(to, from, bytes),
+                });
             }
             SnapshotJob::Close(reader) => drop(self.serving.remove(&reader)),
             SnapshotJob::Begin { slot, total, restore, feature_version } => {
@@ -254,8 +258,8 @@ impl<D: Disk> SnapshotWorker<D> {
         Ok(SnapshotChunk { slot, offset, total, bytes: bytes.into() })
     }
 
-    fn read_log(&mut self, to: NodeId, from: Slot) -> Vec<Batch> {
-        self.serving(Downloader::Peer(to)).log.read(from, LEARNED_BYTES).unwrap_or_else(|error| {
+    fn read_log(&mut self, to: NodeId, from: Slot, bytes: usize) -> Vec<Batch> {
+        self.serving(Downloader::Peer(to)).log.read(from, bytes).unwrap_or_else(|error| {
             tracing::warn!(%error, "cannot read the log for a peer");
             Vec::new()
         })

@@ -1,16 +1,21 @@
-//! Limits the bulk data in flight, so that small messages do not queue behind it.
+//! Limits the bulk data in the network, so that heartbeats do not queue behind it.
 //!
 //! Every network path has a queue, which a sender fills if it sends all that the path accepts. The
 //! window therefore measures queueing delay: the round trip beyond the shortest recent one. It
 //! grows while there is hardly any delay, and shrinks when there is too much.
 
-use warlock_paxos::Span;
+use warlock_paxos::{Instant, Span};
+
+use crate::util::log_window::{SLOWEST_RATE, carried, rate};
 
 /// Above this delay the window shrinks. Heartbeats can take as long again before a node is missed.
 const DELAY_MAX: Span = Span::from_millis(50);
 
 /// Below this delay the window grows.
 const DELAY_MIN: Span = Span::from_millis(15);
+
+/// Bytes per second that a window starts with. The kernel doubles the size of a buffer.
+const FIRST_RATE: u64 = SLOWEST_RATE / 2;
 
 /// The send window of one network path, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -21,6 +26,10 @@ pub struct SendWindow {
     bytes: usize,
     /// What the way took of late when little was on it.
     quickest: Option<Span>,
+    /// When the last round trip ended, and the bytes that were sent since.
+    sent: (Option<Instant>, usize),
+    /// The highest recent rate, in bytes per second.
+    rate: u64,
     was_full: bool,
 }
 
@@ -28,7 +37,8 @@ impl SendWindow {
     /// A window that starts at `first` bytes, and stays between `least` and `most`.
     #[must_use]
     pub const fn new(least: usize, first: usize, most: usize) -> Self {
-        Self { least, first, most, bytes: first, quickest: None, was_full: false }
+        let (bytes, sent) = (first, (None, 0));
+        Self { least, first, most, bytes, quickest: None, sent, rate: 0, was_full: false }
     }
 
     /// How much may be on its way.
@@ -37,33 +47,42 @@ impl SendWindow {
         self.bytes
     }
 
-    /// What the way took of late at best, if anything has gone it.
-    #[must_use]
-    pub const fn quickest(&self) -> Option<Span> {
-        self.quickest
-    }
-
-    /// Takes note that more was to be sent than there was room for.
-    pub const fn note_full(&mut self) {
-        self.was_full = true;
+    /// Records that so many bytes were sent, and whether there was no room for the rest.
+    pub const fn note_sent(&mut self, bytes: usize, is_full: bool) {
+        self.sent.1 = self.sent.1.saturating_add(bytes);
+        self.was_full |= is_full;
     }
 
     /// Takes note of how long something small took there and back.
-    pub fn note_round_trip(&mut self, took: Span) {
-        // A way may become longer, so that the quickest time is forgotten little by little.
-        let forgotten = |quickest: Span| quickest.plus(quickest.per_mille(4));
-        let quickest = self.quickest.map_or(took, |quickest| took.min(forgotten(quickest)));
+    pub fn note_round_trip(&mut self, now: Instant, took: Span) {
+        let (since, sent) = std::mem::replace(&mut self.sent, (Some(now), 0));
+        // Replies that arrive together say nothing about the rate.
+        let span = since.map_or(took, |since| now.since(since)).max(took).max(DELAY_MIN);
+        self.rate = rate(sent, span).max(self.rate - self.rate / 16);
+        let was_full = std::mem::take(&mut self.was_full);
+        // A route may become longer. That is certain only if this window has caused no queue.
+        let aged = |quickest: Span| match (sent < self.least && !was_full, self.bytes) {
+            (true, _) => quickest.plus(quickest.per_mille(125).max(DELAY_MIN)),
+            (false, bytes) if bytes == self.least => quickest.plus(Span::from_millis(1)),
+            (false, _) => quickest,
+        };
+        let quickest = self.quickest.map_or(took, |quickest| took.min(aged(quickest)));
         self.quickest = Some(quickest);
         let delay = Span::from_nanos(took.nanos() - quickest.nanos());
-        let was_full = std::mem::take(&mut self.was_full);
-        if delay > DELAY_MAX {
-            self.bytes = (self.bytes / 2).max(self.least);
+        // The bandwidth-delay product. It bounds the queue, whose length is known only late.
+        let product = carried(self.rate, quickest.plus(DELAY_MIN));
+        let first = self.first.max(carried(FIRST_RATE, quickest));
+        let bytes = if delay > DELAY_MAX {
+            let kept = 1000 * quickest.plus(DELAY_MIN).nanos() / took.nanos();
+            carried(self.bytes as u64, Span::from_millis(kept.max(500)))
         } else if !was_full {
-            // Nothing is known of how more would do by now.
-            self.bytes = self.bytes.min(self.first);
+            self.bytes.min(product).max(first)
         } else if delay < DELAY_MIN {
-            self.bytes = (self.bytes * 2).min(self.most);
-        }
+            (2 * self.bytes).min(product).max(self.bytes).max(first)
+        } else {
+            self.bytes
+        };
+        self.bytes = bytes.clamp(self.least, self.most);
     }
 }
 
@@ -71,44 +90,62 @@ impl SendWindow {
 mod tests {
     use super::*;
 
-    const QUICK: Span = Span::from_millis(3);
+    const KIB: usize = 1024;
+    const HEARTBEAT: Span = Span::from_millis(100);
 
-    fn room() -> SendWindow {
-        SendWindow::new(16, 32, 1000)
-    }
+    struct Path(SendWindow, Instant);
 
-    fn full(room: &mut SendWindow, took: Span, times: usize) -> usize {
-        for _ in 0..times {
-            room.note_full();
-            room.note_round_trip(took);
+    impl Path {
+        fn new() -> Self {
+            Self(SendWindow::new(16 * KIB, 32 * KIB, 16_384 * KIB), Instant::from_nanos(0))
         }
-        room.bytes()
+
+        /// Has so many heartbeats take `took_ms` while `sent` bytes leave between two of them.
+        fn beat(&mut self, times: usize, took_ms: u64, sent: usize) -> usize {
+            for _ in 0..times {
+                self.1 = self.1.after(HEARTBEAT);
+                self.0.note_sent(sent, sent > 0);
+                self.0.note_round_trip(self.1, Span::from_millis(took_ms));
+            }
+            self.0.bytes()
+        }
     }
 
     #[test]
-    fn there_is_more_room_while_nothing_is_delayed() {
-        let mut room = room();
-        assert_eq!(full(&mut room, QUICK, 1), 64);
-        assert_eq!(full(&mut room, QUICK, 9), 1000);
-        assert_eq!(full(&mut room, QUICK.plus(DELAY_MIN), 9), 1000);
-        assert_eq!(full(&mut room, QUICK.plus(DELAY_MAX).plus(DELAY_MIN), 1), 500);
-        assert_eq!(full(&mut room, QUICK.plus(DELAY_MAX).plus(DELAY_MIN), 9), 16);
+    fn the_window_grows_to_the_product_while_nothing_is_delayed() {
+        let mut path = Path::new();
+        assert_eq!(path.beat(1, 85, 0), 53_125, "what the slowest link needs");
+        assert_eq!(path.beat(1, 85, 1_000_000), 106_250);
+        assert_eq!(path.beat(9, 100, 1_000_000), 106_250, "a short queue");
+        assert_eq!(path.beat(9, 85, 1_000_000), 1_000_000);
+        assert_eq!(path.beat(20, 85, usize::MAX), 16_384 * KIB);
     }
 
     #[test]
-    fn what_comes_after_a_pause_begins_with_little() {
-        let mut room = room();
-        full(&mut room, QUICK, 9);
-        room.note_round_trip(QUICK);
-        assert_eq!(room.bytes(), 32);
+    fn a_queue_shrinks_the_window_and_never_counts_as_distance() {
+        let mut path = Path::new();
+        path.beat(9, 85, 1_000_000);
+        assert_eq!(path.beat(9000, 130, 1_000_000), 1_000_000);
+        assert_eq!(path.beat(1, 160, 1_000_000), 625_000);
+        assert_eq!(path.beat(1, 900, 1_000_000), 312_500);
+        assert_eq!(path.beat(9, 900, 1_000_000), 16 * KIB);
     }
 
     #[test]
-    fn a_long_way_is_no_delay() {
-        let (mut room, far) = (room(), Span::from_millis(200));
-        assert_eq!(full(&mut room, far, 9), 1000);
-        full(&mut room, QUICK, 1);
-        assert_eq!(full(&mut room, far, 9), 16);
-        assert_eq!(full(&mut room, far, 2000), 1000, "the way has become longer");
+    fn a_short_pause_keeps_the_window_and_a_long_one_does_not() {
+        let mut path = Path::new();
+        path.beat(20, 1, 10_000_000);
+        assert!(path.beat(3, 1, 0) > 1_000_000);
+        assert_eq!(path.beat(100, 1, 0), 32 * KIB);
+    }
+
+    #[test]
+    fn a_longer_route_is_learned_at_rest_and_under_load() {
+        for (times, sent) in [(6, 0), (100, 100_000)] {
+            let mut path = Path::new();
+            path.beat(1, 1, 0);
+            path.beat(times, 85, sent);
+            assert!(path.beat(9, 85, 1_000_000) > 800_000, "{sent}");
+        }
     }
 }

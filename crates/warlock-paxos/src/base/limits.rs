@@ -26,6 +26,16 @@ pub const NOTE_LENGTH_MAX: usize = 64 * 1024;
 /// of 10 Mbit/s.
 pub const BATCH_BYTES: usize = 240 * 1024;
 
+/// From this round trip on, a peer is at another site. Windows then follow the distance.
+pub const FAR: Span = Span::from_millis(10);
+
+/// Bytes of commands in one batch at most, if a round takes long and much is to be proposed.
+/// [`WINDOW_MAX`] such batches carry 780 Mbit/s at 80 ms.
+pub const FAR_BATCH_BYTES: usize = 960 * 1024;
+
+/// The same at least: smaller batches would cost more syncs than they save waiting.
+pub const FAR_BATCH_BYTES_MIN: usize = 32 * 1024;
+
 /// Bytes of commands in a leader's queue. Further proposals are dropped, and later resent.
 pub const QUEUE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
@@ -57,12 +67,18 @@ pub const PROMISE_PART_BYTES: usize = 256 * 1024;
 /// Bytes of batches in one `Learned`. A single larger batch is sent alone.
 pub const LEARNED_BYTES: usize = 256 * 1024;
 
+/// The most that this grows to for a distant peer, while the link is fast enough.
+pub const FAR_LEARNED_BYTES: usize = 4 * 1024 * 1024;
+
 /// Bytes of a snapshot in one message.
 pub const SNAPSHOT_CHUNK_BYTES: u64 = 256 * 1024;
 
 /// Bytes of a snapshot that are requested but not yet written. This keeps both disk and network
 /// busy, and bounds the memory that a slow disk ties up.
 pub const SNAPSHOT_WINDOW_BYTES: u64 = 8 * SNAPSHOT_CHUNK_BYTES;
+
+/// The most that this grows to for a distant peer: 800 Mbit/s at 80 ms.
+pub const FAR_SNAPSHOT_WINDOW_BYTES: u64 = 4 * SNAPSHOT_WINDOW_BYTES;
 
 /// Bytes of submissions that wait for their outcome on one node. Further ones are refused.
 pub const SUBMISSIONS_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -122,10 +138,11 @@ pub const PRIORITY_MEMORY: Span = Span::from_millis(900_000);
 const _: () = assert!(ID_RANGES_MAX > VOTERS_MAX + 1);
 const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
 // The promise of an acceptor without a gap fits into one `P1b`: the slots that a master recovered
-// and proposed again, its barrier, and as many again after that.
+// and proposed again, its barrier, and as many again after that. Batches are larger only while no
+// member is known to be unable to receive a promise in parts.
 const _: () = {
     assert!(4 * WINDOW_MAX < (PROMISE_BYTES_MAX / BATCH_BYTES) as u64);
-    assert!(LEARNED_BYTES + BATCH_BYTES < MESSAGE_LENGTH_MAX);
+    assert!(FAR_LEARNED_BYTES + FAR_BATCH_BYTES < MESSAGE_LENGTH_MAX);
 };
 const _: () = assert!(LOG_BYTES_KEPT <= LOG_BYTES_MAX);
 

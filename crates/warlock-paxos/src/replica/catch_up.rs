@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::base::limits::SNAPSHOT_WINDOW_BYTES;
+use crate::base::limits::{FAR, FAR_SNAPSHOT_WINDOW_BYTES, SNAPSHOT_WINDOW_BYTES};
 use crate::base::{Instant, NodeId, RoundTrips, Slot, Span};
 use crate::role::{Emit, Event, Notice, Outputs};
 use crate::wire::{Learn, Learned, Message, SnapshotChunk, SnapshotFetch};
@@ -49,12 +49,28 @@ struct Fetching {
     requested: u64,
     /// Every byte below is written.
     written: u64,
+    /// The bytes that may be requested and not yet written.
+    window: u64,
+    /// When the window was last adjusted, and what had arrived by then.
+    adjusted: (Instant, u64),
     /// The length of the peer's chunks.
     part: u64,
     /// Chunks that arrived out of order.
     early: BTreeMap<u64, Bytes>,
     ask_again_at: Instant,
     attempts: u32,
+}
+
+impl Fetching {
+    /// Far from the sender, the window is what arrives in three round trips.
+    fn adjust_window(&mut self, now: Instant, round_trip: Span) {
+        let (since, before) = self.adjusted;
+        if round_trip >= FAR && now.since(since) >= round_trip.per_mille(3000) {
+            let arrived = self.received - before;
+            self.window = arrived.clamp(SNAPSHOT_WINDOW_BYTES, FAR_SNAPSHOT_WINDOW_BYTES);
+            self.adjusted = (now, self.received);
+        }
+    }
 }
 
 /// The received part of a snapshot whose transfer was interrupted.
@@ -289,6 +305,7 @@ impl CatchUp {
             fetching.received += bytes.len() as u64;
             out.notify(Notice::WriteSnapshot { slot, offset, total, bytes });
         }
+        fetching.adjust_window(now, self.round_trips.to(from).unwrap_or_default());
         if fetching.received < total {
             self.fetch_more(out);
         } else {
@@ -410,6 +427,8 @@ impl CatchUp {
             received,
             requested: received,
             written: received,
+            window: SNAPSHOT_WINDOW_BYTES,
+            adjusted: (now, received),
             part: 0,
             early: BTreeMap::new(),
             ask_again_at: now.after(self.round_trips.wait_for(node, self.patience)),
@@ -432,7 +451,7 @@ impl CatchUp {
             let is_first = fetching.part == 0 && offset == fetching.received;
             let fits = fetching.part > 0
                 && offset < fetching.total
-                && offset + fetching.part <= fetching.written + SNAPSHOT_WINDOW_BYTES;
+                && offset + fetching.part <= fetching.written + fetching.window;
             if !is_first && !fits {
                 return;
             }
@@ -560,6 +579,34 @@ mod tests {
         assert_eq!(fetches(&mut out), [], "nothing is written yet");
         catch_up.note_written(SNAPSHOT, 2 * PART, &mut out);
         assert_eq!(fetches(&mut out), [4, 5].map(|index| (PEER, slot, index * PART)));
+    }
+
+    #[test]
+    fn the_window_grows_for_a_distant_sender_that_fills_it() {
+        for (round_trip, window) in [(1, SNAPSHOT_WINDOW_BYTES), (80, FAR_SNAPSHOT_WINDOW_BYTES)] {
+            let mut out = Vec::new();
+            let mut catch_up = offered(&mut out);
+            catch_up
+                .note_round_trips([(PEER, Span::from_millis(round_trip))].into_iter().collect());
+            let mut asked = alloc::vec![(PEER, None, 0)];
+            for round in 1..=12 {
+                out.clear();
+                for (_, _, offset) in asked {
+                    let chunk = part(offset, PART, 1000 * PART);
+                    catch_up.handle_chunk(
+                        at(round * round_trip),
+                        PEER,
+                        chunk,
+                        Slot::new(3),
+                        &mut out,
+                    );
+                    catch_up.note_written(SNAPSHOT, offset + PART, &mut out);
+                    out.retain(|output| matches!(output, Output::Send { .. }));
+                }
+                asked = fetches(&mut out);
+            }
+            assert_eq!(asked.len() as u64 * PART, window);
+        }
     }
 
     #[test]

@@ -3,8 +3,9 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::base::limits::{LEARNED_BYTES, LOG_BYTES_KEPT, LOG_BYTES_MAX};
+use crate::base::limits::{LOG_BYTES_KEPT, LOG_BYTES_MAX};
 use crate::base::{NodeId, Slot};
+use crate::replica::portions::Portions;
 use crate::role::{Emit, Notice, Outputs};
 use crate::wire::{Batch, Learn, Learned, Message};
 
@@ -25,6 +26,7 @@ pub(super) struct LogServer {
     waiting: BTreeMap<NodeId, Slot>,
     /// The peers that get the slots below one only as a snapshot.
     withheld: BTreeMap<NodeId, Slot>,
+    pub(super) portions: Portions,
 }
 
 impl LogServer {
@@ -39,6 +41,7 @@ impl LogServer {
             snapshot: (start > Slot::FIRST).then_some(start),
             waiting: BTreeMap::new(),
             withheld: BTreeMap::new(),
+            portions: Portions::default(),
         }
     }
 
@@ -90,14 +93,15 @@ impl LogServer {
         if self.withheld.get(&to).is_some_and(|&below| from < below) {
             return self.serve_from_disk(to, from, Vec::new(), out);
         }
+        let portion = self.portions.bytes(to);
         let Some(first) = self.index(from) else {
-            return out.notify(Notice::ReadLog { to, from });
+            return out.notify(Notice::ReadLog { to, from, bytes: portion });
         };
         let mut bytes = 0;
         let fits = |batch: &&Batch| {
             let is_first = bytes == 0;
             bytes += batch.as_bytes().len();
-            is_first || bytes <= LEARNED_BYTES
+            is_first || bytes <= portion
         };
         let batches = self.batches.iter().skip(first).take_while(fits).cloned().collect();
         let snapshot = self.snapshot.filter(|_| mutant!(OlderSnapshotInstalled));

@@ -13,6 +13,7 @@
 mod awake;
 mod catch_up;
 mod log;
+mod portions;
 mod reads;
 mod submissions;
 
@@ -22,7 +23,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use self::awake::Awake;
-use crate::base::limits::LEARNED_BYTES;
+use crate::base::limits::{LEARNED_BYTES, PROMOTION_LAG_MAX};
 use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, RoundTrips, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
 use crate::replica::log::LogServer;
@@ -122,7 +123,10 @@ impl Replica {
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Outputs) {
         match input {
             Input::Peer { from, message } => match message {
-                Message::Learn(learn) => self.handle_learn(from, &learn, out),
+                Message::Learn(learn) => {
+                    self.note_learner(now, from, &learn);
+                    self.handle_learn(from, &learn, out);
+                }
                 Message::Learned(learned) => self.handle_learned(now, from, learned, out),
                 Message::ReadIndexed(answer) => self.handle_read_indexed(now, answer, out),
                 Message::Declined(declined) => self.handle_declined(now, &declined, out),
@@ -299,6 +303,12 @@ impl Replica {
         self.submissions.decline(declined);
         let elsewhere = self.mastership.filter(|master| master.ballot != declined.ballot);
         self.submissions.flush(now, elsewhere, self.applied, out);
+    }
+
+    fn note_learner(&mut self, now: Instant, from: NodeId, learn: &Learn) {
+        let is_behind = self.applied.distance_from(learn.from) > PROMOTION_LAG_MAX;
+        let peer = (from, self.round_trips.to(from).unwrap_or_default());
+        self.log.portions.note_request(now, peer, learn.from, is_behind);
     }
 
     /// Handles a peer's request for decided slots.

@@ -87,7 +87,7 @@ impl fmt::Display for Notice {
                 round_trips.iter().try_for_each(|(node, it)| write!(f, " {node} {}ms", it.millis()))
             }
             Self::SnapshotWanted => f.write_str("wants a snapshot to be taken"),
-            Self::ReadLog { to, from } => write!(f, "reads its log from {from} for {to}"),
+            Self::ReadLog { to, from, .. } => write!(f, "reads its log from {from} for {to}"),
             Self::ReadSnapshot { to, slot, offset } => {
                 write!(f, "sends {to} a part of")?;
                 match slot {

@@ -310,13 +310,15 @@ pub enum Notice {
     RoundTrips(RoundTrips),
     /// A peer is missing slots that this node no longer has. The host should take a snapshot.
     SnapshotWanted,
-    /// The host must read as many decided batches from its log on disk as fit into one `Learned`,
+    /// The host must read as many decided batches from its log on disk as fit into `bytes`,
     /// and pass them to the replica; none if the log starts later.
     ReadLog {
         /// The requesting node.
         to: NodeId,
         /// The first slot wanted.
         from: Slot,
+        /// The most to read, unless the first batch is larger.
+        bytes: usize,
     },
     /// The host must send a chunk of a snapshot to a node.
     ReadSnapshot {

@@ -58,7 +58,7 @@ fn learn(replica: &mut Replica, from: u64) -> (Learned, bool) {
     let mut out = Vec::new();
     replica.handle_learn(node(2), &Learn { from: Slot::new(from), wait: false }, &mut out);
     let from = Slot::new(from);
-    if out.contains_notice(&Notice::ReadLog { to: node(2), from }) {
+    if out.contains_notice(&Notice::ReadLog { to: node(2), from, bytes: LEARNED_BYTES }) {
         out.clear();
         replica.handle_log_read(node(2), from, Vec::new(), &mut out);
     }

@@ -59,8 +59,9 @@ pub(super) const BUFFER_LENGTH_MIN: usize = 16 * 1024;
 /// After so much content the receiver acknowledges at once: before the sender has to wait.
 pub(super) const ACKNOWLEDGED_MIN: usize = BUFFER_LENGTH_MIN / 2;
 
-/// The most that it holds; Linux permits no more without privileges.
-pub(super) const BUFFER_LENGTH_MAX: usize = 208 * 1024;
+/// The most that it holds: the kernel doubles this, for 1 Gbit/s at 130 ms. It also reduces it to
+/// `net.core.wmem_max`.
+pub(super) const BUFFER_LENGTH_MAX: usize = 8 * 1024 * 1024;
 
 /// The size of one vectored write.
 pub(super) const WRITE_BYTES_MAX: usize = 1024 * 1024;

@@ -24,6 +24,7 @@ use super::limits::{
 use super::queue::SendQueue;
 use super::secure::Outgoing;
 use crate::metrics::PeerMetrics;
+use crate::process::clock;
 
 /// The number of unanswered heartbeat rounds that are kept: those of one second.
 const ROUNDS_REMEMBERED: usize = 10;
@@ -132,6 +133,7 @@ impl Outbox {
             && let Ok(written) = socket.try_write(&mut [IoSlice::new(&frame)])
         {
             frame.advance(written);
+            state.room.note_sent(written, false);
             self.metrics.sent_bytes.inc_by(written as u64);
             if frame.is_empty() {
                 self.metrics.sent_messages.inc_by(messages as u64);
@@ -212,12 +214,14 @@ impl Outbox {
 
     pub(super) fn note_round_trip(&self, took: Duration) {
         let took = Span::from_nanos(took.as_nanos().try_into().unwrap_or(u64::MAX));
-        self.state.lock().room.note_round_trip(took);
+        self.state.lock().room.note_round_trip(clock::now(), took);
     }
 
-    /// Records that the socket did not take a whole write.
-    pub(super) fn note_full(&self) {
-        self.state.lock().room.note_full();
+    /// Records what the socket took of a write. Returns the size for its buffer.
+    pub(super) fn note_written(&self, bytes: usize, is_full: bool) -> usize {
+        let mut state = self.state.lock();
+        state.room.note_sent(bytes, is_full);
+        state.room.bytes()
     }
 
     /// Opens the queue for a new connection. It is empty: nothing outlives a connection.

@@ -26,18 +26,14 @@ pub(super) async fn pump(
 ) -> String {
     let outbox = &*link.lane(lane).outbox;
     let mut connection = Arc::clone(&newest.borrow_and_update());
-    let (mut buffer, mut frames) = (0, VecDeque::new());
+    let (mut buffer, mut frames) = (SendBuffer::new(lane), VecDeque::new());
     loop {
         let next = Arc::clone(&newest.borrow_and_update());
         if !Arc::ptr_eq(&next, &connection) && outbox.switch(&next) {
-            (connection, buffer) = (next, 0);
+            (connection, buffer) = (next, SendBuffer::new(lane));
         }
-        let length = outbox.take(&mut frames);
-        if lane != Lane::Main && length != buffer {
-            buffer = length;
-            if let Err(error) = sockopt::set_socket_send_buffer_size(connection.socket(), buffer) {
-                return error.to_string();
-            }
+        if let Err(error) = buffer.resize(&connection, outbox.take(&mut frames)) {
+            return error.to_string();
         }
         if frames.is_empty() && !connection.has_unsent() {
             tokio::select! {
@@ -47,11 +43,28 @@ pub(super) async fn pump(
             }
         }
         let (count, bytes) = (frames.len(), frames.iter().map(Bytes::len).sum::<usize>());
-        if let Err(error) = write_all(&connection, &mut frames, outbox).await {
+        if let Err(error) = write_all(&connection, &mut frames, outbox, &mut buffer).await {
             return error.to_string();
         }
         link.metrics.sent_messages.inc_by(count as u64);
         link.metrics.sent_bytes.inc_by(bytes as u64);
+    }
+}
+
+/// The size that was set for the buffer of a socket; `None` if the kernel chooses it.
+struct SendBuffer(Option<usize>);
+
+impl SendBuffer {
+    fn new(lane: Lane) -> Self {
+        Self((lane != Lane::Main).then_some(0))
+    }
+
+    fn resize(&mut self, connection: &Outgoing, length: usize) -> io::Result<()> {
+        if let Some(set) = self.0.as_mut().filter(|set| **set != length) {
+            *set = length;
+            sockopt::set_socket_send_buffer_size(connection.socket(), length)?;
+        }
+        Ok(())
     }
 }
 
@@ -60,6 +73,7 @@ async fn write_all(
     connection: &Outgoing,
     frames: &mut VecDeque<Bytes>,
     outbox: &Outbox,
+    buffer: &mut SendBuffer,
 ) -> io::Result<()> {
     let mut is_left = true;
     while is_left {
@@ -73,6 +87,7 @@ async fn write_all(
         if written == 0 && !frames.is_empty() {
             return Err(io::ErrorKind::WriteZero.into());
         }
+        let taken = written;
         while let Some(first) = frames.front_mut() {
             if written < first.len() {
                 first.advance(written);
@@ -82,9 +97,7 @@ async fn write_all(
             frames.pop_front();
         }
         is_left = !frames.is_empty() || connection.has_unsent();
-        if is_left {
-            outbox.note_full();
-        }
+        buffer.resize(connection, outbox.note_written(taken, is_left))?;
     }
     Ok(())
 }

@@ -1,7 +1,9 @@
 //! Every shape in which the links of small clusters can be cut, from every master that they may
 //! have had: a master serves soon if and only if some node is quorum-connected, and then stays.
 
-use warlock_paxos::Span;
+use std::collections::VecDeque;
+
+use warlock_paxos::{FeatureVersion, Span};
 use warlock_sim::links::{Links, Mesh, Reply, election_timeout};
 
 /// Election timeouts within which a master must serve.
@@ -226,5 +228,56 @@ fn who_has_a_round_trip_to_nobody_sees_no_master() {
             let believed = mesh.believed_master(node);
             assert!(!alone || believed.is_none(), "{links}: n{node} believes in {believed:?}");
         }
+    }
+}
+
+/// Three nodes with 80 ms of round trip between them; n1 leads.
+fn far_apart(version: u32) -> Mesh {
+    let mut mesh = Mesh::of_version(Links::all(3), 1, FeatureVersion::new(version));
+    mesh.elect(1);
+    mesh.set_apart(Span::from_millis(40));
+    mesh.run(Span::from_millis(1500));
+    mesh
+}
+
+#[test]
+fn steady_writes_far_apart_wait_an_eighth_of_a_round_for_a_slot_at_most() {
+    let (mut mesh, mut writes) = (far_apart(2), Vec::new());
+    for _ in 0..2000 {
+        writes.push((mesh.time(), mesh.write(1, election_timeout())));
+        mesh.run(Span::from_millis(1));
+    }
+    mesh.run(election_timeout());
+    for (sent, ticket) in &writes[1000..] {
+        let (at, reply) = mesh.reply(*ticket).expect("it is answered");
+        let took = at.millis() - sent.millis();
+        assert!(reply == Reply::Done && (80..=91).contains(&took), "{reply:?} after {took} ms");
+    }
+}
+
+/// The percentage of links of 400 Mbit/s that a node uses with 12 MB in flight.
+fn share_of_fast_links(version: u32, writer: u16) -> u64 {
+    const RATE: u64 = 50_000_000;
+    const LENGTH: usize = 100_000;
+    let (mut mesh, mut tickets, mut done) = (far_apart(version), VecDeque::new(), 0);
+    mesh.slow_down(RATE);
+    for step in 0..1000 {
+        while tickets.len() < 120 {
+            tickets.push_back(mesh.write_long(writer, LENGTH, election_timeouts(9)));
+        }
+        mesh.run(Span::from_millis(2));
+        while tickets.pop_front_if(|ticket| mesh.reply(*ticket).is_some()).is_some() {
+            done += if step >= 500 { LENGTH as u64 } else { 0 };
+        }
+    }
+    assert_eq!(mesh.reigns().len(), 1);
+    100 * done / RATE
+}
+
+#[test]
+fn batches_far_apart_grow_to_fill_the_links_unless_a_member_is_old() {
+    for writer in [1, 2] {
+        let [old, new] = [1, 2].map(|version| share_of_fast_links(version, writer));
+        assert!(old < 50 && new >= 90, "through n{writer}: {old} % and {new} %");
     }
 }

@@ -7,22 +7,25 @@ use warlock_store::CommandSpec;
 use warlock_store::limits::SHORT_VALUE;
 
 use crate::client::limits::{CHECK_GAP_MAX, HEAVY_PATIENCE, LATE_ANSWER};
+use crate::client::worker::Turn;
+use crate::client::worker::batcher::Batcher;
 
 /// The commands that were sent to the log or the backing Redis. They are answered in order.
 #[derive(Debug)]
 pub(super) struct InFlight {
-    commands: VecDeque<&'static CommandSpec>,
+    commands: VecDeque<Sent>,
     /// So many of the oldest were answered with `-UNKNOWN`. Their real replies are dropped.
     given_up: usize,
     /// How many the log has answered since the connection began.
     answered: u64,
-    /// Bytes of all commands since the queue was last empty.
+    /// Bytes of all commands, and of those that count in the worker's window.
     bytes: usize,
+    shared_bytes: usize,
     /// One of them may take long.
     is_heavy: bool,
     /// One of them may give a key a long value that it has not now.
     moves_value: bool,
-    /// The last one has a weight: it waits for its turn, and later ones would overtake it.
+    /// The last one has a weight: it waits for its turn, and only a long one may follow it.
     is_long: bool,
     /// They are reads of this batch for the backing Redis.
     proxied_batch: Option<u64>,
@@ -34,6 +37,14 @@ pub(super) struct InFlight {
     revealed: VecDeque<(u64, Vec<u8>)>,
 }
 
+#[derive(Clone, Copy, Debug)]
+struct Sent {
+    spec: &'static CommandSpec,
+    bytes: usize,
+    /// It counts in the worker's window.
+    is_shared: bool,
+}
+
 impl InFlight {
     pub(super) const fn new(now: Instant) -> Self {
         Self {
@@ -41,6 +52,7 @@ impl InFlight {
             given_up: 0,
             answered: 0,
             bytes: 0,
+            shared_bytes: 0,
             is_heavy: false,
             moves_value: false,
             is_long: false,
@@ -70,8 +82,16 @@ impl InFlight {
         self.answered
     }
 
-    pub(super) const fn bytes(&self) -> usize {
-        self.bytes
+    /// The bytes that count in the worker's window.
+    pub(super) const fn shared_bytes(&self) -> usize {
+        self.shared_bytes
+    }
+
+    /// Whether another long command may follow the long ones in flight. Far from the other nodes,
+    /// the links would otherwise be idle for two rounds after each.
+    pub(super) fn has_room_for_long(&self, turn: &Turn) -> bool {
+        let oldest = self.commands.front().map_or(0, |it| it.bytes);
+        turn.batcher.unshared_bytes().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
     }
 
     pub(super) const fn is_long(&self) -> bool {
@@ -100,15 +120,20 @@ impl InFlight {
         spec: &'static CommandSpec,
         bytes: usize,
         is_heavy: bool,
-        now: Instant,
+        turn: &mut Turn,
     ) {
         if self.unanswered() == 0 {
-            (self.heard, self.is_heavy, self.moves_value) = (now, false, false);
+            (self.heard, self.is_heavy, self.moves_value) = (turn.now, false, false);
         }
         self.is_heavy |= is_heavy;
         self.moves_value |= is_heavy || spec.moves_value();
         self.bytes += bytes;
-        self.commands.push_back(spec);
+        let is_shared = !self.is_long && self.proxied_batch.is_none();
+        self.shared_bytes += if is_shared { bytes } else { 0 };
+        if self.commands.is_empty() {
+            turn.batcher.shares.note_connection(true);
+        }
+        self.commands.push_back(Sent { spec, bytes, is_shared });
     }
 
     /// Has the next command reply with `text` if it succeeds.
@@ -125,26 +150,33 @@ impl InFlight {
     }
 
     /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
-    pub(super) fn pop(&mut self, now: Instant) -> (&'static CommandSpec, bool) {
-        let spec = self.commands.pop_front();
+    pub(super) fn pop(&mut self, turn: &mut Turn) -> (&'static CommandSpec, bool) {
+        let Sent { spec, bytes, is_shared } =
+            self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
         let is_awaited = self.given_up == 0;
-        (self.heard, self.given_up) = (now, self.given_up.saturating_sub(1));
-        (spec.expect("a reply to a command that was not sent to the log"), is_awaited)
+        (self.heard, self.given_up) = (turn.now, self.given_up.saturating_sub(1));
+        self.bytes -= bytes;
+        self.shared_bytes -= if is_shared { bytes } else { 0 };
+        turn.batcher.release(bytes, is_shared, turn.now);
+        if self.commands.is_empty() {
+            (self.is_long, self.proxied_batch) = (false, None);
+            turn.batcher.shares.note_connection(false);
+        }
+        (spec, is_awaited)
     }
 
-    /// Starts over if no command is left. Returns the bytes that are no longer in flight.
-    pub(super) fn release_if_empty(&mut self) -> usize {
+    /// Takes the commands of a closed connection out of the worker's accounts.
+    pub(super) fn abandon(&self, batcher: &mut Batcher) {
+        batcher.abandon(self.bytes, self.shared_bytes);
         if !self.commands.is_empty() {
-            return 0;
+            batcher.shares.note_connection(false);
         }
-        (self.is_long, self.proxied_batch) = (false, None);
-        std::mem::take(&mut self.bytes)
     }
 
     /// Gives up on the first command that has no reply, and returns it.
     pub(super) fn give_up(&mut self) -> Option<&'static CommandSpec> {
-        let spec = self.commands.get(self.given_up)?;
+        let spec = self.commands.get(self.given_up)?.spec;
         self.given_up += 1;
         Some(spec)
     }

@@ -298,7 +298,7 @@ impl Pipeline {
         }
         self.wait.end(&turn.front);
         self.wait.note_paused(false, &turn.front);
-        turn.batcher.release(self.in_flight.bytes());
+        self.in_flight.abandon(&mut turn.batcher);
         self.unsubscribe_all(turn);
         turn.subscribers.remove(connection, &turn.shared);
     }
@@ -357,13 +357,14 @@ impl Pipeline {
     /// Whether the next request must not be parsed now.
     pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
         !self.closing.takes_requests()
-            || self.in_flight.is_long()
+            || (self.in_flight.is_long()
+                && (self.deferred_count() > 0 || !self.in_flight.has_room_for_long(turn)))
             // The login that waits decides which limits the next request has.
             || (!self.state.login.is_let_in() && self.unanswered() > 0)
             || turn.stopping
             || turn.flooded()
             || self.in_flight.all() + self.deferred_count() >= turn.front.limits.pipeline_depth
-            || turn.batcher.fills_window(self.in_flight.bytes() + self.deferred_bytes())
+            || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), self.deferred_bytes())
             || self.is_output_full(turn)
     }
 

@@ -118,7 +118,7 @@ impl Pipeline {
             it.push(caller, (login.user(), database), (named.name, request), needs_lease)
         });
         self.in_flight.note_proxied(batch);
-        self.in_flight.push(named, length, spec.is_heavy(&request), turn.now);
+        self.in_flight.push(named, length, spec.is_heavy(&request), turn);
         turn.stats.submitted(named);
         turn.stats.count_leased(is_leased);
         true

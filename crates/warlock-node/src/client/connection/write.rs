@@ -2,6 +2,7 @@
 
 use std::mem;
 
+use warlock_paxos::FeatureVersion;
 use warlock_resp::Request;
 use warlock_store::entry::{Arrival, Head, Kind};
 use warlock_store::{Bond, Class, CommandSpec, Directive, Transaction};
@@ -13,7 +14,7 @@ use super::wait::Awaiting;
 use crate::api::limits::WEIGHT_MAX;
 use crate::api::replies::UNKNOWN;
 use crate::client::front::registry::Mark;
-use crate::client::limits::READS_THROUGH_LOG;
+use crate::client::limits::{READS_THROUGH_LOG, WHOLE_COMMAND_MAX};
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -25,9 +26,8 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> Step {
         if self.awaits_log()
-            && (self.in_flight.is_long()
+            && (!self.keeps_order(length(request), turn)
                 || self.state.transaction.awaits_database()
-                || length(request) >= turn.front.limits.long_command
                 // One heavy command at a time, because all other clients wait behind it.
                 || spec.is_heavy(&request)
                 || self.piles_up(spec, request, turn))
@@ -37,6 +37,28 @@ impl Pipeline {
         self.state.note_command(spec, request);
         self.submit(spec, request, turn);
         Step::Done
+    }
+
+    /// Whether a command of this length is answered after those in flight. Short and long commands
+    /// take different ways into the log, and each way keeps its own order.
+    fn keeps_order(&self, length: usize, turn: &Turn) -> bool {
+        match (self.in_flight.is_long(), self.is_long(length, turn)) {
+            (false, false) => true,
+            (true, true) => self.in_flight.has_room_for_long(turn),
+            (true, false) | (false, true) => false,
+        }
+    }
+
+    /// Whether a command of this length enters the log in parts.
+    #[inline]
+    fn is_long(&self, length: usize, turn: &Turn) -> bool {
+        // Release 0.1.0 cannot take part in an election with large batches.
+        let fits_whole = || {
+            !self.in_flight.is_long()
+                && length <= turn.batcher.shares.whole_length().min(WHOLE_COMMAND_MAX)
+                && turn.shared.store.feature_version() > FeatureVersion::FIRST.number()
+        };
+        length >= turn.front.limits.long_command && !fits_whole()
     }
 
     /// Sends the deferred reads and then an admitted write to the log, if that is possible. They
@@ -50,6 +72,7 @@ impl Pipeline {
         let may_pass = self.deferred.as_ref().is_some_and(|reads| {
             !turn.orders.pauses(Class::Write)
                 && !self.wait.is_blocked()
+                && !self.in_flight.is_long()
                 && self.execution.is_none()
                 // In the log a read counts as a use.
                 && !self.state.marks.has(Mark::NoTouch)
@@ -65,7 +88,11 @@ impl Pipeline {
         });
         let is_light = |spec: &&CommandSpec| {
             let is_write = may_pass && spec.class == Class::Write;
-            is_write && self.weight(spec, write, turn) == 0 && !self.piles_up(spec, write, turn)
+            // The reads may use up the room that a longer one would have in the window.
+            is_write
+                && length(write) < turn.front.limits.long_command
+                && self.weight(spec, write, turn) == 0
+                && !self.piles_up(spec, write, turn)
         };
         let Some(spec) = warlock_store::lookup(write.name()).filter(is_light) else { return false };
         let mut reads = self.deferred.take().expect("reads are deferred");
@@ -159,7 +186,7 @@ impl Pipeline {
         self.in_flight.note_weight(weight);
         self.note_peer(turn);
         let length = turn.batcher.submit(caller, head, words.iter().copied(), weight, turn.now);
-        self.in_flight.push(spec, length, true, turn.now);
+        self.in_flight.push(spec, length, true, turn);
         self.read_grant.revoke();
     }
 
@@ -178,7 +205,7 @@ impl Pipeline {
         is_heavy: bool,
         turn: &mut Turn,
     ) {
-        self.in_flight.push(spec, length, is_heavy, turn.now);
+        self.in_flight.push(spec, length, is_heavy, turn);
         turn.stats.submitted(spec);
         // A later read must see this command, so an earlier read index proves nothing for it.
         self.read_grant.revoke();
@@ -190,8 +217,7 @@ impl Pipeline {
     /// If no command is in flight: the host answers each command once.
     pub(crate) fn on_reply(&mut self, reply: &[u8], turn: &mut Turn) {
         let revealed = self.in_flight.take_revealed(reply);
-        let (spec, is_awaited) = self.in_flight.pop(turn.now);
-        turn.batcher.release(self.in_flight.release_if_empty());
+        let (spec, is_awaited) = self.in_flight.pop(turn);
         if is_awaited {
             self.take_reply(spec, revealed.as_deref().unwrap_or(reply), turn);
         }
@@ -299,7 +325,9 @@ impl Pipeline {
         // Only this node executes a read, so its values do not delay the others.
         let is_write = spec.class_of(&request) == Class::Write;
         let values = if is_write { self.value_bytes(spec, request, turn) } else { 0 };
-        weight(length(request), values, turn)
+        let length = length(request);
+        let counted = if self.is_long(length, turn) { length } else { 0 };
+        if weight(counted, values, turn) > 0 { length.saturating_add(values) } else { 0 }
     }
 
     /// Bytes of the values that a command may visit, taking each of its arguments for a key.

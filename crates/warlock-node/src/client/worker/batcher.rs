@@ -1,6 +1,5 @@
 //! Batches the commands of a worker into chunks for the log, and queues its requests to the host.
 
-use std::cell::Cell;
 use std::mem;
 
 use warlock_paxos::limits::BATCH_BYTES;
@@ -10,14 +9,13 @@ use warlock_store::entry::{self, Head};
 
 use super::polling::Awaited;
 use super::reads::Reads;
+use super::shares::Shares;
 use crate::api::statistics::Remarks;
 use crate::api::worker::{Caller, Chunk, WorkerRequest};
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
-    CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, PIPELINE_BYTES, PIPELINE_BYTES_MIN,
-    POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
+    CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
 };
-use crate::util::window::SendWindow;
 
 /// Decides when the commands that a worker has gathered leave, and how many may be in flight.
 #[derive(Debug)]
@@ -44,17 +42,12 @@ pub(crate) struct Batcher {
     sent: Instant,
     /// What the worker waits for if a single client is writing, and since when.
     awaited: Option<(Awaited, Instant)>,
-    /// The bytes that one connection may have in flight.
-    window: SendWindow,
-    /// A connection has filled the window.
-    was_full: Cell<bool>,
-    /// The round trip being measured: when its chunk left, and the answers still to come.
-    probe: Option<(Instant, usize)>,
+    /// The bytes that the connections may have in flight.
+    pub(crate) shares: Shares,
 }
 
 impl Batcher {
     pub(super) fn new(worker: usize, limits: &Limits) -> Self {
-        let most = limits.pipeline_bytes;
         Self {
             worker,
             asks: Vec::new(),
@@ -69,9 +62,7 @@ impl Batcher {
             unanswered: 0,
             sent: Instant::from_nanos(0),
             awaited: None,
-            window: SendWindow::new(PIPELINE_BYTES_MIN.min(most), PIPELINE_BYTES.min(most), most),
-            was_full: Cell::new(false),
-            probe: None,
+            shares: Shares::new(limits.pipeline_bytes),
         }
     }
 
@@ -96,7 +87,11 @@ impl Batcher {
         }
         let length = self.entries.len() - before;
         self.bytes_in_flight += length;
-        if weight > 0 || self.entries.len() >= CHUNK_LENGTH || self.calls.len() >= CHUNK_COMMANDS {
+        if weight == 0 {
+            self.shares.add(length);
+        }
+        let is_full = self.entries.len() >= self.shares.window().piece(CHUNK_LENGTH);
+        if weight > 0 || is_full || self.calls.len() >= CHUNK_COMMANDS {
             self.send_chunk(weight, now);
         }
         length
@@ -164,32 +159,26 @@ impl Batcher {
         if self.unanswered == 0 && commands > 0 {
             self.awaited = self.awaited.map(|_| (Awaited::Command, now));
         }
-        match &mut self.probe {
-            Some((at, left)) if *left <= commands => {
-                if self.was_full.take() {
-                    self.window.note_full();
-                }
-                self.window.note_round_trip(now.since(*at));
-                self.probe = None;
-            }
-            Some((_, left)) => *left -= commands,
-            None => {}
-        }
     }
 
-    /// Stops counting the bytes of commands that were answered or abandoned.
-    pub(crate) const fn release(&mut self, bytes: usize) {
+    /// Stops counting a command that was answered. `is_shared`: it counts in the window.
+    #[inline]
+    pub(crate) fn release(&mut self, bytes: usize, is_shared: bool, now: Instant) {
         self.bytes_in_flight -= bytes;
+        if is_shared {
+            self.shares.note_answer(bytes, now);
+        }
     }
 
-    /// Whether a connection with so many bytes of unanswered commands must wait. Otherwise a few
-    /// connections could fill the log and delay all others.
-    pub(crate) fn fills_window(&self, bytes: usize) -> bool {
-        let is_full = bytes >= self.window.bytes();
-        if is_full {
-            self.was_full.set(true);
-        }
-        is_full
+    /// Stops counting commands whose answers nobody will take; `shared` bytes count in the window.
+    pub(crate) fn abandon(&mut self, bytes: usize, shared: usize) {
+        self.bytes_in_flight -= bytes;
+        self.shares.abandon(shared);
+    }
+
+    /// Bytes in flight that do not count in the window.
+    pub(crate) const fn unshared_bytes(&self) -> usize {
+        self.bytes_in_flight - self.shares.in_flight()
     }
 
     /// Until when the chunk waits for the answers to earlier chunks, if it does.
@@ -214,7 +203,7 @@ impl Batcher {
     }
 
     pub(super) fn bytes_to_keep_log_busy(&self) -> usize {
-        let round_us = self.window.quickest().map_or(0, |round| round.nanos() / 1000);
+        let round_us = self.shares.window().quickest().map_or(0, |round| round.nanos() / 1000);
         let busy = usize::try_from(round_us * ADMITTED_BYTES_PER_MICRO).unwrap_or(usize::MAX);
         busy.max(ADMITTED_BYTES_MIN)
     }
@@ -263,7 +252,9 @@ impl Batcher {
         let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
         self.awaited = is_lone.then_some((Awaited::Answer, now));
         (self.sent, self.unhurried) = (now, 0);
-        self.probe.get_or_insert((now, self.unanswered));
+        if weight == 0 {
+            self.shares.note_chunk(now);
+        }
         self.asks.push(WorkerRequest::Write(chunk));
     }
 }

@@ -10,6 +10,7 @@ pub(super) mod polling;
 mod queries;
 mod read_indexes;
 pub(super) mod reads;
+mod shares;
 pub(super) mod subscribers;
 mod time_slice;
 pub(super) mod tracked_keys;
@@ -112,6 +113,7 @@ impl Turn {
         self.cell.publish(Some(self.now));
         self.log_time_us = None;
         self.time_slice = TimeSlice::default();
+        self.batcher.shares.begin_turn(self.now, self.shared.pace.distance());
         self.follow_slow_log();
         self.conditions = Conditions::read(&self.shared);
     }

@@ -83,7 +83,7 @@ impl Turn {
             if is_error { Directive::Unblock(&blocked) } else { Directive::TimeOut(&blocked) };
         let head = Head { user, caller: Some(SENDER), ..Head::of(Kind::Directive) };
         let length = self.batcher.submit(SENDER, head, how.words().into_iter(), 0, self.now);
-        self.batcher.release(length);
+        self.batcher.abandon(length, length);
         self.unblocks.push_back(id);
     }
 

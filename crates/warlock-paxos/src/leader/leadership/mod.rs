@@ -3,7 +3,7 @@
 //! | part | owns | driven by |
 //! |---|---|---|
 //! | [`ProposalQueue`] | proposals that have no slot yet | [`proposing`] |
-//! | [`Window`] | the slots in flight (W1) | [`proposing`] |
+//! | [`Window`] | the slots in flight (W1), and their [`pace`] | [`proposing`] |
 //! | [`Replication`] | how much of the log each node holds (M3, M6) | [`proposing`] |
 //! | [`MasterLease`] | the grants of the lease (L1) | this module |
 //! | [`Reconfigurer`] | the membership change in flight (M1) | [`change`] |
@@ -11,6 +11,7 @@
 
 mod change;
 mod lease;
+mod pace;
 mod proposing;
 mod queue;
 mod reconfigurer;
@@ -197,14 +198,17 @@ impl Leadership {
         }
     }
 
-    /// Advances a membership change or a leadership transfer whose timer may have expired.
+    /// Advances a batch, a membership change or a leadership transfer whose timer may have expired.
     #[must_use]
     pub(super) fn handle_timeout(
         &mut self,
-        cx: &Context,
+        cx: &mut Context,
         now: Instant,
         out: &mut Outputs,
     ) -> Option<StepDown> {
+        if self.window.pace.next_timeout().is_some_and(|at| at <= now) {
+            self.propose_queued(cx, now, out);
+        }
         self.reconfigurer.handle_timeout(cx, now, out);
         self.consider_change(cx, now, out);
         self.advance_transfer(cx, now, out)
@@ -215,6 +219,7 @@ impl Leadership {
         self.begin_clock_run(cx, now, out);
         cx.clocks.track_voters(now, self.ballot, &cx.membership, &cx.detector);
         cx.clocks.set_date(now, &cx.membership, true, out);
+        self.window.pace.set_distance(cx.detector.distances.round_trips().longest());
         self.consider_upgrade(cx, now);
         if cx.clocks.needs_batch(now) {
             self.queue.request_batch();
@@ -250,7 +255,8 @@ impl Leadership {
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         let transfer = self.transfer.map(|transfer| transfer.deadline);
-        transfer.into_iter().chain(self.reconfigurer.next_timeout()).min()
+        let others = [self.reconfigurer.next_timeout(), self.window.pace.next_timeout()];
+        transfer.into_iter().chain(others.into_iter().flatten()).min()
     }
 
     /// Whether this node holds the lease and is not leaving.

@@ -1,13 +1,14 @@
 //! The master's write path: queues proposals, assigns slots (P3, W1) and announces decisions (L4).
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use super::{Leadership, StepDown};
-use crate::base::limits::WINDOW_MAX;
+use crate::base::limits::{BATCH_BYTES, FAR_BATCH_BYTES, WINDOW_MAX};
 use crate::base::{Ballot, Instant, NodeId, Slot};
 use crate::leader::Context;
 use crate::role::{Adopted, Commander, Emit, Notice, Output, Outputs, Tell};
-use crate::wire::{Batch, Declined, FeatureVersion, Message, PValue, Propose, Stamp};
+use crate::wire::{Batch, Declined, FeatureVersion, Message, PValue, Proposal, Propose, Stamp};
 
 impl Leadership {
     /// Handles commands for the log.
@@ -98,7 +99,7 @@ impl Leadership {
         out: &mut Outputs,
     ) -> Option<StepDown> {
         let mut waiting = BTreeSet::new();
-        let slots = self.window.complete(cx.progress.applied(), &mut waiting);
+        let slots = self.window.complete(now, cx.progress.applied(), &mut waiting);
         if !slots.is_empty() {
             self.publish_held(out);
             let is_peer = |node: &NodeId| *node != cx.node && cx.membership.is_member(*node);
@@ -159,21 +160,33 @@ impl Leadership {
         now: Instant,
         out: &mut Outputs,
     ) -> bool {
+        self.window.pace.cancel();
         // Only the applied log shows whether the log clock has run on without this node.
         if self.is_leaving() || !self.is_recovered(cx) || !self.quorum_knows_time(cx) {
             return false;
         }
         let first = self.window.next_slot();
-        while self.queue.has_batch() && self.window.has_room() {
+        while self.queue.has_batch() && self.window.admits(now) {
             let (slot, decided) = (self.window.next_slot(), self.window.decided());
             assert!(
                 slot.distance_from(decided) < WINDOW_MAX && slot >= self.barrier,
                 "W1: {slot} is beyond the window of {decided}"
             );
-            let batch = Batch::new(self.stamp(cx, now), &self.queue.take_batch());
+            let proposals = self.take_batch(cx, now);
+            let batch = Batch::new(self.stamp(cx, now), &proposals);
             self.propose(cx, now, batch, out);
         }
         self.window.next_slot() > first
+    }
+
+    fn take_batch(&mut self, cx: &Context, now: Instant) -> Vec<Proposal> {
+        let Some(enough) = self.window.batch_bytes(self.queue.bytes()) else {
+            return self.queue.take_batch(usize::MAX, BATCH_BYTES);
+        };
+        // Large batches may need a promise in parts, which release 0.1.0 cannot send or receive.
+        let mut supports = cx.detector.supports(now).flatten().chain([cx.upgrade.own()]);
+        let is_mixed = supports.any(|it| it.newest == FeatureVersion::FIRST);
+        self.queue.take_batch(enough, if is_mixed { BATCH_BYTES } else { FAR_BATCH_BYTES })
     }
 
     /// Returns every queued proposal to its sender, which may then send it to another master.
@@ -186,7 +199,8 @@ impl Leadership {
     /// Starts a commander for `batch` in the next slot.
     fn propose(&mut self, cx: &Context, now: Instant, batch: Batch, out: &mut Outputs) {
         let origins = batch.proposals().into_iter().map(|proposal| proposal.origin.node);
-        let slot = self.window.open(now, origins.filter(|&node| node != cx.node).collect());
+        let waiting = origins.filter(|&node| node != cx.node).collect();
+        let slot = self.window.open(now, batch.as_bytes().len(), waiting);
         let decided = self.decision(cx).decided;
         assert!(decided <= slot, "L4: {slot} is proposed below the watermark {decided}");
         let pvalue = PValue { ballot: self.ballot, slot, batch };

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use crate::base::limits::{BATCH_BYTES, QUEUE_BYTES_MAX};
+use crate::base::limits::QUEUE_BYTES_MAX;
 use crate::base::{Incarnation, NodeId, Origin};
 use crate::wire::{Proposal, Propose};
 
@@ -40,13 +40,14 @@ impl ProposalQueue {
         self.is_batch_requested = true;
     }
 
-    /// Takes the proposals for one batch: up to [`BATCH_BYTES`], or a single larger one.
-    pub(super) fn take_batch(&mut self) -> Vec<Proposal> {
+    /// Takes the proposals for one batch until it has `enough` bytes: up to `most`, or a single
+    /// larger one.
+    pub(super) fn take_batch(&mut self, enough: usize, most: usize) -> Vec<Proposal> {
         self.is_batch_requested = false;
         let mut bytes = 0;
         let mut batch = Vec::with_capacity(self.proposals.len().min(64));
         while let Some(next) = self.proposals.front() {
-            if bytes > 0 && bytes + next.commands.len() > BATCH_BYTES {
+            if bytes >= enough || (bytes > 0 && bytes + next.commands.len() > most) {
                 break;
             }
             bytes += next.commands.len();
@@ -65,6 +66,10 @@ impl ProposalQueue {
         }
         self.bytes = 0;
         firsts.into_iter().map(|((node, _), sequence)| (node, sequence)).collect()
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(super) fn has_proposals(&self) -> bool {
@@ -87,6 +92,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::base::limits::BATCH_BYTES;
     use crate::base::{Ballot, View};
 
     const BALLOT: Ballot = Ballot { view: View::new(1), round: 1, node: NodeId::new(1) };
@@ -98,7 +104,11 @@ mod tests {
     }
 
     fn sequences(queue: &mut ProposalQueue) -> Vec<u64> {
-        queue.take_batch().into_iter().map(|proposal| proposal.origin.sequence).collect()
+        queue
+            .take_batch(usize::MAX, BATCH_BYTES)
+            .into_iter()
+            .map(|proposal| proposal.origin.sequence)
+            .collect()
     }
 
     #[test]
@@ -169,7 +179,7 @@ mod tests {
         }
         queue.push(propose(2, 3, None));
         assert!(!queue.has_taken(propose(2, 3, None).origin));
-        queue.take_batch();
+        queue.take_batch(usize::MAX, BATCH_BYTES);
         queue.push(propose(2, 3, None));
         assert!(queue.has_taken(propose(2, 3, None).origin));
     }

@@ -4,6 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::pace::Pace;
 use crate::base::limits::{WINDOW_MAX, WINDOW_MIN};
 use crate::base::{Instant, NodeId, Slot};
 
@@ -17,11 +18,14 @@ pub(crate) struct Window {
     round_nanos: Option<u64>,
     /// The moving average of local syncs, with weight 1/8 for the newest sample.
     sync_nanos: Option<u64>,
+    pub(super) pace: Pace,
 }
 
 #[derive(Clone, Debug, Hash)]
 struct InFlight {
     proposed_at: Instant,
+    /// The length of the batch.
+    bytes: usize,
     /// A quorum accepted the slot under this ballot.
     chosen: bool,
     /// Other nodes whose clients wait for the slot.
@@ -29,15 +33,17 @@ struct InFlight {
 }
 
 impl Window {
-    pub(super) const fn new(next_slot: Slot) -> Self {
-        Self { in_flight: BTreeMap::new(), next_slot, round_nanos: None, sync_nanos: None }
+    pub(super) fn new(next_slot: Slot) -> Self {
+        let (in_flight, pace) = (BTreeMap::new(), Pace::default());
+        Self { in_flight, next_slot, round_nanos: None, sync_nanos: None, pace }
     }
 
     /// Puts the next slot in flight and returns it.
-    pub(super) fn open(&mut self, now: Instant, waiting: Vec<NodeId>) -> Slot {
+    pub(super) fn open(&mut self, now: Instant, bytes: usize, waiting: Vec<NodeId>) -> Slot {
         let slot = self.next_slot;
-        let before =
-            self.in_flight.insert(slot, InFlight { proposed_at: now, chosen: false, waiting });
+        let before = self
+            .in_flight
+            .insert(slot, InFlight { proposed_at: now, bytes, chosen: false, waiting });
         assert!(before.is_none(), "P3: {slot} is proposed twice under one ballot");
         self.next_slot = slot.next();
         slot
@@ -62,13 +68,20 @@ impl Window {
 
     /// Removes the leading slots that are chosen and below `applied`. Returns their positions, and
     /// adds the nodes that wait for them to `waiting`.
-    pub(super) fn complete(&mut self, applied: Slot, waiting: &mut BTreeSet<NodeId>) -> Range<u64> {
+    pub(super) fn complete(
+        &mut self,
+        now: Instant,
+        applied: Slot,
+        waiting: &mut BTreeSet<NodeId>,
+    ) -> Range<u64> {
         let start = self.decided();
         while let Some(first) = self.in_flight.first_entry()
             && *first.key() < applied
             && (first.get().chosen || mutant!(WindowByOthersProgress))
         {
-            waiting.extend(first.remove().waiting);
+            let flight = first.remove();
+            self.pace.note_round(now.since(flight.proposed_at));
+            waiting.extend(flight.waiting);
         }
         let end = self.decided();
         let open = self.next_slot.distance_from(end);
@@ -82,6 +95,16 @@ impl Window {
     /// Whether another slot may be put in flight.
     pub(super) fn has_room(&self) -> bool {
         self.next_slot.distance_from(self.decided()) < self.size()
+    }
+
+    /// Whether another slot may be put in flight, and its time has come.
+    pub(super) fn admits(&mut self, now: Instant) -> bool {
+        self.has_room() && self.pace.admits(now, self.in_flight.len() as u64)
+    }
+
+    /// The bytes after which a batch is full if slots are spread, while so many are `queued`.
+    pub(super) fn batch_bytes(&self, queued: usize) -> Option<usize> {
+        self.pace.batch_bytes(queued + self.in_flight.values().map(|it| it.bytes).sum::<usize>())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -113,6 +136,7 @@ impl Window {
     /// longer ones waited for data, and a further slot would make that worse.
     fn size(&self) -> u64 {
         match (self.round_nanos, self.sync_nanos) {
+            _ if self.pace.is_spreading() => WINDOW_MAX,
             (Some(round), Some(sync)) => (round / sync.max(1)).clamp(WINDOW_MIN, WINDOW_MAX),
             _ => WINDOW_MIN,
         }
@@ -126,15 +150,15 @@ mod tests {
     const NOW: Instant = Instant::from_nanos(0);
 
     fn complete(window: &mut Window, applied: u64) -> Range<u64> {
-        window.complete(Slot::new(applied), &mut BTreeSet::new())
+        window.complete(NOW, Slot::new(applied), &mut BTreeSet::new())
     }
 
     #[test]
     fn the_window_counts_from_what_this_ballot_chose() {
         let mut window = Window::new(Slot::new(10));
-        window.open(NOW, Vec::new());
+        window.open(NOW, 0, Vec::new());
         assert!(window.has_room());
-        window.open(NOW, Vec::new());
+        window.open(NOW, 0, Vec::new());
         assert!(!window.has_room());
         // Both slots are applied because a later ballot decided them. That frees nothing.
         assert_eq!(complete(&mut window, 12), 10..10);
@@ -151,7 +175,7 @@ mod tests {
     #[test]
     fn the_window_grows_where_the_round_is_longer_than_the_sync() {
         let mut window = Window::new(Slot::new(10));
-        let slot = window.open(NOW, Vec::new());
+        let slot = window.open(NOW, 0, Vec::new());
         assert_eq!(window.size(), WINDOW_MIN);
         window.note_own_sync(Instant::from_nanos(1_000), slot.next());
         window.note_chosen(Instant::from_nanos(5_000), slot);

@@ -340,7 +340,7 @@ impl Victim {
     }
 
     fn serve(&mut self, notice: Notice) {
-        if let Notice::ReadLog { to, from } = notice {
+        if let Notice::ReadLog { to, from, .. } = notice {
             self.node.with_replica(|replica, out| {
                 replica.handle_log_read(to, from, Vec::new(), out);
             });

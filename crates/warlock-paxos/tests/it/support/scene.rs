@@ -459,7 +459,7 @@ impl Scene {
                     self.say(&format!("{id} {notice}"));
                 }
             }
-            Notice::ReadLog { to, from } => self.with(id, |node, _, _| {
+            Notice::ReadLog { to, from, .. } => self.with(id, |node, _, _| {
                 node.with_replica(|replica, out| {
                     replica.handle_log_read(to, from, Vec::new(), out);
                 });

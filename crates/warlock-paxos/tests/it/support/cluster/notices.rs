@@ -56,7 +56,7 @@ impl Cluster {
             }
             Notice::Serve(end) => self.hosts[index].serve = end,
             Notice::Held(held) => self.check_held(&held),
-            Notice::ReadLog { to, from } => self.with(index, |node, _, _| {
+            Notice::ReadLog { to, from, .. } => self.with(index, |node, _, _| {
                 node.with_replica(|replica, out| {
                     replica.handle_log_read(to, from, Vec::new(), out);
                 });

@@ -1,0 +1,100 @@
+//! Three nodes with default settings, each behind a long link.
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::relay::Relay;
+use crate::client::{Client, http_get, metric_sum};
+use crate::process::{OwnedProcess, free_base_port, send_signal, wait_for};
+use crate::{Context as _, Error, Result};
+
+pub(super) const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The cluster and its data.
+#[derive(Debug)]
+pub(super) struct Regions {
+    nodes: Vec<OwnedProcess>,
+    relays: Vec<Relay>,
+    port: u16,
+    _directory: TempDir,
+}
+
+/// A node, by its id.
+pub(super) type Region = u16;
+
+const REGIONS: [Region; 3] = [1, 2, 3];
+
+impl Regions {
+    pub(super) fn start(warlockd: &Path, root: &Path, megabits: u64) -> Result<Self> {
+        let (directory, port) = (tempfile::tempdir_in(root)?, free_base_port(3)?);
+        let relays = REGIONS.iter().map(|id| Relay::start(address(port + 100, *id), megabits));
+        let relays = relays.collect::<Result<Vec<_>>>()?;
+        let members = REGIONS.iter().zip(&relays).map(|(id, it)| format!("{id}={}", it.address));
+        let members = members.collect::<Vec<_>>().join(",");
+        let mut nodes = Vec::new();
+        for id in REGIONS {
+            let mut command = Command::new(warlockd);
+            command.args(["--node_id", &id.to_string(), "--cluster.initial_members", &members]);
+            for (flag, offset) in [("client", 0), ("peer", 100), ("http", 200)] {
+                command.args([format!("--{flag}.listen"), address(port + offset, id).to_string()]);
+            }
+            command.arg("--data_dir").arg(directory.path().join(format!("n{id}")));
+            let log = directory.path().join(format!("n{id}.log"));
+            nodes.push(OwnedProcess::spawn(&mut command, "warlockd", &log)?);
+        }
+        let regions = Self { nodes, relays, port, _directory: directory };
+        regions.await_writes()?;
+        Ok(regions)
+    }
+
+    pub(super) fn set_rate(&self, megabits: u64) {
+        self.relays.iter().for_each(|relay| relay.set_rate(megabits));
+    }
+
+    pub(super) fn address(&self, region: Region) -> SocketAddr {
+        address(self.port, region)
+    }
+
+    pub(super) fn connect(&self, region: Region) -> Result<Client> {
+        Client::connect(self.address(region), PATIENCE)
+    }
+
+    pub(super) fn signal(&self, region: Region, signal: Signal) -> Result<()> {
+        send_signal(self.nodes[usize::from(region - 1)].pid(), signal)
+    }
+
+    /// Waits until a write succeeds through this node.
+    pub(super) fn await_write(&self, region: Region) -> Result<()> {
+        let write = || self.connect(region)?.request(&[b"SET", b"probe", b"1"]);
+        wait_for("a write", PATIENCE, || Ok(write().ok().map(drop)))
+    }
+
+    /// The same for every node.
+    pub(super) fn await_writes(&self) -> Result<()> {
+        REGIONS.iter().try_for_each(|region| self.await_write(*region))
+    }
+
+    /// The master and a follower.
+    pub(super) fn roles(&self) -> Result<[Region; 2]> {
+        let status = self.connect(1)?.request(&[b"WARLOCK", b"STATUS"])?.unwrap_or_default();
+        let status: Value = serde_json::from_str(&status).context("WARLOCK STATUS")?;
+        let master = REGIONS.into_iter().find(|id| status["master"] == *id);
+        master.map(|id| [id, id % 3 + 1]).ok_or_else(|| Error::new("the cluster has no master"))
+    }
+
+    /// The elections that any node has started.
+    pub(super) fn elections(&self) -> Result<f64> {
+        let metrics = REGIONS.iter().map(|id| http_get(address(self.port + 200, *id), "/metrics"));
+        metrics.map(|text| metric_sum(&text?, "warlock_elections_total")).sum()
+    }
+}
+
+fn address(first_port: u16, region: Region) -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], first_port + region - 1))
+}

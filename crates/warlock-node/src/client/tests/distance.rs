@@ -1,0 +1,68 @@
+//! Pipelines on a node that is far from the others.
+
+use super::*;
+use crate::client::limits::PIPELINE_BYTES;
+
+fn far(version: u32, long_bytes_ahead: usize) -> Desk {
+    let mut desk = Desk::at_version(Limits::DEFAULT, version);
+    desk.turn.shared.pace.publish(Span::from_millis(80), long_bytes_ahead);
+    desk.turn.begin();
+    desk
+}
+
+fn set(length: usize) -> String {
+    format!("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n${length}\r\n{}\r\n", "x".repeat(length))
+}
+
+impl Desk {
+    /// Ends the turn. For each command that it sent to the log: whether that goes in parts.
+    fn sent_in_parts(&mut self) -> Vec<bool> {
+        self.turn.batcher.flush(self.turn.now);
+        let of_chunk = |ask: &WorkerRequest| {
+            let WorkerRequest::Write(chunk) = ask else { panic!("{ask:?}") };
+            vec![chunk.weight > 0; chunk.calls.len()]
+        };
+        self.finish().iter().flat_map(of_chunk).collect()
+    }
+
+    fn answer_oldest(&mut self) {
+        self.turn.batcher.answered(1, self.turn.now);
+        self.connection.pipeline.on_reply(b"+OK\r\n", &mut self.turn);
+        self.connection.advance(&mut self.turn);
+        self.connection.resume(&mut self.spans, &mut self.turn);
+    }
+}
+
+#[test]
+fn each_reply_makes_room_for_the_next_command() {
+    let mut desk = far(2, 0);
+    desk.receive(set(PIPELINE_BYTES / 8).repeat(10));
+    assert_eq!(desk.sent_in_parts(), [false; 8]);
+    desk.answer_oldest();
+    assert_eq!(desk.sent_in_parts(), [false]);
+}
+
+#[test]
+fn a_long_command_that_fits_the_window_goes_whole() {
+    for (mut desk, length, in_parts) in [
+        (far(2, 0), 100 * KIB, false),
+        (far(2, 0), PIPELINE_BYTES / 2, true),
+        (far(1, 0), 100 * KIB, true),
+        (Desk::new(), 100 * KIB, true),
+    ] {
+        desk.receive(set(length));
+        assert_eq!(desk.sent_in_parts(), [in_parts], "{length}");
+    }
+}
+
+#[test]
+fn long_commands_follow_each_other_and_nothing_else_follows_them() {
+    let mut desk = far(2, 300 * KIB);
+    desk.receive(set(200 * KIB).repeat(4) + "SET short 1\r\n" + &set(200 * KIB));
+    assert_eq!(desk.sent_in_parts(), [true; 3]);
+    for expected in [&[true][..], &[], &[], &[false], &[true], &[]] {
+        desk.answer_oldest();
+        assert_eq!(desk.sent_in_parts(), expected);
+    }
+    assert_eq!(desk.replies(), "+OK\r\n".repeat(6));
+}
