@@ -97,4 +97,4 @@ pub(super) const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// For how long proposals are held for a peer that no quorum needs, and how many bytes of them.
 pub(super) const HELD_TIME_MAX: Duration = Duration::from_millis(8);
-pub(super) const HELD_BYTES_MAX: usize = 32 * 1024;
+pub(super) const HELD_BYTES_MAX: usize = 256 * 1024;

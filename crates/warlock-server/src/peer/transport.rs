@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
-use warlock_paxos::{Durable, MESSAGE_VERSION, Membership, Message, NodeId};
+use warlock_paxos::{Batch, Durable, MESSAGE_VERSION, Membership, Message, NodeId};
 use warlock_store::Reader;
 use warlock_wal::ClusterKey;
 
@@ -260,7 +260,6 @@ impl Transport {
         }
         let (links, quorum) = (self.links.borrow(), self.quorum.borrow());
         let lane = if message.is_content() { Lane::Content } else { Lane::Main };
-        let is_spare = |node| !quorum.is_empty() && !quorum.contains(&node);
         let mut encoded = [const { None }; MESSAGE_VERSION as usize + 1];
         for link in to.iter().filter_map(|node| links.get(node)) {
             let outbox = &link.lane(lane).outbox;
@@ -276,7 +275,9 @@ impl Transport {
             };
             if let Message::Heartbeat(heartbeat) = message {
                 outbox.ask(heartbeat.round, frame);
-            } else if matches!(message, Message::P2a(_)) && is_spare(link.node) {
+            } else if let Message::P2a(p2a) = message
+                && is_spare(link.node, &quorum, &p2a.batch)
+            {
                 outbox.hold(frame);
             } else if matches!(message, Message::Note(_)) {
                 outbox.offer(frame);
@@ -292,7 +293,7 @@ impl Transport {
         self.quorum.replace(quorum);
     }
 
-    /// Stops holding proposals back, because a slot is taking too long.
+    /// Stops holding proposals back, because a slot has taken too long.
     pub(crate) fn hurry(&self) {
         self.quorum.take();
         self.links.borrow().values().for_each(|link| link.content.outbox.hurry());
@@ -315,6 +316,14 @@ impl Drop for Transport {
     }
 }
 
+/// Whether nobody waits until `node` has `batch`. A node that has clients in it needs it anyway, so
+/// it had better be a part of the `quorum` than make one more sync.
+fn is_spare(node: NodeId, quorum: &[NodeId], batch: &Batch) -> bool {
+    !quorum.is_empty()
+        && !quorum.contains(&node)
+        && batch.proposals().iter().all(|proposal| proposal.origin.node != node)
+}
+
 #[cfg(test)]
 impl Transport {
     pub(super) fn boots(&self) -> &BootBook {
@@ -323,5 +332,23 @@ impl Transport {
 
     pub(super) fn link(&self, node: NodeId) -> Arc<Link> {
         Arc::clone(&self.links.borrow()[&node])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_paxos::{FeatureVersion, Incarnation, LogTime, Origin, Proposal, Stamp};
+
+    use super::*;
+
+    #[test]
+    fn a_proposal_waits_only_for_a_node_without_a_part_in_it() {
+        let nodes = [1, 2, 3, 4].map(NodeId::new);
+        let origin = Origin { node: nodes[2], incarnation: Incarnation::new(1), sequence: 1 };
+        let stamp =
+            Stamp { log_time: LogTime::ZERO, seed: 1, feature_version: FeatureVersion::FIRST };
+        let batch = Batch::new(stamp, &[Proposal { origin, commands: vec![0].into() }]);
+        assert_eq!(nodes.map(|it| is_spare(it, &nodes[..2], &batch)), [false, false, false, true]);
+        assert_eq!(nodes.map(|it| is_spare(it, &[], &batch)), [false; 4]);
     }
 }

@@ -2,9 +2,11 @@
 //! snapshots, and read the log for lagging peers.
 //!
 //! The log thread takes everything that queued while it was syncing, and makes it durable with one
-//! write and one sync (group commit). Then it sends the votes that waited for that.
+//! write and one sync (group commit). Then it sends the votes that waited for that. It counts
+//! the durable records, and wakes the core only if that waits for one of them.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::time::{Duration, Instant as StdInstant};
 
@@ -32,8 +34,18 @@ const FREE_LOOK: Duration = Duration::from_secs(1);
 /// The pause before the log retries a write on a full disk.
 const ROOM_LOOK: Duration = Duration::from_millis(100);
 
+/// Records that share a sync. One by one, the first would often get a sync of its own.
+#[derive(Default)]
+pub(super) struct Append {
+    pub(super) records: Vec<Record>,
+    /// What the log thread sends once they are durable.
+    pub(super) votes: Votes,
+    /// The core needs [`DiskEvent::Synced`] once they and all earlier records are durable.
+    pub(super) is_awaited: bool,
+}
+
 enum LogOp {
-    Append(Vec<Record>, Votes),
+    Append(Append),
     Truncate(Slot),
     /// Close the log, and signal when that is done.
     Close(oneshot::Sender<()>),
@@ -41,8 +53,8 @@ enum LogOp {
 
 /// A report from a disk thread to the core thread.
 pub(crate) enum DiskEvent {
-    /// This many more records are durable.
-    Synced(u64),
+    /// Records are durable that the core [waits for](Append::is_awaited).
+    Synced,
     /// The log waits for free disk space.
     Full,
     /// Writing failed; nothing further will be durable (P8).
@@ -56,14 +68,19 @@ pub(crate) enum DiskEvent {
 #[derive(Clone)]
 pub(crate) struct LogHandle {
     ops: Sender<LogOp>,
+    /// Durable records that the core does not know of yet.
+    synced: Arc<AtomicU64>,
 }
 
 impl LogHandle {
-    /// Queues records. When they are durable `votes` are sent, and [`DiskEvent::Synced`] says so.
-    /// Records come as a group because otherwise the first would often get a sync of its own.
-    pub(crate) fn append(&self, records: Vec<Record>, votes: Votes) {
+    pub(super) fn append(&self, append: Append) {
         // The thread ends only after it has reported a failure, which stops the node.
-        let _ = self.ops.send(LogOp::Append(records, votes));
+        let _ = self.ops.send(LogOp::Append(append));
+    }
+
+    /// How many records have become durable since the last call.
+    pub(super) fn take_synced(&self) -> u64 {
+        self.synced.swap(0, Ordering::Acquire)
     }
 
     /// Removes the log files that hold only slots below `slot`.
@@ -87,17 +104,20 @@ pub(crate) fn start_log(
     metrics: SharedMetrics,
 ) -> std::io::Result<LogHandle> {
     let ((ops, queue), boots) = (channel(), Arc::clone(boots));
+    let handle = LogHandle { ops, synced: Arc::default() };
+    let synced = Arc::clone(&handle.synced);
     std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
-        if let Err(error) = run_log(wal, &queue, &boots, &events, &metrics) {
+        if let Err(error) = run_log(wal, &queue, &synced, &boots, &events, &metrics) {
             let _ = events.send(DiskEvent::Failed(error));
         }
     })?;
-    Ok(LogHandle { ops })
+    Ok(handle)
 }
 
 fn run_log(
     mut wal: Wal<FsDisk>,
     queue: &Receiver<LogOp>,
+    synced: &AtomicU64,
     boots: &BootBook,
     events: &UnboundedSender<DiskEvent>,
     metrics: &SharedMetrics,
@@ -127,13 +147,17 @@ fn run_log(
         if reminder.ends() {
             tracing::info!("the log has resumed");
         }
-        let Group { records, votes, covered, closed } = group;
+        let Group { records, votes, is_awaited, covered, closed } = group;
+        // Before the votes leave, so that the core finds the count with the master's next message.
+        synced.fetch_add(records, Ordering::Release);
         votes.send(boots);
+        if is_awaited {
+            let _ = events.send(DiskEvent::Synced);
+        }
         if records > 0 {
             if wal.stats().syncs > before {
                 metrics.synced(began.elapsed());
             }
-            let _ = events.send(DiskEvent::Synced(records));
             wal.seal()?;
         }
         if let Some(slot) = covered {
@@ -156,6 +180,7 @@ fn run_log(
 struct Group {
     records: u64,
     votes: Votes,
+    is_awaited: bool,
     /// Remove the files that hold only slots below this one.
     covered: Option<Slot>,
     closed: Option<oneshot::Sender<()>>,
@@ -164,7 +189,8 @@ struct Group {
 impl Group {
     fn take(&mut self, op: LogOp, wal: &mut Wal<FsDisk>) {
         match op {
-            LogOp::Append(records, votes) => {
+            LogOp::Append(Append { records, votes, is_awaited }) => {
+                self.is_awaited |= is_awaited;
                 self.votes.append(&votes);
                 records.iter().for_each(|record| wal.append(record));
                 self.records += records.len() as u64;
@@ -277,4 +303,20 @@ fn take_jobs(
     }
     queue.try_iter().for_each(|job| desk.give(job));
     true
+}
+
+#[cfg(test)]
+impl LogHandle {
+    /// A handle without a thread. The function syncs what is queued, and returns for each group
+    /// whether it is awaited.
+    pub(super) fn stub() -> (Self, impl Fn() -> Vec<bool>) {
+        let ((ops, queue), synced) = (channel(), Arc::<AtomicU64>::default());
+        let handle = Self { ops, synced: Arc::clone(&synced) };
+        let sync = move |op| {
+            let LogOp::Append(append) = op else { return None };
+            synced.fetch_add(append.records.len() as u64, Ordering::Release);
+            Some(append.is_awaited)
+        };
+        (handle, move || queue.try_iter().filter_map(&sync).collect())
+    }
 }

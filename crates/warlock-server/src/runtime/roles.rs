@@ -16,7 +16,7 @@ use crate::process::clock;
 use crate::process::systemd::Reporter;
 
 /// While slots are decided within this time, only the quorum that decides them is asked at once.
-const QUICK_SLOT: Span = Span::from_millis(2);
+const QUICK_SLOT: Span = Span::from_millis(4);
 
 #[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum AcceptorItem {
@@ -56,6 +56,10 @@ async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
     let mut out = Vec::new();
     while router.acceptor.wait(None).await {
         let now = clock::now();
+        // A sync for which only votes waited has woken nobody.
+        if let Some(entries) = router.release_synced() {
+            acceptor.handle_synced(now, entries);
+        }
         while let Some(item) = router.acceptor.pop() {
             match item {
                 AcceptorItem::Input(input) => acceptor.handle(now, input, &mut out),
@@ -64,6 +68,7 @@ async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
             }
             router.carry_out(&mut out);
         }
+        router.flush_log();
     }
 }
 
@@ -171,7 +176,9 @@ pub(super) async fn run_commander(
     router.carry_out(&mut out);
     // The acceptors that have answered, and the time until which the slot counts as quick.
     let (mut quorum, mut quick_until) = (Vec::new(), Some(began.after(QUICK_SLOT)));
-    while mailbox.wait(quick_until.or_else(|| commander.next_timeout())).await {
+    // No timer watches that time, which would cost each slot two system calls. Proposals that
+    // were held back leave by themselves.
+    while mailbox.wait(commander.next_timeout()).await {
         if quick_until.take_if(|until| *until <= clock::now()).is_some() {
             router.transport.hurry();
         }

@@ -207,17 +207,22 @@ impl Router {
         }
     }
 
-    /// Carries out what waited for the next `records` records, which are durable now.
-    pub(super) fn handle_synced(self: &Rc<Self>, records: u64) {
-        let mut released = self.log.borrow_mut().handle_synced(records);
+    /// Carries out what waited for the records that have become durable, if any have. Returns how
+    /// many `Persist` outputs that completes, which the acceptor must be told.
+    pub(super) fn release_synced(self: &Rc<Self>) -> Option<u64> {
+        let mut released = self.log.borrow_mut().take_synced()?;
         self.boots.note_durable(&released.durable);
-        self.acceptor.push(AcceptorItem::Synced(released.entries));
         self.carry_out(&mut released.outputs);
+        Some(released.entries)
     }
 
     /// Carries out the outputs of a role other than the replica, in order.
     pub(super) fn carry_out(self: &Rc<Self>, outputs: &mut Vec<Output>) {
         outputs.drain(..).for_each(|output| self.carry_out_one(output));
+    }
+
+    /// Starts one sync for all records that the acceptor has made since the last call.
+    pub(super) fn flush_log(&self) {
         self.log.borrow_mut().flush();
     }
 

@@ -13,7 +13,7 @@ use warlock_node::{BootstrapReply, Fatal, LogUse, Statement, TICK, ToAcceptor, T
 use warlock_paxos::{Input, Message, NodeId, Tell};
 
 use super::disk::DiskEvent;
-use super::roles::ReplicaItem;
+use super::roles::{AcceptorItem, ReplicaItem};
 use super::router::Router;
 use crate::metrics::SharedMetrics;
 use crate::peer::PeerEvent;
@@ -118,7 +118,11 @@ pub(crate) async fn run_grants(router: Rc<Router>) {
 pub(crate) async fn run_disk(router: Rc<Router>, mut events: UnboundedReceiver<DiskEvent>) {
     while let Some(event) = events.recv().await {
         match event {
-            DiskEvent::Synced(records) => router.handle_synced(records),
+            DiskEvent::Synced => {
+                if let Some(entries) = router.release_synced() {
+                    router.acceptor.push(AcceptorItem::Synced(entries));
+                }
+            }
             DiskEvent::Full => router.with_host(|host, now, out| host.handle_full(now, out)),
             DiskEvent::Failed(error) => {
                 tracing::error!(%error, "the log cannot be written: this node stops");
