@@ -81,6 +81,7 @@ impl<'a> Footprint<'a> {
             | Directive::Relayed
             | Directive::Alive(_)
             | Directive::Absent(_)
+            | Directive::Awaited(_)
             | Directive::Nothing => {}
         }
     }
