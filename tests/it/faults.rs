@@ -5,6 +5,7 @@ mod chaos;
 mod clocks;
 mod crash;
 mod disk;
+mod distance;
 mod exactly_once;
 mod lease_length;
 mod memory;

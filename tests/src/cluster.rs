@@ -33,6 +33,7 @@ pub struct Builder {
     settings: String,
     namespaces: bool,
     has_gateway: bool,
+    delay: Option<std::time::Duration>,
     data: Vec<(u16, PathBuf)>,
     name: Option<String>,
     programs: Option<Programs>,
@@ -72,6 +73,13 @@ impl Builder {
     #[must_use]
     pub const fn with_gateway(mut self) -> Self {
         self.has_gateway = true;
+        self
+    }
+
+    /// Has the initial members reach each other with this `delay` in each direction.
+    #[must_use]
+    pub const fn with_delay(mut self, delay: std::time::Duration) -> Self {
+        self.delay = Some(delay);
         self
     }
 
@@ -141,7 +149,8 @@ impl Builder {
         let founders = self.founders.unwrap_or(self.nodes);
         let mut members = String::new();
         for node in nodes.iter().filter(|node| node.id <= founders) {
-            writeln!(members, "{} = \"{}\"", node.id, node.peer)
+            let peer = self.delay.map_or(node.peer, |delay| crate::relay::relay(node.peer, delay));
+            writeln!(members, "{} = \"{peer}\"", node.id)
                 .expect("writing to a string does not fail");
         }
         let name = self.name.unwrap_or_else(|| format!("test-{}-{base}", process::id()));
@@ -185,6 +194,7 @@ impl Cluster {
             settings: String::new(),
             namespaces: false,
             has_gateway: false,
+            delay: None,
             data: Vec::new(),
             name: None,
             programs: None,

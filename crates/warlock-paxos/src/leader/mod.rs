@@ -293,6 +293,13 @@ impl Leader {
         lead.judge(&self.context, now, request)
     }
 
+    /// The watermark that the observer `node` must nearly hold to get a vote (M6), if this node
+    /// leads. It is the present one, unless the observer is distant.
+    #[must_use]
+    pub fn promotion_goal(&self, now: Instant, node: NodeId) -> Option<Slot> {
+        Some(self.leadership()?.promotion_goal(&self.context, now, node))
+    }
+
     /// The ballot with which this node leads, if phase 1 is complete.
     #[must_use]
     pub fn leads(&self) -> Option<Ballot> {

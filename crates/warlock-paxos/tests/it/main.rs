@@ -1,6 +1,7 @@
 //! Tests of whole clusters and of single roles, in one binary.
 
 mod acceptor;
+mod distance;
 mod exploration;
 mod hostile;
 mod membership;

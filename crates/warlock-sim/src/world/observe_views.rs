@@ -55,6 +55,10 @@ impl World {
         let Some(ballot) = node.leader.leads() else { return };
         let decided = node.acceptor.decided().min(node.replica.applied());
         let present = node.leader.membership().clone();
+        let now = self.nodes[index].clock.at(self.time);
+        let promoted = next.voters().iter().filter(|&&it| !present.is_voter(it));
+        let goals = promoted.filter_map(|&it| node.leader.promotion_goal(now, it));
+        let decided = goals.fold(decided, Ord::min);
         // It may be in force already where another master ended.
         let is_known = self.checks.views.of(next.view()).is_some();
         let is_first = !is_known && self.checks.views.open().all(|record| record != next.record());

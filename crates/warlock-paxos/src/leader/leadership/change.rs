@@ -96,14 +96,34 @@ impl Leadership {
             || mutant!(ChangeBeforeHeld)
     }
 
+    /// The watermark by which an observer is judged: what it has had time to confirm (M6).
+    pub(in crate::leader) fn promotion_goal(
+        &self,
+        cx: &Context,
+        now: Instant,
+        node: NodeId,
+    ) -> Slot {
+        let earlier = self.history.before(now, cx.detector.distances.to(node));
+        earlier.unwrap_or_else(|| self.known_decided(cx))
+    }
+
+    pub(super) fn note_history(&mut self, cx: &Context, now: Instant) {
+        let farthest = cx.detector.distances.round_trips().longest();
+        self.history.note(now, self.known_decided(cx), farthest);
+    }
+
+    /// The window lags behind if this node has learned slots from its peers.
+    fn known_decided(&self, cx: &Context) -> Slot {
+        self.window.decided().max(cx.progress.applied())
+    }
+
     /// M6: an observer gets a vote only if it responds and durably holds nearly all decided slots.
     fn is_ready(&self, cx: &Context, now: Instant, node: NodeId) -> Result<(), Refusal> {
         if !cx.detector.reaches(now, node) {
             return Err(Refusal::NotRunning { node });
         }
         let held = self.replication.held_by(node).unwrap_or(Slot::FIRST);
-        // The window lags behind if this node has learned slots from its peers.
-        let decided = self.window.decided().max(cx.progress.applied());
+        let decided = self.promotion_goal(cx, now, node);
         if decided.distance_from(held) > PROMOTION_LAG_MAX && !mutant!(PromotedBehind) {
             return Err(Refusal::NotCaughtUp { node, held, decided });
         }

@@ -5,11 +5,13 @@
 //! | [`ProposalQueue`] | proposals that have no slot yet | [`proposing`] |
 //! | [`Window`] | the slots in flight (W1), and their [`pace`] | [`proposing`] |
 //! | [`Replication`] | how much of the log each node holds (M3, M6) | [`proposing`] |
+//! | [`History`] | how far the log was decided a moment ago (M6) | [`change`] |
 //! | [`MasterLease`] | the grants of the lease (L1) | this module |
 //! | [`Reconfigurer`] | the membership change in flight (M1) | [`change`] |
 //! | [`Transfer`] | the leadership transfer in progress (L5, M5) | [`transfer`] |
 
 mod change;
+mod history;
 mod lease;
 mod pace;
 mod proposing;
@@ -21,6 +23,7 @@ mod window;
 
 use alloc::vec::Vec;
 
+use self::history::History;
 use self::lease::MasterLease;
 use self::queue::ProposalQueue;
 use self::reconfigurer::Reconfigurer;
@@ -45,6 +48,7 @@ pub(crate) struct Leadership {
     queue: ProposalQueue,
     window: Window,
     replication: Replication,
+    history: History,
     lease: MasterLease,
     reconfigurer: Reconfigurer,
     transfer: Option<Transfer>,
@@ -81,6 +85,7 @@ impl Leadership {
             queue: ProposalQueue::default(),
             window: Window::new(from),
             replication: Replication::default(),
+            history: History::default(),
             lease: MasterLease::default(),
             reconfigurer: Reconfigurer::new(
                 ballot,
@@ -220,6 +225,7 @@ impl Leadership {
         cx.clocks.track_voters(now, self.ballot, &cx.membership, &cx.detector);
         cx.clocks.set_date(now, &cx.membership, true, out);
         self.window.pace.set_distance(cx.detector.distances.round_trips().longest());
+        self.note_history(cx, now);
         self.consider_upgrade(cx, now);
         if cx.clocks.needs_batch(now) {
             self.queue.request_batch();

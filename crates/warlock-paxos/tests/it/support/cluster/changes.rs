@@ -143,6 +143,8 @@ impl Cluster {
         let present = master.leader.membership();
         for id in next.voters().iter().filter(|&&id| !present.is_voter(id)) {
             let Some(newcomer) = self.hosts.iter().find(|host| host.id == *id) else { continue };
+            let goal = master.leader.promotion_goal(host.clock.at(self.time), *id);
+            let decided = goal.map_or(decided, |goal| goal.position().min(decided));
             let needed = decided.saturating_sub(PROMOTION_LAG_MAX + 1);
             for slot in (needed.saturating_sub(3).max(1)..needed).map(Slot::new) {
                 let held = Disk::content(&newcomer.disk, slot).is_some();
