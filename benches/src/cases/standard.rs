@@ -100,7 +100,7 @@ pub fn give_read_lease(warlock: &Warlock, index: usize) -> Result<()> {
     client.request(&[b"WARLOCK", b"LOCAL-READS", b"ADD", id.as_bytes()])?;
     wait_for("a read lease", PATIENCE, || {
         client.request(&[b"GET", b"key"])?;
-        Ok((node.metric("LOCALREADS")? > 0.0).then_some(()))
+        Ok((node.metric("warlock_reads_leased_total")? > 0.0).then_some(()))
     })
 }
 
