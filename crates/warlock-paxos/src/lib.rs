@@ -54,14 +54,15 @@ pub use membership::{
 pub use node::{Node, NodeEffect, NodeState};
 pub use replica::{Awake, Replica, ReplicaState};
 pub use role::{
-    Adopted, Commander, Event, Fate, Input, Mastership, Notice, Output, Reason, RoleName, Scout,
-    Tell, addressee, route_message,
+    Adopted, Commander, Event, Fate, Input, Loss, Mastership, Notice, Output, Reason, RoleName,
+    Scout, Tell, addressee, route_message,
 };
 pub use wire::{
-    Ack, Batch, Boot, BootReport, Boots, Decision, Declined, DecodeError, Durable, FeatureVersion,
-    HandOver, Heartbeat, Horizon, InForce, Learn, Learned, LeaseLengths, MESSAGE_VERSION,
-    MESSAGE_VERSION_MIN, MalformedBatch, Memory, Message, Met, MetMember, P1a, P1b, P2a, P2aView,
-    P2b, P2bView, PValue, Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Record,
-    Release, Remind, Reminded, Shortage, SnapshotChunk, SnapshotFetch, Stamp, Standing, decode,
-    decode_membership, encode, encode_membership,
+    Ack, Batch, Boot, BootReport, Boots, Claim, Decision, Declined, DecodeError, Durable,
+    FeatureVersion, HandOver, Heartbeat, Holder, Holding, Horizon, InForce, Learn, Learned,
+    LeaseLengths, MESSAGE_VERSION, MESSAGE_VERSION_MIN, MalformedBatch, Memory, Message, Met,
+    MetMember, Named, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
+    ReadIndexed, ReadLease, Reconfiguration, Record, Release, Remind, Reminded, Shortage,
+    SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership, encode,
+    encode_membership,
 };

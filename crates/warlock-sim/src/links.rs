@@ -257,7 +257,7 @@ impl Mesh {
     /// A client of a node reads; the reply comes within `patience`.
     pub fn read(&mut self, node: u16, patience: Span) -> u64 {
         self.ask(node, |replica, now, ticket, out| {
-            replica.handle_read(now, ticket, now.after(patience), out);
+            replica.handle_read(now, ticket, now.after(patience), None, out);
         })
     }
 

@@ -129,7 +129,14 @@ pub enum ToReplica {
         ticket: u64,
         /// When the replica gives up.
         deadline: Instant,
+        /// Under a read lease, only the pending slots below this one can change the answer; `None`
+        /// if any may.
+        needs: Option<Slot>,
     },
+    /// Whether this node is among those that are to hold a read lease.
+    LocalReads(bool),
+    /// This process is about to end: give the read lease back for good.
+    Stopping,
     /// This process runs, maybe after a pause.
     Awake(Awake),
     /// A local snapshot of all slots below this one is stored.
@@ -165,7 +172,11 @@ impl ToReplica {
             Self::Submit { ticket, commands, deadline } => {
                 replica.handle_submit(now, ticket, commands, deadline, out);
             }
-            Self::Read { ticket, deadline } => replica.handle_read(now, ticket, deadline, out),
+            Self::Read { ticket, deadline, needs } => {
+                replica.handle_read(now, ticket, deadline, needs, out);
+            }
+            Self::LocalReads(is_wanted) => replica.handle_local_reads(is_wanted, out),
+            Self::Stopping => replica.handle_stopping(out),
             Self::Awake(awake) => replica.note_awake(awake),
             Self::SnapshotStored(slot) => replica.note_snapshot(slot),
             Self::WithholdLog(peer, below) => replica.withhold_log(peer, below),

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Event, LogTime, NodeId, Reason};
+use warlock_paxos::{Event, LogTime, Loss, NodeId, Reason, Span};
 use warlock_store::Applier;
 
 use crate::api::shared::Counters;
@@ -66,6 +66,12 @@ pub(crate) fn log(event: &Event, counters: &Counters, state: Option<&mut Applier
             let what = "the cluster time was set to that of a majority of the wall clocks";
             log_clock_step(what, *before, *after, state);
         }
+        Event::ReadLeaseHeld(ballot) => tracing::info!(%ballot, "holding a read lease"),
+        Event::ReadLeaseLost(loss) => log_loss(*loss),
+        Event::HolderLate { node, pause } => log_late_holder(*node, *pause),
+        Event::HolderAwaited(node) => {
+            tracing::warn!(%node, "the new master waited for the read lease of a silent node");
+        }
         Event::Unreadable(slot) => {
             tracing::debug!(%slot, "too few nodes can read the slot: waiting for others");
         }
@@ -88,6 +94,22 @@ pub(crate) fn log(event: &Event, counters: &Counters, state: Option<&mut Applier
             tracing::info!(%ballot, "recovered the acceptor state from peers: it votes again");
         }
     }
+}
+
+fn log_loss(reason: Loss) {
+    match reason {
+        Loss::Expired => tracing::warn!(%reason, "lost the read lease: reads ask the master"),
+        Loss::NewBallot | Loss::Returned => tracing::info!(%reason, "lost the read lease"),
+    }
+}
+
+fn log_late_holder(node: NodeId, pause: Span) {
+    tracing::warn!(
+        %node,
+        "a node with a read lease keeps writes waiting: its lease runs out, and it gets another \
+         once it has kept up for {} ms",
+        pause.millis()
+    );
 }
 
 /// Logs a jump of the clock, and how many keys expire because of it.

@@ -9,7 +9,7 @@ use warlock_paxos::{
 };
 
 use super::{Control, Effect, Fatal, Host};
-use crate::api::roles::ToLeader;
+use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::status::NodeStatus;
 use crate::health::divergence::Repair;
 use crate::health::events;
@@ -283,6 +283,7 @@ impl Host {
         self.shared.recovered.store(false, Ordering::Release);
         if self.divergence.begin_restart() {
             tracing::error!("{why}: this node restarts and rebuilds its state from disk");
+            out.push(Effect::Replica(ToReplica::Stopping));
             out.push(Effect::Fatal(Fatal::Recompute));
         }
     }

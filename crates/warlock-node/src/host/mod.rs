@@ -189,7 +189,7 @@ impl Host {
                 count(&self.shared.counters.reads_confirmed, asks_master.into());
                 let ticket = self.reads.open(worker, ticket);
                 let deadline = now.after(self.proposer.timeout());
-                out.push(Effect::Replica(ToReplica::Read { ticket, deadline }));
+                out.push(Effect::Replica(ToReplica::Read { ticket, deadline, needs }));
             }
             WorkerRequest::Wait { worker, connection, replicas, deadline } => {
                 let slot = self.applied();
@@ -235,6 +235,7 @@ impl Host {
             }
             Notice::Timing(timing) => self.handle_timing(now, timing),
             Notice::RecordGrant(grant) => out.push(Effect::Control(Control::RecordGrant(grant))),
+            Notice::Pending { .. } | Notice::ReadLease(_) | Notice::Holders(_) => {}
             Notice::Master(master) => self.handle_master(now, master, out),
             Notice::Held(held) => {
                 self.replication.note_held(held);

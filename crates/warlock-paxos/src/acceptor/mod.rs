@@ -9,6 +9,7 @@
 //! | [`AcceptedLog`] | the undecided pvalues, and the slots that are unreadable (P6) |
 //! | [`Watermarks`] | how far the log is decided, recorded and held (P5, M3) |
 //! | [`Grants`] | the granted lease, and the silence after a restart (L1, L2) |
+//! | [`NamedHolders`] | who may have a read lease (R3) |
 //! | [`DiskMonitor`] | the writes that are not yet durable, and the node's own fault (P8) |
 //! | [`ClockReading`] | the last reading of the master's log clock |
 
@@ -16,6 +17,7 @@ mod accepted;
 mod clock;
 mod disk;
 mod grants;
+mod holders;
 mod recovery;
 mod views;
 mod watermarks;
@@ -27,6 +29,7 @@ use self::accepted::AcceptedLog;
 use self::clock::ClockReading;
 use self::disk::DiskMonitor;
 use self::grants::Grants;
+use self::holders::NamedHolders;
 use self::recovery::Recovery;
 use self::watermarks::Watermarks;
 use crate::base::{Ballot, Fault, Incarnation, Instant, NodeId, Slot, SlotRange, Span, Timing};
@@ -52,6 +55,7 @@ pub struct Acceptor {
     accepted: AcceptedLog,
     watermarks: Watermarks,
     grants: Grants,
+    holders: NamedHolders,
     disk: DiskMonitor,
     clock: ClockReading,
     /// Present while this acceptor must not vote, because it has lost state.
@@ -112,6 +116,7 @@ impl Acceptor {
             accepted,
             watermarks: Watermarks::new(state.decided, state.known),
             grants: Grants::new(now, state.earlier_grant, &timing),
+            holders: NamedHolders::default(),
             disk: DiskMonitor::new(timing.lease()),
             clock: ClockReading::default(),
             recovery: state.state_lost.then(Recovery::default),
@@ -150,6 +155,12 @@ impl Acceptor {
         let ahead = p1a.ballot.view > self.membership.view();
         let takes = self.is_admitted() && self.membership.is_elector(from);
         if (!ahead && !takes) || self.has_lost_state() {
+            return;
+        }
+        // A promise of an earlier process is not repeated while a holder that it knew may have a
+        // read lease (R3). There is no way to refuse it.
+        let is_repeated = p1a.ballot == self.ballot && !mutant!(PromiseRepeatedWithoutHolders);
+        if is_repeated && self.grants.is_silent(now) {
             return;
         }
         // The parts of a promise must all be read under that promise.
@@ -228,10 +239,16 @@ impl Acceptor {
         let is_current =
             ballot.node == from && ballot.view == self.membership.view() && ballot >= self.ballot;
         let asked = heartbeat.lengths.map(|lengths| lengths.in_force);
-        let may_grant = heartbeat.lease && is_current && self.may_vote();
+        let may_grant = heartbeat.lease
+            && is_current
+            && self.may_vote()
+            && self.holders.make_room(now, &heartbeat.holders);
         let grant =
             may_grant.then(|| self.grants.grant(now, ballot, asked, &self.timing)).flatten();
         let granted = grant.is_some();
+        if granted && let Some(end) = self.refuses_others_than(from) {
+            self.holders.remember(&heartbeat.holders, end);
+        }
         if granted && self.disk.is_idle() {
             // No accept will carry the last watermark to the disk, and other nodes may rely on it.
             self.persist_decided(now, out);
@@ -268,6 +285,9 @@ impl Acceptor {
     /// Handles the end of a lease that its master has given up (L5).
     pub fn handle_release(&mut self, release: &Release) {
         self.grants.release(release.ballot);
+        if mutant!(ReleaseForgetsHolders) {
+            self.holders = NamedHolders::default();
+        }
     }
 
     /// Handles the replica's report that every slot below `slot` is decided, with the new
@@ -490,6 +510,7 @@ impl Acceptor {
             reconfiguration: self.reconfiguration.clone().filter(|_| promised),
             first,
             rest,
+            holders: if promised { self.holders.remaining(now, &self.timing) } else { Vec::new() },
         }
     }
 

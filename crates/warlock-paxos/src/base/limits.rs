@@ -114,6 +114,17 @@ pub const VOTERS_MAX: usize = 7;
 /// Observers in one membership. The master sends every batch to each of them.
 pub const OBSERVERS_MAX: usize = 16;
 
+/// Holders of read leases in one message, and in an acceptor's memory. This is enough for every
+/// member with two processes.
+pub const HOLDERS_MAX: usize = 64;
+
+/// A holder that has kept writes waiting must keep up for two lease periods before it gets another
+/// read lease. The pause doubles with each further delay, up to 2 to this power.
+pub const HOLDER_PAUSE_DOUBLINGS_MAX: u32 = 6;
+
+/// Lease periods for which a holder must keep up before its earlier delays are forgotten.
+pub const HOLDER_PAUSE_FORGOTTEN: u64 = 2 << HOLDER_PAUSE_DOUBLINGS_MAX;
+
 /// Ranges of used node ids in a membership. At this limit, requests for a specific id are ignored.
 pub const ID_RANGES_MAX: usize = 16;
 
@@ -136,6 +147,7 @@ pub const PRIORITY_DOUBLINGS_MAX: u32 = 5;
 pub const PRIORITY_MEMORY: Span = Span::from_millis(900_000);
 
 const _: () = assert!(ID_RANGES_MAX > VOTERS_MAX + 1);
+const _: () = assert!(HOLDERS_MAX >= 2 * (2 * VOTERS_MAX + OBSERVERS_MAX));
 const _: () = assert!(WINDOW_MIN <= WINDOW_MAX && WINDOW_MIN > 0);
 // The promise of an acceptor without a gap fits into one `P1b`: the slots that a master recovered
 // and proposed again, its barrier, and as many again after that. Batches are larger only while no

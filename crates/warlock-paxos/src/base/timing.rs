@@ -96,6 +96,12 @@ impl Timing {
         span.per_mille(1000 - 2 * self.clock_error_per_mille)
     }
 
+    /// The most that any other node's clock has advanced while this node's advanced by `span`.
+    pub(crate) const fn most_elsewhere(&self, span: Span) -> Span {
+        let (fast, slow) = (1000 + self.clock_error_per_mille, 1000 - self.clock_error_per_mille);
+        Span::from_nanos(span.nanos().div_ceil(slow).saturating_mul(fast))
+    }
+
     /// The failure detector's timeout: how long a silent node counts as connected, or as master.
     #[must_use]
     pub const fn patience(&self) -> Span {

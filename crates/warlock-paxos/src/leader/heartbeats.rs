@@ -175,6 +175,7 @@ impl Context {
             is_upgrade_manual: self.upgrade.own().is_manual,
             priority: self.claim(now, lead.as_ref().is_some_and(|lead| !lead.is_leaving())),
             lengths: Some(self.lease_length.lengths()),
+            holders: Vec::new(),
         };
         if let Some(lead) = lead {
             lead.fill_heartbeat(self, now, &mut heartbeat);

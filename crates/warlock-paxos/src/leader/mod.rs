@@ -146,6 +146,11 @@ impl Leader {
                 Message::Remind(ask) => self.handle_remind(from, ask, out),
                 Message::P2b(p2b) => self.handle_late_p2b(now, from, &p2b, out),
                 Message::P2bView(p2b) => self.handle_p2b_view(now, from, &p2b, out),
+                Message::Holding(holding) => {
+                    if let Some(lead) = self.phase.leading_with(holding.ballot) {
+                        lead.handle_holding(&self.context, now, from, &holding, out);
+                    }
+                }
                 other => panic!("routing brought {other:?} to the leader"),
             },
             Input::Tell(tell) => match tell {

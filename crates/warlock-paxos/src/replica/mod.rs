@@ -7,11 +7,13 @@
 //! |---|---|
 //! | [`Submissions`] | this node's commands until their outcome is known (Fate) |
 //! | [`Reads`] | reads that wait for a read index (L3) |
+//! | [`HeldLease`] | the read lease of this process (R1, R2) |
 //! | [`CatchUp`] | requests for missing slots and snapshots |
 //! | [`LogServer`] | the applied batches and the snapshot that lagging peers can get |
 
 mod awake;
 mod catch_up;
+mod holding;
 mod log;
 mod portions;
 mod reads;
@@ -26,13 +28,14 @@ pub use self::awake::Awake;
 use crate::base::limits::{LEARNED_BYTES, PROMOTION_LAG_MAX};
 use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, RoundTrips, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
+use crate::replica::holding::HeldLease;
 use crate::replica::log::LogServer;
 use crate::replica::reads::Reads;
 use crate::replica::submissions::Submissions;
 use crate::role::{Emit, Event, Fate, Input, Mastership, Notice, Output, Outputs, Tell};
 use crate::wire::{
-    Batch, Decision, Declined, Heartbeat, Learn, Learned, Message, PValue, ReadIndex, ReadIndexed,
-    SnapshotChunk, SnapshotFetch, Standing,
+    Batch, Decision, Declined, Heartbeat, Holder, Learn, Learned, Message, PValue, ReadIndex,
+    ReadIndexed, SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// The recovered state from which a replica starts.
@@ -66,6 +69,7 @@ pub struct Replica {
     mastership: Option<Mastership>,
     submissions: Submissions,
     reads: Reads,
+    lease: HeldLease,
     catch_up: CatchUp,
     round_trips: RoundTrips,
     retired: bool,
@@ -89,6 +93,7 @@ impl Replica {
             mastership: None,
             submissions: Submissions::new(node, incarnation, first_sequence, timing.lease()),
             reads: Reads::new(node, first_sequence, timing.heartbeat()),
+            lease: HeldLease::new(Holder { node, boot: first_sequence }),
             catch_up: CatchUp::new(timing.heartbeat()),
             round_trips: RoundTrips::NONE,
             retired: false,
@@ -130,6 +135,7 @@ impl Replica {
                 Message::Learned(learned) => self.handle_learned(now, from, learned, out),
                 Message::ReadIndexed(answer) => self.handle_read_indexed(now, answer, out),
                 Message::Declined(declined) => self.handle_declined(now, &declined, out),
+                Message::ReadLease(lease) => self.lease.handle_grant(now, from, &lease, out),
                 Message::SnapshotFetch(SnapshotFetch { slot, offset }) => {
                     out.notify(Notice::ReadSnapshot { to: from, slot, offset });
                 }
@@ -175,13 +181,39 @@ impl Replica {
     }
 
     /// Requests a linearizable read. Answers with [`Notice::ReadReady`] and `ticket`.
-    pub fn handle_read(&mut self, now: Instant, ticket: u64, deadline: Instant, out: &mut Outputs) {
+    ///
+    /// Under a read lease the master is not asked. The read waits for the pending slots below
+    /// `needs`, or for all of them if the host does not know which ones can change its answer.
+    pub fn handle_read(
+        &mut self,
+        now: Instant,
+        ticket: u64,
+        deadline: Instant,
+        needs: Option<Slot>,
+        out: &mut Outputs,
+    ) {
         if self.retired {
             out.notify(Notice::ReadReady { ticket, allowed: false });
             return;
         }
+        if let Some(held) = self.lease.index(now) {
+            self.reads.wait(now, ticket, deadline, needs.map_or(held, |it| it.min(held)));
+            self.reads.release(self.applied, out);
+            return;
+        }
         let via = self.mastership.map(|master| master.via);
         self.reads.ask(now, ticket, deadline, via, out);
+    }
+
+    /// Handles the host's report of whether this node is to hold a read lease. The master grants
+    /// one to any member that asks, so only the holder needs to know.
+    pub fn handle_local_reads(&mut self, is_wanted: bool, out: &mut Outputs) {
+        self.lease.handle_wish(is_wanted, out);
+    }
+
+    /// Gives the read lease back for good, so that no write waits for a process that is ending.
+    pub fn handle_stopping(&mut self, out: &mut Outputs) {
+        self.lease.stop(out);
     }
 
     /// Handles a new membership. A removed node fails everything that waits, because it will never
@@ -193,6 +225,7 @@ impl Replica {
         if self.retired {
             self.submissions.give_up(out);
             self.reads.give_up(out);
+            self.lease.stop(out);
         }
     }
 
@@ -249,6 +282,9 @@ impl Replica {
         let relay = mastership.and_then(|master| master.detour());
         assert!(relay != Some(self.node), "{} would be its own relay", self.node);
         self.mastership = mastership;
+        if mastership.is_none() {
+            self.lease.publish_leased(Vec::new(), out);
+        }
         self.catch_up.note_detour(relay);
         self.follow_round_trips();
         // The route to the same master may have changed, and lost what was in transit.
@@ -283,6 +319,10 @@ impl Replica {
         heartbeat: &Heartbeat,
         out: &mut Outputs,
     ) {
+        if self.lease.handle_heard(now, from, heartbeat, out) {
+            self.lease.extend(self.applied, &self.accepted, out);
+            self.lease.answer(now, heartbeat, out);
+        }
         if from == self.node {
             if let Some(lengths) = heartbeat.lengths {
                 self.submissions.note_lease(lengths.in_force);
@@ -481,6 +521,12 @@ impl Replica {
         self.applied
     }
 
+    /// The end of the read lease, which may have passed.
+    #[must_use]
+    pub const fn read_lease_end(&self) -> Option<Instant> {
+        self.lease.end()
+    }
+
     /// The first slot that the log in memory still holds.
     #[must_use]
     pub const fn log_start(&self) -> Slot {
@@ -525,6 +571,9 @@ impl Replica {
             self.log.trim(self.catch_up.lowest_applied(now));
             self.submissions.flush(now, self.mastership, self.applied, out);
             self.reads.release(self.applied, out);
+        }
+        if self.lease.extend(self.applied, &self.accepted, out) {
+            self.lease.report(None, out);
         }
         self.consider_catching_up(now, out);
     }

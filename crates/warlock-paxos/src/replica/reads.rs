@@ -18,6 +18,8 @@ struct Read {
     deadline: Instant,
     ask_again_at: Option<Instant>,
     index: Option<Slot>,
+    /// The index that a read lease gave (R7). The master's may be lower, while writes are stuck.
+    leased_index: Option<Slot>,
 }
 
 /// The reads of one node that wait for a read index, or for the log to reach it.
@@ -46,15 +48,21 @@ impl Reads {
         master: Option<NodeId>,
         out: &mut Outputs,
     ) {
-        let read = Read { ticket, deadline, ask_again_at: None, index: None };
-        let id = match mutant!(ReadIdReused) && self.reads.is_empty() {
-            false => self.next_id,
-            true => 1,
-        };
-        self.next_id = id + 1;
-        let earlier = self.reads.insert(id, read);
-        assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
+        let read = Read { ticket, deadline, ask_again_at: None, index: None, leased_index: None };
+        let id = self.insert(read);
         self.request(now, id, master, out);
+    }
+
+    /// Adds a read whose `index` comes from a read lease. It asks the master only if it waits long.
+    pub(super) fn wait(&mut self, now: Instant, ticket: u64, deadline: Instant, index: Slot) {
+        let ask_again_at = Some(now.after(self.retry.with_round_trips(1, self.round_trip)));
+        self.insert(Read {
+            ticket,
+            deadline,
+            ask_again_at,
+            index: None,
+            leased_index: Some(index),
+        });
     }
 
     pub(super) const fn note_round_trip(&mut self, round_trip: Span) {
@@ -71,7 +79,8 @@ impl Reads {
 
     /// Allows the reads whose index is applied.
     pub(super) fn release(&mut self, applied: Slot, out: &mut Outputs) {
-        self.answer(true, |read| read.index.is_some_and(|index| index <= applied), out);
+        let is_applied = |index: Option<Slot>| index.is_some_and(|index| index <= applied);
+        self.answer(true, |read| is_applied(read.index) || is_applied(read.leased_index), out);
     }
 
     /// Sends the unconfirmed reads to a new master.
@@ -105,6 +114,18 @@ impl Reads {
         let due =
             |read: &Read| read.index.is_none() && read.ask_again_at.is_some_and(|at| at <= now);
         self.repeat(now, master, due, out);
+    }
+
+    /// Gives `read` its id.
+    fn insert(&mut self, read: Read) -> u64 {
+        let id = match mutant!(ReadIdReused) && self.reads.is_empty() {
+            false => self.next_id,
+            true => 1,
+        };
+        self.next_id = id + 1;
+        let earlier = self.reads.insert(id, read);
+        assert!(earlier.is_none(), "L3: the read index request #{id} is used twice");
+        id
     }
 
     /// Removes the reads that are `due`, and allows or refuses them.

@@ -2,6 +2,8 @@
 //!
 //! Duplicate replies, replies of non-voters, and replies for other pvalues never count (P4).
 
+use alloc::vec::Vec;
+
 use crate::base::{Ballot, Instant, NodeId, Slot, Span};
 use crate::membership::{Membership, Tally};
 use crate::role::{Emit, Outputs, Tell};
@@ -23,6 +25,8 @@ pub struct Commander {
     retry_at: Option<Instant>,
     accepts: Tally,
     done: bool,
+    /// The holders of read leases, if the leader decides when the chosen slot is applied (R4).
+    holders: Option<Vec<NodeId>>,
 }
 
 impl Commander {
@@ -43,7 +47,19 @@ impl Commander {
             retry_at: None,
             accepts: Tally::default(),
             done: false,
+            holders: None,
         }
+    }
+
+    /// Leaves it to the leader to pass the chosen slot to the replica, once `holders` have it.
+    pub(crate) fn withhold(&mut self, holders: Vec<NodeId>) {
+        self.holders = Some(holders);
+    }
+
+    /// The nodes that the slot waits for in addition to a quorum. They need the `P2a` at once.
+    #[must_use]
+    pub fn holders(&self) -> &[NodeId] {
+        self.holders.as_deref().unwrap_or_default()
     }
 
     /// The ballot of the pvalue.
@@ -110,8 +126,10 @@ impl Commander {
         if !self.done && self.accepts.is_quorum(&self.membership) {
             self.finish();
             let Self { ballot, slot, .. } = *self;
-            let batch = self.batch.clone();
-            out.tell(Tell::Chosen(PValue { ballot, slot, batch }));
+            if self.holders.is_none() {
+                let batch = self.batch.clone();
+                out.tell(Tell::Chosen(PValue { ballot, slot, batch }));
+            }
             out.tell(Tell::Accomplished { ballot, slot });
         }
     }

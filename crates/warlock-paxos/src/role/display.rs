@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::output::{Event, Fate, Notice, Reason};
+use super::output::{Event, Fate, Loss, Notice, Reason};
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -14,6 +14,16 @@ impl fmt::Display for Reason {
             Self::HandedOver => "it was asked to hand over",
             Self::ViewChanged => "a new membership is in force",
             Self::Retired => "it is not part of the new membership",
+        })
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Expired => "the master did not renew it",
+            Self::NewBallot => "there was an election",
+            Self::Returned => "it was given back",
         })
     }
 }
@@ -35,6 +45,12 @@ impl fmt::Display for Event {
                 write!(f, "leads with {ballot}, recovers {from} to below {barrier}")
             }
             Self::LeaseHeld(ballot) => write!(f, "holds the lease of {ballot}"),
+            Self::ReadLeaseHeld(ballot) => write!(f, "holds a read lease of {ballot}"),
+            Self::ReadLeaseLost(loss) => write!(f, "has lost its read lease: {loss}"),
+            Self::HolderLate { node, pause } => {
+                write!(f, "finds the holder {node} late, and pauses for {}ms", pause.millis())
+            }
+            Self::HolderAwaited(node) => write!(f, "has waited out the read lease of {node}"),
             Self::SteppedDown(ballot, reason) => write!(f, "steps down from {ballot}: {reason}"),
             Self::GivingWay { node, priority } => {
                 write!(f, "gives way to {node} of priority {priority}")
@@ -75,6 +91,13 @@ impl fmt::Display for Notice {
             Self::Serve(None) => f.write_str("serves no local reads"),
             Self::Timing(timing) => write!(f, "has a lease of {} ms", timing.lease().millis()),
             Self::RecordGrant(span) => write!(f, "records grants of {} ms", span.millis()),
+            Self::Pending { slot, batch } => write!(f, "has {slot} {batch} pending"),
+            Self::ReadLease(Some(_)) => f.write_str("reads under a read lease"),
+            Self::ReadLease(None) => f.write_str("reads under no read lease"),
+            Self::Holders(nodes) => {
+                f.write_str("sees the holders:")?;
+                nodes.iter().try_for_each(|node| write!(f, " {node}"))
+            }
             Self::Master(Some(ballot)) => write!(f, "sees master {ballot}"),
             Self::Master(None) => f.write_str("sees no master"),
             Self::Held(held) => {

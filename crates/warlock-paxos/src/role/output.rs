@@ -8,13 +8,16 @@
 //!   overtake each other;
 //! - messages to this node's own id are delivered like any other, without encoding.
 
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::base::{Ballot, Fault, Instant, LogTime, NodeId, RoundTrips, Slot, Span, Timing};
 use crate::membership::{Membership, MembershipRecord, Verdict};
 use crate::role::{Commander, Scout};
-use crate::wire::{Batch, Decision, Heartbeat, Memory, Message, PValue, ReadIndex, Record, Remind};
+use crate::wire::{
+    Batch, Decision, Heartbeat, Holder, Memory, Message, PValue, ReadIndex, Record, Remind,
+};
 
 /// A master that takes this node's proposals, and the route to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -174,7 +177,7 @@ pub enum Tell {
         /// Every slot below is decided.
         decided: Slot,
     },
-    /// To the replica: a quorum has accepted this pvalue.
+    /// To the replica: a quorum has accepted this pvalue, and no holder of a read lease lacks it.
     Chosen(PValue),
     /// To the replica: this node holds the lease, so answer a read index request. Only the replica
     /// knows up to which slot clients have been answered.
@@ -258,6 +261,8 @@ pub struct Adopted {
     pub informant: NodeId,
     /// For the next reconfiguration slot the membership of the highest ballot, if any was accepted.
     pub reconfiguration: Option<MembershipRecord>,
+    /// The holders that may have a read lease of a lower ballot, and until when (R5).
+    pub holders: BTreeMap<Holder, Instant>,
 }
 
 /// A request or report from a role to the host.
@@ -293,6 +298,24 @@ pub enum Notice {
     /// The host must durably record that a grant can last this long, in place of the earlier
     /// record, and then tell the acceptor (L2). No other such notice comes before that.
     RecordGrant(Span),
+    /// Other nodes may reveal this batch before it is applied here (R1). Only a node that wants a
+    /// read lease gets this notice.
+    ///
+    /// The slot is pending until the host has finished applying it, or a snapshot covers it. It can
+    /// come again, with the same or another batch; all of them count.
+    Pending {
+        /// The slot.
+        slot: Slot,
+        /// What may be decided for it.
+        batch: Batch,
+    },
+    /// Until the instant, every write that any node has revealed is applied here or
+    /// [pending](Self::Pending) (R7). With `None`, the host must stop relying on that before it
+    /// carries out the next output.
+    ReadLease(Option<Instant>),
+    /// The nodes that have a read lease have changed, as the master reports them. Every node gets
+    /// this notice. The list is empty while there is no master.
+    Holders(Vec<NodeId>),
     /// The master has changed, as this node sees it.
     Master(Option<Ballot>),
     /// For each node, the slot below which it holds the log, as the master knows it (for `WAIT`).
@@ -411,6 +434,19 @@ pub enum Event {
     },
     /// The master lease was acquired.
     LeaseHeld(Ballot),
+    /// This node has a read lease of the master with this ballot.
+    ReadLeaseHeld(Ballot),
+    /// This node has lost its read lease.
+    ReadLeaseLost(Loss),
+    /// A holder has kept writes waiting, and the master no longer renews its read lease.
+    HolderLate {
+        /// The holder.
+        node: NodeId,
+        /// How long it must keep up before it gets another.
+        pause: Span,
+    },
+    /// A new master had to wait until the read lease of this node ran out.
+    HolderAwaited(NodeId),
     /// The master stepped down, and why.
     SteppedDown(Ballot, Reason),
     /// The master begins to hand over to a voter with a higher priority.
@@ -459,6 +495,17 @@ pub enum Event {
     },
     /// This node has recovered its acceptor state from its peers, and votes again.
     Reminded(Ballot),
+}
+
+/// Why a node lost its read lease.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Loss {
+    /// The master did not renew it.
+    Expired,
+    /// A higher ballot leads.
+    NewBallot,
+    /// The node is no longer to hold one, or is stopping.
+    Returned,
 }
 
 /// Why a master stepped down.

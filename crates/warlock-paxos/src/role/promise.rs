@@ -7,7 +7,7 @@
 use alloc::vec::Vec;
 
 use crate::base::{Instant, LogTime, Slot, SlotRange};
-use crate::wire::{P1b, PValue, Reconfiguration};
+use crate::wire::{Holder, P1b, PValue, Reconfiguration};
 
 /// The content of a promise, for all slots below `end`.
 #[derive(Clone, Debug, Hash)]
@@ -19,6 +19,8 @@ pub(super) struct Promise {
     /// The lower bound on the log clock, and when it arrived.
     pub(super) log_clock: Option<(LogTime, Instant)>,
     pub(super) reconfiguration: Option<Reconfiguration>,
+    /// The holders of read leases, and until when (R5).
+    pub(super) holders: Vec<(Holder, Instant)>,
     /// The first slot that no part has covered.
     pub(super) end: Slot,
 }
@@ -44,6 +46,7 @@ impl Promise {
             unknown: Vec::new(),
             log_clock: None,
             reconfiguration: None,
+            holders: Vec::new(),
             end: decided,
         }
     }
@@ -64,6 +67,8 @@ impl Promise {
         }
         self.log_clock = part.log_time.map(|time| (time, now));
         self.reconfiguration = part.reconfiguration.or_else(|| self.reconfiguration.take());
+        // Any part will do: the acceptor learns of no holder of a lower ballot after its promise.
+        self.holders = part.holders.iter().map(|(holder, it)| (*holder, now.after(*it))).collect();
         let after_last = self.pvalues.last().map_or(end, |pvalue| pvalue.slot.next());
         self.end = part.rest.unwrap_or(after_last);
         match part.rest.is_none() || mutant!(FirstPartIsWholePromise) {

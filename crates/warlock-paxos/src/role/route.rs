@@ -51,10 +51,12 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
         | Message::ReadIndex(_)
         | Message::HandOver(_)
         | Message::P2bView(_)
+        | Message::Holding(_)
         | Message::Remind(_) => RoleName::Leader,
         Message::Learn(_)
         | Message::Learned(_)
         | Message::ReadIndexed(_)
+        | Message::ReadLease(_)
         | Message::Declined(_)
         | Message::SnapshotFetch(_)
         | Message::SnapshotChunk(_) => RoleName::Replica,

@@ -240,7 +240,13 @@ impl Scout {
             .filter(|accepted| accepted.ballot.view == self.ballot.view)
             .max_by_key(|accepted| accepted.ballot)
             .map(|accepted| accepted.record.clone());
-        Adopted { ballot: self.ballot, decided, pvalues, log_time, informant, reconfiguration }
+        let mut holders = BTreeMap::new();
+        for &(holder, end) in self.answers.values().flat_map(|answer| &answer.holders) {
+            let known = holders.entry(holder).or_insert(end);
+            *known = end.max(*known);
+        }
+        let ballot = self.ballot;
+        Adopted { ballot, decided, pvalues, log_time, informant, reconfiguration, holders }
     }
 }
 
@@ -266,6 +272,7 @@ mod tests {
             reconfiguration: None,
             first: Slot::FIRST,
             rest: None,
+            holders: vec![],
         };
         (NodeId::new(from), p1b)
     }

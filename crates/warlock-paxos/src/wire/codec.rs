@@ -11,13 +11,13 @@ use core::fmt;
 use bytes::BufMut;
 use wincode::config::{self, Configuration};
 
-use crate::base::limits::{MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END};
+use crate::base::limits::{HOLDERS_MAX, MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END};
 use crate::base::{Ballot, LogTime, Slot};
 use crate::membership::{Membership, MembershipRecord};
 use crate::wire::{
-    Ack, Batch, Decision, Declined, HandOver, InForce, Learn, Learned, Message, P1a, P1b, P2a,
-    P2aView, P2b, P2bView, Propose, ReadIndexed, Reconfiguration, Release, Remind, Reminded,
-    SnapshotChunk, SnapshotFetch, Standing,
+    Ack, Batch, Decision, Declined, HandOver, Holding, InForce, Learn, Learned, Message, P1a, P1b,
+    P2a, P2aView, P2b, P2bView, Propose, ReadIndexed, ReadLease, Reconfiguration, Release, Remind,
+    Reminded, SnapshotChunk, SnapshotFetch, Standing,
 };
 
 /// Newest version of the message encoding that this build speaks.
@@ -134,7 +134,11 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
         Message::P1a(P1a { ballot, decided, rest }) => {
             of(ballot).max(decided.position()).max(rest.map_or(0, Slot::position))
         }
-        Message::Decision(Decision { ballot, decided }) => of(ballot).max(decided.position()),
+        Message::Decision(Decision { ballot, decided: slot })
+        | Message::Holding(Holding { ballot, held: slot, .. })
+        | Message::ReadLease(ReadLease { ballot, floor: slot, .. }) => {
+            of(ballot).max(slot.position())
+        }
         Message::P1b(p1b) => highest_of_promise(p1b),
         Message::P2a(P2a { ballot, slot, decided, .. }) => {
             of(ballot).max(slot.position()).max(decided.position())
@@ -246,9 +250,10 @@ fn contents_are_well_formed(message: &Message) -> bool {
         batch.check().is_ok() && batch.stamp().log_time.highest_number() < NUMBERS_END
     };
     match message {
-        Message::P1b(P1b { pvalues, reconfiguration, .. }) => {
+        Message::P1b(P1b { pvalues, reconfiguration, holders, .. }) => {
             let accepted = reconfiguration.as_ref().map(|accepted| &accepted.record);
             accepted.is_none_or(is_membership)
+                && holders.len() <= HOLDERS_MAX
                 && pvalues.iter().all(|pvalue| well_formed(&pvalue.batch))
         }
         Message::P2aView(P2aView { record, .. }) | Message::InForce(InForce { record }) => {
@@ -259,6 +264,7 @@ fn contents_are_well_formed(message: &Message) -> bool {
         Message::Reminded(Reminded { memory, .. }) => {
             memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.record))
         }
+        Message::Heartbeat(heartbeat) => heartbeat.holders.len() <= HOLDERS_MAX,
         Message::Met(met) => met.is_well_formed(),
         Message::Note(bytes) => bytes.len() <= NOTE_LENGTH_MAX,
         Message::P1a(_)
@@ -268,7 +274,8 @@ fn contents_are_well_formed(message: &Message) -> bool {
         | Message::Decision(_)
         | Message::Propose(_)
         | Message::Declined(_)
-        | Message::Heartbeat(_)
+        | Message::Holding(_)
+        | Message::ReadLease(_)
         | Message::Ack(_)
         | Message::Learn(_)
         | Message::ReadIndex(_)

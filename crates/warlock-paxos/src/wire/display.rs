@@ -3,7 +3,7 @@
 use core::fmt;
 
 use crate::wire::{
-    Heartbeat, Memory, Message, P1a, P1b, PValue, Reconfiguration, Reminded, Standing,
+    Heartbeat, Memory, Message, P1a, P1b, PValue, ReadIndexed, Reconfiguration, Reminded, Standing,
 };
 
 impl fmt::Display for Message {
@@ -51,12 +51,7 @@ impl fmt::Display for Message {
                 m.snapshot.map_or(Ok(()), |slot| write!(f, " snapshot {slot}"))
             }
             Self::ReadIndex(m) => write!(f, "ReadIndex #{}", m.id),
-            Self::ReadIndexed(m) => match &m.index {
-                Some(index) => {
-                    write!(f, "ReadIndexed #{} {} applied {}", m.ask.id, index.ballot, m.applied)
-                }
-                None => write!(f, "ReadIndexed #{} refused", m.ask.id),
-            },
+            Self::ReadIndexed(m) => write!(f, "{m}"),
             Self::Release(m) => write!(f, "Release {}", m.ballot),
             Self::HandOver(m) => write!(f, "HandOver {}", m.ballot),
             Self::Remind(m) => write!(f, "Remind #{} in {}", m.question, m.view),
@@ -75,6 +70,18 @@ impl fmt::Display for Message {
                 m.members.iter().try_for_each(|met| write!(f, " {} {}", met.node, met.start))
             }
             Self::Note(bytes) => write!(f, "Note of {} bytes", bytes.len()),
+            Self::Holding(m) => write!(f, "{m}"),
+            Self::ReadLease(m) => write!(f, "{m}"),
+        }
+    }
+}
+
+impl fmt::Display for ReadIndexed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { ask, index, applied } = self;
+        match index {
+            Some(index) => write!(f, "ReadIndexed #{} {} applied {applied}", ask.id, index.ballot),
+            None => write!(f, "ReadIndexed #{} refused", ask.id),
         }
     }
 }
@@ -110,6 +117,9 @@ impl fmt::Display for P1b {
         self.pvalues.iter().try_for_each(|pvalue| write!(f, " {pvalue}"))?;
         self.rest.map_or(Ok(()), |rest| write!(f, " more from {rest}"))?;
         self.unknown.iter().try_for_each(|range| write!(f, " unknown {range}"))?;
+        for (holder, span) in &self.holders {
+            write!(f, " holder {} {}ms", holder.node, span.millis())?;
+        }
         self.reconfiguration.as_ref().map_or(Ok(()), |accepted| write!(f, " {accepted}"))
     }
 }
@@ -136,7 +146,8 @@ impl fmt::Display for PValue {
 impl fmt::Display for Heartbeat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lease = if self.lease { " asks for the lease" } else { "" };
-        write!(f, "Heartbeat {} {} applied {}{lease}", self.ballot, self.standing, self.applied)
+        write!(f, "Heartbeat {} {} applied {}{lease}", self.ballot, self.standing, self.applied)?;
+        self.holders.iter().try_for_each(|named| write!(f, " names {}", named.holder.node))
     }
 }
 

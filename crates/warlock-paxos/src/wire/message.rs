@@ -7,7 +7,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use crate::base::{Ballot, Fault, LogTime, NodeId, Origin, Slot, SlotRange, Span, View};
 use crate::membership::MembershipRecord;
-use crate::wire::{Batch, FeatureVersion, Met, PValue};
+use crate::wire::{Batch, FeatureVersion, Holder, Holding, Met, Named, PValue, ReadLease};
 
 /// A message from one node to another.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, SchemaRead, SchemaWrite)]
@@ -61,13 +61,17 @@ pub enum Message {
     /// Carries bytes from host to host, which no role reads. There are at most
     /// [`NOTE_LENGTH_MAX`](crate::limits::NOTE_LENGTH_MAX).
     Note(Bytes),
+    /// Tells the master what the holder of a read lease has, and what it wants.
+    Holding(Holding),
+    /// Grants a read lease.
+    ReadLease(ReadLease),
 }
 
 impl Message {
     /// Whether a connection of this message version can carry the message. If not, it is dropped.
     #[must_use]
     pub const fn exists_in(&self, version: u8) -> bool {
-        version >= 2 || !matches!(self, Self::Note(_))
+        version >= 2 || !matches!(self, Self::Note(_) | Self::Holding(_) | Self::ReadLease(_))
     }
 
     /// The feature version that a node must support to record or execute the batches in the
@@ -118,6 +122,8 @@ impl Message {
             | Self::Remind(_)
             | Self::Reminded(_)
             | Self::SnapshotFetch(_)
+            | Self::Holding(_)
+            | Self::ReadLease(_)
             | Self::Met(_) => mutant!(HeartbeatBehindContent),
         }
     }
@@ -164,6 +170,9 @@ pub struct P1b {
     pub first: Slot,
     /// The first slot of the next part; `None` if no pvalue follows those in this message.
     pub rest: Option<Slot>,
+    /// The holders that may have a read lease of a lower ballot, and for how long at most on the
+    /// receiver's clock (R5). Since message version 2.
+    pub holders: Vec<(Holder, Span)>,
 }
 
 /// A membership accepted for its reconfiguration slot under a ballot.
@@ -321,6 +330,9 @@ pub struct Heartbeat {
     /// How long a lease is for the sender. Since message version 2: without it, both ends have the
     /// same lease in their settings.
     pub lengths: Option<LeaseLengths>,
+    /// The holders to which the master may grant a read lease once a quorum has granted this round
+    /// (R3). Since message version 2.
+    pub holders: Vec<Named>,
 }
 
 /// The lengths of a lease, as one node has them.
@@ -362,6 +374,7 @@ impl Heartbeat {
             is_upgrade_manual: false,
             priority: 0,
             lengths: None,
+            holders: Vec::new(),
         }
     }
 }

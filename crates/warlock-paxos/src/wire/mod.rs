@@ -6,6 +6,7 @@ mod codec;
 mod display;
 mod horizon;
 mod message;
+mod read_lease;
 mod record;
 
 pub use batch::*;
@@ -13,4 +14,5 @@ pub use boots::*;
 pub use codec::*;
 pub use horizon::Horizon;
 pub use message::*;
+pub use read_lease::*;
 pub use record::*;

@@ -106,7 +106,7 @@ impl World {
         for node in self.nodes.values_mut() {
             node.with_replica(|replica, out| {
                 replica.handle_submit(now, 1, Bytes::from_static(b"x"), deadline, out);
-                replica.handle_read(now, 2, deadline, out);
+                replica.handle_read(now, 2, deadline, None, out);
             });
         }
         self.pass(3000);

@@ -57,3 +57,16 @@ fn agreement_leases_and_fates_hold_in_any_weather() {
     let (acknowledged, _) = explore(seeds, Cluster::new);
     assert!(acknowledged > 0, "the weather was too bad to prove anything");
 }
+
+#[test]
+fn no_holder_of_a_read_lease_lacks_a_revealed_write() {
+    let seeds = number("WARLOCK_SEEDS").unwrap_or(SEEDS / 3);
+    explore(seeds, |seed| Cluster::new(seed).with_holders());
+    explore(seeds, |seed| Cluster::changing(seed).with_holders());
+    let is_exercised = |seed| {
+        let mut cluster = Cluster::new(seed).with_holders();
+        cluster.storm(STORM);
+        cluster.checker.pending_revealed > 0
+    };
+    assert!((1..20).any(is_exercised), "no node ever held a read lease");
+}

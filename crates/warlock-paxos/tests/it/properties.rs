@@ -3,14 +3,14 @@
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use warlock_paxos::limits::NUMBERS_END;
+use warlock_paxos::limits::{HOLDERS_MAX, NUMBERS_END};
 use warlock_paxos::{
-    Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion, HandOver, Heartbeat, InForce,
-    Incarnation, Instant, Learn, Learned, LeaseLengths, LogTime, Member, Membership,
-    MembershipRecord, Message, NodeId, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue,
-    Proposal, Propose, ReadIndex, ReadIndexed, Reconfiguration, Release, Seat, Slot, SlotRange,
-    SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Tally, Timing, UsedIds, View, decode,
-    decode_membership, encode, encode_membership,
+    Ack, Ballot, Batch, Claim, Decision, Declined, Fault, FeatureVersion, HandOver, Heartbeat,
+    Holder, Holding, InForce, Incarnation, Instant, Learn, Learned, LeaseLengths, LogTime, Member,
+    Membership, MembershipRecord, Message, Named, NodeId, Origin, P1a, P1b, P2a, P2aView, P2b,
+    P2bView, PValue, Proposal, Propose, ReadIndex, ReadIndexed, ReadLease, Reconfiguration,
+    Release, Seat, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Tally,
+    Timing, UsedIds, View, decode, decode_membership, encode, encode_membership,
 };
 
 fn ballots() -> impl Strategy<Value = Ballot> {
@@ -100,6 +100,24 @@ fn reconfigurations() -> impl Strategy<Value = Reconfiguration> {
     (ballots(), charters()).prop_map(|(ballot, record)| Reconfiguration { ballot, record })
 }
 
+fn holders(count: u64) -> impl Iterator<Item = Holder> {
+    (0..count).map(|boot| Holder { node: NodeId::new(2), boot })
+}
+
+fn read_leases() -> impl Strategy<Value = Message> {
+    let claims =
+        prop_oneof![any::<u64>().prop_map(Claim::Ask), any::<u64>().prop_map(Claim::Return)];
+    prop_oneof![
+        (ballots(), any::<u64>(), slots(), proptest::option::of(claims)).prop_map(
+            |(ballot, boot, held, claim)| Message::Holding(Holding { ballot, boot, held, claim })
+        ),
+        (ballots(), any::<[u64; 3]>(), slots()).prop_map(|(ballot, [boot, asked, span], floor)| {
+            let span = Span::from_nanos(span);
+            Message::ReadLease(ReadLease { ballot, boot, asked, span, floor })
+        }),
+    ]
+}
+
 fn heartbeats() -> impl Strategy<Value = Message> {
     let first = (any::<u64>(), ballots(), any::<bool>(), standings(), slots(), slots());
     let held = vec((any::<u16>().prop_map(NodeId::new), slots()), 0..4);
@@ -126,6 +144,9 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                     wished: Span::from_nanos(nanos),
                     in_force: Span::from_nanos(round),
                 }),
+                holders: holders(round % 3)
+                    .map(|holder| Named { holder, is_leased: lease })
+                    .collect(),
             })
         },
     )
@@ -154,6 +175,9 @@ fn answers() -> impl Strategy<Value = Message> {
                 reconfiguration,
                 first,
                 rest,
+                holders: holders(asked.round % 3)
+                    .map(|it| (it, Span::from_nanos(it.boot)))
+                    .collect(),
             })
         },
     )
@@ -318,12 +342,22 @@ proptest! {
     }
 
     #[test]
+    fn read_leases_survive_the_wire_and_need_message_version_2(message in read_leases()) {
+        for version in [1, 2] {
+            let mut bytes = Vec::new();
+            encode(&message, version, &mut bytes);
+            prop_assert_eq!(decode(&bytes).ok(), (version == 2).then(|| message.clone()));
+        }
+    }
+
+    #[test]
     fn version_1_loses_the_manual_upgrade_and_refuses_for_a_part(mut message in messages()) {
         let mut bytes = Vec::new();
         encode(&message, 1, &mut bytes);
         if let Message::Heartbeat(heartbeat) = &mut message {
             heartbeat.is_upgrade_manual = false;
             heartbeat.priority = 0;
+            heartbeat.lease &= std::mem::take(&mut heartbeat.holders).is_empty();
             heartbeat.lengths = None;
         } else if let Message::Ack(ack) = &mut message {
             ack.length = None;
@@ -331,7 +365,8 @@ proptest! {
             p1a.rest = None;
         } else if let Message::P1b(p1b) = &mut message {
             p1b.first = Slot::FIRST;
-            if p1b.rest.take().is_some() {
+            let had_holders = !std::mem::take(&mut p1b.holders).is_empty();
+            if p1b.rest.take().is_some() || had_holders {
                 (p1b.promised, p1b.pvalues) = (Ballot::ZERO, Vec::new());
             }
         }
@@ -444,6 +479,17 @@ fn spans_that_do_not_fit_together_are_refused() {
     assert!(timing(3, 1, 199).is_ok());
     assert_eq!(timing(3, 0, 50), Err(TimingError::NoHeartbeat));
     assert_eq!(timing(500, 100, 200), Err(TimingError::ClockErrorTooLarge));
+}
+
+#[test]
+fn a_heartbeat_names_a_limited_number_of_holders() {
+    for (count, is_taken) in [(HOLDERS_MAX, true), (HOLDERS_MAX + 1, false)] {
+        let named = holders(count as u64).map(|holder| Named { holder, is_leased: false });
+        let heartbeat = Heartbeat { holders: named.collect(), ..Heartbeat::first(View::new(1)) };
+        let mut bytes = Vec::new();
+        encode(&Message::Heartbeat(heartbeat), 2, &mut bytes);
+        assert_eq!(decode(&bytes).is_ok(), is_taken, "{count}");
+    }
 }
 
 #[test]

@@ -248,7 +248,7 @@ fn what_waits_for_slots_that_a_snapshot_covers_goes_on_at_once() {
     replica.handle_declined(NOW, &declined, &mut out);
     let next = Ballot { round: 2, ..MASTER };
     replica.handle_mastership(NOW, led_by(next, 9), &mut out);
-    replica.handle_read(NOW, 3, deadline, &mut out);
+    replica.handle_read(NOW, 3, deadline, None, &mut out);
     let asked = out.iter().rev().find_map(|output| {
         let Output::Send { message: Message::ReadIndex(ask), .. } = output else { return None };
         Some(*ask)

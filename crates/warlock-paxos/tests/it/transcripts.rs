@@ -11,6 +11,7 @@
 //! | `propose n1 x=1 [deadline=200ms]` | takes a command of a client of n1 |
 //! | `read n1 [deadline=200ms]` | asks for a linearizable read on n1 |
 //! | `local-read n1` | reads on n1 under its lease |
+//! | `local-reads n2 on`, `off` | has n2 ask for a read lease, or give it back |
 //! | `deliver n1->n2 [KIND]` | delivers what waits on a link, or only messages of one kind |
 //! | `drop`, `duplicate`, `reverse n1->n2 [KIND]` | loses, doubles or reverses what waits there |
 //! | `drop all` | loses everything that waits |
@@ -152,6 +153,7 @@ fn drive(scene: &mut Scene, verb: &str, words: &[&str]) {
         "propose" => scene.propose(node(words[0]), words[1], deadline),
         "read" => scene.read(node(words[0]), deadline),
         "local-read" => scene.read_locally(node(words[0])),
+        "local-reads" => scene.wish_local_reads(node(words[0]), words[1] == "on"),
         "stabilize" => scene.stabilize(),
         "tick" => scene.pass(span(words[0]), false),
         "run" => scene.pass(span(words[0]), true),

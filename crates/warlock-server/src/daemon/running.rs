@@ -12,7 +12,7 @@ use tokio::task::spawn_local;
 use warlock_node::api::worker::WorkerRequest;
 use warlock_node::assembly::{Embedder, assemble};
 use warlock_node::client::Identity;
-use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader};
+use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader, ToReplica};
 use warlock_paxos::{BootReport, Membership, Span};
 use warlock_wal::FsDisk;
 
@@ -158,6 +158,7 @@ impl Running {
             // First, because no request can finish while there is no master.
             finish(gateway.as_ref(), REQUEST_PATIENCE + distance).await;
             tracing::info!("stopping: transferring leadership");
+            (&*router).tell_replica(ToReplica::Stopping);
             (&*router).tell_leader(ToLeader::Transfer(None));
             let _ = tokio::time::timeout(STOP_PATIENCE + distance, hand_overs.recv()).await;
             let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;

@@ -174,8 +174,9 @@ pub(super) async fn run_commander(
     let (mut out, began) = (Vec::new(), clock::now());
     commander.start(began, &mut out);
     router.carry_out(&mut out);
-    // The acceptors that have answered, and the time until which the slot counts as quick.
-    let (mut quorum, mut quick_until) = (Vec::new(), Some(began.after(QUICK_SLOT)));
+    // The nodes that the slot relies on, and the time until which it counts as quick.
+    let (mut quorum, mut quick_until) =
+        (commander.holders().to_vec(), Some(began.after(QUICK_SLOT)));
     // No timer watches that time, which would cost each slot two system calls. Proposals that
     // were held back leave by themselves.
     while mailbox.wait(commander.next_timeout()).await {

@@ -236,6 +236,9 @@ impl Host {
             Notice::InForce(membership) => events.push(Event::Entered(membership)),
             Notice::Master(_)
             | Notice::Held(_)
+            | Notice::Pending { .. }
+            | Notice::ReadLease(_)
+            | Notice::Holders(_)
             | Notice::Clocks { .. }
             | Notice::SnapshotWanted
             | Notice::ReadLog { .. }

@@ -177,7 +177,7 @@ impl Nodes {
                 });
             }
             Input::Read(ticket) => {
-                node.with_replica(|replica, out| replica.handle_read(now, ticket, far, out));
+                node.with_replica(|replica, out| replica.handle_read(now, ticket, far, None, out));
             }
             Input::Leave => {
                 node.with_leader(now, |leader, out| leader.handle_leave(now, None, out));

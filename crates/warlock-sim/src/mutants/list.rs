@@ -49,6 +49,14 @@ const fn elected(name: &'static str, breaks: &'static str) -> Mutant {
     tested("election", name, breaks, "warlock-sim", &["--test", "it", "links::directed"])
 }
 
+const fn leased(origin: &'static str, name: &'static str, breaks: &'static str) -> Mutant {
+    tested(origin, name, breaks, "warlock-paxos", &["--lib", "read_lease"])
+}
+
+const fn told(origin: &'static str, name: &'static str, breaks: &'static str) -> Mutant {
+    tested(origin, name, breaks, "warlock-paxos", &["--test", "it", "transcripts::"])
+}
+
 const fn logins(name: &'static str, breaks: &'static str) -> Mutant {
     tested("A2", name, breaks, "warlock-node", &["--lib", "client::tests::logins::"])
 }
@@ -96,6 +104,18 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     simulated("acceptor", "DirectoryNotSynced", "a new segment's name is not made durable"),
     simulated("acceptor", "SyncTriedAgain", "a failed sync is retried"),
+    leased("R1", "HeldBeforePending", "a slot is reported as held before the host knows it"),
+    leased("R2", "ReadLeaseFromArrival", "a read lease is counted from the arrival of the grant"),
+    leased("R2", "ReadLeaseWithoutMargin", "a read lease ignores the error of the clocks"),
+    leased("R3", "UnnamedHolderGranted", "a holder that no quorum remembers gets a read lease"),
+    told("R3", "ReleaseForgetsHolders", "the release of the master's lease forgets the holders"),
+    told("R3", "PromiseRepeatedWithoutHolders", "a restarted acceptor repeats a promise at once"),
+    told("R4", "RevealedBeforeHeld", "the master applies a slot that a holder lacks"),
+    leased("R4", "FloorIgnored", "a read lease is used before its floor is held"),
+    told("R5", "InheritedLeasesIgnored", "a new master does not wait for earlier read leases"),
+    leased("R5", "LowerLeaseKept", "a holder answers a new master and keeps its read lease"),
+    leased("R6", "EarlierBootCounts", "one process of a holder stands for another"),
+    leased("R6", "ReturnedLeaseTaken", "a grant is taken after the read lease was given back"),
     simulated("leader", "QuorumIsHalf", "half of the voters are a quorum"),
     simulated("leader", "LowestBallotWins", "phase 1 takes the pvalue of the lowest ballot"),
     simulated("leader", "FirstPartIsWholePromise", "the first part counts as the whole promise"),

@@ -186,6 +186,7 @@ mod tests {
             log_time: None,
             informant: ballot.node,
             reconfiguration: None,
+            holders: alloc::collections::BTreeMap::new(),
         };
         let mut lead = Leadership::begin(cx, now, &adopted, &mut Vec::new());
         let (held, decided) = (Slot::new(12), applied);

@@ -42,8 +42,8 @@ impl Round {
 pub(super) struct MasterLease {
     rounds: VecDeque<Round>,
     end: Option<Instant>,
-    /// The newest round that a quorum has granted.
-    granted: Option<u64>,
+    /// The newest round that a quorum has granted, and until when.
+    granted: Option<(u64, Instant)>,
     /// The newest run that a quorum has heard.
     told: Option<Run>,
 }
@@ -51,7 +51,7 @@ pub(super) struct MasterLease {
 impl MasterLease {
     /// Records that round `number`, with a clock reading of `run`, is about to request the lease.
     pub(super) fn begin_round(&mut self, number: u64, sent: Instant, run: Option<Run>) {
-        let is_over = |round: &Round| Some(round.number) <= self.granted;
+        let is_over = |round: &Round| self.granted.is_some_and(|(it, _)| round.number <= it);
         while self.rounds.len() >= ROUNDS_REMEMBERED && self.rounds.front().is_some_and(is_over) {
             self.rounds.pop_front();
         }
@@ -85,7 +85,7 @@ impl MasterLease {
         let Some(end) = round.end(membership) else { return false };
         let told = round.run > self.told;
         self.told = self.told.max(round.run);
-        self.granted = self.granted.max(Some(number));
+        self.granted = self.granted.max(Some((number, end)));
         let longer = self.end.is_none_or(|known| known < end);
         if longer {
             self.end = Some(end);
@@ -111,6 +111,11 @@ impl MasterLease {
     /// When the lease ends; `None` before a quorum granted one round.
     pub(super) const fn end(&self) -> Option<Instant> {
         self.end
+    }
+
+    /// The newest round that a quorum has granted, and until when.
+    pub(super) const fn basis(&self) -> Option<(u64, Instant)> {
+        self.granted
     }
 
     /// Whether the lease is valid at `now`.

@@ -7,24 +7,33 @@
 //! | [`Replication`] | how much of the log each node holds (M3, M6) | [`proposing`] |
 //! | [`History`] | how far the log was decided a moment ago (M6) | [`change`] |
 //! | [`MasterLease`] | the grants of the lease (L1) | this module |
+//! | [`Lessee`] | the read lease of one node (R2 to R4) | [`read_leases`] |
+//! | [`Gate`] | the slots that wait for holders (R4, R5) | [`read_leases`] |
 //! | [`Reconfigurer`] | the membership change in flight (M1) | [`change`] |
 //! | [`Transfer`] | the leadership transfer in progress (L5, M5) | [`transfer`] |
 
 mod change;
+mod gate;
 mod history;
 mod lease;
+mod lessee;
 mod pace;
 mod proposing;
+mod punctuality;
 mod queue;
+mod read_leases;
 mod reconfigurer;
 mod replication;
 mod transfer;
 mod window;
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use self::gate::Gate;
 use self::history::History;
 use self::lease::MasterLease;
+use self::lessee::Lessee;
 use self::queue::ProposalQueue;
 use self::reconfigurer::Reconfigurer;
 use self::replication::Replication;
@@ -50,6 +59,10 @@ pub(crate) struct Leadership {
     replication: Replication,
     history: History,
     lease: MasterLease,
+    lessees: BTreeMap<NodeId, Lessee>,
+    gate: Gate,
+    /// The slot after the highest that is chosen.
+    chosen: Slot,
     reconfigurer: Reconfigurer,
     transfer: Option<Transfer>,
     /// Read index requests that arrived before this node could answer them.
@@ -87,6 +100,9 @@ impl Leadership {
             replication: Replication::default(),
             history: History::default(),
             lease: MasterLease::default(),
+            lessees: BTreeMap::new(),
+            gate: Gate::new(&adopted.holders),
+            chosen: from,
             reconfigurer: Reconfigurer::new(
                 ballot,
                 adopted.reconfiguration.clone(),
@@ -155,6 +171,7 @@ impl Leadership {
                 cx.send_heartbeats(now, Some(self), out);
             }
             self.publish_lease(cx, out);
+            self.renew_read_leases(cx, now, out);
             self.answer_deferred_reads(cx, now, out);
             // Proposals may have queued before a quorum knew the log clock.
             self.propose_queued(cx, now, out);
@@ -215,6 +232,7 @@ impl Leadership {
             self.propose_queued(cx, now, out);
         }
         self.reconfigurer.handle_timeout(cx, now, out);
+        self.open_gate(now, out);
         self.consider_change(cx, now, out);
         self.advance_transfer(cx, now, out)
     }
@@ -227,6 +245,7 @@ impl Leadership {
         self.window.pace.set_distance(cx.detector.distances.round_trips().longest());
         self.note_history(cx, now);
         self.consider_upgrade(cx, now);
+        self.review_holders(cx, now, out);
         if cx.clocks.needs_batch(now) {
             self.queue.request_batch();
         }
@@ -241,6 +260,7 @@ impl Leadership {
         // An unreachable node may have learned the whole log from other nodes.
         heartbeat.held.retain(|(node, _)| cx.detector.reaches(now, *node));
         heartbeat.lease = !self.is_leaving();
+        heartbeat.holders = self.name_holders(cx, now, heartbeat.round);
         if heartbeat.lease {
             self.lease.begin_round(heartbeat.round, now, heartbeat.log_time.map(LogTime::run));
         }
@@ -262,7 +282,7 @@ impl Leadership {
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         let transfer = self.transfer.map(|transfer| transfer.deadline);
         let others = [self.reconfigurer.next_timeout(), self.window.pace.next_timeout()];
-        transfer.into_iter().chain(others.into_iter().flatten()).min()
+        transfer.into_iter().chain(others.into_iter().flatten()).chain(self.gate_timeout()).min()
     }
 
     /// Whether this node holds the lease and is not leaving.

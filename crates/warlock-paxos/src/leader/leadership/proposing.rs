@@ -51,6 +51,7 @@ impl Leadership {
             "P3: {slot} is chosen but {ballot} never proposed it"
         );
         self.window.note_chosen(now, slot);
+        self.note_chosen(now, slot, out);
         self.complete_slots(cx, now, out)
     }
 
@@ -104,6 +105,8 @@ impl Leadership {
             self.publish_held(out);
             let is_peer = |node: &NodeId| *node != cx.node && cx.membership.is_member(*node);
             waiting.extend(cx.listeners.iter().copied().filter(is_peer));
+            // Reads on a holder wait for the slots that are pending there.
+            waiting.extend(self.holders(now));
             // Nodes with proposals to an earlier master wait for the barrier.
             if slots.end == self.barrier.position() {
                 waiting.extend(cx.membership.others(cx.node).iter());
@@ -203,8 +206,14 @@ impl Leadership {
         let slot = self.window.open(now, batch.as_bytes().len(), waiting);
         let decided = self.decision(cx).decided;
         assert!(decided <= slot, "L4: {slot} is proposed below the watermark {decided}");
+        let withheld = self.must_withhold(now).then(|| batch.clone());
         let pvalue = PValue { ballot: self.ballot, slot, batch };
-        let commander = Commander::new(pvalue, decided, cx.membership.clone(), cx.timing.lease());
+        let mut commander =
+            Commander::new(pvalue, decided, cx.membership.clone(), cx.timing.lease());
+        if let Some(batch) = withheld {
+            self.gate.withhold(slot, batch);
+            commander.withhold(self.holders(now).collect());
+        }
         out.push(Output::SpawnCommander(commander));
     }
 

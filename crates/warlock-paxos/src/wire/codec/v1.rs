@@ -1,6 +1,6 @@
 //! Message version 1, which release 0.1.0 speaks. Four messages lack their last fields: a
-//! heartbeat `is_upgrade_manual`, `priority` and `lengths`, an `Ack` `length`, a `P1a` `rest`, and
-//! a `P1b` `first` and `rest`. There is no `Note`.
+//! heartbeat those from `is_upgrade_manual` on, an `Ack` `length`, a `P1a` `rest`, and a `P1b`
+//! those from `first` on. There is no `Note`, and there are no read leases.
 
 use alloc::vec::Vec;
 
@@ -17,11 +17,12 @@ const ACK: [u8; 4] = 11_u32.to_le_bytes();
 /// The encoding of `false` and of `None`.
 const NOTHING: &[u8] = &[0];
 
-/// The encoding of a heartbeat's last fields.
-const PLAIN_HEARTBEAT: &[u8] = &[0; 6];
+/// The encoding of the last fields of a heartbeat that makes no use of them: `is_upgrade_manual`,
+/// `priority`, `lengths` and `holders`.
+const PLAIN_HEARTBEAT: &[u8] = &[0; 1 + 4 + 1 + 8];
 
-/// The encoding of `first` and `rest` in a promise that has one part.
-const ONE_PART: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0, 0];
+/// The encoding of `first`, `rest` and `holders` in a promise that has one part and no holders.
+const ONE_PART: &[u8] = &[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 const _: () = assert!(Slot::FIRST.position() == 1);
 
 pub(super) fn serialize(message: &Message, out: &mut Vec<u8>) {
@@ -30,8 +31,8 @@ pub(super) fn serialize(message: &Message, out: &mut Vec<u8>) {
         super::serialize(&Message::P1a(P1a { rest: None, ..*p1a }), out);
     } else if let Message::P1b(p1b) = message {
         super::serialize(&Message::P1b(whole_or_refusal(p1b)), out);
-    } else if let Message::Heartbeat(beat) = message {
-        super::serialize(&Message::Heartbeat(Heartbeat { lengths: None, ..beat.clone() }), out);
+    } else if let Message::Heartbeat(heartbeat) = message {
+        super::serialize(&Message::Heartbeat(plain(heartbeat)), out);
     } else if let Message::Ack(ack) = message {
         super::serialize(&Message::Ack(Ack { length: None, ..*ack }), out);
     } else {
@@ -46,13 +47,11 @@ pub(super) fn deserialize(body: &[u8]) -> Result<Message, DecodeError> {
         missing => super::deserialize(&[body, missing].concat())?,
     };
     // Surplus bytes at the end of the body would be read as these fields.
-    let has_surplus = matches!(
-        message,
-        Message::P1a(P1a { rest: Some(_), .. })
-            | Message::P1b(P1b { rest: Some(_), .. })
-            | Message::Heartbeat(Heartbeat { lengths: Some(_), .. })
-            | Message::Ack(Ack { length: Some(_), .. })
-    );
+    let mut again = Vec::new();
+    if !missing_fields(body).is_empty() {
+        serialize(&message, &mut again);
+    }
+    let has_surplus = !again.is_empty() && again != body;
     if has_surplus || !message.exists_in(1) { Err(DecodeError::Malformed) } else { Ok(message) }
 }
 
@@ -66,11 +65,18 @@ fn missing_fields(body: &[u8]) -> &'static [u8] {
     }
 }
 
-/// An old scout would take a part for the whole promise, so it gets a refusal instead.
+/// An old acceptor would not remember holders, so it is not asked to grant a round that has any.
+fn plain(heartbeat: &Heartbeat) -> Heartbeat {
+    let lease = heartbeat.lease && heartbeat.holders.is_empty();
+    Heartbeat { lease, lengths: None, holders: Vec::new(), ..heartbeat.clone() }
+}
+
+/// An old scout would take a part for the whole promise, and would not wait for holders, so it gets
+/// a refusal instead.
 fn whole_or_refusal(p1b: &P1b) -> P1b {
-    let whole = P1b { first: Slot::FIRST, rest: None, ..p1b.clone() };
-    match p1b.rest {
-        None => whole,
-        Some(_) => P1b { promised: Ballot::ZERO, pvalues: Vec::new(), ..whole },
+    let whole = P1b { first: Slot::FIRST, rest: None, holders: Vec::new(), ..p1b.clone() };
+    match p1b.rest.is_none() && p1b.holders.is_empty() {
+        true => whole,
+        false => P1b { promised: Ballot::ZERO, pvalues: Vec::new(), ..whole },
     }
 }

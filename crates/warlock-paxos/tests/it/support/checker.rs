@@ -6,6 +6,7 @@
 //! | ballots never fall, also across restarts | P2 |
 //! | at most one node serves local reads at a time | L1, L2 |
 //! | nobody that serves lacks an acknowledged write | L3, L4 |
+//! | under a read lease, whatever any node has applied is applied or pending | R7 |
 //! | a command is executed at most once, and never after its node said "not executed" | W1, Fate |
 //! | fates of one node's submissions come in the order of submitting | Fate |
 //! | one membership for each view, each a lawful successor of the one before | M1, M2, M3 |
@@ -26,6 +27,8 @@ pub(crate) struct Checker {
     acknowledged: u64,
     ballots: BTreeMap<NodeId, Ballot>,
     pub(crate) acknowledgements: usize,
+    /// How often a node under a read lease had a slot pending that another had applied.
+    pub(crate) pending_revealed: usize,
     views: BTreeMap<View, MembershipRecord>,
     directories: BTreeMap<NodeId, Incarnation>,
     gone: BTreeSet<NodeId>,

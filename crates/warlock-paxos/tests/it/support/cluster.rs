@@ -3,6 +3,7 @@
 
 mod changes;
 mod faults;
+mod holders;
 mod notices;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -39,6 +40,8 @@ pub(crate) struct Weather {
     pub(crate) client_every: u64,
     /// Whether the membership changes; then no record is damaged, because there may be one voter.
     pub(crate) changes: bool,
+    /// Whether nodes ask for read leases.
+    pub(crate) holders: bool,
 }
 
 impl Weather {
@@ -52,6 +55,7 @@ impl Weather {
             fault_every: random.between(100, 700) * MILLISECOND,
             client_every: random.between(4, 60) * MILLISECOND,
             changes: false,
+            holders: false,
         }
     }
 }
@@ -65,6 +69,7 @@ enum Event {
     Client,
     Fault,
     Change,
+    Wish,
 }
 
 /// A clock with its own origin, and a rate that is wrong by some thousandths.
@@ -104,6 +109,7 @@ struct Host {
     receiving: Vec<u8>,
     installing: Option<Slot>,
     serve: Option<Instant>,
+    holding: holders::Holding,
     submitted: VecDeque<u64>,
     reads: BTreeMap<u64, u64>,
     told: Ballot,
@@ -320,6 +326,7 @@ impl Cluster {
             Event::Client => self.client(),
             Event::Fault => self.fault(),
             Event::Change => self.change(),
+            Event::Wish => self.wish(),
         }
     }
 
@@ -411,7 +418,7 @@ impl Cluster {
         self.hosts[index].reads.insert(ticket, self.checker.acknowledged());
         self.with(index, |node, now, _| {
             let deadline = now.after(Span::from_nanos(patience));
-            node.with_replica(|replica, out| replica.handle_read(now, ticket, deadline, out));
+            node.with_replica(|replica, out| replica.handle_read(now, ticket, deadline, None, out));
         });
     }
 
@@ -439,6 +446,9 @@ impl Cluster {
         host.node = Some(Node::new(id, state, now));
         self.note(|| format!("{id} starts from {found}"));
         self.with(index, |_, _, _| {});
+        if self.weather.holders && self.random.chance(700) {
+            self.wish_local_reads(index, true);
+        }
     }
 
     /// Lets a node do something, acts on what it wants, and checks everything.
@@ -494,6 +504,7 @@ impl Host {
             receiving: Vec::new(),
             installing: None,
             serve: None,
+            holding: holders::Holding::default(),
             submitted: VecDeque::new(),
             reads: BTreeMap::new(),
             told: Ballot::ZERO,

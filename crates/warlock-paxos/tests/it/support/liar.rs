@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ack, Ballot, Batch, Decision, Declined, Fault, FeatureVersion,
-    HandOver, Heartbeat, InForce, Incarnation, Instant, Leader, LeaderState, Learn, Learned,
-    LeaseLengths, LogTime, Membership, MembershipRecord, Memory, Message, Node, NodeEffect, NodeId,
-    NodeState, Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose,
-    ReadIndex, ReadIndexed, Reconfiguration, Release, Remind, Reminded, Replica, ReplicaState,
-    Shortage, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span, Stamp, Standing, Timing, View,
-    decode, encode,
+    Acceptor, AcceptorState, Ack, Ballot, Batch, Claim, Decision, Declined, Fault, FeatureVersion,
+    HandOver, Heartbeat, Holder, Holding, InForce, Incarnation, Instant, Leader, LeaderState,
+    Learn, Learned, LeaseLengths, LogTime, Membership, MembershipRecord, Memory, Message, Named,
+    Node, NodeEffect, NodeId, NodeState, Notice, Origin, P1a, P1b, P2a, P2aView, P2b, P2bView,
+    PValue, Proposal, Propose, ReadIndex, ReadIndexed, ReadLease, Reconfiguration, Release, Remind,
+    Reminded, Replica, ReplicaState, Shortage, Slot, SlotRange, SnapshotChunk, SnapshotFetch, Span,
+    Stamp, Standing, Timing, View, decode, encode,
 };
 
 use super::random::Random;
@@ -22,6 +22,8 @@ struct Liar<'a> {
     random: &'a mut Random,
     /// The highest ballot that the victim has shown.
     heard: Ballot,
+    /// The number in the victim's last request for a read lease.
+    asked: u64,
 }
 
 impl Liar<'_> {
@@ -79,7 +81,34 @@ impl Liar<'_> {
                 wished: Span::from_nanos(self.number()),
                 in_force: Span::from_nanos(self.number()),
             }),
+            holders: (0..self.random.index(3))
+                .map(|_| Named { holder: self.holder(), is_leased: self.flag() })
+                .collect(),
         }
+    }
+
+    fn holder(&mut self) -> Holder {
+        Holder { node: self.node(), boot: self.boot() }
+    }
+
+    fn boot(&mut self) -> u64 {
+        if self.random.chance(800) { 1 } else { self.number() }
+    }
+
+    fn span(&mut self) -> Span {
+        Span::from_millis(self.number().saturating_mul(50))
+    }
+
+    fn lease_message(&mut self) -> Message {
+        let (ballot, boot) = (self.ballot(), self.boot());
+        let asked = if self.flag() { self.asked } else { self.number() };
+        if self.flag() {
+            let (span, floor) = (self.span(), self.slot());
+            return Message::ReadLease(ReadLease { ballot, boot, asked, span, floor });
+        }
+        let claims = [None, Some(Claim::Ask(self.random.bits())), Some(Claim::Return(asked))];
+        let claim = claims[self.random.index(3)];
+        Message::Holding(Holding { ballot, boot, held: self.slot(), claim })
     }
 
     fn batch(&mut self) -> Batch {
@@ -142,7 +171,7 @@ impl Liar<'_> {
     }
 
     fn message(&mut self) -> Message {
-        let kind = self.random.index(21);
+        let kind = self.random.index(24);
         match kind {
             0 => Message::P1a(P1a {
                 ballot: self.ballot(),
@@ -163,6 +192,7 @@ impl Liar<'_> {
                     .then(|| Reconfiguration { ballot: self.ballot(), record: self.record() }),
                 first: self.slot(),
                 rest: self.flag().then(|| self.slot()),
+                holders: self.flag().then(|| (self.holder(), self.span())).into_iter().collect(),
             }),
             3 => Message::P2a(P2a {
                 ballot: self.ballot(),
@@ -190,6 +220,7 @@ impl Liar<'_> {
                 previous: self.flag().then(|| self.number()),
                 commands: Bytes::from_static(b"y"),
             }),
+            21.. => self.lease_message(),
             _ => self.other_message(kind),
         }
     }
@@ -256,6 +287,7 @@ struct Victim {
     node: Node,
     now: Instant,
     heard: Ballot,
+    asked: u64,
     rounds: Vec<u64>,
 }
 
@@ -297,7 +329,7 @@ impl Victim {
             replica: Replica::new(node(1), timing, replica),
         };
         let node = Node::new(node(1), state, now);
-        Self { node, now, heard: Ballot::ZERO, rounds: Vec::new() }
+        Self { node, now, heard: Ballot::ZERO, asked: 0, rounds: Vec::new() }
     }
 
     /// Hears what the codec lets through.
@@ -333,6 +365,9 @@ impl Victim {
         if let Message::Heartbeat(heartbeat) = message {
             self.heard = heartbeat.ballot.max(self.heard);
             self.rounds.push(heartbeat.round);
+        }
+        if let Message::Holding(Holding { claim: Some(Claim::Ask(asked)), .. }) = message {
+            self.asked = *asked;
         }
         if let Message::P1a(p1a) = message {
             self.heard = p1a.ballot;
@@ -387,7 +422,7 @@ pub(crate) fn live(random: &mut Random, steps: u64) -> bool {
         if random.chance(300) {
             victim.answer(from);
         } else {
-            let message = Liar { random, heard: victim.heard }.message();
+            let message = Liar { random, heard: victim.heard, asked: victim.asked }.message();
             victim.hear(from, &message);
         }
         if random.chance(100) {
@@ -396,6 +431,10 @@ pub(crate) fn live(random: &mut Random, steps: u64) -> bool {
                 let commands = Bytes::from_static(b"z");
                 replica.handle_submit(victim.now, ticket, commands, deadline, out);
             });
+        }
+        if random.chance(30) {
+            let is_wanted = random.chance(800);
+            victim.node.with_replica(|replica, out| replica.handle_local_reads(is_wanted, out));
         }
         victim.settle();
         victim.now = victim.now.after(Span::from_millis(random.below(40)));

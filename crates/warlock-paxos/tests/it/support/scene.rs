@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 
 use bytes::Bytes;
 use warlock_paxos::{
-    Acceptor, Ballot, Batch, Change, ChangeRequest, Event, HandOver, Heartbeat, Instant, Leader,
-    Learned, LogTime, Membership, Message, Node, NodeEffect, NodeId, NodeState, Notice, Replica,
-    Slot, SnapshotChunk, Span, Timing, View, decode, encode, invariants,
+    Acceptor, Ballot, Batch, Change, ChangeRequest, Claim, Event, HandOver, Heartbeat, Holding,
+    Instant, Leader, Learned, LogTime, Membership, Message, Node, NodeEffect, NodeId, NodeState,
+    Notice, Replica, Slot, SnapshotChunk, Span, Timing, View, decode, encode, invariants,
 };
 
 use super::disk::{Disk, Image};
@@ -168,7 +168,14 @@ impl Scene {
         self.names.insert(ticket, format!("read {ticket}"));
         self.with(id, |node, now, _| {
             let deadline = now.after(patience.unwrap_or(PATIENCE));
-            node.with_replica(|replica, out| replica.handle_read(now, ticket, deadline, out));
+            node.with_replica(|replica, out| replica.handle_read(now, ticket, deadline, None, out));
+        });
+    }
+
+    /// Tells a node whether it is to hold a read lease.
+    pub(crate) fn wish_local_reads(&mut self, id: NodeId, is_wanted: bool) {
+        self.with(id, |node, _, _| {
+            node.with_replica(|replica, out| replica.handle_local_reads(is_wanted, out));
         });
     }
 
@@ -297,7 +304,13 @@ impl Scene {
         {
             self.filled.insert((p2a.ballot, p2a.slot));
         }
-        let beat = matches!(message, Message::Heartbeat(_) | Message::Ack(_));
+        let beat = matches!(
+            message,
+            Message::Heartbeat(_)
+                | Message::Ack(_)
+                | Message::Holding(Holding { claim: Some(Claim::Ask(_)), .. })
+                | Message::ReadLease(_)
+        );
         let filled = |ballot, slot| self.filled.contains(&(ballot, slot));
         let no_op = matches!(message, Message::P2a(m) if filled(m.ballot, m.slot))
             || matches!(message, Message::P2b(m) if filled(m.asked, m.slot));
@@ -356,6 +369,8 @@ impl Scene {
             };
             let serves = node.leader.serves_until().is_some_and(|end| now < end);
             let serves = if serves { ", serves" } else { "" };
+            let is_holder = node.replica.read_lease_end().is_some_and(|end| now < end);
+            let serves = if is_holder { ", holds a read lease" } else { serves };
             let mut unknown = String::new();
             if node.acceptor.has_lost_state() {
                 unknown.push_str(", lost promises");
@@ -476,12 +491,20 @@ impl Scene {
             | Notice::RoundTrips(_)
             | Notice::Clocks { .. }
             | Notice::Log(Event::ClockStarted { .. }) => {}
+            Notice::Pending { ref batch, .. } if !batch.proposals().is_empty() => {
+                self.say(&format!("{id} {notice}"));
+            }
+            Notice::Pending { .. } | Notice::ReadLease(_) | Notice::Holders(_)
+                if !self.heartbeats => {}
             Notice::SnapshotWanted => {
                 self.say(&format!("{id} {notice}"));
                 self.snapshot(id);
             }
             Notice::ChangeAnswered { verdict, .. } => self.say(&format!("{id} answers: {verdict}")),
             Notice::Master(_)
+            | Notice::Pending { .. }
+            | Notice::ReadLease(_)
+            | Notice::Holders(_)
             | Notice::Diverged { .. }
             | Notice::Confirmed(_)
             | Notice::Timing(_)

@@ -70,6 +70,7 @@ impl Cluster {
         host.disk.crash(usize::try_from(kept).expect("short"));
         host.syncing = false;
         host.serve = None;
+        host.holding = super::holders::Holding::default();
         host.submitted.clear();
         host.reads.clear();
         host.leaving = false;

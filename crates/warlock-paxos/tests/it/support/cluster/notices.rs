@@ -55,6 +55,10 @@ impl Cluster {
                 }
             }
             Notice::Serve(end) => self.hosts[index].serve = end,
+            Notice::Pending { slot, batch } => {
+                self.hosts[index].holding.pending.push((slot, batch))
+            }
+            Notice::ReadLease(end) => self.hosts[index].holding.end = end,
             Notice::Held(held) => self.check_held(&held),
             Notice::ReadLog { to, from, .. } => self.with(index, |node, _, _| {
                 node.with_replica(|replica, out| {
@@ -84,6 +88,7 @@ impl Cluster {
             Notice::Retired => self.hosts[index].retired = true,
             Notice::Log(warlock_paxos::Event::Changing(next)) => self.check_newcomers(index, &next),
             Notice::Master(_)
+            | Notice::Holders(_)
             | Notice::Confirmed(_)
             | Notice::RoundTrips(_)
             | Notice::Timing(_)
@@ -168,6 +173,7 @@ impl Cluster {
                 panic!("{}: {violation}", host.id);
             }
         }
+        self.check_holders();
         let serving: Vec<&Host> = self.hosts.iter().filter(|host| host.serves(self.time)).collect();
         let names: Vec<String> = serving.iter().map(|host| host.id.to_string()).collect();
         assert!(serving.len() <= 1, "L1: {names:?} serve local reads at the same time");
