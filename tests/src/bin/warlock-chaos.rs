@@ -15,7 +15,7 @@ use warlock_tests::{Programs, use_programs};
 const USAGE: &str = "\
 usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--clients N]
                      [--rate OPS] [--only KIND,...] [--set KEY=VALUE]... [--programs DIR]
-                     [--old-programs DIR] [--folder DIR]
+                     [--old-programs DIR] [--folder DIR] [--local-reads]
 
   --minutes M, --seconds S   how long faults are let happen (default: 1 minute)
   --seed N                   from which faults and load are drawn (default: 1)
@@ -23,6 +23,7 @@ usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--c
   --clients N                clients (default: 16)
   --rate OPS                 most operations of all clients in a second (default: 8000)
   --only KIND,...            kinds of fault that may happen (default: all)
+  --local-reads              give nodes read leases, read on each, and aim faults at holders
   --set KEY=VALUE            a setting of every node, with the value in TOML
   --programs DIR             where warlockd and warlock-admin are (default: beside this program)
   --old-programs DIR         mix versions: node 1 runs the release in DIR, node 2 the programs
@@ -72,6 +73,10 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let mut options = Options::new(1, PathBuf::new());
     let mut programs = beside.clone();
     while let Some(word) = words.next() {
+        if word == "--local-reads" {
+            options.local_reads = true;
+            continue;
+        }
         let value = words.next().ok_or_else(|| format!("{word} has no value"))?;
         let number = || value.parse::<u64>().map_err(|_| format!("{word} {value}: no number"));
         match word.as_str() {
@@ -106,6 +111,9 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             "--folder" => options.folder = value.into(),
             _ => return Err(format!("there is no option {word}")),
         }
+    }
+    if options.local_reads && options.old_programs.is_some() {
+        return Err("--local-reads needs feature version 2: leave out --old-programs".to_owned());
     }
     if options.folder.as_os_str().is_empty() {
         let name = format!("seed-{}-nodes-{}", options.seed, options.nodes);

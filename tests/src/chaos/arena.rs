@@ -324,6 +324,7 @@ impl Arena {
         let wanted = match target {
             Target::Node(id) => id,
             Target::Master => self.master().unwrap_or(1),
+            Target::Holder(id) => self.holder(id).unwrap_or(id),
         };
         let free = |id: &u16| !self.busy.contains(id);
         let after = (1..=self.count()).filter(|id| *id > wanted);
@@ -332,8 +333,16 @@ impl Arena {
 
     /// The master, as the first free node that knows one says.
     fn master(&self) -> Option<u16> {
-        let free = self.nodes().iter().filter(|node| !self.busy.contains(&node.id));
-        let name = free.filter_map(|node| node.known_master().ok()).next()?;
+        self.place_of(self.free_nodes().find_map(|node| node.known_master().ok())?)
+    }
+
+    /// The nodes that no fault has.
+    pub(super) fn free_nodes(&self) -> impl Iterator<Item = &Node> {
+        self.nodes().iter().filter(|node| !self.busy.contains(&node.id))
+    }
+
+    /// The place of the node that the cluster calls `name`.
+    pub(super) fn place_of(&self, name: u16) -> Option<u16> {
         (1..).zip(&self.names).find(|(_, known)| **known == name).map(|(place, _)| place)
     }
 

@@ -72,6 +72,9 @@ impl<'a> Conductor<'a> {
 
     /// One episode from its first fault to the recovery from the last.
     fn perform(&mut self, episode: Episode) -> Result<(), String> {
+        if episode.is_for_holder() {
+            self.arena.await_holder()?;
+        }
         self.meter.disturb();
         let began = Instant::now();
         let mut pending = episode.faults;

@@ -13,6 +13,8 @@ pub(super) enum Target {
     Master,
     /// The node with this number.
     Node(u16),
+    /// A follower with a read lease, if possible the one with this number.
+    Holder(u16),
 }
 
 /// How the links between nodes are broken.
@@ -241,6 +243,11 @@ impl Kind {
     /// Draws a fault of this kind for a cluster of `nodes`.
     pub(super) fn draw(self, random: &mut Random, nodes: u16) -> Fault {
         let target = draw_target(random, nodes);
+        self.draw_for(target, random, nodes)
+    }
+
+    /// The same for a certain target, if the kind has one.
+    pub(super) fn draw_for(self, target: Target, random: &mut Random, nodes: u16) -> Fault {
         let mut order: Vec<u16> = (1..=nodes).collect();
         random.shuffle(&mut order);
         match self {
@@ -366,6 +373,7 @@ impl fmt::Display for Target {
         match self {
             Self::Master => f.write_str("master"),
             Self::Node(id) => write!(f, "n{id}"),
+            Self::Holder(_) => f.write_str("holder"),
         }
     }
 }

@@ -58,11 +58,12 @@ fn read_me(options: &Options, what: &str, figures: &Figures) -> String {
     let minutes = options.duration.as_secs().div_ceil(60);
     let old = options.old_programs.as_ref().and_then(|old| old.warlockd.parent());
     let old = old.map(|old| format!(" --old-programs {}", old.display())).unwrap_or_default();
+    let local_reads = if options.local_reads { " --local-reads" } else { "" };
     let _ = write!(
         text,
         "{what}\n\n{figures}\n\n\
          Same faults again: scripts/chaos.sh --minutes {minutes} --seed {seed} --nodes {nodes}\
-         {old}\n\n\
+         {old}{local_reads}\n\n\
          story.txt                  what was done to the cluster, in seconds since the start\n\
          histories/*.jsonl          one operation a line, times in nanoseconds since the start;\n\
          \x20                          e.g.: grep -h 'KEY\\b' histories/*.jsonl\n\

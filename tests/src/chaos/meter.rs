@@ -83,6 +83,8 @@ pub(super) struct Meter {
     first_write_ns: AtomicU64,
     /// Operations whose history was judged and found good.
     pub(super) checked: AtomicU64,
+    /// Reads that nodes answered under a read lease, as far as they were asked for their counts.
+    pub(super) local_reads: AtomicU64,
     /// Longest time from the last fault to the first acknowledged write, in milliseconds.
     pub(super) recovery_ms_max: AtomicU64,
     /// What those got who wait and listen, once it was judged and found good.
@@ -108,6 +110,7 @@ impl Meter {
             healed_ns: AtomicU64::new(u64::MAX),
             first_write_ns: AtomicU64::new(0),
             checked: AtomicU64::new(0),
+            local_reads: AtomicU64::new(0),
             recovery_ms_max: AtomicU64::new(0),
             audience: OnceLock::new(),
             anomaly: Mutex::default(),

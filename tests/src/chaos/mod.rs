@@ -19,6 +19,7 @@ mod checks;
 mod conductor;
 mod fault;
 mod folder;
+mod holders;
 mod judge;
 mod keys;
 mod links;
@@ -46,6 +47,7 @@ use warlock_sim::actors::Phase;
 use crate::{Audience, Programs};
 use arena::Arena;
 use conductor::{Conductor, Interrupt};
+use holders::Placer;
 use judge::Judge;
 use keys::Keys;
 use meter::Meter;
@@ -77,6 +79,8 @@ pub struct Options {
     pub rate: u64,
     /// Kinds of fault that may happen.
     pub kinds: Vec<Kind>,
+    /// Nodes hold read leases, each has a client that only reads, and faults are aimed at holders.
+    pub local_reads: bool,
     /// Settings of every node beside those that chaos needs, each a key and a value in TOML.
     pub settings: Vec<(String, String)>,
     /// The programs of an earlier release, for a cluster of mixed versions.
@@ -96,6 +100,7 @@ impl Options {
             clients: 16,
             rate: 8000,
             kinds: Kind::ALL.to_vec(),
+            local_reads: false,
             settings: Vec::new(),
             old_programs: None,
             folder,
@@ -163,7 +168,7 @@ pub fn run(options: &Options, interrupted: &AtomicBool) -> Verdict {
         folder::keep(options, &what, &meter, &evidence, &audience, &mut arena);
         return Verdict::Broken(what, figures);
     }
-    figures.verdict()
+    figures.verdict(options.local_reads)
 }
 
 /// Everything between the start of the cluster and the verdict.
@@ -181,7 +186,8 @@ fn perform(
     let judge = Judge::new(nodes, Arc::clone(meter), Arc::clone(&keys));
     let judging = thread::spawn(|| judge.run());
     let end = Instant::now() + options.duration;
-    let plan = Plan::new(options.seed, options.nodes, &options.kinds);
+    let plan =
+        Plan::new(options.seed, options.nodes, &options.kinds).with_holders(options.local_reads);
     let outcome = panic::catch_unwind(AssertUnwindSafe(|| {
         Conductor::new(arena, meter, audience, interrupted).run(plan, end)
     }));
@@ -225,7 +231,18 @@ impl Load {
             let worker = Worker::new(caller, Arc::clone(keys), options.seed, rate.max(1));
             thread::spawn(|| worker.run())
         };
-        Self((0..options.clients).map(start).collect())
+        let mut threads: Vec<JoinHandle<()>> = (0..options.clients).map(start).collect();
+        if options.local_reads {
+            let placer = Placer::new(nodes, options.seed, Arc::clone(meter));
+            threads.push(thread::spawn(|| placer.run()));
+            // Numbers in a row begin with different nodes.
+            for number in (options.clients..).take(nodes.len()) {
+                let caller = Caller::new(number, nodes.to_vec(), Arc::clone(meter)).staying();
+                let reader = Worker::new(caller, Arc::clone(keys), options.seed, rate.max(1));
+                threads.push(thread::spawn(|| reader.run()));
+            }
+        }
+        Self(threads)
     }
 
     fn join(self, meter: &Meter) {

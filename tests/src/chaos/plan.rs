@@ -8,7 +8,7 @@
 
 use std::fmt;
 
-use super::fault::{Class, Fault, Kind};
+use super::fault::{Class, Fault, Kind, Target};
 use super::random::Random;
 
 /// Shortest fault: a tenth of a lease.
@@ -21,6 +21,21 @@ const FAULT_MS_MAX: u64 = 5000;
 const FAULTS_MAX: usize = 3;
 /// In so many of a hundred cases another fault joins in.
 const OVERLAP_PERCENT: u64 = 45;
+/// In so many of a hundred cases an episode is meant for a holder, in a run with read leases.
+const AIMED_PERCENT: u64 = 40;
+/// What keeps a holder from hearing of a write, or from saying so.
+const FOR_HOLDERS: [Kind; 8] = [
+    Kind::Island,
+    Kind::Deaf,
+    Kind::Mute,
+    Kind::Pause,
+    Kind::DiskStall,
+    Kind::Kill,
+    Kind::Stop,
+    Kind::PowerCut,
+];
+/// What gives the cluster another master before the lease of the last one is over.
+const FOR_MASTERS: [Kind; 3] = [Kind::Transfer, Kind::Kill, Kind::Stop];
 
 /// A fault, when it begins and how long it lasts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +60,13 @@ pub(super) struct Episode {
     pub(super) settle: bool,
 }
 
+impl Episode {
+    /// Whether it begins with a fault for the holder of a read lease.
+    pub(super) fn is_for_holder(&self) -> bool {
+        matches!(self.faults[0].fault.target(), Some(Target::Holder(_)))
+    }
+}
+
 /// The plan of a run.
 #[derive(Clone, Debug)]
 pub(super) struct Plan {
@@ -52,6 +74,7 @@ pub(super) struct Plan {
     nodes: u16,
     kinds: Vec<Kind>,
     deck: Vec<Kind>,
+    has_holders: bool,
 }
 
 impl Plan {
@@ -61,7 +84,29 @@ impl Plan {
         // Rings of three are whole.
         kinds.retain(|kind| nodes > 3 || *kind != Kind::Ring);
         assert!(!kinds.is_empty(), "a plan has faults");
-        Self { random: Random::new(seed, 0), nodes, kinds, deck: Vec::new() }
+        Self { random: Random::new(seed, 0), nodes, kinds, deck: Vec::new(), has_holders: false }
+    }
+
+    /// The same, with episodes for holders of read leases if there are any.
+    pub(super) fn with_holders(self, has_holders: bool) -> Self {
+        Self { has_holders, ..self }
+    }
+
+    /// A fault for a holder, and mostly one for the master while the read lease still runs.
+    fn aim(&mut self) -> Option<Vec<Timed>> {
+        let first = self.among(|kind| FOR_HOLDERS.contains(&kind))?;
+        // An operator asks every node before a transfer, so all of them must answer.
+        let fits = |kind| kind != Kind::Transfer || first.class() == Class::Links;
+        let second = self.among(|kind| FOR_MASTERS.contains(&kind) && fits(kind));
+        let (random, nodes) = (&mut self.random, self.nodes);
+        let holder = Target::Holder(u16::try_from(random.within(1, nodes.into())).ok()?);
+        let second = second.filter(|_| random.percent(70)).map(|kind| (kind, Target::Master));
+        let faults = [(first, holder)].into_iter().chain(second).map(|(kind, target)| Timed {
+            at_ms: 0,
+            for_ms: random.within(FAULT_MS_MIN, FAULT_MS_MAX / 3),
+            fault: kind.draw_for(target, random, nodes),
+        });
+        Some(faults.collect())
     }
 
     /// Deals a kind; all others come before it comes again.
@@ -75,8 +120,13 @@ impl Plan {
 
     /// Another kind that may overlap with these.
     fn companion(&mut self, present: &[Kind]) -> Option<Kind> {
+        self.among(|kind| can_join(kind, present))
+    }
+
+    /// Any kind of this plan that `fits`.
+    fn among(&mut self, fits: impl Fn(Kind) -> bool) -> Option<Kind> {
         let mut others = self.kinds.clone();
-        others.retain(|kind| can_join(*kind, present));
+        others.retain(|kind| fits(*kind));
         if others.is_empty() { None } else { Some(others[self.random.index(others.len())]) }
     }
 }
@@ -102,6 +152,12 @@ impl Iterator for Plan {
 
     fn next(&mut self) -> Option<Episode> {
         let quiet_ms = self.random.within(1000, 3000);
+        if self.has_holders
+            && self.random.percent(AIMED_PERCENT)
+            && let Some(faults) = self.aim()
+        {
+            return Some(Episode { quiet_ms, faults, settle: true });
+        }
         let mut kinds = vec![self.deal()];
         while kinds.len() < FAULTS_MAX && self.random.percent(OVERLAP_PERCENT) {
             let Some(kind) = self.companion(&kinds) else { break };
@@ -142,6 +198,20 @@ mod tests {
         let take = |seed| Plan::new(seed, 3, &Kind::ALL).take(50).collect::<Vec<_>>();
         assert_eq!(take(1), take(1));
         assert_ne!(take(1), take(2));
+    }
+
+    #[test]
+    fn only_a_plan_with_holders_aims_at_them_and_only_with_its_own_kinds() {
+        let aimed = |has_holders, kinds: &[Kind]| -> Vec<Vec<Kind>> {
+            let episodes = Plan::new(3, 3, kinds).with_holders(has_holders).take(200);
+            let aimed = episodes.filter(super::Episode::is_for_holder);
+            aimed.map(|it| it.faults.iter().map(|timed| timed.fault.kind()).collect()).collect()
+        };
+        assert!(aimed(false, &Kind::ALL).is_empty());
+        assert!(aimed(true, &[Kind::Loss]).is_empty());
+        let found = BTreeSet::from_iter(aimed(true, &[Kind::Deaf, Kind::Pause, Kind::Transfer]));
+        let expected = [vec![Kind::Pause], vec![Kind::Deaf], vec![Kind::Deaf, Kind::Transfer]];
+        assert_eq!(found, BTreeSet::from(expected));
     }
 
     #[test]

@@ -35,6 +35,8 @@ pub struct Figures {
     pub undisturbed: Counts,
     /// Operations whose histories were judged and found good.
     pub checked: u64,
+    /// Reads that nodes answered under a read lease, at least.
+    pub local_reads: u64,
     /// What those got who wait and listen, if that was judged and found good.
     pub audience: Option<Tally>,
     /// Longest time from the last fault of an episode to the first acknowledged write, in
@@ -111,6 +113,7 @@ impl Figures {
             all,
             undisturbed,
             checked: meter.checked.load(Ordering::Relaxed),
+            local_reads: meter.local_reads.load(Ordering::Relaxed),
             audience: meter.audience.get().copied(),
             recovery_ms_max: meter.recovery_ms_max.load(Ordering::Relaxed),
             faults: meter.faults(),
@@ -118,10 +121,11 @@ impl Figures {
     }
 
     /// What they say of a run in which nothing else was found.
-    pub(super) fn verdict(self) -> Verdict {
+    pub(super) fn verdict(self, has_holders: bool) -> Verdict {
         let counts =
             self.audience.map(|it| [it.popped, it.delivered, it.messages, it.invalidations]);
-        let was_idle = counts.is_none_or(|counts| counts.contains(&0));
+        let was_idle = counts.is_none_or(|counts| counts.contains(&0))
+            || (has_holders && self.local_reads == 0);
         if self.faults.is_empty() || self.undisturbed.ok == 0 || self.checked == 0 || was_idle {
             return Verdict::NotRun(format!("nothing was tried:\n{self}"));
         }
@@ -150,6 +154,9 @@ impl fmt::Display for Figures {
         writeln!(f, "in all: {}", row(self.all))?;
         writeln!(f, "outside disturbed times: {}", row(self.undisturbed))?;
         writeln!(f, "checked: {}", self.checked)?;
+        if self.local_reads > 0 {
+            writeln!(f, "answered under read leases: {}", self.local_reads)?;
+        }
         if let Some(tally) = self.audience {
             writeln!(f, "waiting and listening: {tally}")?;
         }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use warlock_resp::Value;
 use warlock_sim::forms::ELEMENT_LENGTH;
 
-use super::keys::Keys;
+use super::keys::{Keys, look_at};
 use super::meter::Meter;
 use super::random::Random;
 use super::record::{Ask, Record};
@@ -16,6 +16,8 @@ use crate::client::{Client, Fate};
 
 /// Most commands in one pipeline.
 const DEPTH_MAX: u64 = 24;
+/// The same for a client that stays with one node.
+const READS_MAX: u64 = 4;
 /// A client gives a node this long, which is longer than the node gives itself.
 const PATIENCE: Duration = Duration::from_millis(2500);
 /// Pause after a refusal, so that clients do not take the processor from an election.
@@ -29,6 +31,8 @@ pub(super) struct Caller {
     number: u32,
     nodes: Vec<SocketAddr>,
     position: usize,
+    /// It never goes to another node.
+    stays: bool,
     client: Option<Client>,
     meter: Arc<Meter>,
 }
@@ -48,7 +52,13 @@ impl Caller {
     /// Client `number`, which begins with the node that comes at that position.
     pub(super) fn new(number: u32, nodes: Vec<SocketAddr>, meter: Arc<Meter>) -> Self {
         let position = usize::try_from(number).expect("few clients");
-        Self { number, nodes, position, client: None, meter }
+        Self { number, nodes, position, stays: false, client: None, meter }
+    }
+
+    /// The same client, which stays with its first node. As a worker it only reads: no write holds
+    /// it up, so it goes on asking a holder that is cut off.
+    pub(super) fn staying(self) -> Self {
+        Self { stays: true, ..self }
     }
 
     /// Asks for all of this in one pipeline, each of a key with its name. Nothing if no node
@@ -84,7 +94,7 @@ impl Caller {
     /// Goes on with another node.
     pub(super) fn leave(&mut self) {
         self.client = None;
-        self.position += 1;
+        self.position += usize::from(!self.stays);
     }
 
     /// Connects if there is no connection, and makes sure that the node answers at all, so that
@@ -132,13 +142,14 @@ impl Worker {
     /// One pipeline; how many operations it had.
     fn step(&mut self) -> u64 {
         let generation = self.keys.current();
-        let depth = self.random.within(1, DEPTH_MAX);
+        let only_reads = self.caller.stays;
+        let depth = self.random.within(1, if only_reads { READS_MAX } else { DEPTH_MAX });
         let asks = (0..depth).map(|_| {
             self.written += 1;
             let value = format!("v{:03}.{:07}", self.caller.number, self.written);
             assert!(value.len() == ELEMENT_LENGTH, "{value} is as long as all others");
             let (key, ask) = generation.draw(&mut self.random, value);
-            (key, generation.name(key), ask)
+            (key, generation.name(key), if only_reads { look_at(key) } else { ask })
         });
         if let Some(records) = self.caller.ask(asks.collect()) {
             generation.note(records);
