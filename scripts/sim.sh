@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs seeds of the simulator on all cores, optimised and with every assertion on.
 #   scripts/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice] [--json]
+#                  [--read-leases]
 #   scripts/sim.sh replay SEED [--lines K] [--nodes N]
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."

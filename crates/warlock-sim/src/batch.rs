@@ -55,6 +55,7 @@ pub(crate) fn run(args: &RunArgs) -> ExitCode {
             nodes: args.nodes,
             changes: args.changes,
             backends: args.backends,
+            read_leases: args.read_leases,
             ..Options::default()
         },
         began: Instant::now(),

@@ -14,6 +14,9 @@
 //! | [`Declines`] | a leader proposes nothing that it declined | Fate |
 //! | [`LeaseExclusion`] | at most one node may serve at a time | L1, L2, L3, L5 |
 //! | [`lease_cover`] | a quorum refuses others for as long as a master may serve | L1, L2 |
+//! | [`ReadLeases`] | nothing is revealed that a holder lacks | R1, R2, R4 to R6 |
+//! | [`read_lease_cover`] | a quorum remembers a holder while it may read | R3 |
+//! | [`write_waits_once`] | a dead holder delays writes by one lease | R8 |
 //! | [`Digests`] | equal slots, equal states | P5 |
 //! | [`AcknowledgedSlots`] | readers and survivors hold every acknowledged write | L3, L4, P1 |
 //! | [`SingleApplication`] | a proposal is executed at most once, a refused one never | W1 |

@@ -48,6 +48,9 @@ struct RunArgs {
     /// Give each start of a node any back end, and not always `memory`.
     #[arg(long)]
     backends: bool,
+    /// Give nodes read leases in every run, and not in about a third.
+    #[arg(long)]
+    read_leases: bool,
     /// Threads, each with seeds of its own.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     threads: u16,
@@ -79,6 +82,9 @@ struct ReplayArgs {
     /// If that was given to `run`.
     #[arg(long)]
     backends: bool,
+    /// If that was given to `run`.
+    #[arg(long)]
+    read_leases: bool,
 }
 
 /// What `model` takes.
@@ -110,6 +116,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
         nodes: args.nodes,
         changes: args.changes,
         backends: args.backends,
+        read_leases: args.read_leases,
         trace_lines: args.lines,
     };
     let outcome = run_seed(args.seed, &options);

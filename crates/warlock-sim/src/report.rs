@@ -51,5 +51,6 @@ pub fn command(seed: u64, options: &Options) -> String {
     let nodes = options.nodes.map_or_else(String::new, |nodes| format!(" --nodes {nodes}"));
     let changes = options.changes.map_or_else(String::new, |it| format!(" --changes {it}"));
     let backends = if options.backends { " --backends" } else { "" };
-    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}")
+    let read_leases = if options.read_leases { " --read-leases" } else { "" };
+    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}")
 }

@@ -15,6 +15,8 @@ pub struct Options {
     pub changes: Option<bool>,
     /// Each start of a node draws a back end; else all have `memory`.
     pub backends: bool,
+    /// Operators give nodes read leases; else that is drawn.
+    pub read_leases: bool,
     /// How many of the newest lines of the column log to keep; 0 keeps none, which is much faster
     /// and changes nothing else.
     pub trace_lines: usize,

@@ -32,7 +32,8 @@ use warlock_wal::FaultyDisk;
 
 use crate::check::{
     Accepts, AcknowledgedSlots, Agreement, Ballots, Dates, Declines, Digests, Held, Immutability,
-    LeaseExclusion, LowerViews, Readers, SingleApplication, Views, Violation, Watermarks,
+    LeaseExclusion, LowerViews, ReadLeases, Readers, SingleApplication, Views, Violation,
+    Watermarks,
 };
 use crate::history::History;
 use crate::random::Random;
@@ -104,6 +105,7 @@ struct Checks {
     held: Held,
     acknowledged: AcknowledgedSlots,
     exclusion: LeaseExclusion,
+    read_leases: ReadLeases,
     digests: Digests,
     dates: Dates,
     settled: u64,
@@ -125,6 +127,7 @@ impl Checks {
             single: SingleApplication::default(),
             acknowledged: AcknowledgedSlots::default(),
             exclusion: LeaseExclusion::default(),
+            read_leases: ReadLeases::default(),
             digests: Digests::default(),
             dates: Dates::default(),
             settled: 0,
@@ -188,6 +191,7 @@ impl World {
         self.seat_actors();
         self.fault_later();
         self.operate_later();
+        self.place_later();
     }
 
     /// How fast a clock runs at first. Where clocks may be wrong, many are as wrong as they may be:
@@ -318,6 +322,8 @@ impl World {
             Event::NodeClosed { client, connection } => self.node_closed(client, connection),
             Event::Fault => self.fault(),
             Event::Operate => self.operate(),
+            Event::Place => self.place(),
+            Event::Aim { master, holder } => self.aim(master, holder),
             Event::SecondCopy { node } => self.second_copy_speaks(node),
             Event::Mend(mend) => self.mend(mend),
         }
@@ -349,6 +355,8 @@ impl World {
             | Event::ClientClosed { .. }
             | Event::Fault
             | Event::Operate
+            | Event::Place
+            | Event::Aim { .. }
             | Event::SecondCopy { .. }
             | Event::Mend(_) => None,
         }

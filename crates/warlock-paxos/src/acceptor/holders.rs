@@ -7,7 +7,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::base::limits::HOLDERS_MAX;
-use crate::base::{Instant, Span, Timing};
+use crate::base::{Instant, NodeId, Span, Timing};
 use crate::wire::{Holder, Named};
 
 /// The holders that granted heartbeats have named, and until when each may have a lease.
@@ -32,6 +32,11 @@ impl NamedHolders {
         assert!(self.0.len() <= HOLDERS_MAX, "R3: a promise could not name all holders");
     }
 
+    /// Until when any process of `node` is remembered.
+    pub(super) fn end(&self, node: NodeId) -> Option<Instant> {
+        self.0.iter().filter(|(holder, _)| holder.node == node).map(|(_, end)| *end).max()
+    }
+
     /// Each holder that may have a lease, with a span that outlasts it on any node's clock.
     pub(super) fn remaining(&self, now: Instant, timing: &Timing) -> Vec<(Holder, Span)> {
         let running = self.0.iter().filter(|(_, end)| now < **end);
@@ -42,7 +47,6 @@ impl NamedHolders {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::NodeId;
 
     fn at(milliseconds: u64) -> Instant {
         Instant::from_nanos(0).after(Span::from_millis(milliseconds))

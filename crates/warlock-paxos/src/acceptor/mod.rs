@@ -406,6 +406,13 @@ impl Acceptor {
         self.grants.ends(Some(node)).max()
     }
 
+    /// Until when this acceptor makes no promise that does not name `node` as a holder (R3).
+    /// Checkers compare it with the read lease of that node.
+    #[must_use]
+    pub fn remembers_holder(&self, node: NodeId) -> Option<Instant> {
+        self.holders.end(node).max(self.refuses_others_than(node))
+    }
+
     /// When the grant (L1) and the silence after a restart (L2) end. A model checker steps to these
     /// instants.
     pub fn refusals_end(&self) -> impl Iterator<Item = Instant> + '_ {

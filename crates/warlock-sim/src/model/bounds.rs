@@ -1,4 +1,4 @@
-//! How much may happen in a small world. Every field but the first counts down as it happens.
+//! How much may happen in a small world. Each number of events counts down as they happen.
 
 use warlock_paxos::{Change, Incarnation, Membership, NodeId, View};
 
@@ -21,8 +21,10 @@ pub struct Bounds {
     /// Whether the first node already holds the lease when the history begins, and nobody has heard
     /// that yet.
     pub settled: bool,
+    /// Whether the third node is to hold a read lease, and has one when the history begins.
+    pub holder: bool,
     /// Whether the first two nodes hear nothing of each other, so that only the third is in both
-    /// quorums.
+    /// quorums. With a holder it is the last two, so that the holder never hears of a successor.
     pub apart: bool,
     /// Highest round of a ballot with which a node scouts; what goes further is cut off.
     pub rounds: u8,
@@ -57,7 +59,8 @@ pub struct Bounds {
     pub first: First,
     /// The last view that is looked at; what enters a later one is cut off.
     pub view_max: u8,
-    /// By how many thousandths the clock of the first node is slow, and those of the others fast.
+    /// By how many thousandths the clock of the holder, or else of the first node, is slow, and
+    /// those of the others fast.
     pub clock_error: u8,
 }
 
@@ -65,6 +68,7 @@ impl Bounds {
     /// Nothing may happen.
     pub const NONE: Self = Self {
         settled: false,
+        holder: false,
         apart: false,
         rounds: 2,
         elections: 0,
@@ -112,7 +116,17 @@ impl Bounds {
 
     pub(super) fn clock_per_mille(&self, id: NodeId) -> u64 {
         let error = u64::from(self.clock_error);
-        if id.number() == 1 { 1000 - error } else { 1000 + error }
+        if id == self.trusting() { 1000 - error } else { 1000 + error }
+    }
+
+    /// Whether nothing that one of these nodes sends reaches the other.
+    pub(super) const fn are_apart(&self, one: NodeId, other: NodeId) -> bool {
+        self.apart && one.number() + other.number() == if self.holder { 5 } else { 3 }
+    }
+
+    /// The node whose lease is at stake: the holder, or else the first master.
+    pub(super) const fn trusting(&self) -> NodeId {
+        NodeId::new(if self.holder { 3 } else { 1 })
     }
 
     /// The number of the next write.
@@ -133,7 +147,7 @@ impl Bounds {
             Input::Elect => self.elections -= 1,
             Input::Write(_) => self.writes -= 1,
             Input::Read(_) => self.reads -= 1,
-            Input::Leave => self.leaves -= 1,
+            Input::Leave(_) => self.leaves -= 1,
             Input::Change => self.changes -= 1,
             Input::Timeout => self.timeouts -= 1,
             Input::Restart => self.restarts -= 1,

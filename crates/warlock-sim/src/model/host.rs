@@ -8,6 +8,7 @@ use warlock_paxos::{
 };
 
 use super::disk::Disk;
+use super::fingerprint::fingerprint;
 
 const WALL: LogTime = LogTime::from_micros(1_000_000_000_000);
 /// More local deliveries than any step needs.
@@ -45,6 +46,12 @@ pub(super) struct Host {
     applied: Slot,
     /// Until when the leader said that clients may read here.
     serve: Option<Instant>,
+    /// Whether it is to hold a read lease.
+    is_holder: bool,
+    /// Until when the replica said that clients may read here, beside what is pending.
+    read_lease: Option<Instant>,
+    /// The slots that it knows as pending, with the fingerprints of their batches.
+    pending: BTreeSet<(Slot, u64)>,
     /// The highest ballot that it told others to have promised or accepted.
     promised: Ballot,
     /// What it told others to have accepted.
@@ -98,10 +105,11 @@ fn tell_log_time(node: &mut Node, membership: &Membership, now: Instant) {
 }
 
 impl Host {
-    pub(super) fn new(id: NodeId, membership: Membership, clock: Clock) -> Self {
+    pub(super) fn new(id: NodeId, membership: Membership, clock: Clock, is_holder: bool) -> Self {
         let mut disk = Disk::default();
         let mut node = start(id, &membership, &mut disk, clock.at(0));
         tell_log_time(&mut node, &membership, clock.at(0));
+        node.with_replica(|replica, out| replica.handle_local_reads(is_holder, out));
         Self {
             node,
             clock,
@@ -109,6 +117,9 @@ impl Host {
             membership,
             applied: Slot::FIRST,
             serve: None,
+            is_holder,
+            read_lease: None,
+            pending: BTreeSet::new(),
             promised: Ballot::ZERO,
             accepted: BTreeSet::new(),
         }
@@ -127,14 +138,26 @@ impl Host {
         self.clock.when(self.serve?)
     }
 
+    /// Until when clients may read here under a read lease.
+    pub(super) fn holds_until(&self) -> Option<u64> {
+        self.clock.when(self.read_lease?)
+    }
+
+    /// Whether a read here would see `batch`, or wait for it.
+    pub(super) fn knows(&self, slot: Slot, batch: &Batch) -> bool {
+        slot < self.applied || self.pending.contains(&(slot, fingerprint(batch)))
+    }
+
     pub(super) const fn applied(&self) -> Slot {
         self.applied
     }
 
-    /// The moments at which something ends that other nodes rely on.
+    /// The moments at which something ends that other nodes rely on. For a read lease it is its
+    /// last moment, at which whoever does not wait long enough has stopped waiting.
     pub(super) fn deadlines(&self) -> impl Iterator<Item = u64> + '_ {
         let local = self.node.acceptor.refusals_end().chain(self.serve);
-        local.filter_map(|instant| self.clock.when(instant))
+        let last = self.holds_until().map(|end| end - 1);
+        local.filter_map(|instant| self.clock.when(instant)).chain(last)
     }
 
     /// When the node wants to do something.
@@ -155,7 +178,9 @@ impl Host {
         let (id, told) = (self.node.id(), self.promised);
         self.node = start(id, &self.membership, &mut self.disk, self.clock.at(time));
         self.applied = Slot::FIRST;
-        self.serve = None;
+        (self.serve, self.read_lease) = (None, None);
+        self.pending.clear();
+        self.node.with_replica(|replica, out| replica.handle_local_reads(self.is_holder, out));
         let remembered = self.node.acceptor.ballot();
         if remembered < told {
             return Err(format!("P1: {id} told {told} but remembers only {remembered}"));
@@ -224,6 +249,7 @@ impl Host {
                     return Err(format!("P5: {id} applies {slot} at {}", self.applied));
                 }
                 self.applied = slot.next();
+                self.pending.retain(|(pending, _)| *pending > slot);
                 events.push(Event::Applied(slot, batch));
                 events.extend(tickets.iter().map(|_| Event::Acknowledged(slot)));
             }
@@ -233,11 +259,13 @@ impl Host {
             }
             Notice::Diverged { fault, .. } => return Err(format!("agreement: {id}: {fault}")),
             Notice::Serve(end) => self.serve = end,
+            Notice::ReadLease(end) => self.read_lease = end,
+            Notice::Pending { slot, batch } => {
+                self.pending.insert((slot, fingerprint(&batch)));
+            }
             Notice::InForce(membership) => events.push(Event::Entered(membership)),
             Notice::Master(_)
             | Notice::Held(_)
-            | Notice::Pending { .. }
-            | Notice::ReadLease(_)
             | Notice::Holders(_)
             | Notice::Clocks { .. }
             | Notice::SnapshotWanted

@@ -41,8 +41,8 @@ pub(super) enum Input {
     Write(u64),
     /// A client asks for a read that covers what was acknowledged.
     Read(u64),
-    /// It is asked to leave.
-    Leave,
+    /// It is asked to leave, for a certain successor or for any.
+    Leave(Option<NodeId>),
     /// It is asked for another membership.
     Change,
     /// It does what is due.
@@ -58,6 +58,7 @@ pub(super) struct Known {
     pub(super) deadlines: Vec<u64>,
     pub(super) due: Option<u64>,
     pub(super) serves_until: Option<u64>,
+    pub(super) holds_until: Option<u64>,
     pub(super) applied: Slot,
     pub(super) may_sync: bool,
     pub(super) may_scout: bool,
@@ -111,7 +112,7 @@ impl Nodes {
         let hosts = bounds.nodes().map(|id| {
             let origin = u64::from(id.number()) * 1_000_000_000_000;
             let clock = Clock { origin, per_mille: bounds.clock_per_mille(id) };
-            Host::new(id, membership.clone(), clock)
+            Host::new(id, membership.clone(), clock, bounds.holder && id == bounds.trusting())
         });
         hosts.map(|host| self.number(host)).collect()
     }
@@ -179,8 +180,8 @@ impl Nodes {
             Input::Read(ticket) => {
                 node.with_replica(|replica, out| replica.handle_read(now, ticket, far, None, out));
             }
-            Input::Leave => {
-                node.with_leader(now, |leader, out| leader.handle_leave(now, None, out));
+            Input::Leave(to) => {
+                node.with_leader(now, |leader, out| leader.handle_leave(now, to, out));
             }
             Input::Change => node.with_leader(now, |leader, out| {
                 let (view, change) = (leader.membership().view(), Bounds::replacement());
@@ -227,6 +228,7 @@ impl Nodes {
             deadlines: host.deadlines().collect(),
             due: host.due(),
             serves_until: host.serves_until(),
+            holds_until: host.holds_until(),
             applied: host.applied(),
             may_sync: host.unsynced() > 0,
             may_scout: leader.leads().is_none() && leader.scouts_with().is_none(),

@@ -7,6 +7,7 @@
 //! | a node that restarts remembers what it promised and accepted | P1, P2 |
 //! | at most one node serves local reads at a time | L1, L2, L5 |
 //! | who serves a read has applied every write acknowledged before it began | L3, L4 |
+//! | the holder of a running read lease knows every slot that any node has applied | R1 to R6 |
 //! | there is one membership for a view, which follows the one before | M1 |
 //! | a command is executed once, and never after its node said "not executed" | W1, Fate |
 
@@ -115,6 +116,19 @@ impl Truth {
         Self::covers(node, applied, self.acknowledged)
     }
 
+    /// A client that reads on `node` right now sees the slots that it `knows`, or waits for them.
+    pub(super) fn hold(
+        &self,
+        node: NodeId,
+        knows: impl Fn(Slot, &Batch) -> bool,
+    ) -> Result<(), String> {
+        let mut applied = (Slot::FIRST.position()..).map(Slot::new).zip(&self.log);
+        match applied.find(|(slot, batch)| !knows(*slot, batch)) {
+            Some((slot, _)) => Err(format!("stale: {node} has a read lease without {slot}")),
+            None => Ok(()),
+        }
+    }
+
     fn covers(node: NodeId, applied: Slot, acknowledged: u64) -> Result<(), String> {
         if applied.position() > acknowledged {
             return Ok(());
@@ -171,6 +185,15 @@ mod tests {
         assert_eq!(truth.fail(9, Fate::NotExecuted), Ok(()));
         assert_eq!(truth.apply(NODE, Slot::new(2), &batch(3, &[8])), Ok(true));
         assert!(truth.apply(NODE, Slot::new(3), &batch(4, &[9])).is_err());
+    }
+
+    #[test]
+    fn a_holder_knows_whatever_is_applied_anywhere() {
+        let mut truth = Truth::default();
+        assert_eq!(truth.hold(NODE, |_, _| false), Ok(()));
+        assert_eq!(truth.apply(NODE, Slot::FIRST, &batch(1, &[])), Ok(true));
+        assert_eq!(truth.hold(NODE, |_, it| it.is_same(&batch(1, &[]))), Ok(()));
+        assert!(truth.hold(NODE, |_, it| it.is_same(&batch(2, &[]))).is_err());
     }
 
     #[test]

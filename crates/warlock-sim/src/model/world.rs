@@ -16,6 +16,9 @@ use super::host::Event;
 use super::nodes::{Input, Nodes};
 use super::truth::Truth;
 
+/// Nanoseconds after which a calm cluster has granted a read lease.
+const LEASED_WITHIN: u64 = 2_000_000_000;
+
 /// One thing that may happen next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Action {
@@ -65,8 +68,8 @@ impl World {
     /// that it has begun to end.
     fn settle(&mut self, start: State) -> State {
         let bounds = start.left;
-        let Bounds { apart, view_max, .. } = bounds;
-        let calm = Bounds { apart, view_max, elections: 1, rounds: 1, ..Bounds::NONE };
+        let Bounds { holder, apart, view_max, .. } = bounds;
+        let calm = Bounds { holder, apart, view_max, elections: 1, rounds: 1, ..Bounds::NONE };
         let mut state = State { left: calm, ..start };
         let mut actions = vec![Action::Node(0, Input::Elect)];
         while !self.nodes.known(state.nodes[0]).is_settled(&bounds) {
@@ -76,11 +79,30 @@ impl World {
             self.actions(&state, &mut actions);
             actions.sort_by_key(|action| matches!(action, Action::Node(_, Input::Packet(_))));
         }
+        if holder {
+            state = self.lease(state);
+        }
         let flight = match bounds.first {
             First::InTransition => state.flight,
             First::Three | First::Observed => Rc::from([]),
         };
         State { left: bounds, flight, ..state }
+    }
+
+    /// Lets the master send heartbeats until the third node has a read lease and all is quiet.
+    fn lease(&mut self, mut state: State) -> State {
+        let mut actions = Vec::new();
+        loop {
+            let beats = u8::from(self.nodes.known(state.nodes[2]).holds_until.is_none());
+            (state.left.timeouts, state.left.passes) = (beats, beats);
+            actions.clear();
+            self.actions(&state, &mut actions);
+            actions.sort_by_key(|it| matches!(it, Action::Pass | Action::Node(_, Input::Timeout)));
+            let next = actions.iter().find_map(|&action| self.step(&state, action).ok().flatten());
+            let Some(next) = next else { return state };
+            assert!(next.time < LEASED_WITHIN, "a healthy node gets a read lease");
+            state = next;
+        }
     }
 
     /// Everything that may happen next, in a fixed order.
@@ -111,7 +133,8 @@ impl World {
         offer(left.elections > 0 && at < left.candidates && known.may_scout, Input::Elect);
         offer(left.writes > 0 && at < left.served, Input::Write(left.next_write()));
         offer(left.reads > 0 && at < left.served, Input::Read(left.next_read()));
-        offer(left.leaves > 0 && known.may_leave, Input::Leave);
+        // A holder that succeeds its master has no lease left to honour.
+        offer(left.leaves > 0 && known.may_leave, Input::Leave(left.holder.then(|| name(1))));
         offer(left.changes > 0 && known.may_leave, Input::Change);
         let due = known.due.is_some_and(|due| due <= state.time);
         offer(left.timeouts > 0 && at < left.beating && due, Input::Timeout);
@@ -173,7 +196,7 @@ impl World {
         let mut flight: Vec<u32> = left.chain(sent.iter().copied()).collect();
         flight.retain(|&packet| {
             let packet = self.nodes.packet(packet);
-            if state.left.apart && packet.from.number() + packet.to.number() == 3 {
+            if state.left.are_apart(packet.from, packet.to) {
                 return false;
             }
             usize::from(place(packet.to)) != at
@@ -249,6 +272,10 @@ impl World {
     /// What must hold between the nodes at any moment.
     fn check(&self, state: &State) -> Result<(), String> {
         let known = |at: &usize| self.nodes.known(state.nodes[*at]);
+        for at in (0..3).filter(|at| known(at).holds_until.is_some_and(|end| state.time < end)) {
+            let knows = |slot, batch: &_| known(&at).host.knows(slot, batch);
+            self.truths[state.truth as usize].hold(name(at), knows)?;
+        }
         let serves = |at: &usize| known(at).serves_until.is_some_and(|end| state.time < end);
         let mut serving = (0..3).filter(serves);
         let Some(at) = serving.next() else { return Ok(()) };
@@ -273,7 +300,7 @@ impl World {
             Input::Elect => format!("{id} stands for election"),
             Input::Write(ticket) => format!("{id} takes write {ticket}"),
             Input::Read(ticket) => format!("{id} takes read {ticket}"),
-            Input::Leave => format!("{id} is asked to leave"),
+            Input::Leave(_) => format!("{id} is asked to leave"),
             Input::Change => format!("{id} is asked to {}", Bounds::replacement()),
             Input::Timeout => format!("{id} does what is due"),
             Input::Restart => format!("{id} dies and starts again"),
@@ -289,6 +316,8 @@ impl World {
             let scouts = Shown(" scouts with ", node.leader.scouts_with());
             let serves = known.serves_until.is_some_and(|end| state.time < end);
             let serves = if serves { " serves" } else { "" };
+            let holds = known.holds_until.is_some_and(|end| state.time < end);
+            let serves = if holds { " has a read lease" } else { serves };
             let unsynced = if known.may_sync { " has not synced" } else { "" };
             let (ballot, applied) = (node.acceptor.ballot(), known.applied);
             let id = node.id();

@@ -75,6 +75,16 @@ pub const WORLDS: &[Named] = &[
         about: "a transition is ended, a ballot of the master or of the voter that goes, all links",
         bounds: Bounds { elections: 1, first: First::InTransition, view_max: 4, ..MASTER },
     },
+    Named {
+        name: "holder",
+        about: "a read lease is renewed or ends, a write, a restart of any node",
+        bounds: Bounds { writes: 1, served: 1, restarts: 1, passes: 3, timeouts: 1, ..HELD },
+    },
+    Named {
+        name: "heir",
+        about: "a master leaves, and its successor never reaches the holder of a read lease",
+        bounds: Bounds { leaves: 1, passes: 1, ..HELD },
+    },
 ];
 
 /// Everything at once; larger than any machine: explored as far as asked.
@@ -94,6 +104,9 @@ pub const EVERYTHING: Named = Named {
 
 /// The first node holds the lease, by a slow clock, and only the third hears both others.
 const LEASED: Bounds = Bounds { settled: true, apart: true, clock_error: 50, ..Bounds::NONE };
+
+/// The third node holds a read lease of the first, by a slow clock, and hears no other node.
+const HELD: Bounds = Bounds { holder: true, ..LEASED };
 
 /// The first node holds the lease, and all hear each other.
 const MASTER: Bounds = Bounds { settled: true, ..Bounds::NONE };
@@ -157,7 +170,8 @@ mod tests {
         let ballots = Bounds { writes: 1, reads: 1, ..bounds_of("ballots") };
         let expiry = Bounds { writes: 1, reads: 1, ..bounds_of("expiry") };
         let restart = Bounds { writes: 0, ..bounds_of("restart") };
-        let worlds = [ballots, expiry, restart, bounds_of("hand-over")];
+        let holder = Bounds { restarts: 0, ..bounds_of("holder") };
+        let worlds = [ballots, expiry, restart, bounds_of("hand-over"), holder];
         for bounds in worlds {
             let found = explore(bounds, u64::MAX);
             assert!(found.complete, "{:?}", found.violation);

@@ -1,6 +1,7 @@
 //! Clients: each speaks bytes of the Redis protocol to one node at a time, some commands at once,
 //! and takes note of what it asked and what it was told.
 
+mod holders;
 mod replies;
 mod workload;
 
@@ -127,6 +128,9 @@ impl World {
             self.ask(index, vec![asked]);
             return self.look_soon(index, key, times - 1);
         }
+        if self.is_reader(index) {
+            return self.read_on_holder(index);
+        }
         let count = self.random.between(1, self.profile.pipeline);
         let asked: Vec<Asked> = (0..count).flat_map(|_| self.draw_command(index)).collect();
         let written = asked.iter().find_map(|asked| asked.command.as_ref()?.writes());
@@ -183,7 +187,7 @@ impl World {
         }
         self.clients[index].looks_at = Some((key, times));
         self.clients[index].asks_more = true;
-        let span = 2 * self.profile.latency + self.profile.sync;
+        let span = self.profile.round_trip() + self.profile.sync;
         let pause = self.random.below(span);
         self.wake_client(index, pause);
     }

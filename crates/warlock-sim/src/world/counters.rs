@@ -241,6 +241,28 @@ counters! {
     starts,
     /// Leases that an acceptor ended because their holder was proven dead.
     proven_deaths,
+    /// Nodes that operators wished to hold a read lease.
+    holders_added,
+    /// Nodes that operators wished to hold none.
+    holders_removed,
+    /// Read leases that began, without their renewals.
+    read_leases,
+    /// Read leases that their holder gave up before their end.
+    leases_given_up,
+    /// Read leases that ran when a new master began to lead.
+    leases_inherited,
+    /// Read leases that ran out while their holder lacked a slot, which was applied right then.
+    leases_waited_out,
+    /// Faults aimed at a holder and its master just after a grant.
+    aimed_at_holder,
+    /// Holders taken from a healthy cluster, to see how long writes wait.
+    holders_lost,
+    /// Reads that a holder answered at once.
+    local_reads,
+    /// Times that reads on a holder waited for a pending slot.
+    local_waits,
+    /// Operations that succeeded while regions were 80 ms or more apart.
+    served_far,
     /// Elections begun.
     elections,
     /// Master leases held for the first time.

@@ -11,6 +11,7 @@
 //!   node that holds no lease and asks for none: see `freeze`.
 
 mod disk;
+mod holders;
 mod memory;
 mod network;
 mod process;

@@ -1,6 +1,8 @@
 //! The second phase: all faults end, and the cluster must serve, finish what it began, converge,
 //! and still hold every acknowledged write.
 
+mod holders;
+
 use warlock_paxos::NodeId;
 
 use super::World;
@@ -57,7 +59,8 @@ impl World {
         self.finish_clients()?;
         self.audit()?;
         self.close_actors(healthy)?;
-        self.converge()
+        self.converge()?;
+        self.lose_a_holder()
     }
 
     /// A minority may stay away for ever: the others must do without it. In half of the runs it is

@@ -129,6 +129,8 @@ pub(super) struct Process {
     pub(super) reads: BTreeMap<u64, Slot>,
     /// Until when local reads are allowed, by this node's clock.
     pub(super) serves: Option<Instant>,
+    /// The ballot that granted its last read lease, and the end of that lease as its host knows it.
+    pub(super) read_lease: (Ballot, Option<Instant>),
 }
 
 impl SimNode {

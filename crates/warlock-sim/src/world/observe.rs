@@ -1,5 +1,7 @@
 //! What the checkers are told, and what the column log shows.
 
+mod read_leases;
+
 use warlock_node::RoleStates;
 use warlock_node::ToReplica;
 use warlock_paxos::limits::WALL_AHEAD_ERROR_MICROS;
@@ -43,12 +45,16 @@ impl World {
                 if !tickets.is_empty() {
                     self.checks.acknowledged.observe_acknowledged(id, *slot);
                 }
-                if self.checks.agreement.decided(*slot).is_none() {
+                let is_first = self.checks.agreement.decided(*slot).is_none();
+                if is_first {
                     self.observe_decided(id, *slot, batch);
                 }
                 let hash = xxh3_64(batch.as_bytes());
                 let agreed = self.checks.agreement.observe_decided(id, *slot, hash);
                 self.note(agreed);
+                if is_first {
+                    self.observe_revealed();
+                }
                 let kept = self.checks.immutability.observe_applied(id, *slot, hash);
                 self.note(kept);
                 self.counters.applied += 1;
@@ -61,6 +67,10 @@ impl World {
             }
             Notice::Fault { .. } => self.trace_node(index, || notice.to_string()),
             Notice::ReadReady { ticket, allowed } => self.observe_read(index, *ticket, *allowed),
+            Notice::Pending { slot, batch } => {
+                self.checks.read_leases.observe_pending(id, *slot, xxh3_64(batch.as_bytes()));
+            }
+            Notice::ReadLease(end) => self.observe_read_lease(index, *end),
             Notice::InForce(membership) => self.observe_in_force(index, membership),
             Notice::Serve(Some(end)) => {
                 let until = self.nodes[index].clock.when(*end);
@@ -93,6 +103,12 @@ impl World {
             // What a new leader may lack is there a moment later.
             self.checks.settled |= INVARIANTS_EVERY - 1;
             self.observe_leading(index, *ballot, *from, *barrier);
+            self.observe_inherited();
+        }
+        if let (Event::ReadLeaseHeld(ballot), Some(process)) =
+            (event, &mut self.nodes[index].process)
+        {
+            process.read_lease.0 = *ballot;
         }
         self.counters.reminded += u64::from(matches!(event, Event::Reminded(_)));
         if let Event::ClockStarted { stopped: before, started: after } = event {
@@ -169,7 +185,12 @@ impl World {
         if !runs && process.shared.lease.held(|| now).is_some() {
             let id = node.id;
             let sentence = format!("{id} would answer a read though its lease does not run");
-            self.violate("lease exclusion", &[id], sentence);
+            return self.violate("lease exclusion", &[id], sentence);
+        }
+        if process.shared.read_lease.held(|| now).is_some() && !self.holds_read_lease(index) {
+            let id = node.id;
+            let sentence = format!("{id} would answer a read though its read lease does not run");
+            self.violate("read leases", &[id], sentence);
         }
     }
 
@@ -280,8 +301,10 @@ impl World {
     pub(super) fn observe_request(&mut self, index: NodeIndex, request: &ToReplica) {
         let Some(process) = &mut self.nodes[index].process else { return };
         match request {
-            ToReplica::Read { ticket, .. } => {
-                process.reads.insert(*ticket, self.checks.acknowledged.end());
+            ToReplica::Read { ticket, needs, .. } => {
+                // Whether a read on a holder has waited for the right slots shows in the history.
+                let end = self.checks.acknowledged.end();
+                process.reads.insert(*ticket, needs.map_or(end, |needs| needs.min(end)));
             }
             ToReplica::SnapshotStored(_) => self.counters.snapshots += 1,
             ToReplica::SnapshotInstalled(slot, _) => self.observe_installed(index, *slot),
@@ -340,6 +363,10 @@ impl World {
             Message::P2a(p2a) => self.observe_proposed(p2a),
             Message::Propose(propose) => {
                 self.counters.passed_on += u64::from(propose.origin.node != id);
+                Ok(())
+            }
+            Message::ReadLease(_) => {
+                self.observe_granted(index, to);
                 Ok(())
             }
             Message::HandOver(_) => {
@@ -440,6 +467,7 @@ impl World {
     pub(super) fn observe_end(&mut self, index: NodeIndex) {
         let (id, time) = (self.nodes[index].id, self.time);
         self.checks.exclusion.observe_stopped(id, time);
+        self.checks.read_leases.observe_ended(id);
         // A quorum of nodes that have just started may set the log time anew.
         if !self.is_time_known(Some(index)) {
             self.lose_time();

@@ -4,6 +4,8 @@
 //! membership in which those that never come back are no minority. So directories are lost only
 //! while every membership that may come into force tolerates it.
 
+mod holders;
+
 use warlock_node::api::operations::Operation;
 use warlock_node::api::worker::ConnectionId;
 use warlock_node::assembly::Embedder;

@@ -25,6 +25,13 @@ const BLACKOUTS: u64 = 0xb1ac;
 const APPLYING: u64 = 0xa991;
 /// The same of the settings of nodes.
 const LOCAL: u64 = 0x10ca1;
+/// The same of read leases.
+const HOLDERS: u64 = 0x401d_e125;
+/// The same of distances.
+const REGIONS: u64 = 0x4e61_0a25;
+
+/// Clients that only read, in runs with read leases.
+pub(super) const READERS: usize = 2;
 
 /// Length from which on a command is long for nodes as they ship.
 pub(super) const LONG_COMMAND: usize = 64 * 1024;
@@ -137,6 +144,38 @@ pub(super) struct FaultProfile {
     pub(super) is_upgrade_manual: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
+    /// Who holds read leases.
+    pub(super) holders: Holders,
+    /// How far apart the nodes are.
+    pub(super) regions: Regions,
+}
+
+/// The read leases of a run.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Holders {
+    /// In parts of a thousand: the nodes that operators want to hold one; 0 in a run without.
+    pub(super) share: u64,
+    /// How often operators add or remove a holder.
+    pub(super) every: u64,
+    /// In parts of a thousand: the grants that faults follow at once.
+    pub(super) aim: u64,
+    /// A holder is taken from the healthy cluster at the end.
+    pub(super) loses_one: bool,
+}
+
+/// Places that are far apart. The nodes are dealt to them in turn.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Regions {
+    count: usize,
+    /// What a frame takes from one to another; 0 if there is only one.
+    pub(super) one_way: u64,
+}
+
+impl Regions {
+    /// What distance adds to the time of a frame between two nodes.
+    pub(super) const fn between(&self, one: usize, other: usize) -> u64 {
+        if one.abs_diff(other).is_multiple_of(self.count) { 0 } else { self.one_way }
+    }
 }
 
 /// Links that content takes long on, and commands that are long for them.
@@ -214,7 +253,10 @@ impl FaultProfile {
         (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
         profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
+        profile.draw_holders(seed, options);
+        profile.draw_regions(seed);
         if Random::new(seed ^ BLACKOUTS).chance(30) {
+            profile.holders.aim = 0;
             // Among other faults hardly any outage can be measured.
             profile.unreliable = 0;
             profile.weights = Weights { blackout: 1, ..Weights::default() };
@@ -227,6 +269,49 @@ impl FaultProfile {
             profile.weights = profile.weights.without_broken_promises();
         }
         profile
+    }
+
+    /// The longest usual round trip between two nodes.
+    pub(super) const fn round_trip(&self) -> u64 {
+        2 * (self.latency + self.regions.one_way)
+    }
+
+    fn draw_holders(&mut self, seed: u64, options: &Options) {
+        let mut random = Random::new(seed ^ HOLDERS);
+        if !(random.chance(350) || options.read_leases) {
+            return;
+        }
+        self.holders = Holders {
+            share: random.pick(&[500, 800, 1000]),
+            every: random.pick(&[200, 1_000, 5_000]) * MILLISECOND,
+            aim: random.pick(&[0, 20, 50, 100]),
+            loses_one: random.chance(400) && self.weights.lease == 0,
+        };
+        self.clients += READERS;
+        // A holder needs a true clock from its first request on, as a master does.
+        self.weights.freeze = 0;
+        if random.chance(800) {
+            // Else most of the run is over before there can be a holder.
+            self.weights.upgrade = 0;
+        }
+        if random.chance(600) {
+            // A lease is granted only to a node that keeps up with a master.
+            self.fault_every = self.fault_every.max(SECOND);
+            (self.loss, self.spikes) = (self.loss.min(20_000), self.spikes.min(2_000));
+        }
+        if self.holders.loses_one {
+            self.request_timeout = self.request_timeout.max(SECOND);
+        }
+    }
+
+    fn draw_regions(&mut self, seed: u64) {
+        let mut random = Random::new(seed ^ REGIONS);
+        if random.chance(if self.holders.share > 0 { 250 } else { 60 }) {
+            let round_trip = random.pick(&[80, 80, 120, 160, 220, 300]) * MILLISECOND;
+            self.regions = Regions { count: random.pick(&[2, 3, 3]), one_way: round_trip / 2 };
+            self.latency = self.latency.min(2 * MILLISECOND);
+            self.request_timeout = self.request_timeout.max(SECOND);
+        }
     }
 
     fn drawn_without_changes(random: &mut Random, options: &Options) -> Self {
@@ -283,6 +368,8 @@ impl FaultProfile {
             has_local_limits: false,
             is_upgrade_manual: false,
             promise_bytes_max: PROMISE_BYTES_MAX,
+            holders: Holders::default(),
+            regions: Regions::default(),
         }
     }
 }

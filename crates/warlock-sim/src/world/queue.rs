@@ -56,6 +56,10 @@ pub(super) enum Event {
     Fault,
     /// Operators do something with the membership.
     Operate,
+    /// Operators add or remove the holder of a read lease.
+    Place,
+    /// Something goes wrong just after a read lease was granted.
+    Aim { master: NodeIndex, holder: NodeIndex },
     /// The second copy of a node dials and speaks.
     SecondCopy { node: NodeIndex },
     /// Something goes right again.

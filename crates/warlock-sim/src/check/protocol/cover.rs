@@ -34,6 +34,37 @@ pub fn lease_cover(
     refusals: &[Refusal],
     rho_per_mille: u64,
 ) -> Result<(), Violation> {
+    let Some(covering) = too_few(span_ns, refusals, rho_per_mille) else { return Ok(()) };
+    let sentence = format!(
+        "{master} may serve reads for {} us, but only {covering} of {} nodes refuse others so long",
+        span_ns / 1000,
+        refusals.len()
+    );
+    Err(Violation::safety(PROPERTY, &[master], sentence))
+}
+
+/// `holder` may read locally for `span_ns` more nanoseconds of its own clock; `memories` is for how
+/// long each voter refuses to promise without naming it (R3).
+///
+/// # Errors
+/// When those that do so for long enough are no majority.
+pub fn read_lease_cover(
+    holder: NodeId,
+    span_ns: u64,
+    memories: &[Refusal],
+    rho_per_mille: u64,
+) -> Result<(), Violation> {
+    let Some(covering) = too_few(span_ns, memories, rho_per_mille) else { return Ok(()) };
+    let sentence = format!(
+        "{holder} may read locally for {} us, but only {covering} of {} nodes remember it so long",
+        span_ns / 1000,
+        memories.len()
+    );
+    Err(Violation::safety(PROPERTY, &[holder], sentence))
+}
+
+/// How many of `refusals` outlast the span, if they are no majority.
+fn too_few(span_ns: u64, refusals: &[Refusal], rho_per_mille: u64) -> Option<usize> {
     let longest = u128::from(span_ns) * 1000 / u128::from(1000 - rho_per_mille);
     let lasts = |refusal: &Refusal| match refusal {
         Refusal::For(span) => {
@@ -43,15 +74,7 @@ pub fn lease_cover(
         Refusal::ForLong => true,
     };
     let covering = refusals.iter().filter(|refusal| lasts(refusal)).count();
-    if span_ns == 0 || covering > refusals.len() / 2 {
-        return Ok(());
-    }
-    let sentence = format!(
-        "{master} may serve reads for {} us, but only {covering} of {} nodes refuse others so long",
-        span_ns / 1000,
-        refusals.len()
-    );
-    Err(Violation::safety(PROPERTY, &[master], sentence))
+    (span_ns > 0 && covering <= refusals.len() / 2).then_some(covering)
 }
 
 #[cfg(test)]
@@ -95,6 +118,18 @@ mod tests {
              but only 0 of 3 nodes refuse others so long"
         );
         assert!(cover(TRUSTED + 100_000, &[Refusal::For(GRANTED); 3]).is_err());
+    }
+
+    #[test]
+    fn a_majority_remembers_the_holder_of_a_read_lease() {
+        let (named, none) = (Refusal::For(GRANTED), Refusal::For(0));
+        assert_eq!(read_lease_cover(MASTER, TRUSTED, &[named, none, named], RHO), Ok(()));
+        let found = read_lease_cover(MASTER, TRUSTED, &[named, none, none], RHO).unwrap_err();
+        assert_eq!(
+            found.to_string(),
+            "lease cover: n1 may read locally for 475000 us, \
+             but only 1 of 3 nodes remember it so long"
+        );
     }
 
     #[test]

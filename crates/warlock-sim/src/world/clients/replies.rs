@@ -79,6 +79,10 @@ impl World {
             if let Some(key) = written {
                 self.spread(index, key);
             }
+            if is_done {
+                self.counters.served_far += u64::from(self.is_far());
+                self.tell_readers(index, op);
+            }
         }
     }
 
@@ -105,6 +109,9 @@ impl World {
                 Some("UNKNOWN") => Ok(Outcome::Unknown),
                 Some("ERR") if *shape == Shape::Refused => Ok(Outcome::Ok(Reply::Done)),
                 Some("WRONGTYPE") if *shape == Shape::Unchanged => Ok(Outcome::Ok(Reply::Done)),
+                Some("ERR" | "REFUSED" | "TRYAGAIN") if matches!(shape, Shape::Placed(_)) => {
+                    Ok(Outcome::NotExecuted(text.as_str().into()))
+                }
                 Some("OOM") => {
                     self.counters.refused_for_room += 1;
                     Ok(Outcome::NotExecuted(text.as_str().into()))
@@ -122,6 +129,7 @@ impl World {
         let reply = match (shape, value) {
             (Shape::Done | Shape::Watching(_), Value::Simple(text)) if text == "OK" => Reply::Done,
             (Shape::Any, _) | (Shape::Unchanged, Value::Integer(0)) => Reply::Done,
+            (Shape::Placed(holds), _) => self.count_placed(*holds),
             (Shape::Hello, Value::Map(_) | Value::Array(_)) => Reply::Done,
             (Shape::Pong, Value::Simple(text)) if text == "PONG" => Reply::Done,
             (Shape::Queued, Value::Simple(text)) if text == "QUEUED" => Reply::Done,
@@ -160,6 +168,12 @@ impl World {
             (shape, value) => return Err(format!("{value:?} to {shape:?}")),
         };
         Ok(Outcome::Ok(reply))
+    }
+
+    fn count_placed(&mut self, holds: bool) -> Reply {
+        self.counters.holders_added += u64::from(holds);
+        self.counters.holders_removed += u64::from(!holds);
+        Reply::Done
     }
 
     /// Whether so many followers can hold something.

@@ -63,6 +63,8 @@ pub(in super::super) enum Shape {
     Refused,
     /// Anything: what counts is that all nodes change alike.
     Any,
+    /// That a node is to hold a read lease, or is not to; or why the operator cannot have that.
+    Placed(bool),
     /// A command of a transaction waits for the others.
     Queued,
     /// What a transaction replies that wrote so many keys.
@@ -347,7 +349,7 @@ impl World {
     }
 
     /// A read; now and then as somebody types it, or by a script.
-    fn draw_get(&mut self, key: Key, name: &str) -> Asked {
+    pub(super) fn draw_get(&mut self, key: Key, name: &str) -> Asked {
         let mut asked = get(key, name);
         if asked.form.0 == Form::Key && self.random.chance(50) {
             asked.request = format!("GET {name}\r\n").into_bytes();
@@ -411,7 +413,7 @@ fn transaction(requests: Vec<Vec<u8>>, command: Command, shape: Shape) -> Vec<As
     [begin].into_iter().chain(queued).chain([end]).collect()
 }
 
-fn request(words: &[&[u8]]) -> Vec<u8> {
+pub(super) fn request(words: &[&[u8]]) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_request(words.iter().copied(), &mut bytes);
     bytes

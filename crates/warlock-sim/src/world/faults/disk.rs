@@ -59,10 +59,13 @@ impl World {
 
     /// Lets nothing become durable for up to half a minute.
     pub(super) fn stall_disk(&mut self, index: NodeIndex) {
-        self.counters.disk_stall += 1;
         // More often than not that of the master, whose clients wait for it.
         let serving = self.serving().filter(|_| self.random.chance(600));
-        let index = serving.unwrap_or(index);
+        self.stall_own_disk(serving.unwrap_or(index));
+    }
+
+    pub(super) fn stall_own_disk(&mut self, index: NodeIndex) {
+        self.counters.disk_stall += 1;
         let longest = self.random.pick(&[100, 1_000, 5_000, 30_000]);
         let span = self.random.between(10, longest) * MILLISECOND;
         self.trace_node(index, || format!("has a disk that stalls {} ms", span / MILLISECOND));

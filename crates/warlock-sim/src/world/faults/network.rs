@@ -28,14 +28,24 @@ impl World {
 
     /// Cuts one link, or all that lead to or from a node, in one direction only.
     pub(super) fn cut_one_way(&mut self, index: NodeIndex) {
-        self.counters.one_way += 1;
         let incoming = self.random.chance(500);
         let all = self.random.chance(400);
         let other = self.random.index(self.nodes.len());
+        self.cut_direction(index, incoming, (!all).then_some(other));
+    }
+
+    /// Cuts what comes to a node or goes from it: all of it, or only the link with `other`.
+    pub(super) fn cut_direction(
+        &mut self,
+        index: NodeIndex,
+        incoming: bool,
+        other: Option<NodeIndex>,
+    ) {
+        self.counters.one_way += 1;
         let cut = self.random.pick(&[Cut::Drop, Cut::Drop, Cut::Hold]);
         for (from, to) in self.network.pairs() {
             let (near, far) = if incoming { (to, from) } else { (from, to) };
-            if near == index && (all || far == other) {
+            if near == index && other.is_none_or(|other| far == other) {
                 let link = self.network.link(from, to);
                 self.network.links[link].cut = Some(cut);
             }

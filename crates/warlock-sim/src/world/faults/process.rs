@@ -210,10 +210,15 @@ impl World {
         if self.nodes.iter().any(|node| node.frozen_at.is_some()) {
             return;
         }
-        self.counters.clock_rate += 1;
         let rho = Self::RHO_PER_MILLE * TRUE_RATE / 1000;
         let drawn = self.random.between(TRUE_RATE - rho, TRUE_RATE + rho);
         let rate = self.random.pick(&[TRUE_RATE - rho, TRUE_RATE + rho, drawn, drawn]);
+        self.set_rate(index, rate);
+    }
+
+    /// Lets a clock run at `rate` millionths of the true rate.
+    pub(super) fn set_rate(&mut self, index: NodeIndex, rate: u64) {
+        self.counters.clock_rate += 1;
         let time = self.time;
         self.nodes[index].clock.set_rate(time, rate);
         self.observe_clock(index);

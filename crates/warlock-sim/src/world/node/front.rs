@@ -260,6 +260,9 @@ impl World {
         let now = self.now(index).boot;
         let Some(process) = &mut self.nodes[index].process else { return };
         let Done { asks, replies, closed, compound_reads } = process.front.turn(now);
+        let counted = &process.shared.counters;
+        self.counters.local_reads += counted.reads_leased.swap(0, Ordering::Relaxed);
+        self.counters.local_waits += counted.reads_waited.swap(0, Ordering::Relaxed);
         self.counters.compound_reads += compound_reads;
         if let Some(until) = process.front.turn.held_until() {
             self.turn_at(index, self.nodes[index].clock.when(until));

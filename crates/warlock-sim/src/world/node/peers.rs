@@ -63,10 +63,10 @@ impl World {
         let Some(wait) = self.carry(link, frame.len(), is_content) else { return };
         if self.random.rarely(self.rough(self.profile.duplication)) {
             self.counters.duplication += 1;
-            let at = time + wait + self.latency() * 3;
+            let at = time + wait + self.latency(link) * 3;
             self.queue.push(at, Event::Frame { link, epoch, frame: frame.clone() });
         }
-        let mut at = time + wait + self.latency();
+        let mut at = time + wait + self.latency(link);
         if self.random.rarely(self.rough(self.profile.spikes)) {
             self.counters.delay_spike += 1;
             at += self.random.between(1, 1500) * MILLISECOND;
@@ -114,7 +114,7 @@ impl World {
 
     /// The addressee closes a connection; frames on their way are lost.
     pub(in super::super) fn reset(&mut self, link: usize) {
-        let at = self.time + self.latency();
+        let at = self.time + self.latency(link);
         self.break_at(link, at);
     }
 
@@ -358,12 +358,19 @@ impl World {
     }
 
     /// A time that one frame takes.
-    fn latency(&mut self) -> u64 {
+    fn latency(&mut self, link: usize) -> u64 {
         let (latency, jitter) = match self.is_calm {
             true => (200 * MICROSECOND, 100 * MICROSECOND),
             false => (self.profile.latency, self.profile.jitter),
         };
-        latency + self.random.around(jitter) + 1
+        let (from, to) = self.network.ends(link);
+        let distance = if self.is_far() { self.profile.regions.between(from, to) } else { 0 };
+        distance + latency + self.random.around(jitter) + 1
+    }
+
+    /// Whether the nodes are in regions now. After the faults all are close to each other.
+    pub(in super::super) const fn is_far(&self) -> bool {
+        self.profile.regions.one_way > 0 && !self.is_calm
     }
 
     /// A probability from the fault profile, or zero once the faults have ended.

@@ -160,6 +160,7 @@ impl World {
             log_clock: None,
             reads: BTreeMap::new(),
             serves: None,
+            read_lease: (ballot, None),
         }));
         self.nodes[index].clock.begin();
         self.trace_node(index, || String::from("starts"));
