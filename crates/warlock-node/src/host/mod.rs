@@ -235,7 +235,11 @@ impl Host {
             }
             Notice::Timing(timing) => self.handle_timing(now, timing),
             Notice::RecordGrant(grant) => out.push(Effect::Control(Control::RecordGrant(grant))),
-            Notice::Pending { .. } | Notice::ReadLease(_) | Notice::Holders(_) => {}
+            Notice::Pending { slot, batch } => {
+                self.runner.note_pending(slot, &batch, &self.shared.store);
+            }
+            Notice::ReadLease(end) => self.shared.read_lease.publish(end),
+            Notice::Holders(_) => {}
             Notice::Master(master) => self.handle_master(now, master, out),
             Notice::Held(held) => {
                 self.replication.note_held(held);
