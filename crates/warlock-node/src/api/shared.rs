@@ -205,8 +205,6 @@ pub struct Shared {
     pub notified: AtomicU64,
     /// Commands answered by this node's front end since its start.
     pub commands_total: AtomicU64,
-    /// Client connections accepted since the start.
-    pub connections_total: AtomicU64,
     /// Client connections open now.
     pub connections: AtomicU64,
     /// Checks passwords, and counts denials.
@@ -262,6 +260,8 @@ pub struct Counters {
     pub log_bytes: AtomicU64,
     /// The largest size that the data has had after a batch, in bytes.
     pub used_bytes_peak: AtomicU64,
+    /// Client connections accepted.
+    pub connections_total: AtomicU64,
     /// Monitors, and what `CONFIG RESETSTAT` resets.
     pub(crate) statistics: Statistics,
 }
@@ -301,7 +301,6 @@ impl Shared {
             has_audience: AtomicBool::new(false),
             notified: AtomicU64::new(0),
             commands_total: AtomicU64::new(0),
-            connections_total: AtomicU64::new(0),
             connections: AtomicU64::new(0),
             logins: Logins::default(),
             counters: Counters::default(),

@@ -112,7 +112,7 @@ impl Acceptor {
             self.front.refused.fetch_add(1, Ordering::Relaxed);
             return self.refusals.add(Stream::new(wire, peer), self.poll.registry(), clock::now());
         }
-        self.shared.connections_total.fetch_add(1, Ordering::Relaxed);
+        self.shared.counters.connections_total.fetch_add(1, Ordering::Relaxed);
         self.queues[self.next].push_arrival(Arrival { wire, peer, is_spare });
         self.next = (self.next + 1) % self.queues.len();
     }

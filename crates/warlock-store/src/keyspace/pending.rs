@@ -1,9 +1,9 @@
 //! What the batches that are *pending* on the holder of a read lease may change, as readers see it.
 //!
 //! Another node may have revealed such a batch, so a read must not show the state before it.
-//! Everything that a read can depend on has a *mark*: the slot after the last pending batch that may
-//! change it. A mark only rises, and counts while it is above the first slot that is not applied.
-//! Nothing is ever removed, so a reader takes no lock and cannot miss a mark.
+//! Everything that a read can depend on has a *mark*: the slot after the last pending batch that
+//! may change it. A mark only rises, and counts while it is above the first slot that is not
+//! applied. Nothing is ever removed, so a reader takes no lock and cannot miss a mark.
 //!
 //! The one writer is the [`Forecast`](crate::Forecast).
 

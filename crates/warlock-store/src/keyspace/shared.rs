@@ -52,7 +52,6 @@ impl Checkpoint {
 pub(crate) struct Shared {
     /// Of the hash that places keys.
     seed: AtomicU64,
-    shard_bits: u32,
     pub(crate) storage: Arc<dyn Storage>,
     /// Its tables have an index of their keys, or their data in an engine.
     pub(crate) has_index: bool,
@@ -92,6 +91,8 @@ pub(crate) struct Shared {
 
 #[derive(Debug)]
 struct Shards {
+    /// Bits of a hash that choose one.
+    bits: u32,
     locks: Box<[RwLock<Shard>]>,
     /// How often each was locked for writing; no part of the state.
     generations: Box<[AtomicU64]>,
@@ -160,10 +161,10 @@ impl Shared {
         let shards = Shard::all(&*storage, 1 << shard_bits);
         let shared = Self {
             seed: AtomicU64::new(0),
-            shard_bits,
             has_index: shards[0].tables[0].index().is_some(),
             has_engine: storage.disk().is_some(),
             shards: Shards {
+                bits: shard_bits,
                 generations: shards.iter().map(|_| AtomicU64::new(0)).collect(),
                 locks: shards.into_iter().map(RwLock::new).collect(),
             },
@@ -199,7 +200,7 @@ impl Shared {
 
     /// How keys are placed. It changes once, while there is no key yet.
     pub(crate) fn hasher(&self) -> Hasher {
-        Hasher { seed: self.seed.load(Ordering::Acquire), shard_bits: self.shard_bits }
+        Hasher { seed: self.seed.load(Ordering::Acquire), shard_bits: self.shards.bits }
     }
 
     pub(crate) fn set_seed(&self, seed: u64) {

@@ -77,8 +77,12 @@ fn rewrite(call: &mut Call<'_>) -> Outcome {
 
 fn reset_stats(call: &mut Call<'_>) -> Outcome {
     let NodeView { front, shared, .. } = call.node;
-    let totals =
-        [&shared.commands_total, &shared.connections_total, &front.refused, &front.dismissed];
+    let totals = [
+        &shared.commands_total,
+        &shared.counters.connections_total,
+        &front.refused,
+        &front.dismissed,
+    ];
     totals.into_iter().for_each(|total| total.store(0, Ordering::Relaxed));
     front.totals.reset();
     shared.counters.statistics.reset(&shared.store);

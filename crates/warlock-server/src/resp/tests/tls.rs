@@ -139,7 +139,7 @@ fn sessions_and_handshakes_count_as_memory() {
     let mut unfinished = [node.client(), node.client()];
     unfinished.iter_mut().for_each(|client| _ = client.send([0x16]));
     node.wait_until("all have come", |shared| {
-        shared.connections_total.load(Ordering::Relaxed) == 3
+        shared.counters.connections_total.load(Ordering::Relaxed) == 3
     });
     await_connections(&node, 2);
     established.send("PING\r\n").expect("+PONG\r\n");

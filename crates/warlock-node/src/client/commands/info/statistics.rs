@@ -13,7 +13,10 @@ pub(super) fn general(node: NodeView<'_>, page: &mut Page) {
         front.totals.read(|it| (it.traffic, it.transfers, it.lookups, it.errors.total()));
     let [command_rate, input_rate, output_rate] = front.totals.per_second(node.now);
     let kilobytes = |bytes: u64| two_decimals(u128::from(bytes) * 100 / 1024);
-    page.line("total_connections_received", shared.connections_total.load(Ordering::Relaxed));
+    page.line(
+        "total_connections_received",
+        shared.counters.connections_total.load(Ordering::Relaxed),
+    );
     page.line("total_commands_processed", commands);
     page.line("instantaneous_ops_per_sec", command_rate);
     page.line("total_net_input_bytes", input);
