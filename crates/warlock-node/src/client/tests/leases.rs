@@ -13,7 +13,8 @@ use super::*;
 const LEASE_END: u64 = 1_000_000_000;
 const OLD: &str = "$3\r\nold\r\n";
 const NEW: &str = "$3\r\nnew\r\n";
-const SCRIPT: &str = "EVAL_RO return(redis.call('GET',redis.call('GET','pointer'))) 0";
+const SCRIPT: &str =
+    "EVAL_RO return(redis.call(ARGV[1],redis.call(ARGV[1],ARGV[2]))) 0 GET pointer";
 
 /// A worker of a holder whose keys `k` and `other` are `old`, and the host's part.
 struct Holder {

@@ -152,6 +152,32 @@ impl Holder {
         awaited.map(|slot| slot - reader.next_slot()).or(reply.map(|_| 0))
     }
 
+    /// Applies the pending batches, which change the reply to a read. It is never answered early.
+    fn expect_change(&mut self, line: &str) {
+        let (words, mut early) = (words(line), Vec::new());
+        let before = self.read(Way::Alone, &words, (0, None));
+        while !self.pending.is_empty() {
+            if self.waits(line) == Some(0) {
+                early.push(self.read(Way::Alone, &words, (0, None)));
+            }
+            self.apply_next();
+        }
+        let after = self.read(Way::Alone, &words, (0, None));
+        assert_ne!(before, after, "{line}");
+        assert!(early.iter().all(|reply| *reply == after), "{line}");
+    }
+
+    /// Has clients of the second node block, one in each of these commands.
+    fn block(&mut self, lines: &[&str]) {
+        self.announce(2, (2..).zip(lines).flat_map(|(id, line)| command(id, line)).collect(), 0);
+        self.apply_all();
+    }
+
+    /// Makes a sign of life of the second node pending.
+    fn answer_offers(&mut self) {
+        self.announce(2, directive(Directive::Alive(&(self.last.slot + 1).to_le_bytes())), 0);
+    }
+
     fn number(&self) -> String {
         self.numbers.last().unwrap().clone()
     }
@@ -264,6 +290,54 @@ fn a_read_waits_for_the_last_batch_that_names_its_key() {
         assert_eq!(holder.waits("GET k"), Some(left));
         holder.apply_next();
     }
+}
+
+#[test]
+fn a_read_waits_for_an_element_that_blocked_clients_hand_on() {
+    let movers = ["BLMOVE c d LEFT LEFT 0", "BRPOPLPUSH b c 0", "BLMOVE a b LEFT LEFT 0"];
+    let mut holder = Holder::new(crate::small());
+    holder.block(&movers);
+    holder.announce(2, command(9, "RPUSH a v"), 0);
+    holder.expect_change("LLEN d");
+    for line in ["LLEN a", "LRANGE d 0 -1"] {
+        holder.block(&movers);
+        holder.run(&["RPUSH a offered"]);
+        holder.answer_offers();
+        holder.expect_change(line);
+    }
+}
+
+#[test]
+fn a_read_waits_for_a_consumer_that_is_served_by_time_or_at_another_stream() {
+    let mut holder = Holder::new(crate::small());
+    holder.run(&["XGROUP CREATE s g 0 MKSTREAM", "XGROUP CREATE t g 0 MKSTREAM", "XADD s 1 f v"]);
+    holder.run(&["XREADGROUP GROUP g alice STREAMS s >"]);
+    holder.block(&["XREADGROUP GROUP g bob BLOCK 0 CLAIM 20 STREAMS s >"]);
+    holder.announce(1, Vec::new(), 30);
+    holder.expect_change("XPENDING s g");
+    holder.block(&["XREADGROUP GROUP g bob BLOCK 0 STREAMS s t > >"]);
+    holder.announce(2, command(9, "XADD s 2 f v"), 30);
+    holder.expect_change("XINFO STREAM t FULL");
+}
+
+#[test]
+fn a_read_waits_for_the_end_of_a_session_and_for_a_lock_that_is_handed_over() {
+    let mut holder = Holder::new(crate::small());
+    for is_closed in [true, false] {
+        holder.run(&["SESSION.OPEN 50"]);
+        let session = holder.number();
+        holder.run(&[&format!("SET owned v SESSION {session}")]);
+        match is_closed {
+            true => holder.send(&[&format!("SESSION.CLOSE {session}")]),
+            false => holder.announce(1, Vec::new(), 60),
+        }
+        holder.expect_change("GET owned");
+    }
+    holder.run(&["LOCK.ACQUIRE a first PX 100000"]);
+    let token = holder.number();
+    holder.run(&["LOCK.ACQUIRE a second PX 100000 QUEUE 0 ALSO b"]);
+    holder.send(&[&format!("LOCK.RELEASE a {token}")]);
+    holder.expect_change("LOCK.INFO b");
 }
 
 #[test]
