@@ -27,6 +27,8 @@ pub(crate) struct Operator {
     output: Output,
     deadline: Instant,
     election_max: Duration,
+    /// The user has given the deadline, so an outage does not end the command before it.
+    is_patient: bool,
 }
 
 impl Operator {
@@ -34,7 +36,7 @@ impl Operator {
     pub(crate) fn new(client: &Client, output: Output) -> Self {
         let (options, election_max) = (client.options().clone(), ELECTION_MAX);
         let deadline = Instant::now() + options.call_timeout;
-        Self { client: client.clone(), options, output, deadline, election_max }
+        Self { client: client.clone(), options, output, deadline, election_max, is_patient: false }
     }
 
     /// Connects, and fits the limit of each request to the distance. A `timeout` that the user has
@@ -45,6 +47,7 @@ impl Operator {
         let distance = Distance::measure(&probe, timeout.unwrap_or(REQUEST_MAX)).await?;
         self.options.call_timeout = distance.within(&self.client, REQUEST_MAX);
         self.election_max = timeout.unwrap_or(distance.extend(ELECTION_MAX));
+        self.is_patient = timeout.is_some();
         self.client = self.client.with_options(self.options.clone());
         Ok(())
     }
@@ -93,11 +96,14 @@ impl Operator {
         }
     }
 
-    /// Sends `command` to the current node. Returns `None`, after a pause, for `TRYAGAIN`.
+    /// Sends `command` to the current node. Returns `None`, after a pause, if it is to be repeated.
     pub(crate) async fn ask_once(&self, command: &Command) -> Result<Option<Value>, Failure> {
         let result = self.client.call(command).await;
         match &result {
             Err(Error::Server(reply)) if let ("TRYAGAIN", reason, _) = split_reply(reply) => {
+                self.pause(reason).await.map(|()| None)
+            }
+            Err(Error::Refused(reason)) if self.is_patient && !self.is_late() => {
                 self.pause(reason).await.map(|()| None)
             }
             _ => result.map(Some).map_err(failure),

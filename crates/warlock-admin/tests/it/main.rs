@@ -370,13 +370,14 @@ fn a_reset_is_done_only_with_the_slots_that_the_node_had() {
         ("INFO server", &bulk("run_id:old")),
         ("INFO server", &bulk("run_id:new")),
         ("WARLOCK STATUS", &before),
+        ("WARLOCK STATUS", &before),
         ("WARLOCK STATUS", &empty),
         ("WARLOCK STATUS", &before),
         ("WARLOCK RESET", "+OK\r\n"),
         ("WARLOCK READY", "+OK\r\n"),
     ]);
     assert_eq!(stdout(&run(&format!("--addr {} reset", node.address))), "n1 has its data again\n");
-    assert_eq!((node.requests("INFO server"), node.requests("WARLOCK STATUS")), (4, 3));
+    assert_eq!((node.requests("INFO server"), node.requests("WARLOCK STATUS")), (4, 4));
 }
 
 #[test]

@@ -223,7 +223,10 @@ impl Host {
     pub(super) fn check_cut_off(&mut self, now: Instant, out: &mut Vec<Effect>) {
         let is_in_touch =
             self.overview.master().is_some() && self.shared.recovered.load(Ordering::Relaxed);
-        if self.liveness.is_cut_off(now, is_in_touch, self.proposer.timeout()) {
+        // An election takes three round trips.
+        let round_trip = self.overview.round_trips().longest();
+        let timeout = self.proposer.timeout().with_round_trips(2, round_trip);
+        if self.liveness.is_cut_off(now, is_in_touch, timeout) {
             self.interrupt(CUT_OFF, Vec::new(), out);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use warlock_paxos::{
     Acceptor, Instant, Leader, Membership, Message, Node, NodeEffect, NodeId, NodeState, Notice,
-    Replica, Span, Timing, View,
+    Replica, Span, Standing, Timing, View,
 };
 
 use crate::support::disk::{Disk, incarnation};
@@ -26,6 +26,7 @@ struct World {
     nodes: BTreeMap<NodeId, Node>,
     ways: [u64; 3],
     milliseconds: u64,
+    stalled_until: u64,
     /// By arrival and serial.
     travelling: BTreeMap<(u64, usize), (NodeId, NodeId, Message)>,
     sent: Vec<Message>,
@@ -50,7 +51,7 @@ impl World {
         };
         let nodes = (1..=3).map(node).map(start).collect();
         let (travelling, sent, notices) = Default::default();
-        Self { nodes, ways, milliseconds: 0, travelling, sent, notices }
+        Self { nodes, ways, milliseconds: 0, stalled_until: 0, travelling, sent, notices }
     }
 
     fn now(&self) -> Instant {
@@ -61,7 +62,7 @@ impl World {
         for _ in 0..milliseconds {
             self.milliseconds += 1;
             while let Some(first) = self.travelling.first_entry()
-                && first.key().0 <= self.milliseconds
+                && first.key().0.max(self.stalled_until) <= self.milliseconds
             {
                 let (from, to, message) = first.remove();
                 if let Some(node) = self.nodes.get_mut(&to) {
@@ -158,4 +159,21 @@ fn the_others_elect_a_master_if_the_lease_fits_their_link() {
         world.pass(5 * lease);
         world.expect_service();
     }
+}
+
+#[test]
+fn a_master_whose_grants_come_a_little_late_needs_no_election() {
+    let mut world = World::new([125; 3], 500);
+    world.pass(2000);
+    let (master, first) = (world.master(), world.sent.len());
+    let ballot = world.nodes[&master].leader.leads();
+    // Nothing arrives for a while. The newest round that was granted is 250 ms old already.
+    world.stalled_until = world.milliseconds + 280;
+    world.pass(2000);
+    let lapsed = |it: &Message| {
+        matches!(it, Message::Heartbeat(it) if it.lease && it.standing == Standing::NoMaster)
+    };
+    assert!(world.sent[first..].iter().any(lapsed), "the lease has had a gap");
+    assert_eq!(world.nodes[&master].leader.leads(), ballot);
+    world.expect_service();
 }

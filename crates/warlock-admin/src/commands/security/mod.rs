@@ -34,7 +34,7 @@ pub(super) async fn secure(
             output.show(&reports.json(), &reports.text());
         }
         SecureAction::Enforce { force } => {
-            enforce(operator.client(), *force).await?;
+            enforce(operator, *force).await?;
             let text = "enforced: TLS, logins and join tokens are required, and `default` is off\n";
             output.show(&json!({ "enforced": true }), text);
         }
@@ -48,15 +48,15 @@ pub(super) async fn secure(
     Ok(())
 }
 
-async fn enforce(client: &Client, is_forced: bool) -> Result<(), Failure> {
-    let reports = Reports::gather(client).await?;
+async fn enforce(operator: &Operator, is_forced: bool) -> Result<(), Failure> {
+    let reports = Reports::gather(operator.client()).await?;
     let obstacles = reports.obstacles();
     if reports.asked().authority.is_some() && !is_forced && !obstacles.is_empty() {
         let message = format!("nothing was changed:\n  {}", obstacles.join("\n  "));
         return Err(Failure::new(ErrorCode::ClientsWouldBeLockedOut, message));
     }
     let command = warlock("SECURE").arg("ENFORCE");
-    client.call(&if is_forced { command.arg("FORCE") } else { command }).await?;
+    operator.ask(&if is_forced { command.arg("FORCE") } else { command }).await?;
     Ok(())
 }
 

@@ -271,7 +271,9 @@ impl Leadership {
     pub(super) fn check_deadlines(&self, cx: &Context, now: Instant) -> Option<StepDown> {
         let lease = cx.timing.lease();
         let grace_end = self.adopted_at.after(lease);
-        if !self.is_retiring() && self.lease.end().unwrap_or(grace_end) <= now {
+        // Grants that are on their way still renew the lease. An election would take longer.
+        let round_trip = cx.detector.electoral_round_trip(now, &cx.membership);
+        if !self.is_retiring() && self.lease.end().unwrap_or(grace_end).after(round_trip) <= now {
             return Some(StepDown::Failure(Reason::LeaseLost));
         }
         let stalled =
