@@ -7,6 +7,9 @@ use crate::api::shared::Shared;
 use crate::api::status::LeaseStatus;
 use crate::health::lease::{Facts, LeaseWatch, Link};
 
+/// A node that was heard within this time runs, however short the lease is.
+const HEARD_LATELY: Span = Span::from_millis(500);
+
 impl Overview {
     /// Starts from the timing in this node's settings.
     pub(crate) fn note_settings(&mut self, settings: Timing) {
@@ -28,7 +31,7 @@ impl Overview {
             requested: shared.lease.length.take_request(),
             is_vacant: self.master.is_none()
                 && is_voter
-                && self.membership.is_election_quorum(|it| self.answers(now, it)),
+                && self.membership.is_election_quorum(|it| self.runs(now, it)),
             to_voter: self.longest_link(now, voters),
             of_read_lease: self.longest_link(now, self.read_lease_peers()),
         };
@@ -69,6 +72,13 @@ impl Overview {
     }
 
     fn longest_link(&self, now: Instant, peers: impl Iterator<Item = NodeId>) -> Option<Link> {
-        peers.filter_map(|node| Some((self.round_trip(now, node)?, node))).max()
+        let running = peers.filter(|node| self.runs(now, *node));
+        running.filter_map(|node| Some((self.round_trips.to(node)?, node))).max()
+    }
+
+    /// Whether a node answers, or would if the lease were not too short for that.
+    fn runs(&self, now: Instant, node: NodeId) -> bool {
+        let heard = self.members.get(&node).and_then(|member| member.connected.and(member.heard));
+        self.answers(now, node) || heard.is_some_and(|at| now.since(at) < HEARD_LATELY)
     }
 }
