@@ -71,7 +71,8 @@ fn leases_outlast_a_restart_with_a_shorter_one() {
         cluster.node_mut(other).kill();
         cluster.node_mut(other).start();
     }
-    let mut writer = cluster.node(others[0]).connect();
+    let connect = || cluster.node(others[0]).try_connect().map_err(|error| error.to_string());
+    let mut writer = eventually("the node listens again", connect);
     eventually("the others elect one of them", || register.raise(&mut writer).done().map(drop));
     let floor = register.expect();
     reader.queue(&["GET", "register"]);

@@ -70,7 +70,7 @@ pub(crate) struct Node {
     /// Slots behind the master.
     pub(crate) lag: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    lease_ms_left: Option<u64>,
+    pub(crate) lease_ms_left: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead_ms: Option<i64>,
     /// From the node that replied.

@@ -12,6 +12,9 @@ use crate::cluster::survey::survey;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
+/// After shortening the lease, the command waits for the longer one if it ends within this time.
+const LONGER_LEASE_WAIT_MS: u64 = 10_000;
+
 /// Shows the lease, after setting it to `length` if there is one. Zero removes the stored length.
 pub(super) async fn run(
     length: Option<Duration>,
@@ -22,23 +25,33 @@ pub(super) async fn run(
     if let Some(millis) = wanted {
         store(millis, operator).await?;
     }
-    let lease = loop {
+    let (lease, left_ms) = loop {
         let (_, survey) = survey(operator.client(), Duration::ZERO).await?;
         let Some(lease) = survey.status().lease.clone() else {
             let message = "this node is of release 0.1.0, whose lease is that of its settings";
             return Err(Failure::new(ErrorCode::CommandRejected, message).advise("Upgrade it."));
         };
+        let nodes = survey.reports().flat_map(|it| &it.nodes);
+        let left_ms = nodes.filter_map(|it| it.lease_ms_left).max();
+        let left_ms = left_ms.filter(|left| *left > lease.length_ms);
         let mut all = survey.reports().filter_map(|it| it.lease.as_ref());
-        match wanted.and_then(|millis| all.find(|it| !it.has_reached(millis))) {
-            Some(other) => {
-                operator.pause(&format!("it is stored, but {}", other.summary())).await?
-            }
-            None => break lease,
+        if let Some(other) = wanted.and_then(|millis| all.find(|it| !it.has_reached(millis))) {
+            operator.pause(&format!("it is stored, but {}", other.summary())).await?;
+        } else if wanted.is_none()
+            || left_ms.is_none_or(|left| left > LONGER_LEASE_WAIT_MS)
+            || operator.pause("the longer lease is still running").await.is_err()
+        {
+            break (lease, left_ms);
         }
     };
     output.progress_end();
-    let warning = lease.too_short.as_ref().map(|it| format!("warning: {}\n", it.reason));
-    output.show(&lease, &format!("{}\n{}", lease.summary(), warning.unwrap_or_default()));
+    let longer = left_ms.map(|left| {
+        let seconds = left.div_ceil(1000);
+        format!("a longer one runs for another {seconds} s, and a failover would wait for it")
+    });
+    let warning = lease.too_short.as_ref().map(|it| format!("warning: {}", it.reason));
+    let lines = [Some(lease.summary()), longer, warning].into_iter().flatten();
+    output.show(&lease, &(Vec::from_iter(lines).join("\n") + "\n"));
     Ok(())
 }
 
@@ -52,8 +65,8 @@ pub(super) fn notes(survey: &Survey) -> impl Iterator<Item = String> {
     summary.into_iter().chain(too_short.map(|it| it.reason.clone()))
 }
 
-/// Repeats the command until the log has it. A node without a master uses the new length to get
-/// one, so the first attempts may fail.
+/// Repeats the command until the log has it. A node without a master may use the new length to
+/// get one, so the first attempts may fail.
 async fn store(millis: u64, operator: &Operator) -> Result<(), Failure> {
     let command = Command::new("CONFIG").arg("SET").arg("consensus.lease_ms");
     let command = command.arg(millis.to_string());

@@ -88,6 +88,7 @@ impl LeaseWatch {
     pub(crate) fn handle_tick(&mut self, now: Instant, facts: Facts) -> Option<Span> {
         self.to_voter.note(facts.to_voter);
         self.of_read_lease.note(facts.of_read_lease);
+        self.vacant_since = facts.is_vacant.then(|| self.vacant_since.unwrap_or(now));
         let too_short = self.too_short();
         if let Some(length) = facts.requested.filter(|_| facts.is_vacant || too_short.is_some()) {
             self.requested = Some((length, now.after(REQUEST_LASTS)));
@@ -96,7 +97,6 @@ impl LeaseWatch {
             (self.has_failed, self.requested) = (false, None);
         }
         self.requested.take_if(|(_, until)| now >= *until);
-        self.vacant_since = facts.is_vacant.then(|| self.vacant_since.unwrap_or(now));
         let patience = VACANCY_MAX.plus(self.settings.grant());
         self.has_failed |= self.vacant_since.is_some_and(|since| now.since(since) > patience);
         match too_short {
@@ -121,16 +121,19 @@ impl LeaseWatch {
         let (lease, round_trip_ms) = (timing.lease().millis(), trip.millis());
         let (needed_ms, local) = (needed(trip).millis(), self.local);
         let purpose = if master.is_some() { "" } else { "gapless read leases over " };
-        // The settings replace a stored length only for the sake of a master.
-        let by_settings = match master.is_some() || self.stored.is_none() {
-            true => format!(
-                ", or set consensus.lease_ms = {needed_ms} and restart the nodes one by one"
-            ),
-            false => String::new(),
+        let command = format!("`warlock-admin lease {needed_ms}ms`");
+        let edit = format!("set consensus.lease_ms = {needed_ms} and restart the nodes one by one");
+        let remedy = if self.vacant_since.is_some() {
+            format!("{edit} ({command} may need a master)")
+        } else if master.is_some() || self.stored.is_none() {
+            format!("run {command}, or {edit}")
+        } else {
+            // The settings replace a stored length only for the sake of a master.
+            format!("run {command}")
         };
         let reason = format!(
             "the lease of {lease} ms is too short for {purpose}the round trip of {round_trip_ms} \
-             ms between {local} and {node}: run `warlock-admin lease {needed_ms}ms`{by_settings}"
+             ms between {local} and {node}: {remedy}"
         );
         let (node, only_read_leases) = (node.number(), master.is_none());
         Some(ShortLease { node, round_trip_ms, needed_ms, only_read_leases, reason })
@@ -264,6 +267,8 @@ mod tests {
                       and n2: run `warlock-admin lease 1800ms`, or set consensus.lease_ms = 1800 \
                       and restart the nodes one by one";
         assert_eq!(bench.0.too_short().unwrap().reason, reason);
+        bench.run(1, Facts { is_vacant: true, ..far });
+        assert!(bench.0.too_short().unwrap().reason.contains("n2: set consensus.lease_ms = 1800"));
         bench.0.note_in_force(Timing::DEFAULT.with_lease(ms(1800)));
         assert_eq!(bench.0.too_short(), None);
     }

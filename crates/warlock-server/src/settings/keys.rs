@@ -438,8 +438,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "consensus.lease_ms",
-        comment: "Master lease in milliseconds. A failover can take about this long. The longest \
-                  of all nodes applies, unless `warlock-admin lease` has set one.",
+        comment: "Master lease in milliseconds, unless the cluster stores one. A failover takes \
+                  about this long.",
         kind: Kind::Time(50, 60_000, Milliseconds),
         standard: Standard::Default("500"),
     },
