@@ -16,7 +16,7 @@ const LENGTHS: [u64; 3] = [250, 500, 900];
 impl World {
     /// An operator sets the lease of the cluster through a node, or leaves it to the settings.
     pub(in super::super) fn set_lease(&mut self, index: NodeIndex) {
-        let (length, time) = (self.random.pick(&LENGTHS), self.time);
+        let (length, time) = (self.draw_lease(), self.time);
         let length = if self.random.chance(150) { 0 } else { length };
         if !self.nodes[index].is_awake(time) {
             return;
@@ -35,8 +35,14 @@ impl World {
     pub(super) fn maybe_edit_lease(&mut self, index: NodeIndex) {
         if self.profile.weights.lease > 0 && self.stays_newest() && self.random.chance(300) {
             self.counters.lease_edited += 1;
-            self.nodes[index].lease = Span::from_millis(self.random.pick(&LENGTHS));
+            self.nodes[index].lease = Span::from_millis(self.draw_lease());
         }
+    }
+
+    /// The milliseconds of a lease. The shortest would keep no master between regions.
+    fn draw_lease(&mut self) -> u64 {
+        let shortest = usize::from(self.profile.regions.one_way > 0);
+        self.random.pick(&LENGTHS[shortest..])
     }
 
     /// The timing in the settings of a node.
