@@ -77,13 +77,13 @@ pub const WORLDS: &[Named] = &[
     },
     Named {
         name: "holder",
-        about: "a read lease is renewed or ends, a write, a restart of any node",
-        bounds: Bounds { writes: 1, served: 1, restarts: 1, passes: 3, timeouts: 1, ..HELD },
+        about: "a read lease is renewed or ends, a write",
+        bounds: Bounds { writes: 1, served: 1, passes: 3, timeouts: 1, ..HELD },
     },
     Named {
         name: "heir",
-        about: "a master leaves, and its successor never reaches the holder of a read lease",
-        bounds: Bounds { leaves: 1, passes: 1, ..HELD },
+        about: "a master leaves, its successor never reaches the holder, a restart of any node",
+        bounds: Bounds { leaves: 1, restarts: 1, passes: 1, ..HELD },
     },
 ];
 
@@ -170,8 +170,8 @@ mod tests {
         let ballots = Bounds { writes: 1, reads: 1, ..bounds_of("ballots") };
         let expiry = Bounds { writes: 1, reads: 1, ..bounds_of("expiry") };
         let restart = Bounds { writes: 0, ..bounds_of("restart") };
-        let holder = Bounds { restarts: 0, ..bounds_of("holder") };
-        let worlds = [ballots, expiry, restart, bounds_of("hand-over"), holder];
+        let heir = Bounds { restarts: 0, ..bounds_of("heir") };
+        let worlds = [ballots, expiry, restart, bounds_of("hand-over"), heir];
         for bounds in worlds {
             let found = explore(bounds, u64::MAX);
             assert!(found.complete, "{:?}", found.violation);
