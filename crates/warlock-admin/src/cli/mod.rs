@@ -146,7 +146,7 @@ pub(crate) enum Action {
         /// redis://node1:6379, where it is asked for its peer address.
         #[arg(value_name = "HOST:PORT")]
         member: String,
-        /// Join without a vote. An observer replicates the data and serves reads that may be stale.
+        /// Join without a vote. An observer replicates the data and serves clients like a follower.
         #[arg(long)]
         observer: bool,
     },

@@ -42,18 +42,28 @@ pub(crate) enum LocalReadsAction {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct Priority {
-    /// A voter, as n3 or 3. Without it, all priorities are listed.
-    #[arg(value_parser = node_or_list)]
-    pub(crate) node: Option<u16>,
+    /// A voter, as n3 or 3; or list, to show all priorities.
+    #[arg(value_parser = subject, default_value = "list")]
+    pub(crate) node: Subject,
     /// Its new priority, from 0 to 4294967295. Without it, the current one is shown.
     #[arg(value_name = "N", value_parser = priority, allow_negative_numbers = true)]
     pub(crate) priority: Option<u32>,
+}
+
+/// Whose priority is meant.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Subject {
+    All,
+    Voter(u16),
 }
 
 fn priority(text: &str) -> Result<u32, String> {
     text.parse().map_err(|_| format!("write a whole number from 0, the default, to {}", u32::MAX))
 }
 
-fn node_or_list(text: &str) -> Result<u16, String> {
-    values::node(text).map_err(|why| format!("{why}; or name no node to list all priorities"))
+fn subject(text: &str) -> Result<Subject, String> {
+    match text {
+        "list" | "ls" => Ok(Subject::All),
+        _ => values::node(text).map(Subject::Voter),
+    }
 }

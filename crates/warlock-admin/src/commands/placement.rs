@@ -7,7 +7,7 @@ use serde_json::json;
 use warlock_client::{Command, Value};
 use warlock_errors::ErrorCode;
 
-use crate::cli::placement::{LocalReadsAction, Priority};
+use crate::cli::placement::{LocalReadsAction, Priority, Subject};
 use crate::cluster::operator::{ELECTION_MAX, Operator};
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::{Node, Status};
@@ -79,7 +79,10 @@ pub(super) async fn priority(
     output: &Output,
 ) -> Result<(), Failure> {
     let command = warlock("PRIORITY");
-    if let Some((node, priority)) = node.zip(priority) {
+    let node = if let Subject::Voter(node) = node { Some(node) } else { None };
+    if let Some(priority) = priority {
+        let unnamed = || Failure::new(ErrorCode::InvalidUsage, "name the voter, as n3 or 3");
+        let node = node.ok_or_else(unnamed)?;
         ask(operator, &command.args([node.to_string(), priority.to_string()]), output).await?;
         let mut text = format!("n{node} has the priority {priority}\n");
         let status = operator.status().await.ok();

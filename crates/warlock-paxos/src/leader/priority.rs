@@ -154,7 +154,10 @@ impl Leader {
         }
         self.lead(now, out, |lead, cx, out| {
             let mut fit = cx.membership.voters().to_vec();
-            let is_settled = lead.is_master(now) && lead.is_settled(cx);
+            let may_elect = |it| it == cx.node || cx.is_fit_peer(now, it);
+            let is_settled = lead.is_master(now)
+                && lead.is_settled(cx)
+                && cx.membership.is_election_quorum(may_elect);
             fit.retain(|&it| is_settled && cx.is_fit_peer(now, it));
             let (to, priority) = cx.priorities.choose(now, &fit)?;
             cx.candidacy.pause(now, &cx.timing);
@@ -198,7 +201,7 @@ impl Context {
         }
     }
 
-    /// Whether the claim of a peer is current, and it could win an election now.
+    /// Whether the claim of a peer is current, and it could take part in an election now.
     fn is_fit_peer(&self, now: Instant, node: NodeId) -> bool {
         let detector = &self.detector;
         detector.hears(now, node) && detector.may_promise(node) && self.is_healthy(now, node)

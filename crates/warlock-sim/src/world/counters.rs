@@ -267,6 +267,8 @@ counters! {
     elections,
     /// Master leases held for the first time.
     masterships,
+    /// Transfers that a master began for a higher priority.
+    gave_way,
     /// Slots applied, on all nodes together.
     applied,
     /// Snapshots taken.

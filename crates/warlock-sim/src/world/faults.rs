@@ -41,6 +41,7 @@ impl World {
         if !self.is_founded() && !self.may_disturb_founding() {
             return;
         }
+        self.rank_voters();
         let index = self.random.index(self.nodes.len());
         let weights = self.profile.weights;
         let faults: [(u64, Strike); 30] = [

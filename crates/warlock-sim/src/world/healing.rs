@@ -60,6 +60,7 @@ impl World {
         self.audit()?;
         self.close_actors(healthy)?;
         self.converge()?;
+        self.follow_priorities()?;
         self.lose_a_holder()
     }
 

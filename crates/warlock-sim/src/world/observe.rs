@@ -123,6 +123,12 @@ impl World {
             self.counters.date_stepped += 1;
             self.observe_date(index, *before, *after);
         }
+        if let Event::LeaseHeld(_) = event {
+            self.observe_master(index);
+        }
+        if let Event::GivingWay { node, .. } = event {
+            self.observe_giving_way(index, *node);
+        }
         if let Event::Changing(next) = event {
             self.observe_changing(index, next);
         }

@@ -5,6 +5,9 @@
 //! while every membership that may come into force tolerates it.
 
 mod holders;
+mod priorities;
+
+use std::collections::BTreeMap;
 
 use warlock_node::api::operations::Operation;
 use warlock_node::api::worker::ConnectionId;
@@ -69,6 +72,8 @@ pub(super) struct Asked {
 /// What operators remember.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Operators {
+    /// When each node last became the master.
+    masters_since: BTreeMap<NodeIndex, u64>,
     asked: Vec<Asked>,
     tickets: u64,
     /// How many voters they want.

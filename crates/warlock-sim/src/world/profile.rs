@@ -29,6 +29,8 @@ const LOCAL: u64 = 0x10ca1;
 const HOLDERS: u64 = 0x401d_e125;
 /// The same of distances.
 const REGIONS: u64 = 0x4e61_0a25;
+/// The same of priorities.
+const RANKS: u64 = 0x4a9c5;
 
 /// Clients that only read, in runs with read leases.
 pub(super) const READERS: usize = 2;
@@ -142,6 +144,8 @@ pub(super) struct FaultProfile {
     pub(super) has_local_limits: bool,
     /// The new program waits for an operator before the feature version rises.
     pub(super) is_upgrade_manual: bool,
+    /// Operators give the voters priorities.
+    pub(super) has_priorities: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
     /// Who holds read leases.
@@ -268,7 +272,18 @@ impl FaultProfile {
             profile.unreliable = 0;
             profile.weights = profile.weights.without_broken_promises();
         }
-        profile
+        profile.with_priorities(Random::new(seed ^ RANKS))
+    }
+
+    /// A priority takes effect only after ten quiet seconds, which an ordinary storm lacks.
+    fn with_priorities(mut self, mut random: Random) -> Self {
+        self.has_priorities = random.chance(80);
+        if self.has_priorities && random.chance(500) {
+            self.storm += 12 * SECOND;
+            self.fault_every = self.fault_every.max(2 * SECOND);
+            self.think *= 3;
+        }
+        self
     }
 
     /// The longest usual round trip between two nodes.
@@ -367,6 +382,7 @@ impl FaultProfile {
             applying: MILLISECOND,
             has_local_limits: false,
             is_upgrade_manual: false,
+            has_priorities: false,
             promise_bytes_max: PROMISE_BYTES_MAX,
             holders: Holders::default(),
             regions: Regions::default(),
