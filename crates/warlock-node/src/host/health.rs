@@ -293,6 +293,7 @@ impl Host {
         let mut status = self.overview.status(now, self.applied());
         status.feature_version = self.shared.store.feature_version();
         self.transfers.describe(&mut status);
+        self.describe_read_lease(now, &mut status);
         status.unready = status.unready.or_else(|| self.overview.waiting_for_vote(now));
         let is_level = |it: &NodeStatus| it.id == status.local && it.applied > 0 && it.lag == 0;
         if status.unready.is_none() && status.nodes.iter().any(is_level) {

@@ -239,7 +239,7 @@ impl Host {
                 self.runner.note_pending(slot, &batch, &self.shared.store);
             }
             Notice::ReadLease(end) => self.shared.read_lease.publish(end),
-            Notice::Holders(_) => {}
+            Notice::Holders(nodes) => self.overview.note_holders(nodes),
             Notice::Master(master) => self.handle_master(now, master, out),
             Notice::Held(held) => {
                 self.replication.note_held(held);

@@ -3,7 +3,8 @@
 use warlock_paxos::Instant;
 
 use super::{Effect, Host};
-use crate::api::roles::ToLeader;
+use crate::api::roles::{ToLeader, ToReplica};
+use crate::api::status::{Role, Status};
 
 impl Host {
     /// Acts on the wishes in the applied state, if they have changed.
@@ -16,6 +17,16 @@ impl Host {
 
     /// Tells the roles the wishes for the members in force.
     pub(super) fn tell_placement(&self, out: &mut Vec<Effect>) {
-        out.push(Effect::Leader(ToLeader::Priority(self.overview.wishes(self.node).priority)));
+        let wishes = self.overview.wishes(self.node);
+        out.push(Effect::Leader(ToLeader::Priority(wishes.priority)));
+        out.push(Effect::Replica(ToReplica::LocalReads(wishes.local_reads)));
+    }
+
+    /// Shows this node's read lease as its workers see it. It may have run out on the way here.
+    pub(super) fn describe_read_lease(&self, now: Instant, status: &mut Status) {
+        let own = status.nodes.iter_mut().find(|it| it.id == status.local);
+        if let Some(own) = own.filter(|it| it.role != Role::Master && it.placement.local_reads) {
+            own.placement.read_lease = self.shared.read_lease.held(|| now).is_some();
+        }
     }
 }

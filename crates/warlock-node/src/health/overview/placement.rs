@@ -12,8 +12,8 @@ use crate::api::status::{NodePlacement, placed};
 #[derive(Debug, Default)]
 pub(super) struct Placements {
     wished: Arc<Placement>,
-    /// The end of this node's read lease.
-    own_lease: Option<Instant>,
+    /// The nodes that have a read lease, as the master reports them.
+    granted: Vec<NodeId>,
 }
 
 impl Overview {
@@ -22,6 +22,10 @@ impl Overview {
         let has_changed = wished != self.placements.wished;
         self.placements.wished = wished;
         has_changed
+    }
+
+    pub(crate) fn note_holders(&mut self, granted: Vec<NodeId>) {
+        self.placements.granted = granted;
     }
 
     /// Whether there are wishes for any node, member or not.
@@ -38,7 +42,7 @@ impl Overview {
     pub(super) fn placement(&self, now: Instant, node: NodeId) -> NodePlacement {
         let Wishes { local_reads, priority } = self.wishes(node);
         let is_master = self.master.is_some_and(|ballot| ballot.node == node);
-        let holds = node == self.local && self.placements.own_lease.is_some_and(|end| now < end);
+        let holds = self.placements.granted.contains(&node) && self.answers(now, node);
         NodePlacement { local_reads, read_lease: local_reads && (is_master || holds), priority }
     }
 }
