@@ -19,7 +19,7 @@ use crate::api::limits::{
     PARTS_BEHIND_MAX, PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
 };
 use crate::api::worker::{Chunk, ConnectionId};
-use crate::util::log_window::{LogWindow, SLOWEST_RATE, carried, rate};
+use crate::util::log_window::{LogWindow, rate};
 
 /// The long commands of this node's clients, in the order in which they came.
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl Uploads {
     /// Sets the round trips that a write of this node needs.
     pub(crate) fn set_distance(&mut self, now: Instant, distance: Span) {
         self.room.set_distance(distance);
-        let first = (self.long_command / 2).max(carried(SLOWEST_RATE, self.room.distance()));
+        let first = self.long_command / 2;
         let most = if self.room.is_far() { FAR_PARTS_IN_FLIGHT_MAX } else { PARTS_IN_FLIGHT_MAX };
         self.room.set_limits(first, most.max(first));
         self.room.expire(now);

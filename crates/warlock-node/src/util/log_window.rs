@@ -72,8 +72,10 @@ impl LogWindow {
         self.distance = distance;
     }
 
-    /// Replaces the first and the largest size.
+    /// Replaces the first and the largest size. Far from the other nodes, the first is at least
+    /// what the slowest link carries in two rounds.
     pub(crate) fn set_limits(&mut self, first: usize, most: usize) {
+        let first = first.max(carried(2 * SLOWEST_RATE, self.distance())).min(most);
         let is_fresh = self.rate == 0;
         self.bytes = if is_fresh { first } else { self.bytes.min(most) };
         (self.first, self.most) = (first, most);
@@ -109,7 +111,13 @@ impl LogWindow {
         }
         let (base, margin) = (self.base(), self.margin());
         let has_queue = shortest > base.plus(margin.per_mille(400));
-        let horizon = base.plus(if has_queue { margin } else { margin.max(base) });
+        let ahead = match (has_queue, rate > self.rate + self.rate / 4) {
+            (true, _) => Span::ZERO,
+            (false, false) => base,
+            // The rate is that of the previous, smaller window.
+            (false, true) => base.plus(base),
+        };
+        let horizon = base.plus(margin.max(ahead));
         // One slow round may have met a pause of a process or a disk.
         let wanted = carried(rate.max(self.rate), horizon).saturating_add(SHARE_BYTES);
         self.bytes = wanted.min(2 * self.bytes).clamp(self.least, self.most);
@@ -227,7 +235,9 @@ mod tests {
             for round_ms in [20, 80, 160] {
                 for seconds in [4, 120] {
                     let (used, longest) = Flow::new().run(seconds, rate, round_ms);
-                    let is_short = longest <= round_ms * 5 / 4 + 110;
+                    // While the window grows, the queue may be two rounds long.
+                    let queue_ms = if seconds < 10 { 2 * round_ms } else { round_ms / 4 };
+                    let is_short = longest <= round_ms + queue_ms + 110;
                     assert!(used >= 95 && is_short, "{rate} {round_ms}: {used} %, {longest} ms");
                 }
             }

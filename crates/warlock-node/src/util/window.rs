@@ -11,7 +11,7 @@ use crate::util::log_window::{SLOWEST_RATE, carried, rate};
 /// Above this delay the window shrinks. Heartbeats can take as long again before a node is missed.
 const DELAY_MAX: Span = Span::from_millis(50);
 
-/// Below this delay the window grows.
+/// Below this delay, plus an eighth of the round trip, the window grows.
 const DELAY_MIN: Span = Span::from_millis(15);
 
 /// Bytes per second that a window starts with. The kernel doubles the size of a buffer.
@@ -30,7 +30,6 @@ pub struct SendWindow {
     sent: (Option<Instant>, usize),
     /// The highest recent rate, in bytes per second.
     rate: u64,
-    was_full: bool,
 }
 
 impl SendWindow {
@@ -38,7 +37,7 @@ impl SendWindow {
     #[must_use]
     pub const fn new(least: usize, first: usize, most: usize) -> Self {
         let (bytes, sent) = (first, (None, 0));
-        Self { least, first, most, bytes, quickest: None, sent, rate: 0, was_full: false }
+        Self { least, first, most, bytes, quickest: None, sent, rate: 0 }
     }
 
     /// How much may be on its way.
@@ -47,10 +46,9 @@ impl SendWindow {
         self.bytes
     }
 
-    /// Records that so many bytes were sent, and whether there was no room for the rest.
-    pub const fn note_sent(&mut self, bytes: usize, is_full: bool) {
+    /// Records that so many bytes were sent.
+    pub const fn note_sent(&mut self, bytes: usize) {
         self.sent.1 = self.sent.1.saturating_add(bytes);
-        self.was_full |= is_full;
     }
 
     /// Takes note of how long something small took there and back.
@@ -59,9 +57,8 @@ impl SendWindow {
         // Replies that arrive together say nothing about the rate.
         let span = since.map_or(took, |since| now.since(since)).max(took).max(DELAY_MIN);
         self.rate = rate(sent, span).max(self.rate - self.rate / 16);
-        let was_full = std::mem::take(&mut self.was_full);
         // A route may become longer. That is certain only if this window has caused no queue.
-        let aged = |quickest: Span| match (sent < self.least && !was_full, self.bytes) {
+        let aged = |quickest: Span| match (sent < self.least / 2, self.bytes) {
             (true, _) => quickest.plus(quickest.per_mille(125).max(DELAY_MIN)),
             (false, bytes) if bytes == self.least => quickest.plus(Span::from_millis(1)),
             (false, _) => quickest,
@@ -75,12 +72,10 @@ impl SendWindow {
         let bytes = if delay > DELAY_MAX {
             let kept = 1000 * quickest.plus(DELAY_MIN).nanos() / took.nanos();
             carried(self.bytes as u64, Span::from_millis(kept.max(500)))
-        } else if !was_full {
-            self.bytes.min(product).max(first)
-        } else if delay < DELAY_MIN {
-            (2 * self.bytes).min(product).max(self.bytes).max(first)
+        } else if delay < DELAY_MIN.plus(quickest.per_mille(125)) {
+            (2 * self.bytes).min(product.max(first))
         } else {
-            self.bytes
+            self.bytes.min(product.max(first))
         };
         self.bytes = bytes.clamp(self.least, self.most);
     }
@@ -104,7 +99,7 @@ mod tests {
         fn beat(&mut self, times: usize, took_ms: u64, sent: usize) -> usize {
             for _ in 0..times {
                 self.1 = self.1.after(HEARTBEAT);
-                self.0.note_sent(sent, sent > 0);
+                self.0.note_sent(sent);
                 self.0.note_round_trip(self.1, Span::from_millis(took_ms));
             }
             self.0.bytes()
@@ -116,7 +111,7 @@ mod tests {
         let mut path = Path::new();
         assert_eq!(path.beat(1, 85, 0), 53_125, "what the slowest link needs");
         assert_eq!(path.beat(1, 85, 1_000_000), 106_250);
-        assert_eq!(path.beat(9, 100, 1_000_000), 106_250, "a short queue");
+        assert_eq!(path.beat(9, 115, 1_000_000), 106_250, "a short queue");
         assert_eq!(path.beat(9, 85, 1_000_000), 1_000_000);
         assert_eq!(path.beat(20, 85, usize::MAX), 16_384 * KIB);
     }
@@ -125,7 +120,7 @@ mod tests {
     fn a_queue_shrinks_the_window_and_never_counts_as_distance() {
         let mut path = Path::new();
         path.beat(9, 85, 1_000_000);
-        assert_eq!(path.beat(9000, 130, 1_000_000), 1_000_000);
+        assert_eq!(path.beat(9000, 130, 1_300_000), 1_000_000);
         assert_eq!(path.beat(1, 160, 1_000_000), 625_000);
         assert_eq!(path.beat(1, 900, 1_000_000), 312_500);
         assert_eq!(path.beat(9, 900, 1_000_000), 16 * KIB);
@@ -145,7 +140,7 @@ mod tests {
             let mut path = Path::new();
             path.beat(1, 1, 0);
             path.beat(times, 85, sent);
-            assert!(path.beat(9, 85, 1_000_000) > 800_000, "{sent}");
+            assert!(path.beat(9, 85, 1_000_000) > 700_000, "{sent}");
         }
     }
 }

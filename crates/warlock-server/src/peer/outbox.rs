@@ -133,7 +133,7 @@ impl Outbox {
             && let Ok(written) = socket.try_write(&mut [IoSlice::new(&frame)])
         {
             frame.advance(written);
-            state.room.note_sent(written, false);
+            state.room.note_sent(written);
             self.metrics.sent_bytes.inc_by(written as u64);
             if frame.is_empty() {
                 self.metrics.sent_messages.inc_by(messages as u64);
@@ -218,9 +218,9 @@ impl Outbox {
     }
 
     /// Records what the socket took of a write. Returns the size for its buffer.
-    pub(super) fn note_written(&self, bytes: usize, is_full: bool) -> usize {
+    pub(super) fn note_written(&self, bytes: usize) -> usize {
         let mut state = self.state.lock();
-        state.room.note_sent(bytes, is_full);
+        state.room.note_sent(bytes);
         state.room.bytes()
     }
 

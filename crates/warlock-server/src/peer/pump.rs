@@ -97,7 +97,7 @@ async fn write_all(
             frames.pop_front();
         }
         is_left = !frames.is_empty() || connection.has_unsent();
-        buffer.resize(connection, outbox.note_written(taken, is_left))?;
+        buffer.resize(connection, outbox.note_written(taken))?;
     }
     Ok(())
 }

@@ -14,6 +14,8 @@ use crate::util::log_window::LogWindow;
 #[derive(Debug)]
 pub(crate) struct Shares {
     window: LogWindow,
+    most: usize,
+    distance: Span,
     /// A connection has had to wait for the window.
     was_full: Cell<bool>,
     /// Bytes that are gathered or in the log, and those that were answered.
@@ -39,6 +41,8 @@ impl Shares {
     pub(super) fn new(most: usize) -> Self {
         Self {
             window: LogWindow::new(PIPELINE_BYTES_MIN.min(most), PIPELINE_BYTES.min(most), most),
+            most,
+            distance: Span::ZERO,
             was_full: Cell::new(false),
             in_flight: 0,
             answered: 0,
@@ -49,7 +53,11 @@ impl Shares {
     }
 
     pub(super) fn begin_turn(&mut self, now: Instant, distance: Span) {
-        self.window.set_distance(distance);
+        if distance != self.distance {
+            self.distance = distance;
+            self.window.set_distance(distance);
+            self.window.set_limits(PIPELINE_BYTES, self.most);
+        }
         self.window.expire(now);
     }
 
@@ -92,14 +100,15 @@ impl Shares {
         }
     }
 
-    /// Whether a connection with so many bytes in the log, and so many `deferred`, must wait. It
-    /// may always have its equal share, so that no pipeline shuts out another.
+    /// Whether a connection with so many bytes in the log, and so many `deferred`, must wait. One
+    /// that lacks its equal share may exceed the window by half, so that none shuts out another.
     #[inline]
     pub(crate) fn is_used_up(&self, own: usize, deferred: usize) -> bool {
         let window = self.window.bytes();
         let is_full = self.in_flight >= window
             && own >= PIPELINE_SHARE_MIN
-            && own.saturating_mul(self.connections) >= window;
+            && (own.saturating_mul(self.connections) >= window
+                || self.in_flight >= window + window / 2);
         if is_full {
             self.was_full.set(true);
         }
@@ -144,6 +153,16 @@ mod tests {
         assert!(!shares.is_used_up(PIPELINE_SHARE_MIN - 1, 0));
         shares.note_answer(1, at(1));
         assert!(!shares.is_used_up(PIPELINE_BYTES - 1, 0), "each answer makes room");
+    }
+
+    #[test]
+    fn newcomers_exceed_the_window_by_half_at_most() {
+        let mut shares = Shares::new(usize::MAX);
+        (0..2).for_each(|_| shares.note_connection(true));
+        shares.add(PIPELINE_BYTES * 3 / 2 - 1);
+        assert!(!shares.is_used_up(PIPELINE_SHARE_MIN, 0));
+        shares.add(1);
+        assert!(shares.is_used_up(PIPELINE_SHARE_MIN, 0));
     }
 
     #[test]
