@@ -17,7 +17,7 @@ use self::streams::joined;
 use crate::client::Client;
 use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
-use crate::{Error, Result};
+use crate::{Context as _, Error, Result};
 
 const SYSTEMS: &str = "Warlock, 3 nodes, fsync, 80 ms apart";
 
@@ -61,9 +61,9 @@ fn bulk_writes(regions: &Regions, megabits: u64, seconds: u64) -> Result<Vec<Bar
             let (to, values) = (regions.address(region), volume / connections / length);
             let client = &mut regions.connect(region)?;
             let load = || streams::bulk(to, connections, values, length);
-            let (took, small) = beside(load, client, "SET small 1")?;
-            let rate = (connections * values * length) as f64 / took.as_secs_f64();
             let figure = format!("{way} through {role}, {megabits} Mbit/s, vs plain TCP");
+            let (took, small) = beside(load, client, "SET small 1").context(&figure)?;
+            let rate = (connections * values * length) as f64 / took.as_secs_f64();
             let (median, p99) = (percentile(&small, 50)?, percentile(&small, 99)?);
             let remark = format!(
                 "{:.1} MB/s; a small write beside it: median {median:.0} ms, p99 {p99:.0} ms",
@@ -152,7 +152,7 @@ fn beside<T: Send>(
 fn timed(client: &mut Client, request: &str) -> Result<Duration> {
     let words: Vec<&[u8]> = request.split(' ').map(str::as_bytes).collect();
     let began = Instant::now();
-    client.request(&words).map(|_| began.elapsed())
+    client.request(&words).map(|_| began.elapsed()).context(request)
 }
 
 /// The time in milliseconds that so many percent of `times` do not exceed.

@@ -199,7 +199,9 @@ impl CatchUp {
             }
             return;
         }
-        let fresh = Behind { slot: applied, ask_at: now.after(self.retry), is_fruitless: false };
+        // Heartbeats overtake batches, of which a long link holds a whole window.
+        let ask_at = now.after(self.retry.with_round_trips(1, self.round_trips.longest()));
+        let fresh = Behind { slot: applied, ask_at, is_fruitless: false };
         let behind = self.behind.filter(|behind| behind.slot == applied).unwrap_or(fresh);
         self.behind = Some(behind);
         let urgent = (missing || self.detour.is_some()) && !behind.is_fruitless;
