@@ -278,6 +278,8 @@ impl FaultProfile {
     /// A priority takes effect only after ten quiet seconds, which an ordinary storm lacks.
     fn with_priorities(mut self, mut random: Random) -> Self {
         self.has_priorities = random.chance(80);
+        // A transfer would delay the writes that are to wait only for the holder.
+        self.holders.loses_one &= !self.has_priorities;
         if self.has_priorities && random.chance(500) {
             self.storm += 12 * SECOND;
             self.fault_every = self.fault_every.max(2 * SECOND);
