@@ -125,6 +125,12 @@ fn status_json_is_one_object_whatever_newer_nodes_add() {
     expected["nodes"][2]["addr"] = Value::Null;
     expected["nodes"][2]["backend"] = Value::Null;
     expected["nodes"][2]["version"] = Value::Null;
+    // What a node leaves out while it has the default.
+    for node in expected["nodes"].as_array_mut().unwrap() {
+        node["local_reads"] = json!(false);
+        node["read_lease"] = json!(false);
+        node["priority"] = json!(0);
+    }
     // What to think of it.
     expected["health"] = json!("degraded");
     expected["verdict"] = status["verdict"].clone();
