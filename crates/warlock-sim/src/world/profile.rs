@@ -298,11 +298,13 @@ impl FaultProfile {
         if !(random.chance(350) || options.read_leases) {
             return;
         }
+        // A long command that was held up makes the next one rest as long, so none may be long.
+        let is_measurable = self.weights.lease == 0 && self.slow.long_command >= 200;
         self.holders = Holders {
             share: random.pick(&[500, 800, 1000]),
             every: random.pick(&[200, 1_000, 5_000]) * MILLISECOND,
             aim: random.pick(&[0, 20, 50, 100]),
-            loses_one: random.chance(400) && self.weights.lease == 0,
+            loses_one: random.chance(400) && is_measurable,
         };
         self.clients += READERS;
         // A holder needs a true clock from its first request on, as a master does.
