@@ -11,8 +11,12 @@ use crate::util::log_window::{SLOWEST_RATE, carried, rate};
 /// Above this delay the window shrinks. Heartbeats can take as long again before a node is missed.
 const DELAY_MAX: Span = Span::from_millis(50);
 
-/// Below this delay, plus an eighth of the round trip, the window grows.
+/// Below this delay the window grows.
 const DELAY_MIN: Span = Span::from_millis(15);
+
+/// The most by which both delays are longer on a long link. Data arrives there in larger bursts,
+/// and a follower's writes queue in both directions.
+const SLACK_MAX: Span = Span::from_millis(60);
 
 /// Bytes per second that a window starts with. The kernel doubles the size of a buffer.
 const FIRST_RATE: u64 = SLOWEST_RATE / 2;
@@ -67,12 +71,14 @@ impl SendWindow {
         self.quickest = Some(quickest);
         let delay = Span::from_nanos(took.nanos() - quickest.nanos());
         // The bandwidth-delay product. It bounds the queue, whose length is known only late.
-        let product = carried(self.rate, quickest.plus(DELAY_MIN));
+        let slack = quickest.per_mille(750).min(SLACK_MAX);
+        let horizon = quickest.plus(DELAY_MIN).plus(slack);
+        let product = carried(self.rate, horizon);
         let first = self.first.max(carried(FIRST_RATE, quickest));
-        let bytes = if delay > DELAY_MAX {
-            let kept = 1000 * quickest.plus(DELAY_MIN).nanos() / took.nanos();
+        let bytes = if delay > DELAY_MAX.plus(slack) {
+            let kept = 1000 * horizon.nanos() / took.nanos();
             carried(self.bytes as u64, Span::from_millis(kept.max(500)))
-        } else if delay < DELAY_MIN.plus(quickest.per_mille(125)) {
+        } else if delay < DELAY_MIN.plus(slack.per_mille(667)) {
             (2 * self.bytes).min(product.max(first))
         } else {
             self.bytes.min(product.max(first))
@@ -111,8 +117,8 @@ mod tests {
         let mut path = Path::new();
         assert_eq!(path.beat(1, 85, 0), 53_125, "what the slowest link needs");
         assert_eq!(path.beat(1, 85, 1_000_000), 106_250);
-        assert_eq!(path.beat(9, 115, 1_000_000), 106_250, "a short queue");
-        assert_eq!(path.beat(9, 85, 1_000_000), 1_000_000);
+        assert_eq!(path.beat(9, 150, 1_000_000), 106_250, "a short queue");
+        assert_eq!(path.beat(9, 85, 1_000_000), 1_600_000);
         assert_eq!(path.beat(20, 85, usize::MAX), 16_384 * KIB);
     }
 
@@ -120,9 +126,9 @@ mod tests {
     fn a_queue_shrinks_the_window_and_never_counts_as_distance() {
         let mut path = Path::new();
         path.beat(9, 85, 1_000_000);
-        assert_eq!(path.beat(9000, 130, 1_300_000), 1_000_000);
-        assert_eq!(path.beat(1, 160, 1_000_000), 625_000);
-        assert_eq!(path.beat(1, 900, 1_000_000), 312_500);
+        assert_eq!(path.beat(9000, 150, 1_500_000), 1_600_000);
+        assert_eq!(path.beat(1, 200, 1_000_000), 1_280_000);
+        assert_eq!(path.beat(1, 900, 1_000_000), 640_000);
         assert_eq!(path.beat(9, 900, 1_000_000), 16 * KIB);
     }
 
