@@ -203,8 +203,6 @@ pub struct Shared {
     pub has_audience: AtomicBool,
     /// Client connections that are told of maintenance.
     pub notified: AtomicU64,
-    /// Commands answered by this node's front end since its start.
-    pub commands_total: AtomicU64,
     /// Client connections open now.
     pub connections: AtomicU64,
     /// Checks passwords, and counts denials.
@@ -226,6 +224,8 @@ pub struct Shared {
 /// What the host of a node has counted since the start.
 #[derive(Debug, Default)]
 pub struct Counters {
+    /// Commands answered by this node's front end since its start.
+    pub commands_total: AtomicU64,
     /// Times that this node became master.
     pub masterships: AtomicU64,
     /// Elections that this node started.
@@ -300,7 +300,6 @@ impl Shared {
             stopping: AtomicBool::new(false),
             has_audience: AtomicBool::new(false),
             notified: AtomicU64::new(0),
-            commands_total: AtomicU64::new(0),
             connections: AtomicU64::new(0),
             logins: Logins::default(),
             counters: Counters::default(),

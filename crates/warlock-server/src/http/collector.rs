@@ -182,7 +182,7 @@ fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
 
 fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     out.counters(&[
-        ("commands", "Client commands answered", &shared.commands_total),
+        ("commands", "Client commands answered", &shared.counters.commands_total),
         ("connections", "Client connections accepted", &shared.counters.connections_total),
     ])?;
     out.gauge("connections_open", "Open client connections", read(&shared.connections))?;

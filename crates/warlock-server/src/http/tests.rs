@@ -77,7 +77,7 @@ impl Node {
         let (applier, store) = warlock_store::new(1);
         let shared = Arc::new(Shared { store, ..crate::process::readiness::tests::shared() });
         *shared.status.lock() = Arc::new(status());
-        shared.commands_total.store(41, Ordering::Relaxed);
+        shared.counters.commands_total.store(41, Ordering::Relaxed);
         shared.counters.elections.store(2, Ordering::Relaxed);
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (address, tls) = (listener.local_addr().unwrap(), Fixture::new(&shared, &[]));

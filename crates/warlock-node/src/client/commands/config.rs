@@ -78,7 +78,7 @@ fn rewrite(call: &mut Call<'_>) -> Outcome {
 fn reset_stats(call: &mut Call<'_>) -> Outcome {
     let NodeView { front, shared, .. } = call.node;
     let totals = [
-        &shared.commands_total,
+        &shared.counters.commands_total,
         &shared.counters.connections_total,
         &front.refused,
         &front.dismissed,

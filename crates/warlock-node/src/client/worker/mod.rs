@@ -138,7 +138,7 @@ impl Turn {
         self.compounds.report(&mut self.stats);
         self.stats.report_leased(&self.shared.counters);
         self.stats.note_tracked(self.tracked.counts());
-        self.front.totals.add(&mut self.stats, &self.shared.commands_total, self.now);
+        self.front.totals.add(&mut self.stats, &self.shared.counters.commands_total, self.now);
     }
 
     /// Picks up the threshold of the slow log.
