@@ -208,7 +208,8 @@ pub(crate) enum Action {
     /// A length that is set here is stored in the cluster, and precedes consensus.lease_ms in the
     /// settings of the nodes. The command returns when it is in force on every node that answers.
     Lease {
-        /// From 50ms to 60s; or `reset`, to go by the settings of the nodes again.
+        /// From 50ms to 60s; or `reset` or 0, to go by the settings of the nodes again. A number
+        /// without a unit is seconds below 50, and milliseconds above 60.
         #[arg(value_name = "DURATION", value_parser = values::lease)]
         length: Option<Duration>,
     },

@@ -35,7 +35,9 @@ pub(super) async fn run(
         let left_ms = nodes.filter_map(|it| it.lease_ms_left).max();
         let left_ms = left_ms.filter(|left| *left > lease.length_ms);
         let mut all = survey.reports().filter_map(|it| it.lease.as_ref());
-        if let Some(other) = wanted.and_then(|millis| all.find(|it| !it.has_reached(millis))) {
+        if let Some(other) =
+            wanted.and_then(|millis| all.find(|it| !it.has_reached(millis, &survey)))
+        {
             operator.pause(&format!("it is stored, but {}", other.summary())).await?;
         } else if wanted.is_none()
             || left_ms.is_none_or(|left| left > LONGER_LEASE_WAIT_MS)
@@ -83,12 +85,18 @@ async fn store(millis: u64, operator: &Operator) -> Result<(), Failure> {
 
 impl Lease {
     /// Whether the node has stored `millis`, or nothing for zero, and goes by that.
-    fn has_reached(&self, millis: u64) -> bool {
+    fn has_reached(&self, millis: u64, survey: &Survey) -> bool {
+        // A node's last heartbeat may still have wished the stored length.
+        let may_be_setting_of = |node: &u64| {
+            let lease = survey.report_of(*node).and_then(|it| it.lease.as_ref());
+            lease.is_none_or(|it| it.setting_ms == self.length_ms)
+        };
         match millis {
             0 => {
                 self.cluster_ms.is_none()
                     && self.source == "settings"
                     && self.length_ms >= self.setting_ms
+                    && self.wished_by.iter().all(may_be_setting_of)
             }
             _ => self.cluster_ms == Some(millis) && self.length_ms == millis,
         }

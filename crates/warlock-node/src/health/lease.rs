@@ -124,7 +124,7 @@ impl LeaseWatch {
         let command = format!("`warlock-admin lease {needed_ms}ms`");
         let edit = format!("set consensus.lease_ms = {needed_ms} and restart the nodes one by one");
         let remedy = if self.vacant_since.is_some() {
-            format!("{edit} ({command} may need a master)")
+            edit
         } else if master.is_some() || self.stored.is_none() {
             format!("run {command}, or {edit}")
         } else {

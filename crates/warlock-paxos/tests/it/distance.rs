@@ -170,7 +170,10 @@ fn a_master_whose_grants_come_a_little_late_needs_no_election() {
     // Nothing arrives for a while. The newest round that was granted is 250 ms old already.
     world.stalled_until = world.milliseconds + 280;
     world.pass(2000);
-    let lapsed = |it: &Message| matches!(it, Message::Heartbeat(it) if it.lease && it.standing == Standing::NoMaster);
+    let lapsed = |message: &Message| {
+        let Message::Heartbeat(heartbeat) = message else { return false };
+        heartbeat.lease && heartbeat.standing == Standing::NoMaster
+    };
     assert!(world.sent[first..].iter().any(lapsed), "the lease has had a gap");
     assert_eq!(world.nodes[&master].leader.leads(), ballot);
     world.expect_service();

@@ -174,3 +174,18 @@ fn reads_of_a_client_with_no_touch_do_not_count() {
     }
     assert!(desk.ask("CLIENT NO-TOUCH ON\r\nCLIENT INFO").contains(" flags=T "));
 }
+
+#[test]
+fn a_lease_that_is_too_short_is_refused_also_as_a_reset() {
+    let mut desk = Desk::with_lease_until(u64::MAX);
+    let mut status = Status::clone(&desk.turn.shared.status.lock());
+    (status.lease.settings, status.lease.setting_ms) = (Some(warlock_paxos::Timing::DEFAULT), 500);
+    status.lease.round_trip = Span::from_millis(440);
+    *desk.turn.shared.status.lock() = Arc::new(status);
+    assert_eq!(desk.configure("consensus.lease_ms 2000"), OK);
+    for length in [500, 0] {
+        let reply = desk.configure(&format!("consensus.lease_ms {length}"));
+        assert!(reply.contains("500 ms is too short for the round trip of 440 ms"), "{reply}");
+    }
+    assert_eq!(desk.turn.shared.store.lease_ms(), Some(2000));
+}

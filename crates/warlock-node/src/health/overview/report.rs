@@ -25,6 +25,11 @@ const WORK_PATIENCE: Span = Span::from_millis(1000);
 const NO_CLUSTER: &str =
     "this node belongs to no cluster yet: have it join one with warlock-admin join HOST:PORT";
 
+/// A reason without the figures that change with each measurement of a round trip.
+fn gist(reason: &str) -> &str {
+    reason.split_once("the round trip of").map_or(reason, |(gist, _)| gist)
+}
+
 impl Overview {
     /// Logs why there is no master, in the words that clients and operators get.
     pub(crate) fn log_vacancy(&mut self, now: Instant) {
@@ -33,7 +38,7 @@ impl Overview {
             return;
         };
         let (logged, at) = self.vacancy_logged.get_or_insert_with(|| (String::new(), now));
-        if *logged != reason && now.since(*at) >= VACANCY_PAUSE {
+        if gist(logged) != gist(&reason) && now.since(*at) >= VACANCY_PAUSE {
             tracing::warn!("{reason}");
             (*logged, *at) = (reason, now);
         }

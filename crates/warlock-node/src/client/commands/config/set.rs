@@ -57,6 +57,9 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
     if let Some(length) = settings.lease_ms().map(Span::from_millis) {
         check_lease(node, length)?;
         node.shared.lease.length.request(length);
+    } else if named.contains(&Settings::LEASE) && node.shared.store.lease_ms().is_some() {
+        // Without the stored length, that of the settings is in force.
+        check_lease(node, Span::from_millis(node.status().lease.setting_ms))?;
     }
     adjustments.retain(|_| !call.is_being_queued());
     let query = spreading(&adjustments).filter(|query| covers_cluster(node, query)).map(Box::new);
@@ -84,7 +87,10 @@ fn check_lease(node: NodeView<'_>, length: Span) -> Result<(), String> {
         return Ok(());
     }
     let (trip, needed) = (lease.round_trip.millis(), needed(lease.round_trip).millis());
-    let why = format!("it is too short for the round trip of {trip} ms to a voter: set {needed}");
+    let why = format!(
+        "a lease of {} ms is too short for the round trip of {trip} ms to a voter: set {needed} ms",
+        length.millis()
+    );
     Err(refusal(Settings::LEASE, &why))
 }
 

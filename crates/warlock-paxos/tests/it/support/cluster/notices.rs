@@ -56,7 +56,7 @@ impl Cluster {
             }
             Notice::Serve(end) => self.hosts[index].serve = end,
             Notice::Pending { slot, batch } => {
-                self.hosts[index].holding.pending.push((slot, batch))
+                self.hosts[index].holding.pending.push((slot, batch));
             }
             Notice::ReadLease(end) => self.hosts[index].holding.end = end,
             Notice::Held(held) => self.check_held(&held),
