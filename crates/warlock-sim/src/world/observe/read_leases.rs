@@ -24,7 +24,9 @@ impl World {
     pub(super) fn observe_granted(&mut self, master: NodeIndex, holder: NodeId) {
         let Some(process) = &self.nodes[master].process else { return };
         let now = self.now(master).boot;
-        let left = process.node.leader.serves_until().map_or(0, |end| end.since(now).nanos());
+        // The leader may have stopped serving later in the same step, which its host learns next.
+        let end = process.node.leader.serves_until().max(process.serves);
+        let left = end.map_or(0, |end| end.since(now).nanos());
         self.checks.read_leases.observe_granted(holder, self.time, left, Self::RHO_PER_MILLE);
         self.aim_later(master, Self::index_of(holder));
     }
