@@ -26,6 +26,10 @@ mod random {
             Self(data.to_vec().into_iter())
         }
 
+        pub(crate) fn bits(&mut self) -> u64 {
+            u64::from_le_bytes(std::array::from_fn(|_| self.0.next().unwrap_or(0)))
+        }
+
         pub(crate) fn below(&mut self, limit: u64) -> u64 {
             u64::from(self.0.next().unwrap_or(0)) * limit / 256
         }
