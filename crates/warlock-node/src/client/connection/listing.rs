@@ -27,7 +27,7 @@ impl Pipeline {
     /// only moves forward, so any later moment includes what the permit vouches for (L3).
     pub(super) fn start_listing(
         &self,
-        _: &Permit<'_>,
+        permit: &Permit<'_>,
         spec: &CommandSpec,
         request: Request<'_>,
         now_us: u64,
@@ -40,6 +40,8 @@ impl Pipeline {
         let store = self.state.reader(&turn.shared.store);
         // A client that accepts any staleness does not wait for the log to expire keys.
         let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
+        // A pending batch may have expired the key, and another node may have revealed that.
+        let now_us = permit.outlook().map_or(now_us, |outlook| outlook.time_us(now_us));
         let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
         let (login, database) = (&self.state.login, self.state.database);
         let listing = store.listing(spec, (login.user(), database), request, now_us, reply)?;
