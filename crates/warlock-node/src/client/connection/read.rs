@@ -179,7 +179,8 @@ impl Pipeline {
 
     /// Takes the answer to a read index request.
     pub(crate) fn on_indexed(&mut self, ticket: u64, allowed: bool, turn: &mut Turn) {
-        if self.read_grant.answer(ticket, allowed, self.deferred.as_deref()) {
+        let next_slot = turn.shared.store.next_slot();
+        if self.read_grant.answer((ticket, allowed), next_slot, self.deferred.as_deref()) {
             self.advance(turn);
         }
     }

@@ -77,7 +77,7 @@ enum Stage {
     /// request, or else one that covers every write.
     Wanted(Option<Obstacle>),
     /// The ticket was requested when `covered` deferred requests preceded the first write.
-    Asked { ticket: u64, covered: usize, horizon: Option<u64> },
+    Asked { ticket: u64, covered: usize, obstacle: Option<Obstacle> },
     /// The ticket was answered for the first `covered` deferred requests.
     Answered { covered: usize, allowed: bool },
     /// The obstacle of the first request is gone. No batch from `horizon` on had been revealed when
@@ -145,14 +145,22 @@ impl ReadGrant {
             deferred.filter(|it| it.len() > 0).expect("a ticket is wanted for a request");
         // The first request may be a write that was allowed when it was deferred, and no longer is.
         let covered = if obstacle.is_some() { 1 } else { deferred.before_barrier().max(1) };
-        self.0 = Stage::Asked { ticket, covered, horizon: obstacle.and_then(|it| it.horizon) };
+        self.0 = Stage::Asked { ticket, covered, obstacle };
         true
     }
 
-    /// Takes the answer to `ticket`. Returns whether the connection was waiting for it.
-    pub(super) fn answer(&mut self, ticket: u64, allowed: bool, later: Option<&Deferred>) -> bool {
-        let Stage::Asked { ticket: asked, covered, horizon } = self.0 else { return false };
+    /// Takes the answer to `ticket`, when the state lacks the slots from `next_slot` on. Returns
+    /// whether the connection was waiting for it.
+    pub(super) fn answer(
+        &mut self,
+        (ticket, allowed): (u64, bool),
+        next_slot: u64,
+        later: Option<&Deferred>,
+    ) -> bool {
+        let Stage::Asked { ticket: asked, covered, obstacle } = self.0 else { return false };
         if asked == ticket {
+            // While the obstacle stays, only a master allows a read, and it vouches for all writes.
+            let horizon = obstacle.filter(|it| it.awaited <= next_slot).and_then(|it| it.horizon);
             let absorbed = later.filter(|_| mutant!(LaterReadsAbsorbed));
             let covered = absorbed.map_or(covered, Deferred::before_barrier);
             self.0 = match horizon {

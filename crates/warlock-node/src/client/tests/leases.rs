@@ -149,6 +149,17 @@ fn writes_that_come_after_a_read_do_not_starve_it() {
 }
 
 #[test]
+fn a_master_ends_the_wait_for_writes_that_are_stuck() {
+    let mut holder = Holder::new();
+    holder.announce("SET k new");
+    holder.announce("SET other new");
+    assert_eq!(holder.desk.ask("GET k"), "");
+    let [WorkerRequest::Index { ticket, .. }] = *holder.desk.finish() else { panic!() };
+    holder.desk.answer(Answer::Indexed { ticket, allowed: true });
+    assert_eq!(holder.desk.replies(), OLD);
+}
+
+#[test]
 fn the_reads_of_a_pipeline_wait_together() {
     let mut holder = Holder::new();
     holder.announce("SET k new");
@@ -177,14 +188,18 @@ fn a_ticket_for_some_writes_covers_no_other_read() {
 
 #[test]
 fn a_key_that_a_pending_batch_has_expired_is_read_in_the_log() {
-    let mut holder = Holder::new();
-    holder.announce("PEXPIRE k 5");
-    holder.apply();
-    assert_eq!(holder.at_once("GET k"), OLD);
-    holder.log_time_us = 5000;
-    holder.announce("SET other new");
-    assert_eq!(holder.desk.ask("GET k"), "");
-    assert!(matches!(holder.desk.finish(), [WorkerRequest::Write(_)]));
+    for (write, read) in [("SET e v", "GET e"), ("HSET e f v", "HSCAN e 0 COUNT 100000")] {
+        let mut holder = Holder::new();
+        for line in [write, "PEXPIRE e 5"] {
+            holder.announce(line);
+            holder.apply();
+        }
+        assert!(holder.at_once(read).ends_with("$1\r\nv\r\n"), "{read}");
+        holder.log_time_us = 5000;
+        holder.announce("SET other new");
+        assert_eq!(holder.desk.ask(read), "");
+        assert!(matches!(holder.desk.finish(), [WorkerRequest::Write(_)]), "{read}");
+    }
 }
 
 #[test]
