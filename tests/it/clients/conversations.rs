@@ -117,7 +117,9 @@ fn converse(nodes: [SocketAddr; 3], protocol: &str, script: &str) -> Vec<(String
         if words[0].ends_with(['&', '>']) {
             continue;
         }
-        let reply = client.receive().unwrap_or_else(|lost| panic!("{line} at {node}: {lost}"));
+        let last = replies.last();
+        let lost = |error| panic!("{line} at {node}, after {last:?}: {error}");
+        let reply = client.receive().unwrap_or_else(lost);
         replies.extend((!line.contains("HELLO")).then(|| (line.to_owned(), reply)));
     }
     replies

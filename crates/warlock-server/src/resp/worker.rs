@@ -425,6 +425,8 @@ impl Worker {
     /// Sends the replies of a connection in one call, and closes it if it is done.
     fn flush(&mut self, place: usize) {
         let Some(socket) = self.sockets.start(Work::Flush, place) else { return };
+        // A client that has its reply must no longer be listed as blocked.
+        socket.connection.publish_unblocked();
         let sent = socket.connection.flush(&mut socket.stream, &mut self.turn);
         if sent.is_err() || socket.is_deserted() {
             return self.close(place, None);

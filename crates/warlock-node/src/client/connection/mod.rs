@@ -222,6 +222,14 @@ impl Connection {
         }
     }
 
+    /// The same, but only if it is still shown as blocked.
+    #[inline]
+    pub fn publish_unblocked(&mut self) {
+        if self.published.is_some_and(|usage| usage.summary.is_blocked) {
+            self.publish();
+        }
+    }
+
     /// What the commands in `bytes` must read from a storage engine, if anything. Run it before
     /// [receiving](Self::receive) them, or other clients wait for the disk too.
     #[must_use]
