@@ -28,6 +28,7 @@ const PHRASES: &[(&str, &str, ErrorCode)] = &[
     ("ERR", "too much is to be done before", ErrorCode::ClusterBusy),
     ("ERR", "the links between the nodes are too slow", ErrorCode::LinksTooSlow),
     ("ERR", "needs feature version", ErrorCode::FeatureNotEnabled),
+    ("ERR", "a newer feature version", ErrorCode::FeatureNotEnabled),
 ];
 
 /// Splits an error reply into its prefix, its message and the code in brackets that ends the

@@ -205,7 +205,7 @@ pub(crate) enum Action {
     },
     /// Show the length of the master lease, or change it while the cluster runs.
     ///
-    /// A length that is set here is stored in the cluster, and precedes consensus.lease_ms in the
+    /// A length that is set here is stored in the cluster, and overrides consensus.lease_ms in the
     /// settings of the nodes. The command returns when it is in force on every node that answers.
     Lease {
         /// From 50ms to 60s; or `reset` or 0, to go by the settings of the nodes again. A number
