@@ -142,7 +142,19 @@ impl CatchUp {
         self.detour = detour;
     }
 
-    pub(super) fn note_round_trips(&mut self, round_trips: RoundTrips) {
+    /// Shortens the waits that began under a longer measurement. After a pause or a clogged link,
+    /// a round trip seems to take seconds.
+    pub(super) fn note_round_trips(&mut self, now: Instant, round_trips: RoundTrips) {
+        let shorten = |deadline: &mut Instant, wait| *deadline = now.after(wait).min(*deadline);
+        if let Some(Learning { node, ask_again_at, .. }) = &mut self.learning {
+            shorten(ask_again_at, round_trips.wait_for(*node, self.patience));
+        }
+        if let Some(Fetching { node, ask_again_at, .. }) = &mut self.fetching {
+            shorten(ask_again_at, round_trips.wait_for(*node, self.patience));
+        }
+        if let Some(behind) = &mut self.behind {
+            shorten(&mut behind.ask_at, self.retry.with_round_trips(1, round_trips.longest()));
+        }
         self.round_trips = round_trips;
     }
 
@@ -527,6 +539,22 @@ mod tests {
     }
 
     #[test]
+    fn a_wait_shrinks_with_the_round_trip() {
+        let round_trip = |millis| [(PEER, Span::from_millis(millis))].into_iter().collect();
+        for (is_missing, wait) in [(false, 100), (true, 500)] {
+            let (mut catch_up, mut out) = (CatchUp::new(RETRY), Vec::new());
+            catch_up.note_round_trips(at(0), round_trip(5000));
+            catch_up.note_decided(PEER, Slot::new(5));
+            catch_up.consider(at(0), Slot::new(3), is_missing, None, &mut out);
+            assert_eq!(catch_up.next_timeout(), Some(at(10_000 + wait)));
+            for (now, millis) in [(200, 1), (250, 1), (260, 900)] {
+                catch_up.note_round_trips(at(now), round_trip(millis));
+                assert_eq!(catch_up.next_timeout(), Some(at(202 + wait)));
+            }
+        }
+    }
+
+    #[test]
     fn a_peer_that_has_nothing_is_not_ahead() {
         let (mut catch_up, mut out) = (CatchUp::new(RETRY), Vec::new());
         catch_up.note_decided(PEER, Slot::new(5));
@@ -588,8 +616,10 @@ mod tests {
         for (round_trip, window) in [(1, SNAPSHOT_WINDOW_BYTES), (80, FAR_SNAPSHOT_WINDOW_BYTES)] {
             let mut out = Vec::new();
             let mut catch_up = offered(&mut out);
-            catch_up
-                .note_round_trips([(PEER, Span::from_millis(round_trip))].into_iter().collect());
+            catch_up.note_round_trips(
+                at(0),
+                [(PEER, Span::from_millis(round_trip))].into_iter().collect(),
+            );
             let mut asked = alloc::vec![(PEER, None, 0)];
             for round in 1..=12 {
                 out.clear();

@@ -157,7 +157,7 @@ impl Replica {
                 Tell::Members { others, admitted } => self.handle_members(&others, admitted, out),
                 Tell::Chosen(pvalue) => self.handle_chosen(now, pvalue, out),
                 Tell::Mastership(mastership) => self.handle_mastership(now, mastership, out),
-                Tell::RoundTrips(round_trips) => self.note_round_trips(round_trips),
+                Tell::RoundTrips(round_trips) => self.note_round_trips(now, round_trips),
                 Tell::Heard { from, heartbeat } => self.handle_heard(now, from, &heartbeat, out),
                 other => panic!("routing brought {other:?} to the replica"),
             },
@@ -293,7 +293,8 @@ impl Replica {
         self.reads.ask_again(now, mastership.map(|master| master.via), out);
     }
 
-    fn note_round_trips(&mut self, round_trips: RoundTrips) {
+    fn note_round_trips(&mut self, now: Instant, round_trips: RoundTrips) {
+        self.catch_up.note_round_trips(now, round_trips.clone());
         self.round_trips = round_trips;
         self.follow_round_trips();
     }
@@ -308,7 +309,6 @@ impl Replica {
         });
         self.reads.note_round_trip(to_master.unwrap_or_default());
         self.submissions.note_round_trip(to_master.unwrap_or_default());
-        self.catch_up.note_round_trips(self.round_trips.clone());
     }
 
     /// Handles a heartbeat, which carries its sender's log position.
