@@ -6,3 +6,4 @@ mod logins;
 mod registry;
 mod routes;
 mod server;
+mod watch;

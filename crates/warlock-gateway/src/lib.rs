@@ -1,8 +1,9 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! The HTTP API of a node: keys, locks, sessions, commands and feeds.
+//! The HTTP API of a node: keys, locks, sessions, commands and feeds. It also serves the console.
 
 pub mod auth;
+mod console;
 pub mod feeds;
 pub mod json;
 pub mod limits;

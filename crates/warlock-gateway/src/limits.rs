@@ -96,6 +96,9 @@ pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(50);
 /// A stream ends if its feed cannot be read for so long, so that its client tries another node.
 pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 
+/// The memory of one change that `GET /v1/watch` passes on. A longer one is reported as a gap.
+pub(crate) const PUSH_BYTES_MAX: usize = 16 * KIB;
+
 /// The time between two signs of life in an event stream.
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
 

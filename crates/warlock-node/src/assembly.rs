@@ -174,6 +174,7 @@ pub fn observe_message(node: &mut impl Embedder, from: NodeId, message: &Message
             host.note_heartbeat(now, from, beat);
         }),
         Message::Remind(_) => node.with_host(|host, now, _| host.note_state_lost(now, from)),
+        Message::HandOver(_) => node.with_host(|host, now, _| host.note_invitation(now)),
         Message::Ack(ack) => node.with_host(|host, _, _| host.note_ack(from, ack)),
         Message::Note(bytes) => {
             if let Some(note) = Note::decode(bytes) {

@@ -60,6 +60,7 @@ pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
 pub use snapshot::policy::LogUse;
 pub use snapshot::worker::SnapshotWorker;
 pub use util::date::Date;
+pub use util::histogram::{Distribution, Histogram};
 pub use util::throttle::LogThrottle;
 pub use util::window::SendWindow;
 pub use warlock_store::{ExportOptions, Exported};

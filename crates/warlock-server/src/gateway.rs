@@ -75,6 +75,7 @@ impl GatewayServer {
             warlock_registry::router(warlock_registry::Options { expires_max })
         });
         let options = Options {
+            node: settings.node_id.number(),
             hosts: [settings.gateway.hosts.as_slice(), &settings.advertised_hosts()].concat(),
             origins: settings.gateway.origins.clone(),
             wordings: Vec::from_iter(registry.is_some().then_some(warlock_registry::WORDING)),
@@ -94,6 +95,7 @@ impl GatewayServer {
 
     /// Passes requests on to the node from now on.
     pub(crate) fn open(&self, shared: Arc<Shared>, front: &FrontHandle) {
+        shared.counters.activity.gateway.get_or_init(|| self.address);
         self.host.node.get_or_init(|| (shared, front.relay(self.address)));
     }
 

@@ -64,7 +64,8 @@ pub use commands::table::{
 };
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export};
 pub use keyspace::clients::{ClientCounts, Presence, Process};
-pub use keyspace::counts::{Lookups, Removals};
+pub use keyspace::counts::{LockChange, LockCounts, Lookups, Removals};
+pub use keyspace::events::live::{LiveChange, Subject};
 pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::pending::Outlook;
 pub use keyspace::refusals::{Addressee, Context, Refusal};

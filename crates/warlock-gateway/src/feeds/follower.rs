@@ -18,9 +18,9 @@ use crate::limits::{FEED_CHUNK_BYTES, FEED_KEEP_ALIVE, FEED_PAGE_BYTES};
 use crate::problem::Problem;
 
 /// The start of every stream: how many milliseconds a browser waits before it reconnects.
-const OPENING: &[u8] = b"retry: 1000\n\n";
+pub(super) const OPENING: &[u8] = b"retry: 1000\n\n";
 
-const KEEP_ALIVE: &[u8] = b": keep-alive\n\n";
+pub(super) const KEEP_ALIVE: &[u8] = b": keep-alive\n\n";
 
 pub(super) struct Follower {
     caller: Caller,

@@ -1,14 +1,16 @@
-//! Feeds as server-sent events.
+//! Feeds and live changes as server-sent events.
 
 mod cursor;
 mod event;
 mod follower;
 mod position;
 mod reader;
+mod watch;
 
 use std::sync::Arc;
 
 use axum::Extension;
+use axum::body::Body;
 use axum::extract::{FromRequestParts, State};
 use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
@@ -42,12 +44,14 @@ const FOLLOW: &[Parameter] = &[
         kind: Kind::Text,
         help: "The events to send, with commas between them. The default is all.",
     },
-    Parameter {
-        name: "ticket",
-        kind: Kind::Text,
-        help: "A ticket from POST /v1/tickets, in place of Authorization",
-    },
+    TICKET,
 ];
+
+const TICKET: Parameter = Parameter {
+    name: "ticket",
+    kind: Kind::Text,
+    help: "A ticket from POST /v1/tickets, in place of Authorization",
+};
 
 /// Events, each with the names that other systems have for it. No event has one of those.
 const MISNOMERS: &[(&str, &[&str])] = &[
@@ -58,14 +62,15 @@ const MISNOMERS: &[(&str, &[&str])] = &[
 ];
 
 #[derive(OpenApi)]
-#[openapi(components(schemas(Change)))]
+#[openapi(components(schemas(Change, watch::LiveChange)))]
 struct Description;
 
-/// The route `/v1/feeds/{stream}`.
+/// The routes `/v1/feeds/{stream}` and `/v1/watch`.
 pub fn router() -> OpenApiRouter<Gateway> {
     OpenApiRouter::with_openapi(Description::openapi())
         .routes(taking(FOLLOW, routes!(follow_feed)))
         .route("/v1/feeds/{stream}/{*rest}", get(follow_feed))
+        .routes(taking(watch::WATCH, routes!(watch::watch)))
         .layer(Extension(Arc::new(Readers::new())))
 }
 
@@ -93,14 +98,22 @@ async fn follow_feed(
     let resumed = resumed.map(|it| String::from_utf8_lossy(it.as_bytes()));
     let start = resumed.or_else(|| text("after")).as_deref().map_or(Ok(None), parse_start)?;
     let names = text("events").as_deref().map(parse_names).transpose()?;
-    let caller = match &text("ticket") {
-        Some(ticket) => Caller::by_ticket(&gateway, &parts, ticket)?,
-        None => Caller::from_request_parts(&mut parts, &gateway).await?,
-    };
-    let body = Follower::open((caller, readers), name, start, names).await?;
+    let caller = caller_of(&gateway, &mut parts, &given).await?;
+    Ok(event_stream(Follower::open((caller, readers), name, start, names).await?))
+}
+
+/// The user of an event stream, which may log in with a ticket.
+async fn caller_of(gateway: &Gateway, parts: &mut Parts, given: &Given) -> Result<Caller, Problem> {
+    match given.text(TICKET.name) {
+        Some(ticket) => Caller::by_ticket(gateway, parts, &String::from_utf8_lossy(ticket)),
+        None => Caller::from_request_parts(parts, gateway).await,
+    }
+}
+
+fn event_stream(body: Body) -> Response {
     // Without the second header, nginx holds events back until its buffer is full.
     let unbuffered = (HeaderName::from_static("x-accel-buffering"), "no");
-    Ok(([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response())
+    ([(CONTENT_TYPE, "text/event-stream"), unbuffered], body).into_response()
 }
 
 /// `None` is the end of the feed.

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::command::Request;
 use super::decoder::{Decoder, Malformed, Message};
 use super::reply::Reply;
-use crate::limits::REPLY_BYTES_MAX;
+use crate::limits::{PUSH_BYTES_MAX, REPLY_BYTES_MAX};
 use crate::problem::Problem;
 
 /// The push with which the node says that it has executed nothing but what it has answered.
@@ -32,6 +32,8 @@ pub(super) struct Connection {
     written: usize,
     may_write: bool,
     has_farewell: bool,
+    /// The pushes that were not taken yet, if they are wanted. One that is too long is a null.
+    pushes: Option<Vec<Reply>>,
     _place: OwnedSemaphorePermit,
 }
 
@@ -102,6 +104,7 @@ impl Connection {
             written: 0,
             may_write: true,
             has_farewell: false,
+            pushes: None,
             _place: place,
         }
     }
@@ -122,6 +125,22 @@ impl Connection {
         self.push(job);
         while !self.pending.is_empty() && self.turn().await.is_ok() {}
         receipt.outcome().await
+    }
+
+    /// Keeps the pushes that come from now on.
+    pub(super) fn listen(&mut self) {
+        self.pushes.get_or_insert_default();
+    }
+
+    /// Waits for some of them; none once the connection has ended. To cancel it loses nothing.
+    pub(super) async fn pushes(&mut self) -> Vec<Reply> {
+        while self.pushes.as_ref().is_some_and(Vec::is_empty) {
+            self.input.reserve(PUSH_BYTES_MAX);
+            if self.turn().await.is_err() {
+                return self.pushes.take().unwrap_or_default();
+            }
+        }
+        self.pushes.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Writes or reads once. To cancel it loses nothing.
@@ -153,12 +172,19 @@ impl Connection {
 
     fn deliver(&mut self) -> Result<(), Malformed> {
         loop {
-            let room = self.pending.front().map_or(READ_LENGTH, |it| it.room.unwrap_or(0));
+            let room = self.pending.front().map_or(PUSH_BYTES_MAX, |it| it.room.unwrap_or(0));
             let reply = match self.decoder.next(&mut self.input, room)? {
                 None => return Ok(()),
                 Some(Message::Push(push)) => {
                     let word = push.as_array().and_then(|it| it.first()?.as_str());
                     self.has_farewell |= word == Some(FAREWELL);
+                    if let Some(pushes) = self.pushes.as_mut().filter(|_| !self.has_farewell) {
+                        pushes.push(push);
+                    }
+                    continue;
+                }
+                Some(Message::TooLarge) if self.pending.is_empty() => {
+                    self.pushes.as_mut().ok_or(Malformed)?.push(Reply::Null);
                     continue;
                 }
                 Some(Message::Reply(reply, size)) => Some((reply, size)),

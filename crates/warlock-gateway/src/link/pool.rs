@@ -239,6 +239,25 @@ impl Exclusive {
         self.exchange(access, Request::new(commands)).await
     }
 
+    /// Sends a command after which the node pushes, and keeps the pushes from its reply on.
+    pub(crate) async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
+        let mut connection = self.pool.connect().await?;
+        connection.listen();
+        let outcome = connection.exchange(Request::new(&[command])).await;
+        let replies = outcome.map_err(|loss| explain(loss, Access::Read))?;
+        replies.into_iter().try_for_each(|reply| reply.into_result().map(drop))?;
+        self.connection = Some(connection);
+        Ok(())
+    }
+
+    /// The next of those pushes; none once the node has closed the connection.
+    pub(crate) async fn pushes(&mut self) -> Vec<Reply> {
+        match &mut self.connection {
+            Some(connection) => connection.pushes().await,
+            None => Vec::new(),
+        }
+    }
+
     async fn exchange(&mut self, access: Access, request: Request) -> Result<Vec<Reply>, Problem> {
         let mut attempts = 0;
         loop {

@@ -9,9 +9,9 @@ use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_HEADERS,
     ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, CONNECTION, CONTENT_TYPE, TRANSFER_ENCODING,
-    VARY, X_CONTENT_TYPE_OPTIONS,
+    VARY, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
 };
-use axum::http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use hyper::body::{Body as _, Incoming};
 use tower::Service as _;
@@ -28,7 +28,13 @@ use crate::routes::refuse_misplaced_serial;
 /// The header fields that a page of another origin may read. `*` is for those of applications.
 const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
 
+const NODE: HeaderName = HeaderName::from_static("warlock-node");
+
+/// A page sends it if it has a login form of its own. A Basic challenge would open the browser's.
+const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
+
 pub(super) struct Front<S> {
+    node: HeaderValue,
     pub(super) site: Arc<S>,
     router: Router,
     sites: Sites,
@@ -36,11 +42,17 @@ pub(super) struct Front<S> {
 }
 
 impl<S: Site> Front<S> {
-    pub(super) fn new(site: Arc<S>, router: Router, sites: Sites, wordings: Vec<Wording>) -> Self {
+    pub(super) fn new(
+        node: u16,
+        site: Arc<S>,
+        router: Router,
+        sites: Sites,
+        wordings: Vec<Wording>,
+    ) -> Self {
         let router = router
             .fallback(async |uri: Uri| Refusal::NoRoute(uri))
             .method_not_allowed_fallback(async |method: Method| Refusal::WrongMethod(method));
-        Self { site, router, sites, wordings }
+        Self { node: node.into(), site, router, sites, wordings }
     }
 
     pub(super) async fn answer(
@@ -50,6 +62,7 @@ impl<S: Site> Front<S> {
         seat: Arc<Seat>,
     ) -> Response<Outgoing> {
         let has_body = !request.body().is_end_stream();
+        let is_of_script = request.headers().contains_key(REQUESTED_WITH);
         let wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
         let (origin, answer) = match self.sites.judge(&request, peer.is_tls) {
             Ok(Some(origin)) if is_preflight(&request) && seat.refusal.is_none() => {
@@ -72,7 +85,12 @@ impl<S: Site> Front<S> {
         if let Some(wording) = wording {
             wording.apply(&mut response);
         }
-        finish(response.headers_mut(), origin);
+        let headers = response.headers_mut();
+        if let Some(challenge) = headers.get_mut(WWW_AUTHENTICATE).filter(|_| is_of_script) {
+            *challenge = HeaderValue::from_static(r#"Bearer realm="warlock""#);
+        }
+        headers.insert(NODE, self.node.clone());
+        finish(headers, origin);
         let status = response.status();
         seat.count(status.as_u16());
         response.map(|body| Outgoing::new(body, seat, status == StatusCode::SWITCHING_PROTOCOLS))

@@ -82,6 +82,8 @@ pub enum Stage {
 /// The settings of [`serve`].
 #[derive(Debug)]
 pub struct Options {
+    /// The id of the node, which every response names.
+    pub node: u16,
     /// The names allowed in `Host`, besides IP addresses and `localhost`. `*` stands for any name,
     /// and `*.example.com` for any below that domain.
     pub hosts: Vec<String>,
@@ -111,6 +113,7 @@ pub fn router(gateway: Gateway, applications: Vec<OpenApiRouter<Gateway>>) -> Ro
     let own = routes::router().merge(auth::router()).merge(feeds::router());
     routes::description(applications.into_iter().fold(own, OpenApiRouter::merge))
         .with_state(gateway)
+        .merge(crate::console::router())
 }
 
 /// Serves `router` until the gateway has stopped. It needs a runtime with a single thread.
@@ -121,9 +124,9 @@ pub async fn serve<S: Site>(
     options: Options,
     mut stage: watch::Receiver<Stage>,
 ) {
-    let Options { hosts, origins, wordings, limits, statistics } = options;
+    let Options { node, hosts, origins, wordings, limits, statistics } = options;
     let lobby = Arc::new(Lobby::new(limits, statistics));
-    let front = Arc::new(Front::new(site, router, Sites::new(hosts, origins), wordings));
+    let front = Arc::new(Front::new(node, site, router, Sites::new(hosts, origins), wordings));
     tokio::select! {
         () = accept(listener, &lobby, &front) => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}

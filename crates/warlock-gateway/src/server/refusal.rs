@@ -121,6 +121,10 @@ impl Refusal {
             Self::SlowBody(time, pause) => {
                 format!("a body must come within {time:?}, without a pause of {pause:?}")
             }
+            Self::NoRoute(uri) if uri.path() == "/" => {
+                "there is no route /: the console is at /ui/, and /openapi.json describes the API"
+                    .to_owned()
+            }
             Self::NoRoute(uri) => format!("there is no route {}: see /openapi.json", uri.path()),
             Self::WrongMethod(method) => {
                 format!("this route has no {method}: see the header Allow")

@@ -74,6 +74,7 @@ impl Server {
         let (address, statistics) = (listener.local_addr().unwrap(), Arc::default());
         let (hosts, origins) = (Vec::new(), vec!["https://app.test".to_owned()]);
         let options = Options {
+            node: 1,
             hosts,
             origins,
             wordings: Vec::new(),

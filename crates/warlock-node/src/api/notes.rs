@@ -21,6 +21,10 @@ pub enum NoteKind {
     UsageWanted = 3,
     /// Such a piece.
     UsageRecalled = 4,
+    /// A request for the receiver's report, which `WARLOCK OVERVIEW` shows.
+    ReportWanted = 5,
+    /// That report, as JSON.
+    Report = 6,
 }
 
 /// One note.
@@ -47,8 +51,14 @@ impl Note {
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Self> {
         let first = *bytes.first()?;
-        let kinds =
-            [NoteKind::Clients, NoteKind::Usage, NoteKind::UsageWanted, NoteKind::UsageRecalled];
+        let kinds = [
+            NoteKind::Clients,
+            NoteKind::Usage,
+            NoteKind::UsageWanted,
+            NoteKind::UsageRecalled,
+            NoteKind::ReportWanted,
+            NoteKind::Report,
+        ];
         let kind = kinds.into_iter().find(|it| *it as u8 == first)?;
         Some(Self { kind, body: bytes.slice(1..) })
     }

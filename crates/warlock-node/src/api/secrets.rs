@@ -33,4 +33,9 @@ pub trait Secrets: Debug + Send + Sync + 'static {
 
     /// Whether the node has a certificate of the operator's own, `tls.cert_file`.
     fn has_own_certificate(&self) -> bool;
+
+    /// The seconds until each kind of certificate of the node expires.
+    fn certificate_seconds_left(&self) -> Vec<(&'static str, f64)> {
+        Vec::new()
+    }
 }

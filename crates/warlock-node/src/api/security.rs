@@ -26,6 +26,8 @@ pub(crate) struct SecurityStatus {
     pub(crate) default_user: &'static str,
     /// Whether this node shows a certificate of the operator's own.
     pub(crate) own_certificate: bool,
+    /// The seconds until each kind of certificate of this node expires.
+    pub(crate) certificate_expiry_seconds: BTreeMap<&'static str, f64>,
     /// The clients of this node that do not use TLS.
     pub(crate) plain_clients: Stragglers,
     /// Those that have not logged in.

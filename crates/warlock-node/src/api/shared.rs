@@ -17,6 +17,7 @@ use crate::api::secrets::Secrets;
 use crate::api::security::Exposure;
 use crate::api::stalls::Stalls;
 use crate::api::statistics::Statistics;
+use crate::api::statistics::activity::Activity;
 use crate::api::status::Status;
 
 /// The master lease (L3) or a read lease, as workers see it.
@@ -262,6 +263,8 @@ pub struct Counters {
     pub used_bytes_peak: AtomicU64,
     /// Client connections accepted.
     pub connections_total: AtomicU64,
+    /// Latencies, locks and recent events.
+    pub activity: Activity,
     /// Monitors, and what `CONFIG RESETSTAT` resets.
     pub(crate) statistics: Statistics,
 }
@@ -318,6 +321,22 @@ impl Shared {
         if !acts.contains(&act) {
             acts.push(act);
         }
+    }
+
+    /// Bytes that the data may take on this node.
+    #[must_use]
+    pub fn memory_max(&self) -> u64 {
+        let own = || self.counters.activity.memory_max.load(Ordering::Relaxed);
+        self.store.memory_max().unwrap_or_else(own)
+    }
+
+    /// How long the oldest request for a lock has waited at `now`; zero if none does.
+    #[must_use]
+    pub fn longest_lock_wait(&self, now: Instant) -> Span {
+        let estimate = self.log_clock.at(now).map_or(0, LogTime::micros);
+        let now_ms = estimate.max(self.store.log_time_us()) / 1000;
+        let since_ms = self.store.lock_counts().waiting_since_ms.unwrap_or(now_ms);
+        Span::from_millis(now_ms.saturating_sub(since_ms))
     }
 
     /// What a stranger on the network can do with this node. Empty if it is closed.

@@ -1,5 +1,10 @@
 //! What the workers and the state machine tell each other for `INFO`, `SLOWLOG` and `MONITOR`.
 
+pub mod activity;
+pub mod history;
+pub(crate) mod journal;
+pub mod report;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -46,6 +51,8 @@ pub(crate) struct SlowCommand {
 pub(crate) struct Statistics {
     /// Connections in `MONITOR`.
     pub(crate) monitors: AtomicU64,
+    /// Connections in `WARLOCK WATCH`.
+    pub(crate) watchers: AtomicU64,
     /// Snapshots that this node has begun to send to peers.
     pub(crate) snapshots_sent: AtomicU64,
     /// What the store had counted at the last reset; `None` while the log on disk is replayed.
@@ -56,6 +63,10 @@ impl Statistics {
     #[inline]
     pub(crate) fn is_monitored(&self) -> bool {
         self.monitors.load(Ordering::Relaxed) > 0
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.watchers.load(Ordering::SeqCst) > 0
     }
 
     /// Starts to count removals. An earlier process has counted those of the log on disk.

@@ -56,14 +56,27 @@ impl Status {
     /// The round trip to the farthest voter that answers.
     #[must_use]
     pub fn voters_round_trip(&self) -> Span {
-        let voters = self.nodes.iter().filter(|node| node.role != Role::Observer);
-        Span::from_millis(voters.filter_map(|node| node.round_trip_ms).max().unwrap_or(0))
+        Span::from_millis(self.voters().filter_map(|node| node.round_trip_ms).max().unwrap_or(0))
     }
 
     /// How long a command may take: the `configured` time, unless the distance rules that out. It
     /// travels to the master and back, may wait for a slot, and needs a round to a quorum.
     pub(crate) fn request_timeout(&self, configured: Span) -> Span {
         configured.max(Span::ZERO.with_round_trips(2, self.voters_round_trip()))
+    }
+
+    /// The members that vote.
+    pub fn voters(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.nodes.iter().filter(|node| node.role != Role::Observer)
+    }
+
+    /// How many more voters may fail, as far as the reporting node sees them; `None` without a
+    /// master. `warlock-admin status` asks all nodes.
+    #[must_use]
+    pub fn survives(&self) -> Option<u32> {
+        let able = self.voters().filter(|it| it.is_well() && !it.disk_full && !it.memory_full);
+        let spare = able.count().saturating_sub(self.voters().count() / 2 + 1);
+        self.master.and(u32::try_from(spare).ok())
     }
 
     /// What is wrong with the reporting node, if anything.
@@ -129,6 +142,14 @@ pub struct NodeStatus {
     pub version: String,
 }
 
+impl NodeStatus {
+    /// Whether it is up, and nothing is wrong with it.
+    #[must_use]
+    pub fn is_well(&self) -> bool {
+        self.state == State::Up && self.trouble.is_none()
+    }
+}
+
 /// What an operator wants of a member, and whether it has its read lease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NodePlacement {
@@ -164,6 +185,9 @@ pub struct Trouble {
     /// For how many milliseconds that has been so, as far as is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lasts_ms: Option<u64>,
+    /// What an operator should do; not part of the JSON.
+    #[serde(skip)]
+    pub remedy: &'static str,
 }
 
 impl fmt::Display for Trouble {
@@ -220,4 +244,17 @@ pub enum State {
     Recovering,
     /// It answers, but something is wrong with it: it does not count for what is to come.
     Faulty,
+}
+
+impl State {
+    /// Its word in the JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Down => "down",
+            Self::Recovering => "recovering",
+            Self::Faulty => "faulty",
+        }
+    }
 }

@@ -7,3 +7,4 @@ pub(crate) mod divergence;
 pub(crate) mod events;
 pub(crate) mod lease;
 pub(crate) mod overview;
+pub(crate) mod remedies;

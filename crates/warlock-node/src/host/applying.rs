@@ -39,7 +39,9 @@ impl Host {
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let decided = Decided { slot, batch, tickets, chunks };
         self.runner.machine().chooses_victims = self.overview.is_master();
-        self.runner.machine().monitor(self.shared.counters.statistics.is_monitored());
+        let statistics = &self.shared.counters.statistics;
+        self.runner.machine().monitor(statistics.is_monitored());
+        self.runner.machine().applier().describe_changes(statistics.is_watched());
         let work = self.runner.start(now, decided, &self.shared.store);
         match self.runner.busy_since() {
             None => self.handle_applied(now, work, out),
@@ -67,6 +69,10 @@ impl Host {
         count(&self.shared.counters.slots_decided, 1);
 
         let machine = self.runner.machine();
+        // An earlier process has counted what is replayed from the disk.
+        if self.shared.recovered.load(Ordering::Relaxed) {
+            self.shared.counters.activity.locks.include(machine.applier().lock_changes());
+        }
         let reset = machine.take_reset();
         if let Some(replaced) = machine.applier().take_replaced() {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));

@@ -171,6 +171,10 @@ impl Host {
             Some(ballot) => tracing::info!(master = %ballot.node, %ballot, "master"),
             None => tracing::debug!("no master with a quorum is reachable"),
         }
+        let activity = &self.shared.counters.activity;
+        if master.is_some_and(|it| activity.journal.lock().note_master(now, it, self.node)) {
+            activity.failovers.fetch_add(1, Ordering::Relaxed);
+        }
         self.replication.note_held([]);
         self.liveness.note_new_master();
         self.overview.note_master(master);
@@ -244,6 +248,9 @@ impl Host {
             let serves = !is_stalled && !self.divergence.is_fenced();
             self.shared.recovered.store(serves, Ordering::Release);
         }
+        if matches!(fault, Some((Fault::Contradicted | Fault::InDoubt, _))) {
+            self.shared.counters.activity.divergences.fetch_add(1, Ordering::Relaxed);
+        }
         self.overview.note_fault(now, node, fault);
         self.publish_status(now);
     }
@@ -304,6 +311,7 @@ impl Host {
         if published.master.is_some() && status.master.is_none() {
             self.shared.logins.note_master_lost(now);
         }
+        self.shared.counters.activity.journal.lock().compare(&published, &status);
         *published = Arc::new(status);
     }
 }

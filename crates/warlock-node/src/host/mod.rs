@@ -23,6 +23,7 @@ mod operating;
 mod placing;
 mod proposing;
 mod querying;
+mod reporting;
 mod snapshots;
 
 use std::sync::Arc;
@@ -141,6 +142,7 @@ impl Host {
     ) -> Self {
         let HostOptions { mut overview, snapshot_after_bytes: after, memory_max, .. } = options;
         overview.note_support(options.support);
+        shared.counters.activity.memory_max.store(memory_max, Ordering::Relaxed);
         *shared.membership.lock() = Arc::new(overview.membership().clone());
         let fallback = options.fallback.filter(|_| !shared.store.has_engine());
         let (slots, used) = ((options.kept, applied), shared.store.used_bytes());
@@ -294,6 +296,8 @@ impl Host {
                 self.samples.lessons.handle_piece(from, &note.body);
                 self.learn_uses(now, out);
             }
+            NoteKind::ReportWanted => self.send_report(from, out),
+            NoteKind::Report => self.note_report(now, from, &note.body),
         }
     }
 
@@ -317,6 +321,7 @@ impl Host {
         self.follow_placement(now, out);
         self.share_uses(now, out);
         self.learn_uses(now, out);
+        self.sample_activity(now, out);
         self.give_up_reset(now, out);
         self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.replication.take_due(now, &self.overview), out);

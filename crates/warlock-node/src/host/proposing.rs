@@ -237,7 +237,8 @@ impl Host {
         parked: Vec<ConnectionId>,
         out: &mut Vec<Effect>,
     ) {
-        if self.shared.has_audience.load(Ordering::Relaxed) {
+        let is_watched = self.shared.counters.statistics.is_watched();
+        if is_watched || self.shared.has_audience.load(Ordering::Relaxed) {
             self.broadcast(vec![Bulletin::Interrupted { reason, parked }], out);
         }
     }

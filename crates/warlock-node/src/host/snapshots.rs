@@ -42,12 +42,12 @@ impl Host {
                 }
             }
             SnapshotEvent::Inexact => self.recompute("its memory is damaged", out),
-            SnapshotEvent::Read(to, chunk) => self.deliver(to, chunk, out),
+            SnapshotEvent::Read(to, chunk) => self.deliver(now, to, chunk, out),
             SnapshotEvent::Damaged { to, slot, error } => {
                 tracing::error!(%slot, %error, "a snapshot is damaged: taking another");
                 self.snapshots.want();
                 self.log.note_damaged(slot);
-                self.deliver(to, no_snapshot(slot), out);
+                self.deliver(now, to, no_snapshot(slot), out);
             }
             SnapshotEvent::LogRead { to, from, batches } => {
                 let bytes = batches.iter().map(|batch| batch.as_bytes().len() as u64).sum();
@@ -267,7 +267,13 @@ impl Host {
     }
 
     /// Gives a part of a snapshot to the peer or client that asked for it.
-    fn deliver(&mut self, to: Downloader, chunk: SnapshotChunk, out: &mut Vec<Effect>) {
+    fn deliver(
+        &mut self,
+        now: Instant,
+        to: Downloader,
+        chunk: SnapshotChunk,
+        out: &mut Vec<Effect>,
+    ) {
         match to {
             Downloader::Peer(to) => {
                 self.note_sent(to, &chunk);
@@ -279,6 +285,15 @@ impl Host {
                 let holds = self.shared.store.has_redis();
                 if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk, holds)
                 {
+                    if outcome.is_ok() && close.is_some() {
+                        let date_us =
+                            self.shared.log_clock.at(now).map_or(0, |it| it.date_micros());
+                        self.shared
+                            .counters
+                            .activity
+                            .last_backup_us
+                            .fetch_max(date_us, Ordering::Relaxed);
+                    }
                     answer(client, outcome, out);
                     out.extend(close.map(Effect::Snapshot));
                 }

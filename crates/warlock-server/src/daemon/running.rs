@@ -107,7 +107,7 @@ impl Running {
             Streams::start()?,
             shared.store.clone(),
         );
-        let log = disk::start_log(wal, &boots, disk_inbox.clone(), Arc::clone(&metrics))?;
+        let log = disk::start_log(wal, &boots, disk_inbox.clone(), &metrics, &shared)?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
         let (port, tls, gateway) = (listeners.client, listeners.certificates, listeners.gateway);
@@ -223,7 +223,7 @@ fn secure(
     shared.opening.require_password(settings.security.password.is_some());
     let keyring = Arc::clone(credentials.keyring());
     listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
-    security::start(settings, shared, Arc::clone(credentials.keyring()))?;
+    security::start(settings, shared, Arc::clone(credentials.keyring()), &listeners.certificates)?;
     let has_token = settings.cluster.token_file.is_some();
     Ok(Omens { has_token, keyring: Arc::clone(credentials.keyring()) })
 }

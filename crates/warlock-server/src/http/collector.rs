@@ -1,5 +1,7 @@
 //! The metrics that are read from the node's shared state at each scrape.
 
+mod activity;
+
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -52,7 +54,8 @@ impl Collector for NodeCollector {
         let own = status.nodes.iter().find(|node| node.id == status.local);
         own.map_or(Ok(()), |own| member(out, own))?;
         consensus(out, shared)?;
-        clients(out, shared)
+        clients(out, shared)?;
+        activity::encode(out, shared)
     }
 }
 
@@ -96,6 +99,11 @@ fn cluster(out: &mut Output<'_>, status: &Status) -> fmt::Result {
     out.gauge("members", "Members of the cluster, including observers", status.nodes.len())?;
     let up = status.nodes.iter().filter(|node| node.state == State::Up).count();
     out.gauge("members_up", "Members that respond and are caught up", up)?;
+    out.gauge("voters", "Members that vote", status.voters().count())?;
+    if let Some(survives) = status.survives() {
+        let help = "Voters that may still fail, as this node sees them. Absent without a master";
+        out.gauge("failures_survived", help, survives)?;
+    }
     let help = "Duration of a member's current problem, or -1 if unknown. Absent without a problem";
     let mut family =
         out.0.encode_descriptor("member_trouble_seconds", help, None, MetricType::Gauge)?;
@@ -163,6 +171,8 @@ fn consensus(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     out.counters(&[
         ("masterships", "Times that this node became the master", &it.masterships),
         ("elections", "Elections that this node started", &it.elections),
+        ("failovers", "Times that this node became the master unplanned", &it.activity.failovers),
+        ("divergences", "Times that a member's data was found to differ", &it.activity.divergences),
         ("slots_decided", "Slots that this node learned to be decided", &it.slots_decided),
         ("commands_applied", "Commands applied, from clients of all nodes", &it.commands_applied),
         ("proposals", "Proposals made for this node's clients", &it.proposals),
@@ -200,6 +210,17 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let expiring: u64 = (0..DATABASES).map(|db| store.keys_with_expiry(db)).sum();
     out.gauge("keys_with_expiry", "Keys with a TTL", expiring)?;
     out.gauge("used_bytes", "Bytes of keys and values, with their overhead", store.used_bytes())?;
+    out.gauge("memory_max_bytes", "Bytes that the data may take", shared.memory_max())?;
+    let evicts = store.settings().get("maxmemory-policy") != "noeviction";
+    out.gauge("evicts", "1 if maxmemory-policy evicts keys at that limit", evicts)?;
+    let help = "1 while writes that need room are refused, because disks or memory are full";
+    out.gauge("writes_refused", help, shared.lacks_room.load(Ordering::Relaxed))?;
+    if let backup_us @ 1.. = read(&shared.counters.activity.last_backup_us) {
+        let help =
+            "When this node last served a whole backup. Absent until it has, since its start";
+        let date = Duration::from_micros(backup_us).as_secs_f64();
+        out.seconds("last_backup_timestamp_seconds", help, date)?;
+    }
     let date = shared.log_clock.at(clock::now()).map_or(0, |time| time.date_micros());
     let help = "The cluster's wall-clock time since the Unix epoch, or 0 while unknown";
     out.seconds("log_clock_seconds", help, Duration::from_micros(date).as_secs_f64())

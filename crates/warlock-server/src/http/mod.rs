@@ -148,7 +148,8 @@ async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
     let html = match sources.node.get() {
         Some((shared, ..)) => {
             let status = Arc::clone(&shared.status.lock());
-            page::render(&status, unready(shared, clock::now()).as_deref())
+            let gateway = shared.counters.activity.gateway.get().copied();
+            page::render(&status, unready(shared, clock::now()).as_deref(), gateway)
         }
         None => page::render_starting(sources.phase()),
     };

@@ -1,5 +1,7 @@
 //! The status page: one table, no scripts, nothing loaded from elsewhere. `maud` escapes all text.
 
+use std::net::SocketAddr;
+
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use warlock_node::api::status::{NodeStatus, Role, State, Status};
 
@@ -28,7 +30,11 @@ footer { font-size: .875rem; margin-top: 1rem; opacity: .7; }
 ";
 
 /// The page of a running node. `unready` is the reason why it cannot serve, if any.
-pub(super) fn render(status: &Status, unready: Option<&str>) -> String {
+pub(super) fn render(
+    status: &Status,
+    unready: Option<&str>,
+    gateway: Option<SocketAddr>,
+) -> String {
     page(&html! {
         h1 { "Cluster " (status.cluster) }
         @match unready {
@@ -40,6 +46,9 @@ pub(super) fn render(status: &Status, unready: Option<&str>) -> String {
                 "Master n" (master) " " code { (status.ballot) } " \u{b7} "
             }
             "view v" (status.view) " \u{b7} seen by n" (status.local)
+            @if let Some(gateway) = gateway {
+                " \u{b7} " a href=(console(status, gateway)) { "Open the console" }
+            }
         }
         table {
             thead { tr {
@@ -80,13 +89,22 @@ fn page(content: &Markup) -> String {
     page.into_string()
 }
 
+/// The address of the console. A gateway on all interfaces is at the host that clients are told.
+fn console(status: &Status, gateway: SocketAddr) -> String {
+    let own = status.nodes.iter().find(|node| node.id == status.local);
+    match own.and_then(|node| node.addr.rsplit_once(':')) {
+        Some((host, _)) if gateway.ip().is_unspecified() => {
+            format!("//{host}:{}/ui/", gateway.port())
+        }
+        Some(_) | None => format!("//{gateway}/ui/"),
+    }
+}
+
 /// The health of the cluster as this node sees it. `warlock-admin status` asks all nodes.
 fn verdict(status: &Status) -> Markup {
-    let is_well = |node: &&NodeStatus| node.state == State::Up && node.trouble.is_none();
-    let voters = || status.nodes.iter().filter(|node| node.role != Role::Observer);
-    let (well, all) = (voters().filter(is_well).count(), voters().count());
-    let (class, word) = if well == all { ("up", "Healthy") } else { ("faulty", "Degraded") };
-    let survives = match well.saturating_sub(all / 2 + 1) {
+    let is_whole = status.voters().all(NodeStatus::is_well);
+    let (class, word) = if is_whole { ("up", "Healthy") } else { ("faulty", "Degraded") };
+    let survives = match status.survives().unwrap_or(0) {
         0 => "no failure".to_owned(),
         1 => "1 failure".to_owned(),
         count => format!("{count} failures"),
@@ -100,12 +118,7 @@ fn row(node: &NodeStatus) -> Markup {
         Role::Follower => "follower",
         Role::Observer => "observer",
     };
-    let state = match node.state {
-        State::Up => "up",
-        State::Down => "down",
-        State::Recovering => "recovering",
-        State::Faulty => "faulty",
-    };
+    let state = node.state.name();
     html! {
         tr class=(role) {
             td { "n" (node.id) }

@@ -381,6 +381,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("warlock_masterships", "Consensus"),
     ("warlock_snapshots", "Snapshots and catching up"),
     ("warlock_commands", "Clients and data"),
+    ("warlock_command_latency_seconds", "Latency and locks"),
     ("warlock_certificate_expiry_seconds", "Security"),
     ("warlock_gateway_requests", "Gateway"),
     ("warlock_build", "Program"),
@@ -399,8 +400,10 @@ fn metrics_reference_is_current() {
     own.round_trip_ms = Some(1);
     own.snapshot =
         Some(SnapshotProgress { slot: 1, bytes: 1, total: 2, stage: SnapshotStage::Receiving });
-    own.trouble = Some(Trouble { reason: "why".into(), is_refused: false, lasts_ms: None });
+    own.trouble =
+        Some(Trouble { reason: "why".into(), is_refused: false, remedy: "", lasts_ms: None });
     *shared.status.lock() = Arc::new(status);
+    shared.counters.activity.last_backup_us.store(1, Ordering::Relaxed);
     let mut page = REFERENCE_HEAD.to_owned();
     for family in fetch(address, "/metrics").split("# HELP ").skip(1) {
         let mut lines = family.lines();

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant as StdInstant};
 
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
-use warlock_node::{Downloader, LogThrottle, SnapshotEvent, SnapshotJob, SnapshotWorker};
-use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk};
+use warlock_node::{Downloader, LogThrottle, Shared, SnapshotEvent, SnapshotJob, SnapshotWorker};
+use warlock_paxos::{NodeId, Record, Slot, SnapshotChunk, Span};
 use warlock_wal::{FsDisk, Snapshots, Wal, WalError};
 
 use crate::metrics::SharedMetrics;
@@ -101,13 +101,15 @@ pub(crate) fn start_log(
     wal: Wal<FsDisk>,
     boots: &Arc<BootBook>,
     events: UnboundedSender<DiskEvent>,
-    metrics: SharedMetrics,
+    metrics: &SharedMetrics,
+    shared: &Arc<Shared>,
 ) -> std::io::Result<LogHandle> {
+    let (metrics, shared) = (Arc::clone(metrics), Arc::clone(shared));
     let ((ops, queue), boots) = (channel(), Arc::clone(boots));
     let handle = LogHandle { ops, synced: Arc::default() };
     let synced = Arc::clone(&handle.synced);
     std::thread::Builder::new().name("wal".to_owned()).spawn(move || {
-        if let Err(error) = run_log(wal, &queue, &synced, &boots, &events, &metrics) {
+        if let Err(error) = run_log(wal, &queue, &synced, &boots, &events, (&metrics, &shared)) {
             let _ = events.send(DiskEvent::Failed(error));
         }
     })?;
@@ -120,7 +122,7 @@ fn run_log(
     synced: &AtomicU64,
     boots: &BootBook,
     events: &UnboundedSender<DiskEvent>,
-    metrics: &SharedMetrics,
+    (metrics, shared): (&SharedMetrics, &Shared),
 ) -> Result<(), WalError> {
     let mut reminder = LogThrottle::default();
     while let Ok(first) = queue.recv() {
@@ -156,7 +158,10 @@ fn run_log(
         }
         if records > 0 {
             if wal.stats().syncs > before {
-                metrics.synced(began.elapsed());
+                let took = began.elapsed();
+                metrics.synced(took);
+                let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+                shared.counters.activity.syncs.observe(Span::from_nanos(nanos));
             }
             wal.seal()?;
         }

@@ -19,6 +19,7 @@ use crate::keyring::Keyring;
 use crate::process::clock;
 use crate::process::readiness::unready;
 use crate::settings::Settings;
+use crate::tls::Certificates;
 
 /// How often the thread looks for work.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -28,12 +29,14 @@ pub(crate) fn start(
     settings: &Settings,
     shared: &Arc<Shared>,
     keyring: Arc<Keyring>,
+    certificates: &Arc<Certificates>,
 ) -> io::Result<()> {
     let is_remote = |it: std::net::SocketAddr| !it.ip().to_canonical().is_loopback();
     let (clients, peers) =
         (settings.client.addresses().any(is_remote), is_remote(settings.peer.listen));
     shared.exposure.get_or_init(|| Exposure { clients, peers });
-    shared.secrets.get_or_init(|| Box::new(NodeSecrets::new(settings, keyring)));
+    let secrets = NodeSecrets::new(settings, keyring, Arc::downgrade(certificates));
+    shared.secrets.get_or_init(|| Box::new(secrets));
     let audit = settings.audit.file.as_deref().map(AuditFile::open).transpose()?;
     let (shared, requests) = (Arc::downgrade(shared), Requests::new(&settings.data_dir));
     let thread = thread::Builder::new().name("security".to_owned());

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use warlock_node::Secrets;
@@ -13,7 +13,7 @@ use warlock_wal::Secret;
 
 use crate::keyring::Keyring;
 use crate::settings::Settings;
-use crate::tls::authority;
+use crate::tls::{Certificates, authority};
 
 /// The longest `security.users_file`, in bytes.
 const USERS_FILE_LENGTH_MAX: u64 = warlock_store::limits::USERS_LENGTH as u64;
@@ -23,12 +23,18 @@ pub(super) struct NodeSecrets {
     keyring: Arc<Keyring>,
     users_file: Option<PathBuf>,
     has_own_certificate: bool,
+    /// They refer to the node, which owns this.
+    certificates: Weak<Certificates>,
 }
 
 impl NodeSecrets {
-    pub(super) fn new(settings: &Settings, keyring: Arc<Keyring>) -> Self {
+    pub(super) fn new(
+        settings: &Settings,
+        keyring: Arc<Keyring>,
+        certificates: Weak<Certificates>,
+    ) -> Self {
         let users_file = settings.security.users_file.clone();
-        Self { keyring, users_file, has_own_certificate: settings.tls.own.is_some() }
+        Self { keyring, users_file, has_own_certificate: settings.tls.own.is_some(), certificates }
     }
 }
 
@@ -75,6 +81,10 @@ impl Secrets for NodeSecrets {
         let key = self.keyring.authority_key(&authority.fingerprint);
         let key = key.ok_or("this node lacks the key of the authority: ask another node")?;
         authority::issue_client(authority, &key, user, lifetime).map_err(|it| it.to_string())
+    }
+
+    fn certificate_seconds_left(&self) -> Vec<(&'static str, f64)> {
+        self.certificates.upgrade().map(|it| it.seconds_left()).unwrap_or_default()
     }
 
     fn has_own_certificate(&self) -> bool {

@@ -160,6 +160,7 @@ impl Applier {
         let has_stepped = clock.date_ahead_us != self.keyspace.state.clock.date_ahead_us;
         let last = std::mem::replace(&mut self.keyspace.state.clock, clock);
         self.keyspace.state.slot = slot;
+        self.keyspace.state.lock_tally.changes.clear();
         self.keyspace.state.locking.work = 0;
         let delay =
             Delay { has_new_master: self.has_new_master, ..std::mem::take(&mut self.delay) };
@@ -449,7 +450,7 @@ impl Applier {
         self.batch = None;
         self.address.clear();
         self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
-        self.keyspace.shared.publish_client_counts(self.keyspace.state.clients.client_counts());
+        self.publish_counts();
         self.keyspace.shared.publish_mean_deadlines(&self.keyspace.state);
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
     }
@@ -457,6 +458,11 @@ impl Applier {
     /// What the last batches took out of the state as a whole.
     pub const fn take_replaced(&mut self) -> Option<Replaced> {
         self.keyspace.state.saving.replaced.take()
+    }
+
+    fn publish_counts(&self) {
+        let Keyspace { shared, state } = &self.keyspace;
+        shared.publish_counts(state.clients.client_counts(), self.locks.counts);
     }
 
     fn scope(&mut self, db: usize) -> Scope<'_> {
@@ -468,6 +474,9 @@ impl Applier {
     fn raise_version(&mut self, slot: u64) {
         let before = Version(self.keyspace.shared.version());
         settings::raise_version(&mut self.keyspace, self.requested_version);
+        if before == Version::FIRST && Version(self.keyspace.shared.version()) > before {
+            locks::build_indexes(&mut self.keyspace);
+        }
         if slot == FIRST_SLOT {
             let exists = self.setting_exists();
             settings::found(&mut self.keyspace, &exists);

@@ -16,7 +16,7 @@ use crate::commands::script_counts::ScriptCounts;
 use crate::commands::table::{Class, CommandSpec};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
-use crate::keyspace::counts::{Lookups, Removals};
+use crate::keyspace::counts::{LockCounts, Lookups, Removals};
 use crate::keyspace::pending::Outlook;
 use crate::keyspace::prefetch;
 use crate::keyspace::room::Need;
@@ -548,6 +548,12 @@ impl Reader {
     #[must_use]
     pub fn client_counts(&self) -> ClientCounts {
         self.shared.client_counts()
+    }
+
+    /// The locks and sessions of the whole cluster, after the last applied slot.
+    #[must_use]
+    pub fn lock_counts(&self) -> LockCounts {
+        self.shared.lock_counts()
     }
 
     /// Keys that this replica has evicted since it was made.

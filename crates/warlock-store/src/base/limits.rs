@@ -296,6 +296,12 @@ pub(crate) const LOCK_WORK_UNBLOCKED: u64 = 5 * LOCK_WORK_PER_BATCH;
 /// Records of locks and sessions that one read lists. Beyond that, a listing takes several steps.
 pub const LOCK_RECORDS_AT_ONCE: usize = 5000;
 
+/// Locks, sessions or requests in one page of `LOCK.SCAN`, `SESSION.SCAN` or `LOCK.QUEUE`.
+pub const LOCK_PAGE_ROWS: usize = 200;
+
+/// Records that one such page looks at.
+pub(crate) const LOCK_PAGE_WORK: u64 = 4000;
+
 /// Milliseconds for which the end of a lock request is remembered. An older request is refused.
 pub const ENDING_KEPT_MS: u64 = 60_000;
 

@@ -10,7 +10,9 @@ use super::observer::Observation;
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
 use super::script_host::Scripts;
-use super::table::{Class, CommandSpec, ConnectionCommand, check, check_version, lookup};
+use super::table::{
+    Class, CommandSpec, ConnectionCommand, check, check_version, lookup, wrong_arity,
+};
 use crate::base::limits::DATABASES;
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
@@ -40,8 +42,10 @@ impl CommandSet {
     /// The same with the commands of the feature version in force.
     #[inline]
     pub(crate) fn check(&self, shared: &Shared, request: &Request<'_>) -> Checked {
-        check_version(Version(shared.version()), request)?;
-        self.check_newest(request)
+        let version = Version(shared.version());
+        check_version(version, request)?;
+        let spec = self.check_newest(request)?;
+        if version.accepts_length(spec, request.len()) { Ok(spec) } else { Err(wrong_arity(spec)) }
     }
 
     /// The same for a log entry. Stops the node if only its own backing Redis may lack the command.

@@ -32,6 +32,8 @@ struct Differences {
     missing_settings: &'static [&'static str],
     /// Commands that have other options or results, with their implementation in this version.
     functions: &'static [(&'static str, Function)],
+    /// Commands that take exactly so many words, and more in later versions.
+    lengths: &'static [(&'static str, u8)],
     /// Subcommands that `HELP` describes in other words.
     summaries: &'static [(&'static str, &'static str)],
 }
@@ -49,9 +51,12 @@ static EARLIER: &[Differences] = &[
             "feed.drop",
             "feed.list",
             "increx",
+            "lock.queue",
+            "lock.scan",
             "msetex",
             "script|show",
             "session.once",
+            "session.scan",
             "warlock|upgrade",
             "xackdel",
             "xdelex",
@@ -73,6 +78,7 @@ static EARLIER: &[Differences] = &[
             "volatile-lfu",
         ],
         functions: &[],
+        lengths: &[("lock.force", 3)],
         summaries: &[
             ("object|freq", "Get how often a key is used; never known here"),
             ("object|idletime", "Get the seconds since the last use; always 0 here"),
@@ -97,6 +103,18 @@ impl Version {
     #[inline]
     pub(crate) fn has_command(self, spec: &CommandSpec) -> bool {
         !self.differences().any(|it| it.missing_commands.contains(&spec.name))
+    }
+
+    /// Whether a request for this command may have so many words, if it may in the newest version.
+    pub(crate) fn accepts_length(self, spec: &CommandSpec, words: usize) -> bool {
+        self.fixed_length(spec).is_none_or(|length| usize::from(length) == words)
+    }
+
+    /// How many words the command has in this version, if it may have more in the newest.
+    #[inline]
+    pub(crate) fn fixed_length(self, spec: &CommandSpec) -> Option<u8> {
+        let mut lengths = self.differences().flat_map(|it| it.lengths);
+        lengths.find(|(name, _)| *name == spec.name).map(|(_, length)| *length)
     }
 
     pub(crate) fn has_directive(self, name: &[u8]) -> bool {

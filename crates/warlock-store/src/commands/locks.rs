@@ -48,11 +48,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("lock.cancel", 3, cancel, "fast", "lock")
         .docs(SINCE, LOGARITHMIC, "Stop waiting for a lock, or get the token if it is granted")
         .usage("name owner"),
-    write("lock.force", 3, force, "admin", "lock")
+    write("lock.force", -3, force, "admin", "lock")
         .categories("admin dangerous")
         .sweeps()
-        .docs(SINCE, CLAIMS, "Take a lock from all who hold it, and log why")
-        .usage("name reason"),
+        .docs(SINCE, CLAIMS, "Take a lock from all who hold it, or from one, and log why")
+        .usage("name reason [TOKEN token]"),
     write("lock.guard", -4, guard, "noscript", "lock")
         .guards()
         .docs(SINCE, "That of the command", "Execute a command only while a token holds a lock")
@@ -290,8 +290,18 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
     if reason.is_empty() || reason.len() > LOGGED_LENGTH {
         return refuse(format!("ERR say why, in 1 to {LOGGED_LENGTH} bytes: the log will have it"));
     }
-    let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
-    let sweep = sweeping(step, |locks| locks.force(name, &holders))?;
+    let mut args = step.args(3);
+    let token = if args.takes("TOKEN") { Some(parse_number(args.next()?)?) } else { None };
+    args.end()?;
+    let (holders, sweep) = if let Some(token) = token {
+        let claim = held_by(step, token)?;
+        Locks::with(step.scope, |locks| locks.force_one(token, &claim))?;
+        (vec![(token, claim)], None)
+    } else {
+        let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
+        let sweep = sweeping(step, |locks| locks.force(name, &holders))?;
+        (holders, sweep)
+    };
     if let Some((token, claim)) = holders.first() {
         let [name, owner, reason] = [name, &claim.owner, reason].map(<[u8]>::escape_ascii);
         let others = match holders.len() - 1 {
@@ -379,7 +389,13 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
 fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
-    let (name, token) = (step.arg(1), parse_number(step.arg(2))?);
+    let token = parse_number(step.arg(2))?;
+    held_by(step, token).map(|claim| (token, claim))
+}
+
+/// The claim of a token, if it holds the lock that the command names.
+fn held_by(step: &mut Step<'_, '_, '_>, token: u64) -> Outcome<Claim> {
+    let name = step.arg(1);
     step.scope.work(WORK_PER_NAME)?;
     Locks::with(step.scope, |locks| {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Outcome<Option<Claim>> {
@@ -389,7 +405,7 @@ fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
             Ok(locks.lasts(token, &claim)?.then_some(claim))
         };
         if let Some(claim) = holding(locks, token)? {
-            return Ok((token, claim));
+            return Ok(claim);
         }
         const LOOKED_AT: usize = 16;
         for other in locks.numbers(name, LOOKED_AT)? {

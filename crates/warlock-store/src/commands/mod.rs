@@ -22,6 +22,7 @@ pub(crate) mod keys;
 pub(crate) mod legacy;
 pub(crate) mod listing;
 pub(crate) mod lists;
+pub(crate) mod lock_pages;
 pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;

@@ -444,11 +444,11 @@ pub(super) fn begin_page(next: u64, elements: usize, reply: &mut ReplyWriter<'_>
 /// What begins a scan ends it.
 pub(super) const CURSOR_END: u64 = 0;
 /// Cursors are below 2^53: clients in JavaScript keep them as floating point numbers.
-const CURSOR_SHIFT: u32 = u64::BITS - 53;
-const CURSOR_MAX: u64 = u64::MAX >> CURSOR_SHIFT;
+pub(super) const CURSOR_SHIFT: u32 = u64::BITS - 53;
+pub(super) const CURSOR_MAX: u64 = u64::MAX >> CURSOR_SHIFT;
 /// A key counts once more for each so many bytes, as to match it takes longer.
 const LONG_KEY: usize = 1024;
 /// Keys that a page looks at when the client does not say.
 const COUNT: u64 = 10;
-const PATTERN_TOO_LONG: CommandError =
+pub(super) const PATTERN_TOO_LONG: CommandError =
     CommandError::refused("ERR the pattern is too long to be looked for");

@@ -347,10 +347,12 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     /// The command of a request that is valid.
     fn find(&self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
-        check_version(Version(self.scope.shared.version()), &request).map_err(|_| UNKNOWN)?;
+        let version = Version(self.scope.shared.version());
+        check_version(version, &request).map_err(|_| UNKNOWN)?;
         let spec = self.executor.commands.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
-        if !spec.accepts_length(request.len()) || !specific.accepts_length(request.len()) {
+        let accepts = |it: &CommandSpec| it.accepts_length(request.len());
+        if !accepts(spec) || !accepts(specific) || !version.accepts_length(spec, request.len()) {
             return Err("ERR Wrong number of args calling Redis command from script");
         }
         if !spec.subcommands.is_empty() && check(&request).is_err() {

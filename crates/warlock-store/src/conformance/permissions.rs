@@ -20,7 +20,8 @@ use crate::log::transaction::Transaction;
 const ON_ALL_KEYS: &str = "flushall flushdb swapdb";
 
 /// They list names, and omit those that the user cannot read.
-const LISTING: &str = "key.prefix key.range keys lock.list randomkey scan session.info";
+const LISTING: &str =
+    "key.prefix key.range keys lock.list lock.scan randomkey scan session.info session.scan";
 
 /// It omits the feeds whose name or prefix the user cannot read.
 const LISTING_FEEDS: &str = "feed.list";
@@ -87,6 +88,7 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
     let session = number(&bench.replica.text("SESSION.OPEN 100000"));
     bench.replica.text(&format!("LOCK.ACQUIRE a:lock2 o SESSION {session} ALSO secret:lock2"));
     bench.replica.text(&format!("LOCK.ACQUIRE secret:lock3 o SESSION {session}"));
+    bench.replica.text("LOCK.ACQUIRE a:lock2 waiter PX 100000 QUEUE 0 ALSO secret:lock2");
     let info = format!("SESSION.INFO {session}");
     let lines = [
         ("KEYS *", OWN),
@@ -97,6 +99,10 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
         ("KEY.RANGE - + REV LIMIT 1 WITHVALUES", OWN),
         ("LOCK.LIST", "a:lock2"),
         ("LOCK.INFO a:lock2", "a:lock2"),
+        ("LOCK.QUEUE a:lock2", "a:lock2"),
+        ("LOCK.SCAN 0 COUNT 200 WITHINFO", "a:lock2"),
+        ("LOCK.SCAN 0 WAITING WITHINFO", "a:lock2"),
+        ("SESSION.SCAN 0 WITHINFO", "*0"),
         (&info, "a:lock2"),
     ];
     for name in LISTING.split(' ') {

@@ -15,9 +15,10 @@
 //! 'C'          the `Counters`
 //! 'D'          sorted set: keys of claims and sessions, by the log time at which they end
 //! 'F'          sorted set: forced names, by the number below which their holders are over
+//! 'I'          sorted set: the sessions, by their number
 //! 'L' name     sorted set: owners, by the number of their claim; negative once it is admitted
 //! 'N'          sorted set: names at which somebody may be next, by the log time since when
-//! 'Q'          sorted set: the claims that wait, of users other than 0, by their number
+//! 'Q'          sorted set: the claims that wait, by their number
 //! 'R' number   a `Claim`, and its user
 //! 'S' number   a `Session`, and its user
 //! 'B' number   sorted set: the claims of that session
@@ -31,6 +32,7 @@
 
 mod calls;
 mod endings;
+mod indexes;
 mod records;
 mod reprieve;
 mod sessions;
@@ -44,6 +46,7 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 pub(crate) use self::calls::Kept;
+pub(crate) use self::indexes::{Index, LinePart, build_indexes, count_lines};
 use self::records::{line_of, number_of, numbered};
 use self::reprieve::Reprieve;
 pub(crate) use self::reprieve::{Delay, weigh_delay};
@@ -58,6 +61,8 @@ use crate::base::limits::{
 };
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
+use crate::keyspace::counts::{LockChange, LockCounts};
+use crate::keyspace::events::live::Subject;
 use crate::keyspace::pending::Name;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::FIRST_VERSION;
@@ -112,8 +117,7 @@ struct Counters {
 pub(crate) struct LockSummary {
     /// When a claim or a session ends next, or waiters are due, in microseconds of log time.
     pub(crate) first_due_us: Option<u64>,
-    /// How many places in lines one step may have to look at.
-    pub(crate) waiting: u64,
+    pub(crate) counts: LockCounts,
     /// The last batch has left work for the next one.
     pub(crate) is_behind: bool,
     /// The earliest deadline of a claim or a session, in microseconds of log time.
@@ -126,7 +130,9 @@ impl LockSummary {
         if keyspace.state.stats.databases[LOCKS].keys == 0 {
             return Self::default();
         }
-        Locks::with(&mut keyspace.view(LOCKS), |locks| locks.summary()).expect(WHOLE)
+        let summary = Locks::with(&mut keyspace.view(LOCKS), |locks| locks.summary()).expect(WHOLE);
+        let held = keyspace.state.lock_tally.lines;
+        Self { counts: LockCounts { held, ..summary.counts }, ..summary }
     }
 }
 
@@ -199,7 +205,8 @@ impl<'a> Locks<'_, 'a> {
         }
         claim.missing = Some(missing);
         self.count_waiting(claim.names.len(), 0)?;
-        self.note_waiting(&claim, number, true)?;
+        self.index(Index::Waiting, number, true)?;
+        self.tell_watchers(&claim, "queued", None);
         self.belong(&claim, number, true)?;
         self.put_claim(number, &claim).map(|()| number)
     }
@@ -213,6 +220,8 @@ impl<'a> Locks<'_, 'a> {
         if let Some(number) = number {
             self.forget(number, &claim)?;
         }
+        let waited_ms = number.map(|_| self.scope.now_ms().saturating_sub(claim.since_ms));
+        self.note_change(LockChange::Granted { waited_ms });
         (claim.since_ms, claim.missing, claim.client) = (self.scope.now_ms(), None, None);
         claim.deadline_ms = claim.ttl_ms.map(|ttl_ms| claim.since_ms + ttl_ms);
         for name in &claim.names {
@@ -232,7 +241,7 @@ impl<'a> Locks<'_, 'a> {
 
     /// Ends a claim, which subscribers are told by this word if it was granted, and serves the
     /// next.
-    pub(crate) fn end(&mut self, number: u64, claim: &Claim, word: &str) -> Outcome {
+    pub(crate) fn end(&mut self, number: u64, claim: &Claim, word: &'static str) -> Outcome {
         self.leave(number, claim, word)?;
         self.serve_pending()
     }
@@ -386,7 +395,7 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Takes a claim out of its lines.
-    fn leave(&mut self, number: u64, claim: &Claim, word: &str) -> Outcome {
+    fn leave(&mut self, number: u64, claim: &Claim, word: &'static str) -> Outcome {
         let is_forced = self.is_forced(number, claim)?;
         let word = if is_forced { FORCED_WORD } else { word };
         // The time is one after which its owner may have asked again on purpose.
@@ -403,6 +412,11 @@ impl<'a> Locks<'_, 'a> {
             }
         }
         self.call(claim.client);
+        match (claim.missing, word) {
+            (None, EXPIRED) => self.note_change(LockChange::Expired),
+            (None, FORCED_WORD) => self.note_change(LockChange::Forced),
+            _ => {}
+        }
         match claim.missing {
             None => self.announce(claim, word, number),
             Some(_) => self.announce(claim, "withdrawn", 0),
@@ -416,7 +430,7 @@ impl<'a> Locks<'_, 'a> {
         self.scope.remove(self.scope.key(&key));
         if claim.missing.is_some() {
             self.count_waiting(0, claim.names.len())?;
-            self.note_waiting(claim, number, false)?;
+            self.index(Index::Waiting, number, false)?;
         }
         self.schedule(&key, None)?;
         self.belong(claim, number, false)
@@ -426,7 +440,28 @@ impl<'a> Locks<'_, 'a> {
     fn stand(&mut self, name: &[u8], owner: &[u8], place: Option<(u64, bool)>) -> Outcome {
         let score =
             place.map(|(it, is_admitted)| if is_admitted { -(it as f64) } else { it as f64 });
-        self.rank(&line_of(name), owner, score)
+        let [before, after] = self.rank_and_count(&line_of(name), owner, score)?;
+        let lines = &mut self.scope.state_mut().lock_tally.lines;
+        *lines = *lines + u64::from(after > 0) - u64::from(before > 0);
+        Ok(())
+    }
+
+    fn note_change(&mut self, change: LockChange) {
+        self.scope.state_mut().lock_tally.changes.push(change);
+    }
+
+    /// Tells those who watch this node's changes of each name of a claim.
+    fn tell_watchers(&mut self, claim: &Claim, word: &'static str, token: Option<u64>) {
+        let state = self.scope.state_mut();
+        if state.events.is_watched {
+            for name in &claim.names {
+                state.tell_watchers(
+                    Subject::Lock { owner: claim.owner.to_vec(), token },
+                    name,
+                    word,
+                );
+            }
+        }
     }
 
     /// Has the claim of a blocked client looked at when the step is over.
@@ -435,7 +470,8 @@ impl<'a> Locks<'_, 'a> {
     }
 
     /// Tells the owner of a claim, and of a grant also those who watch its names.
-    fn announce(&mut self, claim: &Claim, word: &str, token: u64) {
+    fn announce(&mut self, claim: &Claim, word: &'static str, token: u64) {
+        self.tell_watchers(claim, word, Some(token).filter(|token| *token > 0));
         let state = self.scope.state_mut();
         if !state.clients.topics.has_own() {
             return;
@@ -516,8 +552,9 @@ impl<'a> Locks<'_, 'a> {
         let forced_us = self.first_of(FORCED)?.map(|_| now_us);
         let first_due_us = [expiry_us, postponed_us, forced_us].into_iter().flatten().min();
         let is_behind = postponed_us.is_some() || first_due_us.is_some_and(|us| us <= now_us);
-        let (waiting, first_end_us) = (self.counters()?.waiting, end_ms.map(in_us));
-        Ok(LockSummary { first_due_us, waiting, is_behind, first_end_us, reprieve })
+        let counts = LockCounts { waiting: self.counters()?.waiting, ..self.counts()? };
+        let first_end_us = end_ms.map(in_us);
+        Ok(LockSummary { first_due_us, counts, is_behind, first_end_us, reprieve })
     }
 }
 

@@ -159,7 +159,6 @@ impl Clients {
                 let _ = clients.insert(item.key(), &value.bytes(), scope.hasher);
             }
         }
-        keyspace.shared.publish_client_counts(clients.client_counts());
         keyspace.state.clients = clients;
     }
 

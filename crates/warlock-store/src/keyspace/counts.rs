@@ -120,3 +120,57 @@ impl RemovalCounters {
         }
     }
 }
+
+/// The locks and sessions of the whole cluster, after one slot.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct LockCounts {
+    /// Locks that are held, or reserved for a request that still waits for other locks.
+    pub held: u64,
+    /// Requests that wait, once for each lock that they name.
+    pub waiting: u64,
+    /// Open sessions. Feature version 1 does not count them.
+    pub sessions: u64,
+    /// The log time at which the oldest of those requests was made. Feature version 1 has none.
+    pub waiting_since_ms: Option<u64>,
+}
+
+/// What has happened to a request for locks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LockChange {
+    /// It got its locks.
+    Granted {
+        /// For how long it has waited, unless the locks were free.
+        waited_ms: Option<u64>,
+    },
+    /// It has lost them, because its TTL or its session ran out.
+    Expired,
+    /// It has lost them to `LOCK.FORCE`.
+    Forced,
+}
+
+/// What the applier counts of locks.
+#[derive(Debug, Default)]
+pub(crate) struct LockTally {
+    /// The names that have claims.
+    pub(crate) lines: u64,
+    /// Those of the current batch.
+    pub(crate) changes: Vec<LockChange>,
+}
+
+/// A [`LockTally`] at one moment of a batch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LockTallyMark {
+    lines: u64,
+    changes: usize,
+}
+
+impl LockTally {
+    pub(crate) const fn mark(&self) -> LockTallyMark {
+        LockTallyMark { lines: self.lines, changes: self.changes.len() }
+    }
+
+    pub(crate) fn take_back_to(&mut self, mark: LockTallyMark) {
+        self.lines = mark.lines;
+        self.changes.truncate(mark.changes);
+    }
+}

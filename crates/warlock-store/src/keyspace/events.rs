@@ -4,9 +4,12 @@
 //! same order. Events are not part of the state. A node without blocked, subscribed or tracking
 //! clients creates none.
 
+pub(crate) mod live;
+
 use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
+use self::live::LiveChange;
 use super::refusals::{Addressee, Context, Refusal};
 use super::settings::Settings;
 use crate::access::{Access, Denial};
@@ -63,6 +66,8 @@ pub enum Event {
     },
     /// Any key may be another one than it was.
     Flushed,
+    /// A change for the clients that watch this node.
+    Live(Box<LiveChange>),
     /// A notification has not reached those who listen to patterns: to try all would take too long.
     PatternsUntried,
     /// A line for the log of this node; no client is told.
@@ -109,6 +114,7 @@ impl Event {
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
                 Self::Logged(line) | Self::Forced(line) => line.capacity(),
                 Self::Glimpsed { glimpses, .. } => glimpses.len() * size_of::<Glimpse>(),
+                Self::Live(change) => change.length(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Subscribed { .. }
@@ -132,6 +138,8 @@ pub(crate) struct Events {
     /// The running transaction has begun tracking for a client of this node, which is registered
     /// only at its end.
     pub(crate) has_new_tracker: bool,
+    /// A client of this node has sent `WARLOCK WATCH`.
+    pub(crate) is_watched: bool,
 }
 
 impl Default for Events {
@@ -142,6 +150,7 @@ impl Default for Events {
             addressee: None,
             denials: 0,
             has_new_tracker: false,
+            is_watched: false,
         }
     }
 }
@@ -251,6 +260,11 @@ impl Notification {
     pub(crate) const EXPIRED: Self = Self::new(Classes::of(b'x'), "expired");
     pub(crate) const EVICTED: Self = Self::new(Classes::of(b'e'), "evicted");
     pub(crate) const NEW: Self = Self::new(Classes::of(b'n'), "new");
+
+    /// Whether it names a change by itself.
+    pub(crate) fn is_change(self) -> bool {
+        self != Self::NONE && self != Self::NEW
+    }
 
     pub(crate) const fn generic(name: &'static str) -> Self {
         Self::of_group("generic", name)

@@ -16,7 +16,7 @@ use crate::base::limits::{
 };
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
-use crate::keyspace::counts::RemovalCounters;
+use crate::keyspace::counts::{LockCounts, RemovalCounters};
 use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
@@ -73,7 +73,7 @@ pub(crate) struct Shared {
     order: AtomicU64,
     pub(crate) settings: RwLock<Settings>,
     pub(crate) security: Security,
-    client_counts: RwLock<ClientCounts>,
+    counts: RwLock<(ClientCounts, LockCounts)>,
     /// What has expired or was evicted since the start; no part of the state.
     pub(crate) removals: RemovalCounters,
     /// Random choices that readers made; no part of the state.
@@ -183,7 +183,7 @@ impl Shared {
             version: AtomicU32::new(FIRST_VERSION),
             settings: RwLock::default(),
             security: Security::default(),
-            client_counts: RwLock::default(),
+            counts: RwLock::default(),
             removals: RemovalCounters::default(),
             draws: AtomicU64::new(0),
             long_reads: RwLock::new(()),
@@ -317,11 +317,15 @@ impl Shared {
     }
 
     pub(crate) fn client_counts(&self) -> ClientCounts {
-        *self.client_counts.read()
+        self.counts.read().0
     }
 
-    pub(crate) fn publish_client_counts(&self, client_counts: ClientCounts) {
-        *self.client_counts.write() = client_counts;
+    pub(crate) fn lock_counts(&self) -> LockCounts {
+        self.counts.read().1
+    }
+
+    pub(crate) fn publish_counts(&self, clients: ClientCounts, locks: LockCounts) {
+        *self.counts.write() = (clients, locks);
     }
 
     /// Lets readers know that the log clock has come this far, before anything is done then.

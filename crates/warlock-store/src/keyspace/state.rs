@@ -6,6 +6,7 @@ use warlock_resp::mutant;
 
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
+use super::counts::{LockTally, LockTallyMark};
 use super::events::Events;
 use super::feeds::{FeedIndex, Feeds};
 use super::image::{Image, Past};
@@ -50,6 +51,7 @@ pub(crate) struct State {
     /// The connection of this node whose command is executed, if its entry names it.
     pub(crate) author: Option<ConnectionId>,
     pub(crate) locking: Locking,
+    pub(crate) lock_tally: LockTally,
     pub(crate) events: Events,
     pub(crate) feeds: Feeds,
     pub(crate) saving: Saving,
@@ -100,6 +102,7 @@ pub(crate) struct Undo {
     pub(crate) watched_changes: usize,
     /// How many newcomers there were.
     pub(crate) newcomers: usize,
+    pub(crate) lock_tally: LockTallyMark,
     /// Keys that were changed, before their database was emptied if it was.
     pub(crate) keys: Past,
     /// Each database once. A snapshot gets them when the transaction has ended: until then all

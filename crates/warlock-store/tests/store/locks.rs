@@ -2,6 +2,7 @@
 
 mod delays;
 mod once;
+mod pages;
 mod sweeps;
 mod users;
 

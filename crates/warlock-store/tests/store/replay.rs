@@ -67,7 +67,7 @@ fn table(version: u32) -> String {
         with_request(&slices(&words), |request| family.feature_version_of(request)) <= version
     };
     let mut rows: Vec<_> =
-        specs().filter(has).map(|it| format!("{}/{}", it.name, it.arity)).collect();
+        specs().filter(has).map(|it| format!("{}/{}", it.name, it.arity_at(version))).collect();
     rows.sort();
     rows.join(" ")
 }

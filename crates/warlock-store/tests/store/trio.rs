@@ -158,6 +158,7 @@ impl Trio {
             Event::Denied(it) => {
                 vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]
             }
+            Event::Live(it) => vec![format!("live {} {}", it.event, it.name.escape_ascii())],
             Event::PatternsUntried => vec!["patterns untried".to_owned()],
             Event::Flushed => vec!["flushed".to_owned()],
             Event::Dismissed { connection, .. } => {

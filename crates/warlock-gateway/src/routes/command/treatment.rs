@@ -44,7 +44,9 @@ impl Treatment {
         let has = |option| arguments.iter().any(|it| is_among(it, option));
         let sets_client =
             is_among(name, "client") && !arguments.first().is_none_or(|it| is_among(it, OF_CLIENT));
-        if is_among(name, REFUSED) || sets_client {
+        let watches =
+            is_among(name, "warlock") && arguments.first().is_some_and(|it| is_among(it, "watch"));
+        if is_among(name, REFUSED) || sets_client || watches {
             return Self::Refused;
         }
         let is_alone = is_among(name, ALONE)
@@ -83,6 +85,7 @@ mod tests {
             ("SeLeCt 1", Treatment::Refused),
             ("CLIENT REPLY OFF", Treatment::Refused),
             ("CLIENT NEWER", Treatment::Refused),
+            ("WARLOCK watch *", Treatment::Refused),
             ("SESSION.ONCE 1 1 EXEC", Treatment::Refused),
             ("SESSION.ONCE 1 1 lock.guard a 1 SUBSCRIBE c", Treatment::Refused),
         ] {

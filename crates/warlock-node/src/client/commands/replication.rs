@@ -31,7 +31,8 @@ fn sync(call: &mut Call<'_>) -> Outcome {
     if wish.is_replica {
         return Err(NO_REPLICAS.into());
     }
-    if connection.is_subscribed() || connection.is_monitor || connection.tracking.is_some() {
+    let observes = connection.is_monitor || connection.watch.is_some();
+    if connection.is_subscribed() || observes || connection.tracking.is_some() {
         return Err("ERR messages would damage the file: send SYNC on a new connection".into());
     }
     let permit = call.node.front.errands.exports.take(EXPORTS_MAX).ok_or_else(|| {

@@ -1,6 +1,7 @@
 //! `WARLOCK`: inspects and changes the cluster. `warlock-admin` is built on it.
 
 mod cert;
+mod observing;
 mod placement;
 mod secure;
 mod token;
@@ -63,6 +64,13 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("<ADD node | REMOVE node | LIST>"),
     security("warlock|priority", -2, placement::priority, "Set or list the priorities for master")
         .usage("[node priority]"),
+    row("warlock|overview", 2, observing::overview, "")
+        .docs("0.2.0", "O(1)", "Return problems, load and recent events of the cluster as JSON"),
+    row("warlock|history", -2, observing::history, "").usage("[step]")
+        .docs("0.2.0", "O(1)", "Return recent rates and latencies of this node as JSON"),
+    subcommand("warlock|watch", 3, observing::watch, "noscript").usage("pattern")
+        .categories("admin dangerous").needs(Needs::Quorum)
+        .docs("0.2.0", "O(1)", "Be told of the changes of keys and locks with matching names"),
     row("warlock|version", 2, version, "Return the version of this node"),
     row("warlock|help", 2, reply_help, "Print this help"),
 ];

@@ -1,5 +1,6 @@
 //! Distributes the host's answers and events to the connections of a worker.
 
+use warlock_paxos::Span;
 use warlock_store::{Event, Refusal};
 
 use super::Connection;
@@ -92,14 +93,16 @@ impl<C: Connections> Courier<'_, C> {
     }
 
     fn indexed(&mut self, ticket: u64, allowed: bool) {
-        let Some((asked, waiting)) = self.turn.read_indexes.answered(ticket) else { return };
-        if let Some(asked) = asked.filter(|_| allowed) {
+        let Some(answered) = self.turn.read_indexes.answered(ticket) else { return };
+        if let Some(asked) = answered.fresh_from.filter(|_| allowed) {
             // The local state is now at least as fresh as the request.
             self.turn.shared.freshness.note(asked);
         }
-        for id in waiting {
+        self.turn.stats.index_wait = self.turn.now.since(answered.wanted);
+        for id in answered.connections {
             self.answer(id, |it, turn| it.on_indexed(ticket, allowed, turn));
         }
+        self.turn.stats.index_wait = Span::ZERO;
         while let Some(line) = self.turn.held_lines.pop(ticket) {
             match allowed {
                 true => self.show(&line),
@@ -148,6 +151,12 @@ impl<C: Connections> Courier<'_, C> {
         }
     }
 
+    fn dismiss_watchers(&mut self, reason: &str) {
+        for id in self.turn.subscribers.watchers().iter() {
+            self.push(*id, |it, turn| it.dismiss(reason, turn));
+        }
+    }
+
     fn event<'e>(&mut self, event: &'e Event, gathered: &mut Gathered<'e>) {
         match event {
             Event::Woken { connection, reply } => {
@@ -171,6 +180,11 @@ impl<C: Connections> Courier<'_, C> {
             }
             Event::Changed { db, key, by } => self.changed(*db, key, *by, gathered),
             Event::Flushed => self.invalidate_all(),
+            Event::Live(change) => {
+                for id in self.turn.subscribers.watchers().iter() {
+                    self.push(*id, |it, turn| it.on_live(change, turn));
+                }
+            }
             Event::Logged(_) | Event::Forced(_) => {}
             Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {
@@ -182,6 +196,7 @@ impl<C: Connections> Courier<'_, C> {
             Event::Dismissed { connection: None, reason } => {
                 let bound = self.turn.subscribers.bound().clone();
                 bound.into_iter().for_each(|id| self.dismiss(id, reason));
+                self.dismiss_watchers(reason);
             }
         }
     }
@@ -225,6 +240,7 @@ impl<C: Connections> Courier<'_, C> {
                     }
                     self.dismiss(id, reason);
                 }
+                self.dismiss_watchers(reason);
             }
         }
     }

@@ -40,6 +40,7 @@ pub(super) struct InFlight {
 #[derive(Clone, Copy, Debug)]
 struct Sent {
     spec: &'static CommandSpec,
+    at: Instant,
     bytes: usize,
     /// It counts in the worker's window.
     is_shared: bool,
@@ -133,7 +134,7 @@ impl InFlight {
         if self.commands.is_empty() {
             turn.batcher.shares.note_connection(true);
         }
-        self.commands.push_back(Sent { spec, bytes, is_shared });
+        self.commands.push_back(Sent { spec, at: turn.now, bytes, is_shared });
     }
 
     /// Has the next command reply with `text` if it succeeds.
@@ -151,9 +152,10 @@ impl InFlight {
 
     /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
     pub(super) fn pop(&mut self, turn: &mut Turn) -> (&'static CommandSpec, bool) {
-        let Sent { spec, bytes, is_shared } =
+        let Sent { spec, at, bytes, is_shared } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
+        turn.stats.note_latency(spec, turn.now.since(at));
         let is_awaited = self.given_up == 0;
         (self.heard, self.given_up) = (turn.now, self.given_up.saturating_sub(1));
         self.bytes -= bytes;

@@ -353,7 +353,8 @@ impl Connection {
         }
         let idle = turn.now.since(self.client().seen().max(pipeline.output.last_sent()));
         let is_idle = turn.front.tuning.idle_max().is_some_and(|limit| idle > limit);
-        let gets_pushes = pipeline.state.is_subscribed() || pipeline.state.is_monitor;
+        let state = &pipeline.state;
+        let gets_pushes = state.is_subscribed() || state.is_monitor || state.watch.is_some();
         if is_idle && pipeline.is_quiet() && !gets_pushes {
             return Some("it is idle");
         }

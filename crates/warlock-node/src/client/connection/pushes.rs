@@ -8,7 +8,7 @@ use std::mem;
 
 use warlock_paxos::mutant;
 use warlock_resp::{Protocol, ReplyWriter, Request};
-use warlock_store::{Class, CommandSpec};
+use warlock_store::{Class, CommandSpec, LiveChange};
 
 use super::closing::Fault;
 use super::pipeline::Pipeline;
@@ -18,6 +18,7 @@ use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
 use crate::client::state::Replies;
 use crate::client::state::tracking::{Disclosure, Mode};
+use crate::client::state::watch::Watch;
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -36,12 +37,15 @@ impl Pipeline {
         }
     }
 
-    /// Ends subscriptions, tracking and monitoring.
+    /// Ends subscriptions, tracking, monitoring and watching.
     pub(super) fn unsubscribe_all(&mut self, turn: &mut Turn) {
         self.state.subscriptions = [0; 3];
         self.state.track(None, &mut turn.tracked);
         if mem::take(&mut self.state.is_monitor) {
             turn.subscribers.set_monitor(self.id, false, &turn.shared);
+        }
+        if self.state.watch.take().is_some() {
+            turn.subscribers.set_watcher(self.id, false, &turn.shared);
         }
         self.cancel(turn);
     }
@@ -149,6 +153,16 @@ impl Pipeline {
     pub(super) fn on_monitored(&mut self, line: &[u8], turn: &mut Turn) {
         if self.follow_users(turn) && self.has_room(line.len(), SUBSCRIBER_OUTPUT_MAX, turn) {
             self.output.buffer().extend_from_slice(line);
+        }
+    }
+
+    /// Takes a change of any key or lock. The users that decide are at least as new as it (A5).
+    pub(super) fn on_live(&mut self, change: &LiveChange, turn: &mut Turn) {
+        if self.follow_users(turn)
+            && self.state.watch.as_ref().is_some_and(|watch| watch.shows(change))
+            && self.has_room(Watch::length(change), SUBSCRIBER_OUTPUT_MAX, turn)
+        {
+            Watch::write(change, &mut self.reply());
         }
     }
 

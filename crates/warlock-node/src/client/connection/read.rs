@@ -50,6 +50,7 @@ impl Pipeline {
                 // Only a key that is there has too many fields for one step.
                 turn.stats.count_lookups(Lookups { hits: spec.lists_fields().into(), misses: 0 });
                 turn.stats.count_leased(is_leased);
+                turn.stats.count_read();
                 return self.continue_listing(running, turn);
             }
         }
@@ -80,6 +81,8 @@ impl Pipeline {
         } else if self.must_read_again(turn) {
             self.output.buffer().truncate(start);
             return Step::Blocked;
+        } else {
+            turn.stats.count_read();
         }
         turn.stats.count_lookups(lookups);
         turn.stats.count_leased(is_leased && is_answered);

@@ -185,10 +185,11 @@ impl Pipeline {
     #[cold]
     pub(super) fn enforce_login(&mut self, turn: &mut Turn) {
         let state = &mut self.state;
-        let listens = state.is_subscribed() || state.tracking.is_some();
+        let listens = state.is_subscribed() || state.tracking.is_some() || state.watch.is_some();
         let has_lost = match state.login.bar() {
             _ if state.login.awaits_act() && state.login.is_anonymous() => false,
             _ if state.is_monitor && !state.login.may_monitor() => true,
+            _ if state.watch.as_ref().is_some_and(|it| !it.suits(state.login.account())) => true,
             None => false,
             // The state machine ends the wait, with a reply.
             Some(Bar::NoLogin) => listens,

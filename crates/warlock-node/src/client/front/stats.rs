@@ -10,6 +10,7 @@ use warlock_store::{Class, CommandSpec, Lookups};
 
 use crate::api::shared::Counters;
 use crate::api::tally::{Count, Errors, Tally, is_same};
+use crate::util::histogram::Timings;
 
 /// Numbers of commands, bytes received and bytes sent.
 type Traffic = [u64; 3];
@@ -141,12 +142,20 @@ pub(crate) struct Stats {
     requests: u64,
     /// Reads under a read lease that were answered at once, and that had to wait.
     leased: [u64; 2],
+    /// The latencies of reads, and of writes.
+    latencies: [Timings; 2],
+    /// The reads of the lap that were answered here.
+    lap_reads: u64,
+    /// How long the connections that run now have waited for a read index.
+    pub(crate) index_wait: Span,
     /// Received and sent.
     bytes: [u64; 2],
     transfers: [u64; 2],
     tally: Tally,
     /// When the lap began, plus the time of its commands that were timed.
     lap: Option<Instant>,
+    /// When it really began.
+    lap_began: Option<Instant>,
     /// The other commands of the lap.
     untimed: Vec<Run>,
     /// The numbers of the worker's tracking table: now, and as the totals have them.
@@ -176,8 +185,22 @@ impl Stats {
         self.leased[1] += is_first_wait as u64;
     }
 
-    /// Moves the counts of reads under a read lease to those of the node.
-    pub(crate) fn report_leased(&mut self, counters: &Counters) {
+    /// A read was answered here. It takes as long as its lap, whose replies leave together.
+    pub(crate) const fn count_read(&mut self) {
+        self.lap_reads += 1;
+    }
+
+    /// The log or the backing Redis has answered a command after so long.
+    #[inline]
+    pub(crate) fn note_latency(&mut self, spec: &CommandSpec, took: Span) {
+        self.latencies[usize::from(spec.class != Class::Read)].note(took, 1);
+    }
+
+    /// Moves the latencies and the counts of reads under a read lease to those of the node.
+    pub(crate) fn report(&mut self, counters: &Counters) {
+        let [reads, writes] = &mut self.latencies;
+        reads.move_to(&counters.activity.reads);
+        writes.move_to(&counters.activity.writes);
         let totals = [&counters.reads_leased, &counters.reads_waited];
         for (total, count) in totals.into_iter().zip(mem::take(&mut self.leased)) {
             if count > 0 {
@@ -210,12 +233,16 @@ impl Stats {
     }
 
     pub(crate) const fn begin_lap(&mut self, now: Instant) {
-        self.lap = Some(now);
+        (self.lap, self.lap_began) = (Some(now), Some(now));
     }
 
     pub(crate) fn end_lap(&mut self, now: Instant) {
         let began = self.lap.take().unwrap_or(now);
         self.share(now.since(began));
+        if self.lap_reads > 0 {
+            let took = now.since(self.lap_began.unwrap_or(now)).plus(self.index_wait);
+            self.latencies[0].note(took, mem::take(&mut self.lap_reads));
+        }
     }
 
     /// A command ran here, and was not timed.

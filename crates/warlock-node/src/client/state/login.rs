@@ -216,6 +216,10 @@ impl Login {
         format!("{}.{}", self.user.0, self.account.as_deref().map_or(0, Account::times_off))
     }
 
+    pub(crate) fn account(&self) -> Option<&Account> {
+        self.account.as_deref()
+    }
+
     pub(crate) fn may_monitor(&self) -> bool {
         const MONITOR: &[u8] = b"monitor";
         let mut spans = RequestSpans::default();

@@ -5,6 +5,7 @@ pub(super) mod login;
 pub(super) mod origin;
 pub(super) mod tracking;
 pub(super) mod transaction;
+pub(super) mod watch;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ pub(crate) struct ConnectionState {
     pub(super) subscriptions: [usize; 3],
     pub(super) tracking: Option<Box<Tracking>>,
     pub(super) is_monitor: bool,
+    pub(super) watch: Option<Box<watch::Watch>>,
     /// The switches `CLIENT NO-EVICT` and `CLIENT NO-TOUCH`.
     pub(super) marks: Marks,
     /// The connection is over the connection limit, and may run only connection commands.
@@ -74,6 +76,7 @@ impl ConnectionState {
             subscriptions: [0; 3],
             tracking: None,
             is_monitor: false,
+            watch: None,
             marks: Marks::default(),
             is_spare: false,
             wants_close_reason: false,

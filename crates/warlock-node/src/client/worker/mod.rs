@@ -125,6 +125,7 @@ impl Turn {
         if self.leaving() > 0 {
             self.batcher.flush(self.now);
         }
+        self.read_indexes.note_turn(self.now);
         if let Some((ticket, needs)) = self.read_indexes.next_request(self.now, cover) {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket, needs });
         }
@@ -136,7 +137,7 @@ impl Turn {
     /// Adds what this worker has counted to the totals of the node.
     pub(super) fn publish_stats(&mut self) {
         self.compounds.report(&mut self.stats);
-        self.stats.report_leased(&self.shared.counters);
+        self.stats.report(&self.shared.counters);
         self.stats.note_tracked(self.tracked.counts());
         self.front.totals.add(&mut self.stats, &self.shared.counters.commands_total, self.now);
     }

@@ -12,6 +12,8 @@ use crate::client::limits::TICKETS_IN_FLIGHT;
 pub(crate) struct ReadIndexes {
     /// Connections that wait for the next ticket.
     unasked: Vec<ConnectionId>,
+    /// Since when the first of them does.
+    unasked_since: Option<Instant>,
     /// The next ticket is needed even if no connection waits for it.
     is_wanted: bool,
     /// The next ticket has to cover every write, not only those below `awaited`.
@@ -22,12 +24,15 @@ pub(crate) struct ReadIndexes {
     last_number: u64,
 }
 
+/// One request for a read index.
 #[derive(Debug)]
-struct Ticket {
+pub(crate) struct Ticket {
     number: u64,
     /// When it was requested, if it covers every write that was acknowledged by then.
-    fresh_from: Option<Instant>,
-    connections: Vec<ConnectionId>,
+    pub(crate) fresh_from: Option<Instant>,
+    /// Since when the first of its connections has waited.
+    pub(crate) wanted: Instant,
+    pub(crate) connections: Vec<ConnectionId>,
 }
 
 impl ReadIndexes {
@@ -49,6 +54,13 @@ impl ReadIndexes {
         self.last_number + 1
     }
 
+    /// Ends a turn that began at `now`.
+    pub(super) fn note_turn(&mut self, now: Instant) {
+        if !self.unasked.is_empty() {
+            self.unasked_since.get_or_insert(now);
+        }
+    }
+
     /// The number of the ticket to request now, if any, and the slot that is enough for it; see
     /// [`Turn::finish`](super::Turn::finish).
     ///
@@ -67,20 +79,20 @@ impl ReadIndexes {
         let needs_all = mem::take(&mut self.needs_all);
         let needs = self.awaited.take().filter(|_| !needs_all);
         let mut connections = mem::take(&mut self.unasked);
+        let wanted = self.unasked_since.take().unwrap_or(now);
         connections.retain(|&connection| cover(connection, number));
         if !mem::take(&mut self.is_wanted) && connections.is_empty() {
             return None;
         }
         self.last_number = number;
         let fresh_from = needs.is_none().then_some(now);
-        self.in_flight.push(Ticket { number, fresh_from, connections });
+        self.in_flight.push(Ticket { number, fresh_from, wanted, connections });
         Some((number, needs))
     }
 
-    /// Removes an answered ticket. Returns when the state was fresh by it, and its connections.
-    pub(crate) fn answered(&mut self, ticket: u64) -> Option<(Option<Instant>, Vec<ConnectionId>)> {
+    /// Removes an answered ticket.
+    pub(crate) fn answered(&mut self, ticket: u64) -> Option<Ticket> {
         let index = self.in_flight.iter().position(|open| open.number == ticket)?;
-        let Ticket { fresh_from, connections, .. } = self.in_flight.swap_remove(index);
-        Some((fresh_from, connections))
+        Some(self.in_flight.swap_remove(index))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::Instant;
@@ -17,6 +18,8 @@ pub(crate) struct Subscribers {
     /// Connections that have ever blocked, subscribed or tracked keys.
     bound: BTreeSet<ConnectionId>,
     monitors: BTreeSet<ConnectionId>,
+    /// Connections in `WARLOCK WATCH`. Each change goes through them, so they are not copied.
+    watchers: Arc<BTreeSet<ConnectionId>>,
     /// Connections that want maintenance notices, and whether with an address.
     notified: BTreeMap<ConnectionId, bool>,
     /// Pushes for the connections of all workers.
@@ -36,6 +39,17 @@ impl Subscribers {
             shared.counters.statistics.monitors.fetch_add(1, Ordering::Relaxed);
         } else if !is_monitor && self.monitors.remove(&id) {
             shared.counters.statistics.monitors.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Every batch that begins after this has added a watcher is described to it.
+    pub(crate) fn set_watcher(&mut self, id: ConnectionId, is_watcher: bool, shared: &Shared) {
+        let (watchers, count) =
+            (Arc::make_mut(&mut self.watchers), &shared.counters.statistics.watchers);
+        if is_watcher && watchers.insert(id) {
+            count.fetch_add(1, Ordering::SeqCst);
+        } else if !is_watcher && watchers.remove(&id) {
+            count.fetch_sub(1, Ordering::SeqCst);
         }
     }
 
@@ -84,6 +98,10 @@ impl Subscribers {
 
     pub(crate) const fn monitors(&self) -> &BTreeSet<ConnectionId> {
         &self.monitors
+    }
+
+    pub(crate) fn watchers(&self) -> Arc<BTreeSet<ConnectionId>> {
+        Arc::clone(&self.watchers)
     }
 
     pub(crate) const fn notified(&self) -> &BTreeMap<ConnectionId, bool> {

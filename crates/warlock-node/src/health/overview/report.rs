@@ -5,6 +5,7 @@ use warlock_paxos::{Fault, FeatureVersion, Instant, NodeId, Seat, Shortage, Slot
 
 use super::Overview;
 use crate::api::status::{NodeStatus, Role, State, Status, Trouble};
+use crate::health::remedies;
 
 /// The reason why there is no master is logged after this long, and at most this often.
 const VACANCY_PAUSE: Span = Span::from_millis(1000);
@@ -75,7 +76,8 @@ impl Overview {
                 (None, None) => "it was not heard since this node started".to_owned(),
             };
             let (is_refused, lasts_ms) = (refusal.is_some(), member.heard.and_then(lasts));
-            return Some(Trouble { reason, is_refused, lasts_ms });
+            let remedy = if is_refused { remedies::REFUSED } else { remedies::SILENT };
+            return Some(Trouble { reason, is_refused, lasts_ms, remedy });
         }
         let at_work =
             self.at_work.filter(|at| node == self.local && now.since(*at) > WORK_PATIENCE);
@@ -85,12 +87,14 @@ impl Overview {
                 false => "it executes a long command",
             };
             let reason = format!("{what}, and what comes behind it waits");
-            return Some(Trouble { reason, is_refused: false, lasts_ms: at_work.and_then(lasts) });
+            let (lasts_ms, remedy) = (at_work.and_then(lasts), remedies::BUSY);
+            return Some(Trouble { reason, is_refused: false, lasts_ms, remedy });
         }
         let (fault, since) = member.fault?;
         let is_full = fault == Fault::Disk && member.shortage == Some(Shortage::Disk);
         let reason = if is_full { "its disk is full".to_owned() } else { fault.to_string() };
-        Some(Trouble { reason, is_refused: false, lasts_ms: lasts(since) })
+        let remedy = if is_full { remedies::DISK_FULL } else { remedies::of_fault(fault) };
+        Some(Trouble { reason, is_refused: false, lasts_ms: lasts(since), remedy })
     }
 
     /// Why a node does not count for what is to be decided, if it does not.

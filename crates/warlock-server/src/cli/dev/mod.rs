@@ -4,6 +4,7 @@
 //! that ends with this process however it ends, so no node outlives its cluster.
 
 mod children;
+mod demo;
 mod watch;
 
 use std::env;
@@ -80,6 +81,10 @@ pub(super) struct DevOptions {
     /// Restart nodes that exit
     #[arg(long)]
     restart: bool,
+    /// Run a small workload of locks, a queue and a cache under demo:, to see in the console.
+    /// Implies --restart
+    #[arg(long)]
+    demo: bool,
     /// Further settings for every node, by key path.
     #[arg(skip)]
     pub(super) settings: Vec<(String, String)>,
@@ -259,6 +264,7 @@ struct Cluster {
     /// They stay when the cluster ends.
     is_kept: bool,
     restart: bool,
+    demo: bool,
     master: Option<Ballot>,
 }
 
@@ -268,18 +274,22 @@ impl Cluster {
             .map(|node| Child::start(options, node, data))
             .collect::<Result<_, _>>()?;
         let (data, is_kept) = (data.to_owned(), options.data_dir.is_some());
-        Ok(Self { children, data, is_kept, restart: options.restart, master: None })
+        let (restart, demo) = (options.restart || options.demo, options.demo);
+        Ok(Self { children, data, is_kept, restart, demo, master: None })
     }
 
     /// Reports what happens; returns when it makes no sense to go on.
     async fn supervise(&mut self) -> Result<(), DevError> {
         self.wait_until_ready().await?;
+        let mut watcher = Watcher::new(self.https());
+        let clients = self.children.iter().map(|child| loopback(child.ports.client).to_string());
+        // It ends with this function, before the nodes are stopped.
+        let _workload = self.demo.then(|| demo::start(&clients.collect::<Vec<_>>()));
         say(&if io::stdout().is_terminal() {
             super::fitted(&self.introduction())
         } else {
             self.ready_line()
         });
-        let mut watcher = Watcher::new(self.https());
         // When the master was there last; nothing once its absence was told.
         let mut led = None;
         loop {
@@ -350,6 +360,12 @@ impl Cluster {
         let Some(first) = self.children.first() else { return text };
         let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
         let curl = first.gateway.map(|it| format!("curl http://{it}/v1/keys/lock:demo\n    "));
+        if let Some(console) = self.console() {
+            let _ = writeln!(text, "\n  Open the console at {console}");
+        }
+        if self.demo {
+            text += DEMO;
+        }
         let _ = write!(
             text,
             "\n  Data and logs are in {}{}.\n\n  Try in another terminal:\n    \
@@ -365,19 +381,26 @@ impl Cluster {
         text
     }
 
-    /// The same for programs: the `ready` line, and one for the gateways.
+    /// The address of the console on the last node, which is the least likely first master.
+    fn console(&self) -> Option<String> {
+        let gateway = self.children.iter().rev().find_map(|child| child.gateway)?;
+        Some(format!("http://{gateway}/ui/"))
+    }
+
+    /// The same for programs: the `ready` line, one for the gateways, and one for the console.
     fn ready_line(&self) -> String {
         let list = |item: fn(&Child) -> String| {
             self.children.iter().map(item).collect::<Vec<_>>().join(",")
         };
         format!(
-            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}",
+            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}\nconsole {}",
             self.children.len(),
             list(|child| loopback(child.ports.client).to_string()),
             list(|child| loopback(child.ports.http).to_string()),
             list(|child| child.pid.to_string()),
             self.data.display(),
-            list(Child::gateway_url)
+            list(Child::gateway_url),
+            self.console().as_deref().unwrap_or("off")
         )
     }
 
@@ -463,6 +486,11 @@ fn admin() -> String {
     let here = env::current_dir().unwrap_or_default();
     beside.strip_prefix(here).unwrap_or(&beside).display().to_string()
 }
+
+const DEMO: &str = "
+  The demo is running. Its lock demo:report is stuck: free it in the console.
+  To watch a failover, kill -9 the PID of the master. It is then restarted.
+";
 
 const ADMIN: &str = "warlock-admin";
 

@@ -1,7 +1,14 @@
 use super::*;
 
 fn options() -> DevOptions {
-    DevOptions { nodes: 3, base_port: 7001, data_dir: None, restart: false, settings: Vec::new() }
+    DevOptions {
+        nodes: 3,
+        base_port: 7001,
+        data_dir: None,
+        restart: false,
+        demo: false,
+        settings: Vec::new(),
+    }
 }
 
 fn refusal(options: &DevOptions) -> String {

@@ -16,6 +16,11 @@ impl Applier {
         self.executor.observation.is_total = is_total;
     }
 
+    /// Sets whether each change of a key or lock causes an [`Event::Live`](crate::Event::Live).
+    pub const fn describe_changes(&mut self, is_watched: bool) {
+        self.keyspace.state.events.is_watched = is_watched;
+    }
+
     /// The observer, if there is one of this type.
     pub fn observer<T: Observer>(&mut self) -> Option<&mut T> {
         let observer: &mut dyn Any = self.executor.observation.observer.as_deref_mut()?;

@@ -7,7 +7,7 @@ use warlock_resp::mutant;
 
 use super::Applier;
 use crate::apply::admin;
-use crate::features::locks::LockSummary;
+use crate::features::locks::{LockSummary, count_lines};
 use crate::features::{eviction, feeds, settings};
 use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
@@ -84,7 +84,9 @@ impl Applier {
         admin::load(&mut self.keyspace);
         feeds::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
+        count_lines(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
+        self.publish_counts();
         self.is_evicting |= eviction::awaits_victims(&self.keyspace);
         self.sizing.complete(&self.keyspace.shared);
         replaced

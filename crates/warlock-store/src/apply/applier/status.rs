@@ -5,6 +5,7 @@ use crate::base::deadline::Clock;
 use crate::features::feeds;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::{Presence, Process};
+use crate::keyspace::counts::LockChange;
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
 
@@ -87,13 +88,19 @@ impl Applier {
     /// Whether so many clients are blocked or subscribed that any batch may take long.
     #[must_use]
     pub fn is_crowded(&self) -> bool {
-        self.keyspace.state.clients.is_crowded(self.locks.waiting) || self.locks.is_behind
+        self.keyspace.state.clients.is_crowded(self.locks.counts.waiting) || self.locks.is_behind
     }
 
     /// Whether the last batch has left work on locks and sessions for the next one.
     #[must_use]
     pub const fn has_lock_work(&self) -> bool {
         self.locks.is_behind
+    }
+
+    /// What has happened to requests for locks in the last batch.
+    #[must_use]
+    pub fn lock_changes(&self) -> &[LockChange] {
+        &self.keyspace.state.lock_tally.changes
     }
 
     /// Whether a lock or a session may end at about this log time, in microseconds.

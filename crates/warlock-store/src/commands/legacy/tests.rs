@@ -13,6 +13,7 @@ pub(super) const VERSION_0: Differences = Differences {
     missing_directives: &["LIMIT"],
     missing_settings: &["maxmemory-policy"],
     functions: &[("strlen", old_strlen)],
+    lengths: &[],
     summaries: &[],
 };
 

@@ -514,6 +514,12 @@ impl CommandSpec {
         specs.map(Version::of).fold(Version::FIRST, Version::max).0
     }
 
+    /// Its arity under a feature version.
+    #[must_use]
+    pub fn arity_at(&self, feature_version: u32) -> i16 {
+        Version(feature_version).fixed_length(self).map_or(self.arity.into(), i16::from)
+    }
+
     /// The name without that of the family: `info` of `client|info`.
     #[must_use]
     pub fn short_name(&self) -> &'static str {
@@ -618,6 +624,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::keys::COMMANDS,
     commands::lists::COMMANDS,
     commands::locks::COMMANDS,
+    commands::lock_pages::COMMANDS,
     commands::memory::COMMANDS,
     commands::numbers::COMMANDS,
     commands::once::COMMANDS,

@@ -47,7 +47,7 @@ impl CommandSpec {
     pub(crate) fn note_reach(&self, outlook: &Outlook<'_>) {
         match self.name {
             _ if self.may_name_keys() => {}
-            "lock.check" | "lock.info" => {}
+            "lock.check" | "lock.info" | "lock.queue" => {}
             "dbsize" | "keys" | "scan" | "randomkey" | "key.prefix" | "key.range" => {
                 outlook.depend_on_every_key();
             }

@@ -24,13 +24,24 @@ impl Locks<'_, '_> {
 
     /// Gives a member of a sorted set a score, or removes it.
     pub(super) fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Outcome {
+        self.rank_and_count(key, member, score).map(drop)
+    }
+
+    /// The same. Returns how many members the set has had, and how many it has now.
+    pub(super) fn rank_and_count(
+        &mut self,
+        key: &[u8],
+        member: &[u8],
+        score: Option<f64>,
+    ) -> Outcome<[u64; 2]> {
         self.note_item(key.len() + member.len());
         self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
+            let before = set.len();
             match score {
                 Some(score) => _ = set.put(member, score),
                 None => _ = set.remove(member),
             }
-            Ok(())
+            Ok([before, set.len()])
         })
     }
 

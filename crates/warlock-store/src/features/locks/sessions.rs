@@ -8,7 +8,7 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::records::{number_of, numbered};
-use super::{Claim, Locks, RELEASED};
+use super::{Claim, Index, Locks, RELEASED};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
@@ -37,6 +37,7 @@ impl Locks<'_, '_> {
     pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
         let (id, since_ms, user) = (self.next_number()?, self.scope.now_ms(), self.user());
         let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0, user };
+        self.index(Index::Sessions, id, true)?;
         self.renew(id, session).map(|()| id)
     }
 
@@ -49,7 +50,12 @@ impl Locks<'_, '_> {
 
     /// Takes a session apart, as far as `most` keys and claims and the time go. Its keys go first:
     /// who gets one of its locks finds none of them. Returns whether nothing is left.
-    pub(crate) fn dissolve(&mut self, id: u64, mut word: &str, most: &mut usize) -> Outcome<bool> {
+    pub(crate) fn dissolve(
+        &mut self,
+        id: u64,
+        mut word: &'static str,
+        most: &mut usize,
+    ) -> Outcome<bool> {
         let (key, is_first) = (numbered(SESSION, id), self.is_first_version());
         if let Some(mut session) = self.session_record(id)? {
             if session.ttl_ms == 0 || (word == RELEASED && !is_first) {
@@ -76,6 +82,7 @@ impl Locks<'_, '_> {
             } else {
                 let Some(&number) = self.claims_of(id, 1)?.first() else {
                     self.scope.remove(self.scope.key(&key));
+                    self.index(Index::Sessions, id, false)?;
                     self.forget_calls(id)?;
                     self.finish_sweep(id)?;
                     return self.schedule(&key, None).map(|()| true);
@@ -112,6 +119,11 @@ impl Locks<'_, '_> {
             Some(claims.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
         });
         Ok(numbers?.unwrap_or_default())
+    }
+
+    /// How many claims a session has.
+    pub(crate) fn claim_count(&mut self, id: u64) -> Outcome<u64> {
+        Ok(self.ranking(&numbered(BELONGINGS, id), |claims| Some(claims.len()))?.unwrap_or(0))
     }
 
     pub(crate) fn session_record(&mut self, id: u64) -> Outcome<Option<Session>> {

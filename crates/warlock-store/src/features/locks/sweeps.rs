@@ -38,10 +38,15 @@ impl Locks<'_, '_> {
                 self.rank(&[FORCED], name, Some(above as f64))?;
                 return Ok(Some(self.scope.hasher.hash(name)));
             }
-            self.end(*token, claim, FORCED_WORD)?;
-            self.note_ending(&claim.names[0], &claim.owner)?;
+            self.force_one(*token, claim)?;
         }
         Ok(None)
+    }
+
+    /// Takes its names from one holder.
+    pub(crate) fn force_one(&mut self, token: u64, claim: &Claim) -> Outcome {
+        self.end(token, claim, FORCED_WORD)?;
+        self.note_ending(&claim.names[0], &claim.owner)
     }
 
     /// Whether a claim was forced, and is not removed yet.
@@ -72,8 +77,7 @@ impl Locks<'_, '_> {
                 continue;
             };
             if let Some(claim) = self.claim(number)?.filter(|claim| claim.missing.is_none()) {
-                self.end(number, &claim, FORCED_WORD)?;
-                self.note_ending(&claim.names[0], &claim.owner)?;
+                self.force_one(number, &claim)?;
             }
         }
         Ok(())

@@ -7,8 +7,8 @@ use warlock_resp::mutant;
 use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::records::{encoded, number_of};
-use super::{Claim, Locks, Session, WHOLE};
+use super::records::encoded;
+use super::{Claim, Index, Locks, Session, WHOLE};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::LOCKS;
 use crate::keyspace::Keyspace;
@@ -18,11 +18,9 @@ use crate::log::entry::User;
 /// at once, so that none of them is granted, and the next batches remove them.
 pub(crate) fn withdraw_queued(keyspace: &mut Keyspace, is_allowed: impl Fn(&Claim) -> bool) {
     let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {
-        let numbers: Option<Vec<u64>> = locks.ranking(&[WAITING], |all| {
-            Some(all.iter_from(0).map(|(_, score)| number_of(score)).collect())
-        })?;
-        for number in numbers.unwrap_or_default() {
-            let claim = locks.claim(number)?.filter(|it| it.client.is_none() && !is_allowed(it));
+        for number in locks.indexed(Index::Waiting, 0, usize::MAX)? {
+            let claim = locks.claim(number)?.filter(|it| it.user != User::ANONYMOUS);
+            let claim = claim.filter(|it| it.client.is_none() && !is_allowed(it));
             if let Some(claim) = claim.filter(|_| !mutant!(RevokedClaimQueued)) {
                 locks.put_claim(number, &Claim { deadline_ms: Some(0), ..claim })?;
             }
@@ -57,14 +55,6 @@ impl Locks<'_, '_> {
         maker == User::ANONYMOUS || maker == user || mutant!(AnyUserReleases)
     }
 
-    /// Lists a claim as waiting, or no more, if a change of its user can end it.
-    pub(super) fn note_waiting(&mut self, claim: &Claim, number: u64, does: bool) -> Outcome {
-        if claim.user == User::ANONYMOUS {
-            return Ok(());
-        }
-        self.rank(&[WAITING], &number.to_be_bytes(), does.then_some(number as f64))
-    }
-
     /// Reads a record, and the user behind it.
     pub(super) fn get_with_user<T>(&mut self, key: &[u8]) -> Outcome<Option<(T, User)>>
     where
@@ -91,9 +81,6 @@ impl Locks<'_, '_> {
         self.put_bytes(key, &bytes);
     }
 }
-
-/// A kind of item.
-const WAITING: u8 = b'Q';
 
 const FOREIGN_CLAIM: CommandError = CommandError::refused(
     "NOPERM this token or owner belongs to another user: log in as that user, or take the lock \

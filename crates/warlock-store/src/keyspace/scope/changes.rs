@@ -13,6 +13,7 @@ use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, FIELDS_EXPIRED, MOVED_BYTES, TABLES};
 use crate::base::placement::Key;
 use crate::keyspace::clients::watches::Place;
+use crate::keyspace::events::live::Subject;
 use crate::keyspace::events::{Event, Notification};
 use crate::keyspace::room::may_be_lock;
 use crate::keyspace::state::{Flushed, State, Undo};
@@ -248,6 +249,7 @@ impl Scope<'_> {
         let (table, state) = (self.table, self.state_mut());
         state.touched.note(table, key.hash, state.slot);
         self.tell(key, Change::OTHER, notification);
+        self.tell_watchers(key, notification);
     }
 
     /// Removes every key of the databases from `first` to `last`.
@@ -264,7 +266,7 @@ impl Scope<'_> {
                 self.state_mut().keep_flushed(flushed);
             }
         }
-        self.announce_databases(|db| (first..=last).contains(&db));
+        self.announce_databases("flushdb", |db| (first..=last).contains(&db));
         self.reset_feeds(feeds);
     }
 
@@ -286,7 +288,7 @@ impl Scope<'_> {
         state.order = state.order.swapped(first, second);
         self.order = state.order;
         self.select(self.db);
-        self.announce_databases(|db| db == first || db == second);
+        self.announce_databases("swapdb", |db| db == first || db == second);
         self.reset_feeds(feeds);
     }
 
@@ -334,8 +336,18 @@ impl Scope<'_> {
         let watched_changes = self.state().clients.watches.changes();
         let newcomers = self.state().newcomers.len();
         let (subscriptions, feeds) = (Vec::new(), self.state().feeds.index.clone());
-        let undo =
-            Undo { order, events, watched_changes, newcomers, keys, flushed, subscriptions, feeds };
+        let lock_tally = self.state().lock_tally.mark();
+        let undo = Undo {
+            order,
+            events,
+            watched_changes,
+            newcomers,
+            lock_tally,
+            keys,
+            flushed,
+            subscriptions,
+            feeds,
+        };
         self.state_mut().undo = Some(undo);
     }
 
@@ -353,6 +365,7 @@ impl Scope<'_> {
         let Undo { order, events, watched_changes, newcomers, keys, flushed, .. } = undo;
         self.state_mut().feeds.index = undo.feeds;
         self.state_mut().newcomers.truncate(newcomers);
+        self.state_mut().lock_tally.take_back_to(undo.lock_tally);
         self.state_mut().clients.watches.take_back_to(watched_changes);
         self.state_mut().restore_subscriptions(undo.subscriptions);
         if !mutant!(UndoneIsTold) {
@@ -449,8 +462,13 @@ impl Scope<'_> {
     }
 
     /// The same for all keys of the databases that are meant.
-    fn announce_databases(&mut self, is_meant: impl Fn(usize) -> bool) {
+    fn announce_databases(&mut self, event: &'static str, is_meant: impl Fn(usize) -> bool) {
         let state = self.state_mut();
+        if state.events.is_watched {
+            for db in (0..=u8::MAX).take(DATABASES).filter(|db| is_meant(usize::from(*db))) {
+                state.tell_watchers(Subject::Database(db), b"", event);
+            }
+        }
         state.touched.note_all(state.slot);
         state.clients.blocked.reconsider(|_, db| is_meant(db));
         if state.events.has_new_tracker || state.clients.topics.has_own_trackers() {

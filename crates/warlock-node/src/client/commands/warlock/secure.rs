@@ -53,6 +53,13 @@ fn status(node: NodeView<'_>, asking: Option<u64>) -> SecurityStatus {
             _ => "off",
         },
         own_certificate: node.shared.has_own_certificate(),
+        certificate_expiry_seconds: node
+            .shared
+            .secrets
+            .get()
+            .into_iter()
+            .flat_map(|it| it.certificate_seconds_left())
+            .collect(),
         plain_clients: stragglers(node.front.plain_clients(), asking),
         anonymous_clients: stragglers(node.front.anonymous_clients(), asking),
         plain_peers: cluster.plain_peers(),

@@ -125,6 +125,7 @@ impl Pipeline {
             turn.front.slow_log.enter(Some(&self.state.client), words, took, now);
         }
         turn.stats.count_leased(is_leased);
+        turn.stats.count_read();
         Verdict::Answered
     }
 }

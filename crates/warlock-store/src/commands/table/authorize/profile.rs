@@ -232,7 +232,8 @@ fn lock_name(spec: &CommandSpec) -> Option<(Place, Rights)> {
         true => Rights::READ,
         false => Rights::WRITE,
     };
-    let has_name = spec.name.starts_with("lock.") && spec.name != "lock.list";
+    let has_name =
+        spec.name.starts_with("lock.") && !matches!(spec.name, "lock.list" | "lock.scan");
     has_name.then_some((Place::Range { first: 1, last: 1, step: 1 }, rights))
 }
 

@@ -13,6 +13,7 @@ use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{DATABASES, FEED_ENTRY_WORK, FEED_VALUE_MAX, MOVED_BYTES};
 use crate::base::placement::Key;
 use crate::keyspace::events::Notification;
+use crate::keyspace::events::live::Subject;
 use crate::keyspace::feeds::{Feed, FeedIndex};
 use crate::keyspace::scope::Scope;
 use crate::value::Kind;
@@ -27,9 +28,10 @@ use crate::value::string::Text;
 pub(super) struct Lifted(Vec<(usize, Item)>);
 
 impl Scope<'_> {
-    /// Appends a change of `key` to the feeds that cover it.
+    /// Appends a change of `key` to the feeds that cover it, and tells the watchers of this node.
     #[inline]
     pub(crate) fn feed(&mut self, key: Key<'_>, notification: Notification) {
+        self.tell_watchers(key, notification);
         let Some(index) = &self.state().feeds.index else { return };
         if self.db < DATABASES && index.covering(self.db, key.bytes).next().is_some() {
             let index = Arc::clone(index);
@@ -37,9 +39,16 @@ impl Scope<'_> {
         }
     }
 
+    #[inline]
+    pub(super) fn tell_watchers(&mut self, key: Key<'_>, notification: Notification) {
+        if self.state().events.is_watched && self.db < DATABASES && notification.is_change() {
+            let db = u8::try_from(self.db).expect("a database of clients");
+            self.state_mut().tell_watchers(Subject::Key(db), key.bytes, notification.name);
+        }
+    }
+
     fn feed_all(&mut self, index: &FeedIndex, key: Key<'_>, notification: Notification) {
-        let is_change = notification != Notification::NONE && notification != Notification::NEW;
-        if !is_change || index.named(self.db, key.bytes).is_some() {
+        if !notification.is_change() || index.named(self.db, key.bytes).is_some() {
             return;
         }
         if notification == Notification::EXPIRED && mutant!(FeedMissesExpiry) {

@@ -61,6 +61,7 @@ const READS: &[&str] = &[
     "ZCARD sorted-set#",
     "HGETALL hash#",
     "LOCK.INFO lock#",
+    "LOCK.QUEUE lock#",
     "LOCK.CHECK lock# @",
     "SESSION.INFO @",
     "SORT_RO list# BY string* GET string*",
@@ -71,8 +72,16 @@ const READS: &[&str] = &[
 const UNSTEADY: &[&str] = &["hrandfield", "randomkey", "srandmember", "zrandmember", "object"];
 
 /// Reads that only the log answers, and those that wait for every batch.
-const NEVER_BESIDE: &[&str] =
-    &["feed.list", "lock.list", "pubsub", "session.info", "session.list", "time"];
+const NEVER_BESIDE: &[&str] = &[
+    "feed.list",
+    "lock.list",
+    "lock.scan",
+    "pubsub",
+    "session.info",
+    "session.list",
+    "session.scan",
+    "time",
+];
 
 struct Trial {
     holder: Holder,
@@ -171,7 +180,9 @@ impl Trial {
         };
         let name = String::from_utf8_lossy(&words[0]).to_lowercase();
         let way = match self.draw.one(&[Way::Alone, Way::Alone, Way::ByWords, Way::InScript]) {
-            Way::ByWords if matches!(&name[..], "lock.check" | "lock.info") => Way::Alone,
+            Way::ByWords if matches!(&name[..], "lock.check" | "lock.info" | "lock.queue") => {
+                Way::Alone
+            }
             way => way,
         };
         let reader = self.holder.replica.reader.clone();

@@ -1,0 +1,143 @@
+// The actions of the page Cluster.
+
+import { command, connection, warlock } from '../lib/api.js';
+import { act } from '../lib/dialog.js';
+import { h } from '../lib/dom.js';
+import { counted } from '../lib/format.js';
+import { facts, notice } from '../lib/parts.js';
+import { cluster } from '../shell.js';
+
+/** @param {number[]} ids */
+const list = (ids) => ids.map((id) => `n${id}`).join(', ') || 'none';
+
+/**
+ * A plan that leads to the master, unless this is its console.
+ * @param {any} status
+ * @param {string} line The arguments with which warlock-admin does the same.
+ */
+function unlessMaster(status, line) {
+  if (`${status.master}` === connection.node) return null;
+  const href = cluster.consoles.get(status.master);
+  return {
+    effect: [
+      h('p', null, `Only the master can do this, and this is the console of n${connection.node}.`),
+      href &&
+        h(
+          'p',
+          null,
+          h(
+            'a.button.primary',
+            { href: `${href}#/cluster` },
+            `Open the console of n${status.master}`,
+          ),
+        ),
+      h('p', null, 'In a terminal, run ', h('code', null, `warlock-admin ${line}`), '.'),
+    ],
+  };
+}
+
+/** @param {any} node @param {any} status */
+export const transfer = (node, status) =>
+  act({
+    title: `Make n${node.id} the master`,
+    verb: 'Transfer',
+    isHarmless: true,
+    plan: () =>
+      unlessMaster(status, `transfer-master n${node.id}`) ?? {
+        effect: [
+          facts([
+            ['Master now', `n${status.master}`],
+            ['Afterwards', `n${node.id}, which is ${counted(node.lag, 'slot')} behind`],
+            ['Clients', 'Writes pause for a moment. Locks and sessions stay.'],
+          ]),
+          status.nodes.some((/** @type {any} */ it) => (it.priority ?? 0) > (node.priority ?? 0)) &&
+            notice(
+              'info',
+              'Another voter has a higher priority',
+              'It takes over again after about 10 seconds, if it is healthy.',
+            ),
+        ],
+        async run() {
+          await command('WARLOCK', 'TRANSFER', node.id);
+          return `n${status.master} has handed over to n${node.id}.`;
+        },
+      },
+  });
+
+/**
+ * A change of the membership. It names the view of its dry run, and is refused in any other.
+ * @param {'PROMOTE' | 'REMOVE'} verb
+ * @param {any} node
+ * @param {any} status
+ * @returns {Promise<import('../lib/dialog.js').Plan>}
+ */
+async function planChange(verb, node, status) {
+  const elsewhere = unlessMaster(status, `${verb.toLowerCase()} n${node.id}`);
+  if (elsewhere) return elsewhere;
+  const { before, after, quorum_at_risk: isRisky } = await warlock(verb, node.id, 'DRYRUN');
+  const change = (/** @type {(members: any) => string} */ of) =>
+    `${of(before)} \u2192 ${of(after)}`;
+  return {
+    effect: [
+      facts([
+        ['Voters', change((it) => list(it.voters))],
+        ['Observers', change((it) => list(it.observers))],
+        ['Survives', change((it) => counted(it.survives, 'failure'))],
+      ]),
+      isRisky &&
+        notice(
+          'warn',
+          'No failure to spare',
+          'Afterwards the cluster stops if any voter fails that is up now.',
+        ),
+      verb === 'REMOVE' &&
+        notice(
+          'warn',
+          'This cannot be undone',
+          `n${node.id} stops. Its data directory and its id can never be used again.`,
+        ),
+    ],
+    async run() {
+      await command('WARLOCK', verb, node.id, 'VIEW', before.view);
+      return `The voters are now ${list(after.voters)}.`;
+    },
+  };
+}
+
+/** @param {any} node @param {any} status */
+export const promote = (node, status) =>
+  act({
+    title: `Give n${node.id} a vote`,
+    verb: 'Promote',
+    isHarmless: true,
+    plan: () => planChange('PROMOTE', node, status),
+  });
+
+/** @param {any} node @param {any} status */
+export const remove = (node, status) =>
+  act({
+    title: `Remove n${node.id} from the cluster`,
+    verb: 'Remove',
+    plan: () => planChange('REMOVE', node, status),
+  });
+
+export const snapshot = () =>
+  act({
+    title: `Take a snapshot on n${connection.node}`,
+    verb: 'Take it',
+    isHarmless: true,
+    plan: () => ({
+      effect: h(
+        'p',
+        null,
+        'The node writes its data to its own disk while it serves, and can then ' +
+          'drop older log files. For a copy to keep, run ',
+        h('code', null, 'warlock-admin backup'),
+        '.',
+      ),
+      async run() {
+        await command('WARLOCK', 'SNAPSHOT');
+        return `n${connection.node} is taking a snapshot.`;
+      },
+    }),
+  });

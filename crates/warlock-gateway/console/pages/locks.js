@@ -1,0 +1,220 @@
+// The page Locks: those with the longest waits, and all others.
+
+import { command } from '../lib/api.js';
+import { name, patternOf, toUrl } from '../lib/bytes.js';
+import { h } from '../lib/dom.js';
+import { count, counted, duration } from '../lib/format.js';
+import {
+  badge,
+  card,
+  empty,
+  heading,
+  link,
+  muted,
+  pager,
+  search,
+  table,
+  tiles,
+  twoLines,
+} from '../lib/parts.js';
+import { address, live, word } from '../lib/view.js';
+import { cluster } from '../shell.js';
+
+/**
+ * @typedef {object} Request A holder or a waiter, as LOCK.SCAN and LOCK.QUEUE describe it.
+ * @property {string} owner
+ * @property {string | null} user
+ * @property {number | null} token
+ * @property {number | null} permits
+ * @property {number | null} session
+ * @property {number} age
+ * @property {number | null} ttl
+ * @typedef {{name: import('../lib/bytes.js').Text, holders: Request[], waiters: Request[],
+ *   'holder-count': number, 'waiter-count': number}} Lock
+ */
+
+const ROWS = 40;
+
+/** A wait that is longer is marked. */
+export const LONG_WAIT_MS = 30_000;
+
+/**
+ * Reads pages of a scan until it has enough rows, or has sent `most` requests.
+ * @param {string} scan LOCK.SCAN or SESSION.SCAN.
+ * @param {string} cursor
+ * @param {string[]} options
+ * @param {number} most
+ */
+export async function gather(scan, cursor, options, most) {
+  const rows = [];
+  let requests = 0;
+  do {
+    const page = await command(scan, cursor, 'WITHINFO', 'COUNT', ROWS - rows.length, ...options);
+    cursor = page[0];
+    rows.push(...page[1]);
+    requests += 1;
+  } while (cursor !== '0' && rows.length < ROWS && requests < most);
+  return { rows, next: cursor === '0' ? null : cursor, requests };
+}
+
+/** @param {import('../lib/view.js').Page} page */
+export function locksPage(page) {
+  const [filter, from, waitsFrom] = [page.query.q, page.query.from, page.query.waits].map(word);
+  const match = filter ? ['MATCH', patternOf(filter)] : [];
+  const at = (/** @type {Record<string, string>} */ changed) =>
+    address('locks', undefined, { q: filter, from, waits: waitsFrom, ...changed });
+  /** @type {Awaited<ReturnType<typeof gather>> | undefined} */
+  let all;
+  let due = 0;
+  const loadAll = async () => {
+    // A search that had to look at many locks is repeated less often.
+    if (!all || performance.now() >= due) {
+      all = await gather('LOCK.SCAN', from || '0', match, 100);
+      due = performance.now() + (all.requests - 1) * 500;
+    }
+    return all;
+  };
+  return [
+    heading(
+      'Locks',
+      'Who holds each lock, and who waits for it.',
+      search('Filter by name', filter, (q) => address('locks', undefined, { q })),
+    ),
+    live(page, {
+      every: 600,
+      load: () => gather('LOCK.SCAN', waitsFrom || '0', ['WAITING', ...match], 4),
+      render: ({ rows, next }) => [
+        totals(),
+        card(
+          'Longest waits',
+          null,
+          rows.length > 0
+            ? contended(rows)
+            : empty(
+                next ? 'None found so far' : 'Nobody waits',
+                filter
+                  ? 'No lock with waiters matches the filter.'
+                  : 'A lock appears here while requests stand in its queue.',
+              ),
+          pages(next, waitsFrom, (waits) => at({ waits })),
+        ),
+      ],
+    }),
+    live(
+      { ...page, noteFresh() {} },
+      {
+        load: loadAll,
+        render: ({ rows, next }) =>
+          card(
+            'All locks',
+            null,
+            rows.length > 0 ? held(rows) : none(filter, next),
+            pages(next, from, (cursor) => at({ from: cursor })),
+          ),
+      },
+    ),
+  ];
+}
+
+/** @param {string} filter @param {string | null} next */
+function none(filter, next) {
+  if (next) return empty('None found so far', 'The scan has not finished.');
+  if (filter)
+    return empty('No lock matches', 'Type a part of the name, or a pattern such as job:*.');
+  return empty('No lock is held', [
+    'Take one with ',
+    h('code', null, 'LOCK.ACQUIRE name owner PX 60000'),
+    '. Locks made with SET NX are ',
+    link('#/keys', 'keys'),
+    '.',
+  ]);
+}
+
+/**
+ * @param {string | null} next
+ * @param {string} from
+ * @param {(cursor: string) => string} at
+ */
+export const pages = (next, from, at) =>
+  Boolean(next || from) &&
+  pager(next ? 'The scan has not finished.' : 'This is the last page.', [
+    ['First', Boolean(from) && at('')],
+    ['Next', next !== null && at(next)],
+  ]);
+
+function totals() {
+  const locks = cluster.overview?.locks;
+  return (
+    locks &&
+    tiles([
+      ['Held', count(locks.held)],
+      ['Waiting', count(locks.waiting)],
+      ['Longest wait', locks.waiting > 0 ? duration(locks.longest_wait_ms) : muted('\u2013')],
+      ['Sessions', link('#/sessions', count(locks.sessions))],
+    ])
+  );
+}
+
+/** @param {Lock} lock */
+export const lockLink = (lock) => link(address('locks', lock.name), name(lock.name));
+
+/** @param {Request} request */
+export const userOf = ({ user }) => (user === null ? muted('(deleted)') : name(user));
+
+/** @param {Lock} lock */
+function holder(lock) {
+  const [first, more] = [lock.holders[0], lock['holder-count'] - 1];
+  if (!first) return muted('being granted');
+  return twoLines(
+    [name(first.owner), more > 0 && muted(` and ${count(more)} more`)],
+    first.token === null ? 'reserved; waits for other locks' : ['user ', userOf(first)],
+  );
+}
+
+/** @param {Lock[]} locks */
+function contended(locks) {
+  /** Another of these locks for which a holder of `lock` waits. @param {Lock} lock */
+  const cause = (lock) =>
+    locks.find(
+      (other) =>
+        other !== lock &&
+        other.waiters.some(
+          (waiter) =>
+            waiter.session !== null && lock.holders.some((it) => it.session === waiter.session),
+        ),
+    );
+  const titles = ['Lock', 'Holder', '>Held for', '>Waiters', '>Longest wait', 'Holder waits for'];
+  return table(
+    titles,
+    locks.map((lock) => {
+      const [waited, blocker] = [lock.waiters[0]?.age ?? 0, cause(lock)];
+      return {
+        key: toUrl(lock.name),
+        cells: [
+          lockLink(lock),
+          holder(lock),
+          duration(lock.holders[0]?.age ?? 0),
+          count(lock['waiter-count']),
+          waited > LONG_WAIT_MS ? badge('warn', duration(waited)) : duration(waited),
+          blocker && lockLink(blocker),
+        ],
+      };
+    }),
+  );
+}
+
+/** @param {Lock[]} locks */
+function held(locks) {
+  const rows = locks.map((lock) => ({
+    key: toUrl(lock.name),
+    cells: [
+      lockLink(lock),
+      holder(lock),
+      duration(lock.holders[0]?.age ?? 0),
+      duration(lock.holders[0]?.ttl ?? 0),
+      lock['waiter-count'] > 0 ? counted(lock['waiter-count'], 'waiter') : muted('none'),
+    ],
+  }));
+  rows.sort((one, other) => (one.key < other.key ? -1 : 1));
+  return table(['Lock', 'Holder', '>Held for', '>TTL', '>Queue'], rows);
+}

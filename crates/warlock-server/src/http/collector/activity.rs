@@ -1,0 +1,65 @@
+//! The metrics of command latency, locks and sessions.
+
+use std::fmt;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
+use prometheus_client::metrics::MetricType;
+use warlock_node::{Histogram, Shared};
+
+use super::Output;
+use crate::process::clock;
+
+/// The bounds of the buckets, as powers of two of microseconds: from 16 us to 8 s for commands, and
+/// from 1 ms to 18 minutes for locks.
+const LATENCIES: RangeInclusive<u32> = 4..=23;
+const WAITS: RangeInclusive<u32> = 10..=30;
+
+pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
+    let activity = &shared.counters.activity;
+    let help = "Time from taking up a command of this node's clients to its reply";
+    let mut family =
+        out.0.encode_descriptor("command_latency_seconds", help, None, MetricType::Histogram)?;
+    for (kind, histogram) in [("read", &activity.reads), ("write", &activity.writes)] {
+        buckets(family.encode_family(&[("kind", kind)])?, histogram, LATENCIES)?;
+    }
+    let counts = shared.store.lock_counts();
+    let help = "Locks that are held, or reserved for a request that waits for other locks too";
+    out.gauge("locks_held", help, counts.held)?;
+    out.gauge(
+        "locks_waiting",
+        "Requests that wait, once for each lock that they name",
+        counts.waiting,
+    )?;
+    if shared.store.feature_version() > 1 {
+        let help = "Age of the oldest request that waits, or 0. Absent under feature version 1";
+        let longest = Duration::from_millis(shared.longest_lock_wait(clock::now()).millis());
+        out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;
+        out.gauge("sessions", "Open sessions. Absent under feature version 1", counts.sessions)?;
+    }
+    let locks = &activity.locks;
+    out.counters(&[
+        ("locks_granted", "Requests that got their locks", &locks.granted),
+        ("locks_expired", "Holders whose TTL or session ran out", &locks.expired),
+        ("locks_forced", "Holders that lost their locks to LOCK.FORCE", &locks.forced),
+    ])?;
+    let help = "Time until the grant, of requests that had to wait";
+    let waits = out.0.encode_descriptor("locks_wait_seconds", help, None, MetricType::Histogram)?;
+    buckets(waits, &locks.waits, WAITS)
+}
+
+fn buckets(
+    mut encoder: MetricEncoder<'_>,
+    of: &Histogram,
+    powers: RangeInclusive<u32>,
+) -> fmt::Result {
+    let (distribution, mut below) = (of.read(), 0);
+    let seconds = |micros| Duration::from_micros(micros).as_secs_f64();
+    let bounded = powers.map(|power| (seconds(1 << power), distribution.at_most(1 << power)));
+    let all = bounded.chain([(f64::MAX, distribution.count())]);
+    let buckets: Vec<(f64, u64)> =
+        all.map(|(bound, count)| (bound, count - std::mem::replace(&mut below, count))).collect();
+    let sum = seconds(distribution.micros());
+    encoder.encode_histogram::<NoLabelSet>(sum, distribution.count(), &buckets, None)
+}

@@ -1,0 +1,106 @@
+// The key browser, on every backend and with much data.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { Cluster, confirm, eventually, fill, launch, open, press, sees, visit } from './harness.js';
+
+let browser;
+before(async () => (browser = await launch()));
+after(() => browser.close());
+
+/** The key, the command that writes it, the element to edit and its new value, and the result. */
+const VALUES = [
+  ['hash', 'HSET t:hash a 1 b 2', ['a', 'new'], 'b', 'HGETALL t:hash', { a: 'new' }],
+  ['list', 'RPUSH t:list x y x', ['1', 'new'], '2', 'LRANGE t:list 0 -1', ['x', 'new']],
+  ['zset', 'ZADD t:zset 0.1 a inf b', ['a', '7'], 'b', 'ZRANGE t:zset 0 -1 WITHSCORES', [['a', 7]]],
+  ['set', 'SADD t:set a b', null, 'b', 'SMEMBERS t:set', ['a']],
+  ['stream', 'XADD t:stream 1-1 f v', null, '1-1', 'XLEN t:stream', 0],
+];
+
+async function edit(page, button, value) {
+  await press(page, button);
+  await page.getByLabel('Afterwards').fill(value);
+}
+
+for (const backend of ['memory', 'ordered', 'disk', 'redis']) {
+  test(`values of every type are shown and changed on the backend ${backend}`, async (t) => {
+    const cluster = await Cluster.start('--nodes', 1, '--backend.kind', backend);
+    t.after(() => cluster.stop());
+    for (const [, write] of VALUES) await cluster.ask(write);
+    await cluster.ask('SET t:string {"id":12345678901234567890} EX 5000');
+    await cluster.send(['SET', { base64: btoa('t:\xff') }, { base64: btoa('\x00\xfeok') }]);
+    const page = await open(browser, cluster.gateway(1), 'keys');
+    await page.getByRole('link', { name: 't:', exact: true }).click();
+    await sees(page, 'The scan is complete: 7 keys');
+    await page.getByRole('link', { name: 't:\\xff' }).click();
+    await sees(page, '00 fe 6f 6b');
+    await press(page, 'Delete');
+    await confirm(page, 'Delete');
+    await sees(page, 'No such key');
+    for (const [type, , change, removed, read, result] of VALUES) {
+      await visit(page, `keys/t:${type}`);
+      if (type === 'zset') {
+        await edit(page, 'Edit a', '1,5');
+        await confirm(page, 'Save');
+        await sees(page, 'Write a number');
+        await confirm(page, 'Cancel');
+      }
+      if (change) {
+        await edit(page, `Edit ${change[0]}`, change[1]);
+        await confirm(page, 'Save');
+        await page.getByRole('dialog').waitFor({ state: 'detached' });
+      }
+      await press(page, `Remove ${removed}`);
+      await confirm(page, 'Remove');
+      await page.getByRole('dialog').waitFor({ state: 'detached' });
+      assert.deepEqual(await cluster.ask(read), result, type);
+    }
+    await visit(page, 'keys/t:string?as=json');
+    await sees(page, '"id": 12345678901234567890');
+    await edit(page, 'Edit', 'mine');
+    await cluster.ask('SET t:string theirs KEEPTTL');
+    await confirm(page, 'Save');
+    await sees(page, 'Refused: it has changed');
+    await confirm(page, 'Close');
+    await sees(page, 'theirs');
+    await edit(page, 'Edit', 'mine');
+    await confirm(page, 'Save');
+    await eventually(async () => assert.equal(await cluster.ask('GET t:string'), 'mine'));
+    assert.ok((await cluster.ask('TTL t:string')) > 4000);
+    await press(page, 'Expire');
+    await page.getByLabel('Delete the key after').fill('2m');
+    await confirm(page, 'Set the TTL');
+    await eventually(async () => assert.ok((await cluster.ask('TTL t:string')) <= 120));
+    assert.deepEqual(page.faults, []);
+    await page.context().close();
+  });
+}
+
+test('with 1 M keys, 100,000 locks and a value of 100 MiB, every reply is small', async (t) => {
+  const cluster = await Cluster.start('--nodes', 1);
+  t.after(() => cluster.stop());
+  await fill(cluster, { keys: 1_000_000, locks: 100_000, mebibytes: 100 });
+  // JSON needs six bytes for each zero.
+  await cluster.send(['SETRANGE', 'large', 0, 'x'.repeat(100_000)]);
+  const page = await open(browser, cluster.gateway(1), 'cluster');
+  const sizes = [];
+  page.on('response', (response) => sizes.push(Number(response.headers()['content-length'] ?? 0)));
+  page.on('request', (request) =>
+    assert.doesNotMatch(request.postData() ?? '', /"(KEYS|\w+\.LIST)"/),
+  );
+  const views = [
+    ['keys', 'The scan has not finished'],
+    ['keys?prefix=user:7:', 'of the database'],
+    ['keys/large?as=hex', 'of 104,857,600'],
+    ['keys/large?from=104857597', 'end'],
+    ['locks', 'The scan has not finished'],
+    ['locks?q=job:77777', 'worker-77777'],
+    ['sessions', 'No session is open'],
+  ];
+  for (const [view, text] of views) {
+    await visit(page, view);
+    await sees(page, text);
+  }
+  assert.ok(Math.max(...sizes) <= 64 * 1024, `a reply has ${Math.max(...sizes)} bytes`);
+  assert.deepEqual(page.faults, []);
+});

@@ -1,0 +1,218 @@
+// The pages and their actions, on one healthy cluster.
+
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { Cluster, confirm, eventually, launch, open, press, sees, visit } from './harness.js';
+
+const VIEWS = ['cluster', 'locks', 'sessions', 'keys', 'live', 'speed', 'access'];
+
+let cluster, browser, page;
+
+before(async () => {
+  [cluster, browser] = await Promise.all([Cluster.start(), launch()]);
+  const [, follower] = await cluster.roles();
+  page = await open(browser, cluster.gateway(follower), 'cluster');
+});
+
+after(async () => {
+  await Promise.all([browser.close(), cluster.stop()]);
+  assert.deepEqual(page.faults, []);
+});
+
+const queue = (name, owner, ...more) =>
+  cluster.send(['LOCK.ACQUIRE', name, owner, 'PX', 600_000, 'QUEUE', 0, ...more]);
+
+const column = (title) => page.locator(`td[data-title="${title}"]`).allInnerTexts();
+
+test('an empty cluster has a text for each empty page', async () => {
+  const texts = [
+    'survives 1 failure',
+    'No lock is held',
+    'No session is open',
+    'No keys',
+    'No change yet',
+    'Write latency',
+    'Nothing was denied',
+  ];
+  for (const [place, view] of VIEWS.entries()) {
+    await visit(page, view);
+    await sees(page, texts[place]);
+    assert.match(await page.locator('.age').innerText(), /^From n\d/);
+  }
+  await visit(page, 'nowhere');
+  await sees(page, 'No such page');
+});
+
+test('a holder and its waiters appear in order, and a late force is refused', async () => {
+  await visit(page, 'locks/report');
+  await sees(page, 'This lock is free');
+  const token = await queue('report', 'holder');
+  for (const owner of ['zeta', 'alpha', 'mike']) await queue('report', owner);
+  await eventually(async () =>
+    assert.deepEqual(await column('Owner'), ['holder', 'zeta', 'alpha', 'mike']),
+  );
+  await press(page, 'Force release');
+  await page.getByLabel('Reason').fill('it hangs');
+  await cluster.send(['LOCK.RELEASE', 'report', token]);
+  await confirm(page, 'Force release');
+  await sees(page, 'Refused: it has changed');
+  assert.equal((await cluster.ask('LOCK.INFO report')).holders[0].owner, 'zeta');
+  await confirm(page, 'Close');
+});
+
+test('a deadlock is found from the list, explained and ended with the keyboard', async () => {
+  const sessions = await Promise.all([1, 2].map(() => cluster.ask('SESSION.OPEN 600000')));
+  for (const [name, who] of [
+    ['left', 0],
+    ['right', 1],
+    ['right', 0],
+    ['left', 1],
+  ]) {
+    await queue(name, `worker-${who}`, 'SESSION', sessions[who]);
+  }
+  await visit(page, 'cluster');
+  await page.keyboard.press('2');
+  await sees(page, 'Longest waits');
+  await page.keyboard.press('/');
+  await page.keyboard.type('lef\n');
+  await eventually(async () => assert.deepEqual(await column('Lock'), ['left', 'left']));
+  const tabTo = async (text) => {
+    while (!(await page.evaluate(() => document.activeElement.textContent)).match(text)) {
+      await page.keyboard.press('Tab');
+    }
+    await page.keyboard.press('Enter');
+  };
+  await tabTo(/^left$/);
+  await sees(page, 'Deadlock');
+  await tabTo(/^Force release$/);
+  await sees(page, 'Next in line');
+  await page.keyboard.type('deadlock\n');
+  await sees(page, 'worker-0 no longer holds left');
+  assert.equal((await cluster.ask('LOCK.INFO left')).holders[0].owner, 'worker-1');
+  await visit(page, `sessions/${sessions[1]}`);
+  await press(page, 'Close session');
+  await confirm(page, 'Close the session');
+  await sees(page, 'No such session');
+});
+
+test('an action whose outcome is unknown says so, and is not repeated', async () => {
+  await queue('unknown', 'holder');
+  await visit(page, 'locks/unknown');
+  let sent = 0;
+  await page.route('**/v1/command', (route) => {
+    if (!route.request().postData().includes('LOCK.FORCE')) return route.continue();
+    sent += 1;
+    return route.fulfill({ status: 504, json: { code: 'UNKNOWN', detail: 'no decision in time' } });
+  });
+  await press(page, 'Force release');
+  await page.getByLabel('Reason').fill('why');
+  await confirm(page, 'Force release');
+  await sees(page, 'Outcome unknown');
+  await page.getByLabel('Reason').press('Enter');
+  await confirm(page, 'Close');
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  assert.equal(sent, 1);
+});
+
+test('markup and escapes of users stay text on every page', async () => {
+  const markup = '<img/src=x/onerror=alert(1)>';
+  const hostile = `${markup}\x1b[2J\u202e"'&amp;`;
+  const escaped = `${markup}\\x1b[2J\\u202e"'&amp;`;
+  await visit(page, 'live');
+  await sees(page, /^Watching$/);
+  const session = await cluster.send(['SESSION.OPEN', 600_000, 'NAME', hostile]);
+  await queue(hostile, markup, 'SESSION', session);
+  await cluster.send(['HSET', hostile, hostile, hostile]);
+  await cluster.send(['ACL', 'SETUSER', `u${markup}`, `~${markup}`]);
+  const client = await cluster.connect(Number((await page.locator('.age').innerText())[6]));
+  client.write(`CLIENT SETNAME ${markup}\r\n`);
+  const url = encodeURIComponent(hostile).replaceAll("'", '%27');
+  const views = [
+    ['live', escaped],
+    ['locks', escaped],
+    [`locks/${url}`, markup],
+    ['sessions', escaped],
+    ['keys?prefix=%3Cimg/src=x/', escaped],
+    [`keys/${url}`, escaped],
+    ['speed', markup],
+    ['access', markup],
+  ];
+  for (const [view, text] of views) {
+    await visit(page, view);
+    await sees(page, text);
+    assert.equal(await page.locator('main img').count(), 0, view);
+    assert.doesNotMatch(await page.locator('body').innerText(), /[\u202e]|\p{Cc}\[2J/u, view);
+  }
+  client.destroy();
+  const refusal = page.evaluate(() => (document.createElement('p').innerHTML = '<b>'));
+  await assert.rejects(refusal, /TrustedHTML/);
+  await eventually(() => assert.equal(page.faults.length, 1));
+  page.faults.pop();
+});
+
+test('the rules of a user are edited and tried', async () => {
+  await visit(page, 'access');
+  await press(page, 'Add a user');
+  await page.getByLabel('Name').fill('shop');
+  await page.getByLabel('Rules').fill('on >secret ~shop:* +gett');
+  await confirm(page, 'Apply');
+  await sees(page, 'Nothing was done');
+  await page.getByLabel('Rules').fill('on >secret ~shop:* +get');
+  await confirm(page, 'Apply');
+  await press(page, 'Dry run: shop');
+  for (const [line, verdict] of [
+    ['GET shop:1', 'Allowed'],
+    ['GET other', 'Denied'],
+  ]) {
+    await page.getByLabel('Command').clear();
+    await page.getByLabel('Command').pressSequentially(line);
+    await page.keyboard.press('Enter');
+    await page.getByRole('dialog').getByText(verdict, { exact: true }).waitFor();
+  }
+  await page.keyboard.press('Escape');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  await page.getByRole('cell', { name: /ACL SETUSER shop/ }).waitFor();
+  assert.doesNotMatch(await page.locator('main').innerText(), /secret|[0-9a-f]{64}/);
+});
+
+test('a client is killed', async () => {
+  const client = await cluster.connect(Number((await page.locator('.age').innerText())[6]));
+  const closed = new Promise((resolve) => client.on('close', resolve));
+  client.write('CLIENT SETNAME victim\r\n');
+  await visit(page, 'speed?client=victim');
+  await press(page, 'Kill client');
+  await confirm(page, 'Kill');
+  await closed;
+});
+
+test('every page passes the accessibility checks, light and dark, and fits a phone', async () => {
+  const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
+  for (const [colorScheme, width] of [
+    ['light', 1280],
+    ['dark', 360],
+  ]) {
+    const other = await open(browser, cluster.gateway(1), '', {
+      colorScheme,
+      viewport: { width, height: 800 },
+    });
+    await other.evaluate(axe);
+    for (const view of [...VIEWS, 'locks/report']) {
+      await visit(other, view);
+      const { violations } = await other.evaluate(() =>
+        globalThis.axe.run({ preload: false, runOnly: ['wcag2a', 'wcag2aa'] }),
+      );
+      assert.deepEqual(
+        violations.map((it) => `${it.id}: ${it.nodes[0].html}`),
+        [],
+        view,
+      );
+      assert.ok(
+        await other.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+        view,
+      );
+    }
+    await other.context().close();
+  }
+});
