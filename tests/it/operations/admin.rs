@@ -1,6 +1,7 @@
 //! The operator's program against a real cluster.
 
 mod placement;
+mod top;
 
 use serde_json::Value as Json;
 use warlock_tests::{Cluster, done, eventually, operate};

@@ -115,6 +115,16 @@ pub(crate) enum Action {
     },
     /// List the members with their addresses and their lag behind the master.
     Members,
+    /// Watch the nodes, the contended locks and the busiest commands.
+    ///
+    /// The screen is updated every second, and goes on with another node when one fails. Keys: up
+    /// and down select a lock, Enter opens it, s changes the order, / filters by name, Esc goes
+    /// back, q quits.
+    Top {
+        /// Print one sample and exit. This is the default with --json, and without a terminal.
+        #[arg(long)]
+        once: bool,
+    },
     /// Wait until the node can serve requests.
     WaitReady,
     /// Show the progress of an upgrade, or make it final.
@@ -368,14 +378,17 @@ pub(crate) enum LockAction {
     Sessions,
     /// Release a lock from all its holders.
     ///
-    /// The next waiter gets the lock at once, possibly before the old holder has stopped. A free
-    /// lock is not an error; --json shows how many holders lost it.
+    /// The next waiter gets the lock at once, possibly before the old holder has stopped. Without
+    /// --token, a free lock is not an error; --json shows how many holders lost it.
     ForceUnlock {
         /// The name of the lock.
         name: String,
         /// The reason, which every node logs.
         #[arg(long, value_name = "TEXT")]
         reason: String,
+        /// Take the lock only from the holder with this token, and fail if it no longer holds it.
+        #[arg(long, value_name = "NUMBER")]
+        token: Option<u64>,
     },
     /// Run a program for `lock`, and kill it when the input ends or its last deadline passes.
     #[command(hide = true)]
@@ -482,6 +495,7 @@ impl Arguments {
             | Action::Priority(Priority { priority: Some(_), .. })
             | Action::TransferMaster { .. } => 30,
             Action::Status
+            | Action::Top { .. }
             | Action::Secure(_)
             | Action::Cert(_)
             | Action::Audit { .. }

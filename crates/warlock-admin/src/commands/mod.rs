@@ -12,6 +12,7 @@ mod security;
 mod signals;
 mod status;
 mod token;
+mod top;
 mod transfer;
 mod upgrade;
 mod watch;
@@ -29,6 +30,7 @@ use self::backup::Order;
 use self::membership::Change;
 use crate::cli::export::Export;
 use crate::cli::manual::{completions, write_pages};
+use crate::cli::security::{CertAction, SecureAction};
 use crate::cli::{Action, Arguments, Consent, LockAction, UpgradeAction};
 use crate::cluster::addresses::require_one_cluster;
 use crate::cluster::login::{explain_refusal, login};
@@ -83,12 +85,18 @@ const fn uses_cluster(action: &Action) -> bool {
 /// Whether the subcommand sends requests through an [`Operator`]. The others limit their own.
 const fn needs_operator(action: &Action) -> bool {
     use Action::{Audit, Backup, Check, Digest, Exec, Export, Feeds, Import, Locks, Members};
-    use Action::{Snapshot, Status, Token, Upgrade, Version, WaitReady, Watch};
-    let reads = matches!(action, Status | Check { .. } | Members | WaitReady | Audit { .. });
+    use Action::{Snapshot, Status, Token, Top, Upgrade, Version, WaitReady, Watch};
+    let reads =
+        matches!(action, Status | Check { .. } | Members | Top { .. } | WaitReady | Audit { .. });
     let copies = matches!(action, Backup { .. } | Export(_) | Import(_) | Watch(_) | Feeds);
     let is_one_call = matches!(action, Token(_) | Digest | Snapshot | Version | Exec { .. });
+    let asks_security = matches!(
+        action,
+        Action::Secure(SecureAction::Status)
+            | Action::Cert(CertAction::Ca | CertAction::Issue { .. })
+    );
     let has_own_client = matches!(action, Locks(_) | Upgrade(UpgradeAction::Status));
-    uses_cluster(action) && !(reads || copies || is_one_call || has_own_client)
+    uses_cluster(action) && !(reads || copies || is_one_call || asks_security || has_own_client)
 }
 
 async fn dispatch(
@@ -109,6 +117,7 @@ async fn dispatch(
         Action::Status => return status::status(&client, output).await,
         Action::Check { node } => return status::check(&client, *node, output).await,
         Action::Members => status::members(&client, output).await?,
+        Action::Top { once } => top::top(*once || arguments.json, &client, output).await?,
         Action::WaitReady => ready::wait_ready(&client, output).await?,
         Action::Upgrade(action) => upgrade::run(*action, &client, operator, output).await?,
         Action::Lease { length } => lease::run(*length, &operator, output).await?,

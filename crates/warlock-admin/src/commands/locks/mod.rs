@@ -10,7 +10,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use serde_json::json;
-use warlock_client::{Claim, Client, LockInfo, SessionInfo};
+use warlock_client::{Claim, Client, Command, LockInfo, SessionInfo};
+use warlock_errors::ErrorCode;
 
 use crate::cli::LockAction;
 use crate::cluster::survey::ready_node;
@@ -31,8 +32,12 @@ pub(super) async fn run(
             show_locks(&ready_node(client).await?.locks(pattern).await?, output);
         }
         LockAction::Sessions => show_sessions(&ready_node(client).await?.sessions().await?, output),
-        LockAction::ForceUnlock { name, reason } => {
-            let forced = ready_node(client).await?.force(name, reason).await?;
+        LockAction::ForceUnlock { name, reason, token } => {
+            let client = ready_node(client).await?;
+            let forced = match token {
+                None => client.force(name, reason).await?,
+                Some(token) => force_token(&client, name, reason, *token).await?,
+            };
             let text = match forced {
                 0 => "the lock was not held: list the names with `warlock-admin locks`".to_owned(),
                 _ => format!("taken from {}", counted(forced as u64, "holder")),
@@ -41,6 +46,20 @@ pub(super) async fn run(
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn force_token(
+    client: &Client,
+    name: &str,
+    reason: &str,
+    token: u64,
+) -> Result<usize, Failure> {
+    const ADVICE: &str = "Nothing was forced. Look at the lock again with `warlock-admin locks`.";
+    let command = Command::new("LOCK.FORCE").args([name, reason, "TOKEN", &token.to_string()]);
+    client.query(&command).await.map_err(|error| match Failure::from(error) {
+        failure if failure.code == ErrorCode::Fenced => failure.advise(ADVICE),
+        failure => failure,
+    })
 }
 
 fn show_locks(locks: &[LockInfo], output: &Output) {
