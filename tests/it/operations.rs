@@ -12,6 +12,7 @@ mod import;
 mod login;
 mod membership;
 mod migrate;
+mod monitoring;
 mod program;
 mod recovery;
 mod service;
