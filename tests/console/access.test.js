@@ -5,7 +5,17 @@ import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { once } from 'node:events';
 import { createServer, get, request } from 'node:http';
-import { Cluster, eventually, launch, logIn, open, press, sees, visit } from './harness.js';
+import {
+  Cluster,
+  confirm,
+  eventually,
+  launch,
+  logIn,
+  open,
+  press,
+  sees,
+  visit,
+} from './harness.js';
 
 let cluster, browser;
 
