@@ -44,7 +44,10 @@ impl World {
 
     fn await_lease(&mut self, holder: NodeIndex) -> Result<(), Violation> {
         self.run_until(self.time + GRANTED, |world| world.holds_read_lease(holder))?;
-        if self.holds_read_lease(holder) {
+        // A node that has lost its promises gets none until every other voter has answered it.
+        let process = self.nodes[holder].process.as_ref();
+        let abstains = process.is_some_and(|it| it.node.acceptor.has_lost_state());
+        if abstains || self.holds_read_lease(holder) {
             return Ok(());
         }
         let id = self.nodes[holder].id;

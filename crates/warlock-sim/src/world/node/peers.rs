@@ -187,7 +187,8 @@ impl World {
         }
         process.starts.note(now.boot, from, &message);
         let is_voter = process.node.leader.membership().is_elector(own);
-        if is_voter && self.nodes[dialler].is_copy {
+        // A receiver that is a copy itself has forgotten the later start.
+        if is_voter && self.nodes[dialler].is_copy && !self.nodes[to].is_copy {
             let sentence = format!("{own} takes {message} of a copy of {from}");
             self.violate("copies take part in nothing", &[from], sentence);
             return;
