@@ -286,7 +286,7 @@ impl Replica {
             self.lease.publish_leased(Vec::new(), out);
         }
         self.catch_up.note_detour(relay);
-        self.follow_round_trips();
+        self.follow_round_trips(now);
         // The route to the same master may have changed, and lost what was in transit.
         self.submissions.send_again(mastership, out);
         self.submissions.flush(now, mastership, self.applied, out);
@@ -296,19 +296,19 @@ impl Replica {
     fn note_round_trips(&mut self, now: Instant, round_trips: RoundTrips) {
         self.catch_up.note_round_trips(now, round_trips.clone());
         self.round_trips = round_trips;
-        self.follow_round_trips();
+        self.follow_round_trips(now);
     }
 
     /// Has each part wait as long as its replies need.
-    fn follow_round_trips(&mut self) {
+    fn follow_round_trips(&mut self, now: Instant) {
         let to = |node| self.round_trips.to(node).unwrap_or_default();
         // A relay is taken to be as far from the master as this node is from any peer.
         let to_master = self.mastership.map(|master| match master.detour() {
             None => to(master.via),
             Some(relay) => to(relay).plus(self.round_trips.longest()),
         });
-        self.reads.note_round_trip(to_master.unwrap_or_default());
-        self.submissions.note_round_trip(to_master.unwrap_or_default());
+        self.reads.note_round_trip(now, to_master.unwrap_or_default());
+        self.submissions.note_round_trip(now, to_master.unwrap_or_default());
     }
 
     /// Handles a heartbeat, which carries its sender's log position.

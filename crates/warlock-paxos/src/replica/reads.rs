@@ -65,8 +65,13 @@ impl Reads {
         });
     }
 
-    pub(super) const fn note_round_trip(&mut self, round_trip: Span) {
+    /// Also shortens the waits that began under a longer measurement.
+    pub(super) fn note_round_trip(&mut self, now: Instant, round_trip: Span) {
         self.round_trip = round_trip;
+        let latest = now.after(self.retry.with_round_trips(1, round_trip));
+        for read in self.reads.values_mut() {
+            read.ask_again_at = read.ask_again_at.map(|at| at.min(latest));
+        }
     }
 
     /// Records a master's reply to the request `id`. A later reply would only name a later slot.

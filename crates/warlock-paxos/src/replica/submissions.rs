@@ -173,8 +173,14 @@ impl Submissions {
         }
     }
 
-    pub(super) const fn note_round_trip(&mut self, round_trip: Span) {
+    /// Also shortens a wait that began under a longer measurement.
+    pub(super) fn note_round_trip(&mut self, now: Instant, round_trip: Span) {
         self.round_trip = round_trip;
+        self.resend_at = self.resend_at.map(|at| at.min(now.after(self.resend_interval())));
+    }
+
+    fn resend_interval(&self) -> Span {
+        self.patience().per_mille(1000 << self.resends)
     }
 
     /// How long a proposal may take. The master's own round to a quorum is shorter than a lease.
@@ -216,8 +222,7 @@ impl Submissions {
             return;
         }
         self.resends = (self.resends + 1).min(RESENDS_DOUBLED);
-        let wait = self.patience().per_mille(1000 << self.resends);
-        self.resend_at = (!self.waiting.is_empty()).then(|| now.after(wait));
+        self.resend_at = (!self.waiting.is_empty()).then(|| now.after(self.resend_interval()));
         self.send_again(mastership, out);
     }
 
@@ -429,6 +434,21 @@ mod tests {
         out.clear();
         submissions.handle_timeout(at(1001), master, &mut out);
         assert_eq!(proposed(&mut out), [(1, 101, None), (1, 102, Some(101))]);
+    }
+
+    #[test]
+    fn the_wait_for_a_resend_shrinks_with_the_round_trip() {
+        let (mut submissions, mut out) = (submissions(1), Vec::new());
+        let master = master(1, Slot::FIRST);
+        submissions.note_round_trip(at(0), Span::from_millis(5000));
+        submissions.flush(at(0), master, Slot::FIRST, &mut out);
+        out.clear();
+        for (now, millis) in [(200, 1), (250, 1), (260, 900)] {
+            submissions.note_round_trip(at(now), Span::from_millis(millis));
+            assert_eq!(submissions.next_timeout(), Some(at(702)));
+        }
+        submissions.handle_timeout(at(702), master, &mut out);
+        assert_eq!(proposed(&mut out), [(1, 100, None)]);
     }
 
     #[test]
