@@ -31,6 +31,9 @@ catalogue! {
         /// The serial of `SESSION.ONCE` was used for another command, other arguments or another
         /// database. The command was not executed.
         Mismatch = "MISMATCH" => "Repeat a call unchanged, and give each new call the next serial.",
+        /// The id of a client of a shared object has expired. Its operations were not executed now,
+        /// and the cluster no longer knows whether they were before.
+        Expired = "EXPIRED" => "Take a new id, and check the object for those operations.",
         /// A blocking command or a `BLOCK` wait for a lock ended without a result.
         Unblocked = "UNBLOCKED" => "Send the request again.",
         /// The connection has not logged in, and the user `default` is off or has a password.

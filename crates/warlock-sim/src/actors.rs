@@ -14,6 +14,7 @@ mod feeds;
 mod journal;
 mod repeater;
 mod roles;
+mod sharer;
 
 pub use actor::{Actor, Pace, Step};
 pub use contender::{Claim, Effort, Move};

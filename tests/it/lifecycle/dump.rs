@@ -118,6 +118,8 @@ impl Reader<'_> {
                 commands
                     .extend(["OBJECT ENCODING", "MEMORY USAGE"].map(|it| words_with(it, &[key])));
                 hashes.extend((name == "HGETALL").then_some(key));
+                let is_shared = key.starts_with(b"shared:");
+                commands.extend(is_shared.then(|| words_with("SHARED.READ", &[key])));
             }
         }
         commands.extend(

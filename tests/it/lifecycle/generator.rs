@@ -65,6 +65,7 @@ impl Generator {
             self.start_empty();
         }
         self.write_feeds();
+        self.write_objects();
         self.write_values();
         self.write_scripts();
         self.write_locks();
@@ -151,7 +152,7 @@ impl Generator {
 pub(super) fn drawable(filter: impl Fn(&CommandSpec) -> bool) -> Vec<&'static CommandSpec> {
     let specs = COMMANDS.iter().filter(|spec| {
         let has_writes = spec.subcommands.iter().chain([*spec]).any(|it| it.class == Class::Write);
-        has_writes && !["feed", "scripting", "lock"].contains(&spec.group)
+        has_writes && !["feed", "scripting", "lock", "shared"].contains(&spec.group)
     });
     specs.filter(|spec| !spec.name.ends_with("subscribe") && filter(spec)).collect()
 }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use warlock_resp::Value;
 use warlock_tests::text;
@@ -55,6 +56,19 @@ impl Generator {
             self.run(&format!("XGROUP CREATE feed:samples {group} 0"));
             self.run(&format!("XREADGROUP GROUP {group} alice COUNT 5 STREAMS feed:samples >"));
         }
+    }
+
+    /// Changes a counter, a small and a large shared set, and removes an add that is yet to come.
+    pub(super) fn write_objects(&mut self) {
+        self.node.select(SAMPLE_DB);
+        let date = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+        let [own, other] = [1, 2].map(|it| format!("{}-{it:016x}", date + DAY_MS as u128));
+        self.run(&format!("SHARED.APPLY shared:counter {own} 1 INCRBY 5 INCRBY -2"));
+        self.run(&format!("SHARED.APPLY shared:small {own} 1 ADD a - REMOVE b {other}:3"));
+        let members: String = (0..200).map(|it| format!(" member-{it}")).collect();
+        self.run(&format!("SADD shared:large{members}"));
+        self.run("SHARED.TAG shared:large");
+        self.run(&format!("SREM shared:large member-{}", self.round));
     }
 
     /// Writes a value of each encoding and layout, and adds to those of an earlier round.

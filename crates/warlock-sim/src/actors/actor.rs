@@ -8,6 +8,7 @@ use super::contender::Contest;
 use super::feeds::Following;
 use super::repeater::{Attempt, Repeating};
 use super::roles::Closing;
+use super::sharer::Question;
 use super::{CACHED_KEYS, DeedId, Fate, Heard, Hearing, Journal, Phase, Role, What};
 use crate::random::Random;
 
@@ -99,6 +100,8 @@ pub(super) enum Expected {
     Value(usize),
     /// What came of an exactly-once call.
     Once(Attempt),
+    /// Something about a shared object.
+    Shared(Question),
 }
 
 impl Actor {
@@ -152,7 +155,8 @@ impl Actor {
             self.role,
             Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender | Role::Repeater
         );
-        let is_bound = is_bound || matches!(self.role, Role::Editor | Role::Follower);
+        let is_bound =
+            is_bound || matches!(self.role, Role::Editor | Role::Follower | Role::Sharer);
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
         self.connection = Connection { node, opened_ns: now_ns, left_ns, ..Connection::none() };
@@ -254,6 +258,10 @@ impl Actor {
             && let Some(goes_on) = self.take_answer(attempt, value, moment, journal)
         {
             goes_on
+        } else if let Expected::Shared(question) = expected
+            && let Some(verdict) = journal.sharing.take(question, value)
+        {
+            verdict.unwrap_or_else(|oddity| self.wonder(&oddity, journal))
         } else if let Value::Error(text) = value
             && !VERDICTS.iter().any(|verdict| text.starts_with(verdict))
         {
@@ -285,7 +293,7 @@ impl Actor {
                     is_open: true,
                 });
             }
-            Expected::Aside | Expected::Subscribed | Expected::Once(_) => {}
+            Expected::Aside | Expected::Subscribed | Expected::Once(_) | Expected::Shared(_) => {}
             Expected::Entries | Expected::Bounds => {
                 let moment = (self.connection.node.expect("it has had a reply"), at_ns);
                 let taken = match expected == Expected::Entries {
@@ -408,6 +416,7 @@ impl Expected {
             Self::Found(id) | Self::Made(id) | Self::Removed(id) | Self::Verdict(id) => Some(id),
             Self::Aside
             | Self::Once(_)
+            | Self::Shared(_)
             | Self::Entries
             | Self::Bounds
             | Self::Subscribed

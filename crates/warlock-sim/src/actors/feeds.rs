@@ -181,7 +181,7 @@ fn id(value: &Value) -> Option<EntryId> {
     ms.parse().ok().zip(number.parse().ok())
 }
 
-fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
+pub(super) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     let Value::Map(pairs) = map else { return None };
     pairs.iter().find(|(key, _)| text(key) == Some(name)).map(|(_, value)| value)
 }

@@ -27,6 +27,7 @@ pub struct Journal {
     pub(crate) told: Vec<super::Told>,
     /// What the followers of the feed were told.
     pub(crate) readings: Vec<Reading>,
+    pub(crate) sharing: super::sharer::Sharing,
     /// Deeds without a fate.
     pub(crate) open: BTreeSet<DeedId>,
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.

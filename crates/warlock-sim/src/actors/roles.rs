@@ -2,6 +2,7 @@
 
 use super::actor::Expected;
 use super::feeds::SELECT_FED;
+use super::sharer::SELECT_SHARED;
 use super::{Actor, CACHED_KEYS, DeedId, Fate, Journal, LOCK_MS, Queue, What};
 
 /// What an actor does.
@@ -31,6 +32,8 @@ pub enum Role {
     Scripter,
     /// Repeats exactly-once calls until they are answered.
     Repeater,
+    /// Changes and reads shared objects.
+    Sharer,
     /// At the end feeds all who wait, empties the queues, and has the last word.
     Closer,
 }
@@ -93,8 +96,8 @@ const ANY_WRITE: &str = "INCR n";
 impl Actor {
     /// The first commands of a connection.
     pub(super) fn greet(&mut self) {
-        let is_resp3 =
-            matches!(self.role, Role::Tracker | Role::Follower) || self.random.chance(500);
+        let is_resp3 = matches!(self.role, Role::Tracker | Role::Follower | Role::Sharer)
+            || self.random.chance(500);
         self.ask(if is_resp3 { "HELLO 3" } else { "PING" }, Expected::Aside);
         let tracking = self.random.pick(&["ON", "ON", "ON BCAST PREFIX k"]);
         let policy = self.random.pick(&["ttl", "random", "lru", "lfu"]);
@@ -105,6 +108,7 @@ impl Actor {
             Role::Tracker => &[SELECT_CACHED, &format!("CLIENT TRACKING {tracking}")],
             Role::Editor | Role::Follower => &[SELECT_FED, &self.feed_creation()],
             Role::Hoarder => &[&format!("CONFIG SET maxmemory-policy volatile-{policy}")],
+            Role::Sharer => &[SELECT_SHARED],
             Role::Closer => &[CREATE_GROUP],
             Role::Producer(_)
             | Role::Consumer(_)
@@ -147,6 +151,7 @@ impl Actor {
             Role::Contender => self.contend(now_ns, journal),
             Role::Scripter => self.run_script(now_ns, journal),
             Role::Repeater => self.repeat(now_ns),
+            Role::Sharer => self.share(journal),
             Role::Closer => self.close(now_ns, journal),
         }
     }

@@ -492,6 +492,8 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("locks", "GuardAsksNothing", "a guarded command runs with any token"),
     simulated("once", "OnceRunsAgain", "the newest call of a session is executed again"),
     simulated("once", "OnceRepeatsLastReply", "every repeated call gets the newest reply"),
+    simulated("objects", "OperationRunsAgain", "a repeated operation is executed again"),
+    simulated("objects", "EarlyRemovalLost", "a remove that overtakes its add has no effect"),
     stored("locks", "LocksOutliveSession", "the end of a session frees nothing", LOCKS),
     stored("locks", "LateDuplicateGranted", "a released request is granted again", LOCKS),
     stored("locks", "EndingsOutlived", "a request may be older than what is remembered", LOCKS),

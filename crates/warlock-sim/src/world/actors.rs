@@ -105,6 +105,7 @@ impl Cast {
         }
         if self.has_locks {
             roles.extend(Role::of_locks());
+            roles.extend([Role::Sharer; 2]);
         }
         roles.extend(self.has_eviction.then_some(Role::Hoarder));
         roles.extend((!roles.is_empty()).then_some(Role::Closer));

@@ -436,3 +436,27 @@ pub const AUDIT_RECORDS: u64 = 10_000;
 
 /// Bytes of a text in such a record. A longer one is cut.
 pub const AUDIT_TEXT_LENGTH: usize = 1024;
+
+/// Operations of one `SHARED.APPLY`.
+pub const OBJECT_OPERATIONS_MAX: usize = 1000;
+
+/// Bytes of a member in such an operation.
+pub const OBJECT_MEMBER_LENGTH: usize = 64 * 1024;
+
+/// Bytes of the members and tags of a shared set, beyond which `SHARED.APPLY` adds nothing.
+pub const OBJECT_BYTES_MAX: u64 = 8 * 1024 * 1024;
+
+/// Tags of one member. Only concurrent adds leave more than one.
+pub const MEMBER_TAGS_MAX: usize = 256;
+
+/// Bytes of what a shared object keeps about its clients: about 130,000 of them.
+pub const OBJECT_CLIENTS_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// How far in the future the id of a client may expire, in milliseconds.
+pub const OBJECT_CLIENT_MS_MAX: u64 = 32 * 24 * 3600 * 1000;
+
+/// Bytes of the recent changes of a shared object.
+pub const OBJECT_HISTORY_BYTES: u64 = 64 * 1024;
+
+/// They are kept for at least this long after the last change, and at most twice as long.
+pub const OBJECT_HISTORY_MS: u64 = 15 * 60 * 1000;

@@ -242,7 +242,7 @@ fn encoding(item: &Item, hasher: Hasher) -> &'static str {
         },
         Encoding::IntegerSet => "intset",
         Encoding::SmallSet | Encoding::SmallHash | Encoding::SmallSortedSet => "listpack",
-        Encoding::Set | Encoding::Hash => "hashtable",
+        Encoding::Set | Encoding::SharedSet | Encoding::Hash => "hashtable",
         Encoding::SortedSet => "skiplist",
         Encoding::Stream => "stream",
     }

@@ -26,6 +26,7 @@ pub(crate) mod lock_pages;
 pub(crate) mod locks;
 pub(crate) mod memory;
 pub(crate) mod numbers;
+pub(crate) mod objects;
 pub(crate) mod observer;
 pub(crate) mod once;
 pub(crate) mod proxy;

@@ -6,6 +6,7 @@ use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
 use crate::commands::table::{CommandSpec, read, write};
+use crate::features::objects::edit_members;
 use crate::value::set::Set;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -63,18 +64,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 fn sadd(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let members = step.args(2).rest();
-    let added = step.scope.edit(step.key(1), |set: &mut Set<'_>| {
-        Ok(members.filter(|member| set.add(member)).count())
-    })?;
+    let (key, members) = (step.key(1), step.args(2).rest());
+    let added = edit_members(step.scope, key, |set| members.filter(|it| set.add(it)).count())?;
     step.count(added)
 }
 
 fn srem(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let members = step.args(2).rest();
-    let removed = step.scope.edit(step.key(1), |set: &mut Set<'_>| {
-        Ok(members.filter(|member| set.remove(member)).count())
-    })?;
+    let (key, members) = (step.key(1), step.args(2).rest());
+    let removed = edit_members(step.scope, key, |set| members.filter(|it| set.remove(it)).count())?;
     step.count(removed)
 }
 
@@ -140,10 +137,7 @@ fn spop(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         return Ok(());
     }
-    step.scope.edit(key, |set: &mut Set<'_>| {
-        members.retain(|member| !set.remove(member));
-        Ok(())
-    })
+    edit_members(step.scope, key, |set| members.retain(|member| !set.remove(member)))
 }
 
 fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -169,9 +163,9 @@ fn smove(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.view::<Set<'_>>(target)?;
     if is_member && source.bytes != target.bytes {
         step.scope.call_it("srem");
-        step.scope.edit(source, |set: &mut Set<'_>| Ok(set.remove(member)))?;
+        edit_members(step.scope, source, |set| set.remove(member))?;
         step.scope.call_it("sadd");
-        step.scope.edit(target, |set: &mut Set<'_>| Ok(set.add(member)))?;
+        edit_members(step.scope, target, |set| set.add(member))?;
     }
     step.count(usize::from(is_member))
 }

@@ -10,7 +10,8 @@ use crate::features::locks::{Claim, Session};
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::records::{
-    FEEDS, LOCK_CLAIM, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, record,
+    FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, RECORDS, REDIS_REPLIES, SESSION,
+    SUBSCRIPTION, WAITER, record,
 };
 use crate::snapshot::restore::Restore;
 use crate::storage::memory::Memory;
@@ -37,9 +38,11 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let records = RECORDS
         .iter()
         .map(|(.., name)| *name)
-        .filter(|name| ![FEEDS, REDIS_REPLIES].contains(name));
-    let of_backend: &[&str] =
-        if has_redis { &[REDIS_DATA, REDIS_REPLIES] } else { &[PINNED, SWAPPED, FEEDS, FEED] };
+        .filter(|name| ![FEEDS, OBJECT_CLIENTS, OBJECT_HISTORY, REDIS_REPLIES].contains(name));
+    let of_backend: &[&str] = match has_redis {
+        true => &[REDIS_DATA, REDIS_REPLIES],
+        false => &[PINNED, SWAPPED, FEEDS, FEED, OBJECT_CLIENTS, OBJECT_HISTORY],
+    };
     let names = records
         .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION])
         .chain(of_backend.iter().copied());

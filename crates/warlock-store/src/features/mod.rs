@@ -6,6 +6,7 @@ pub(crate) mod eviction;
 pub(crate) mod export;
 pub(crate) mod feeds;
 pub(crate) mod locks;
+pub(crate) mod objects;
 pub(crate) mod parts;
 pub(crate) mod pins;
 pub(crate) mod placement;

@@ -13,6 +13,8 @@ pub(crate) enum Keys {
     Named(&'static str),
     /// Those that begin with this byte.
     Tagged(u8),
+    /// Those that begin with this text, which a name chosen by a client follows.
+    Prefixed(&'static str),
     /// Those with a deadline whose name is not an upper-case word.
     Temporary,
 }
@@ -34,6 +36,8 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("FUNCTIONS"), "functions"),
     (PARTS, Keys::Named("ANSWERS"), REDIS_REPLIES),
     (PARTS, Keys::Tagged(b'e'), "ended lock requests"),
+    (PARTS, Keys::Prefixed(OBJECT_CLIENTS_PREFIX), OBJECT_CLIENTS),
+    (PARTS, Keys::Prefixed(OBJECT_HISTORY_PREFIX), OBJECT_HISTORY),
     (PARTS, Keys::Temporary, "command part"),
     (CLIENTS, Keys::Tagged(b'N'), "client: node"),
     (CLIENTS, Keys::Tagged(b'O'), "client: offer"),
@@ -60,12 +64,17 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
 
 pub(crate) const SETTINGS: &str = "settings";
 pub(crate) const FEEDS: &str = "feeds";
+pub(crate) const OBJECT_CLIENTS: &str = "clients of a shared object";
+pub(crate) const OBJECT_HISTORY: &str = "history of a shared object";
 pub(crate) const LIBRARIES: &str = "function libraries";
 pub(crate) const LOCK_CLAIM: &str = "lock claim";
 pub(crate) const SESSION: &str = "session";
 pub(crate) const WAITER: &str = "client: blocked";
 pub(crate) const SUBSCRIPTION: &str = "client: subscribed";
 pub(crate) const REDIS_REPLIES: &str = "checksum of backing Redis replies";
+
+pub(crate) const OBJECT_CLIENTS_PREFIX: &str = "object clients:";
+pub(crate) const OBJECT_HISTORY_PREFIX: &str = "object history:";
 
 /// Whether this item of table `db` is of a known kind.
 pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
@@ -77,6 +86,7 @@ pub(crate) fn record(db: usize, item: &Item) -> Option<&'static str> {
     let matches = |keys| match keys {
         Keys::Named(name) => key == name.as_bytes(),
         Keys::Tagged(tag) => key.first() == Some(&tag),
+        Keys::Prefixed(prefix) => key.starts_with(prefix.as_bytes()),
         Keys::Temporary => item.deadline().is_some() && !key.iter().all(u8::is_ascii_uppercase),
     };
     RECORDS.iter().find(|(table, keys, _)| *table == db && matches(*keys)).map(|(.., name)| *name)

@@ -61,6 +61,14 @@ impl<'a> Elements<'a> {
         }
     }
 
+    /// Depends on the elements, and never on the shape of their tree.
+    pub(crate) fn digest(&self) -> u64 {
+        match self {
+            Self::Packed(packed) => Value::Packed(Cow::Borrowed(packed)).digest(),
+            Self::Tree(tree) => Value::Trees(Cow::Borrowed(std::slice::from_ref(tree))).digest(),
+        }
+    }
+
     /// The cost of rebuilding all elements, in short elements.
     pub(crate) fn rebuilding(&self) -> u64 {
         self.len() + self.bytes() / ELEMENT_BYTES

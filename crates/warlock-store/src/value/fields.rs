@@ -71,6 +71,10 @@ impl<'a> Fields<'a> {
         self.elements.bytes()
     }
 
+    pub(crate) fn digest(&self) -> u64 {
+        self.elements.digest()
+    }
+
     /// Whether they are packed, and so come as a whole.
     pub(crate) const fn is_packed(&self) -> bool {
         matches!(self.elements, Elements::Packed(_))

@@ -32,6 +32,10 @@ impl List<'_> {
         self.0.len()
     }
 
+    pub(crate) fn bytes(&self) -> u64 {
+        self.0.bytes()
+    }
+
     /// Whether Redis would keep it in one piece.
     pub(crate) fn is_short(&self) -> bool {
         self.0.bytes() + self.len() * LENGTH_MAX as u64 <= ONE_PIECE

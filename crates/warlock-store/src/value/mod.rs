@@ -15,6 +15,7 @@ pub(crate) mod set;
 pub(crate) mod sorted;
 pub(crate) mod stream;
 pub(crate) mod string;
+pub(crate) mod tags;
 pub(crate) mod tree;
 
 use std::borrow::Cow;
@@ -83,10 +84,12 @@ pub(crate) enum Encoding {
     SmallHash,
     Hash,
     Stream,
+    /// A set whose members have [tags]. It exists from feature version 2 on.
+    SharedSet,
 }
 
 impl Encoding {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::String,
         Self::EditedString,
         Self::List,
@@ -98,13 +101,14 @@ impl Encoding {
         Self::SmallHash,
         Self::Hash,
         Self::Stream,
+        Self::SharedSet,
     ];
 
     pub(crate) const fn kind(self) -> Kind {
         match self {
             Self::String | Self::EditedString => Kind::String,
             Self::List => Kind::List,
-            Self::IntegerSet | Self::SmallSet | Self::Set => Kind::Set,
+            Self::IntegerSet | Self::SmallSet | Self::Set | Self::SharedSet => Kind::Set,
             Self::SmallSortedSet | Self::SortedSet => Kind::SortedSet,
             Self::SmallHash | Self::Hash => Kind::Hash,
             Self::Stream => Kind::Stream,

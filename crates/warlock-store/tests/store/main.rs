@@ -12,6 +12,7 @@ mod locks;
 mod lua;
 mod messages;
 mod model;
+mod objects;
 mod offers;
 mod oracle;
 mod readers;

@@ -83,6 +83,7 @@ impl Catalog {
         let refusal = |spec: &CommandSpec| match spec.name {
             _ if !spec.is_proxied() => None,
             _ if spec.group == "feed" => Some(NO_FEEDS),
+            _ if spec.group == "shared" => Some(NO_OBJECTS),
             "spop" => Some(BY_CHANCE),
             "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" | "hsetex" => {
                 Some(Self::FIELDS_EXPIRE)
@@ -181,5 +182,6 @@ const FLAGS: usize = 2;
 const TIPS: usize = 7;
 
 const NO_FEEDS: &str = "feeds need the back end memory, ordered or disk";
+const NO_OBJECTS: &str = "shared objects need the back end memory, ordered or disk";
 const LACKING: &str = "the side server does not have it";
 pub(super) const BY_CHANCE: &str = "each side server would come to another result";

@@ -261,7 +261,8 @@ mod tests {
         unknown.sort_unstable();
         let expected = "dump feed.create feed.drop feed.list hexpire hexpireat hgetex hpexpire \
                         hpexpireat hrandfield hscan hsetex key.prefix key.range memory object \
-                        randomkey scan spop srandmember sscan xinfo xpending zrandmember zscan";
+                        randomkey scan shared.apply shared.hello shared.read shared.tag spop \
+                        srandmember sscan xinfo xpending zrandmember zscan";
         assert_eq!(unknown.join(" "), expected);
     }
 

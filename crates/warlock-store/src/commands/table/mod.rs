@@ -627,6 +627,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::lock_pages::COMMANDS,
     commands::memory::COMMANDS,
     commands::numbers::COMMANDS,
+    commands::objects::COMMANDS,
     commands::once::COMMANDS,
     commands::pubsub::COMMANDS,
     commands::ranges::COMMANDS,

@@ -171,6 +171,7 @@ fn of_data_command(spec: &CommandSpec) -> Categories {
         "eval_ro" | "evalsha_ro" | "fcall_ro" | "object|help" | "xinfo|help" => ("", "read"),
         "lock.force" => ("", "write"),
         "pubsub|help" => ("", "pubsub"),
+        "shared.tag" => ("read", "write"),
         "sort" | "sort_ro" => ("", "keyspace"),
         "xgroup|help" => ("", "write"),
         _ if spec.group == "lock" => ("lock", ""),

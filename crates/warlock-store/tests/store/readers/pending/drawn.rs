@@ -45,6 +45,7 @@ const WRITES: &[&str] = &[
     "LOCK.CANCEL lock# owner#",
     "LOCK.FORCE lock# why",
     "LOCK.GUARD lock# @ APPEND string# #",
+    "SHARED.APPLY set# 1700000100000-000000000000000# 1 ADD a# -",
 ];
 
 /// Those that make every read wait, and are therefore drawn less often.
@@ -65,6 +66,7 @@ const READS: &[&str] = &[
     "LOCK.CHECK lock# @",
     "SESSION.INFO @",
     "SORT_RO list# BY string* GET string*",
+    "SHARED.READ set#",
     "DBSIZE",
 ];
 
@@ -80,6 +82,7 @@ const NEVER_BESIDE: &[&str] = &[
     "session.info",
     "session.list",
     "session.scan",
+    "shared.hello",
     "time",
 ];
 
