@@ -17,7 +17,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Directories that are never part of the project, wherever they are.
-const SKIPPED_DIRECTORIES: &[&str] = &["target", "node_modules", "corpus", "artifacts"];
+const SKIPPED_DIRECTORIES: &[&str] = &["target", "node_modules", "dist", "corpus", "artifacts"];
 
 /// One file of the project.
 struct SourceFile {

@@ -81,6 +81,7 @@
 //! unknown: only the caller knows whether that is safe. [`Client::call_once`] does, and the cluster
 //! executes it once.
 
+mod app;
 mod client;
 mod clock;
 mod command;
@@ -120,6 +121,8 @@ pub use watch::{Change, ChangeKind, Event, FeedInfo, Position, Reset, State, Wat
 /// For Warlock's own programs, which also make blocking connections. It may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::app::files::{AppFiles, FilesError};
+    pub use crate::app::{App, AppError};
     pub use crate::login::Login;
     pub use crate::login::address::{Address, is_socket_path};
     pub use crate::login::tls::Tls;

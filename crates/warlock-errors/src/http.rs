@@ -29,6 +29,9 @@ with_statuses! {
     InvalidRequest = 400 "invalid-request" => "Correct what the message names.",
     /// The body is not JSON, is nested too deeply, or does not have the expected members.
     InvalidJson = 400 "invalid-json" => "Correct the body.",
+    /// A message on a WebSocket does not follow the protocol of its route.
+    InvalidMessage = 400 "invalid-message" => "Correct the client. Nothing of the message was \
+        stored.",
     /// The command would change the state of its connection, or take it over.
     CommandRefused = 400 "command-refused" => "Send a list in place of `MULTI`, or use a Redis \
         client.",
@@ -56,6 +59,8 @@ with_statuses! {
     BodyTooLarge = 413 "body-too-large" => "Send less, or use a Redis client.",
     /// The command is longer than the node accepts.
     CommandTooLarge = 413 "command-too-large" => "Send less, or raise `client.request_bytes_max`.",
+    /// A message on a WebSocket is longer than its route accepts.
+    MessageTooLarge = 413 "message-too-large" => "Send smaller changes.",
     /// The name in the header `Host` is not one of the gateway's.
     UnknownHost = 421 "unknown-host" => "Add the name to `gateway.hosts`.",
     /// The reply to a read is too long or too deeply nested for the gateway.

@@ -1,7 +1,9 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! The HTTP API of a node: keys, locks, sessions, commands and feeds. It also serves the console.
+//! The HTTP API of a node: keys, locks, sessions, commands, feeds, and the WebSockets of shared
+//! objects and Yjs. It also serves the console and the files of apps.
 
+mod apps;
 pub mod auth;
 mod console;
 pub mod feeds;
@@ -12,9 +14,10 @@ mod parameters;
 pub mod problem;
 pub mod routes;
 pub mod server;
+pub mod sockets;
 mod text;
 
 pub use auth::{Caller, Gateway, Visit};
-pub use link::{Access, CertificateNames, Command, Node, Peer, Reply, Script};
+pub use link::{Access, App, CertificateNames, Command, Node, Peer, Reply, Script};
 pub use problem::Problem;
 pub use warlock_errors::{ErrorCode, HttpError};

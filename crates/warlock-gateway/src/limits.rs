@@ -65,8 +65,8 @@ pub const TOKENS_PER_USER_MAX: usize = 1024;
 /// Tokens of all users, and again tickets. More are refused.
 pub const TOKENS_MAX: usize = 65_536;
 
-/// Event streams. The rest of the HTTP connections is left for other requests.
-pub const FOLLOWERS_MAX: usize = 8192;
+/// Event streams and WebSockets. The rest of the HTTP connections is left for other requests.
+pub const STREAMS_MAX: usize = 8192;
 
 /// Readers of feeds: one for each feed and login that has followers.
 pub const FEED_READERS_MAX: usize = 512;
@@ -138,3 +138,67 @@ pub(crate) const SCAN_STEPS_MAX: usize = 256;
 pub const COMMAND_WORDS_MAX: usize = 100_000;
 
 const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);
+
+/// The time between two pings on a WebSocket.
+pub(crate) const SOCKET_PULSE: Duration = Duration::from_secs(10);
+
+/// A WebSocket ends if its client completes no message, or takes none, for so long.
+pub(crate) const SOCKET_SILENCE_MAX: Duration = Duration::from_secs(30);
+
+/// Bytes of a message that [`SOCKET_BYTES_MAX`] does not count.
+pub(crate) const SMALL_MESSAGE: usize = 32 * KIB;
+
+/// Bytes of all larger messages that are being received or sent.
+pub(crate) const SOCKET_BYTES_MAX: usize = 256 * MIB;
+
+/// Bytes of the name of an object, a document, a stream or a topic.
+pub(crate) const NAME_BYTES_MAX: usize = 1024;
+
+/// Objects or topics of one WebSocket.
+pub(crate) const NAMES_MAX: usize = 256;
+
+/// Bytes of a message of signalling or awareness.
+pub(crate) const SIGNAL_BYTES_MAX: usize = 64 * KIB;
+
+/// Bytes of the published messages that wait for one WebSocket. Beyond them it ends.
+pub(crate) const INBOX_BYTES_MAX: usize = MIB;
+
+/// Bytes of a message to `/v1/objects`.
+pub(crate) const OBJECT_MESSAGE_BYTES_MAX: usize = MIB;
+
+/// Operations in such a message, and bytes of a member. The node takes no more.
+pub(crate) const OPERATIONS_MAX: usize = 1000;
+pub(crate) const MEMBER_BYTES_MAX: usize = 64 * KIB;
+
+/// For how long operations on an object can be submitted. Clients choose their ids by it.
+pub(crate) const OBJECT_PERIOD: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// A page of a stream has about so many bytes, and at most so many entries.
+pub(crate) const STREAM_PAGE_BYTES: usize = MIB;
+pub(crate) const STREAM_PAGE_ENTRIES: usize = 1024;
+
+/// Bytes of a Yjs update.
+pub(crate) const UPDATE_BYTES_MAX: usize = 8 * MIB;
+
+/// Bytes of all stored updates of a document. Their merger must fit into one command.
+pub(crate) const DOCUMENT_BYTES_MAX: usize = 24 * MIB;
+
+/// Bytes of updates behind the last merged one, up to which a document is not compacted.
+pub(crate) const UNCOMPACTED_BYTES: usize = 64 * KIB;
+
+/// Documents that are loaded at a time.
+pub(crate) const DOCUMENT_LOADS_MAX: usize = 4;
+
+/// Yjs clients whose awareness one WebSocket announces, and those that it knows of.
+pub(crate) const AWARENESS_OWN_MAX: usize = 16;
+pub(crate) const AWARENESS_KNOWN_MAX: usize = 4096;
+
+/// Time for the check of some updates, and for the merger of a document.
+pub(crate) const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+pub(crate) const MERGE_TIME_MAX: Duration = Duration::from_secs(20);
+
+/// The address space of a process that does this work, in bytes.
+pub const WORKER_BYTES_MAX: u64 = 2 * 1024 * MIB as u64;
+
+/// How long `GET /v1/nodes` waits for members that have not told of their gateways yet.
+pub(crate) const NODES_WAIT_MAX: Duration = Duration::from_millis(1500);

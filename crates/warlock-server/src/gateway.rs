@@ -1,28 +1,39 @@
 //! Runs the HTTP API of `warlock-gateway` on a thread of its own, and gives it what only the node
 //! has: certificates, the cluster's TLS policy, and connections to the I/O workers.
 
+mod announcer;
+mod apps;
+pub(crate) mod discovery;
+
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
+use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use warlock_gateway::limits::LINKS_MAX;
+use warlock_gateway::limits::{LINKS_MAX, WORKER_BYTES_MAX};
 use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Statistics};
-use warlock_gateway::{CertificateNames, Gateway, Node, Peer};
+use warlock_gateway::{App, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
+use warlock_node::api::status::State;
 
-use crate::process::files;
+use self::announcer::Announcer;
+use self::apps::Apps;
+use crate::process::{clock, files, program};
 use crate::resp::{BACKLOG, FrontHandle, Relay};
 use crate::settings::{BackendKind, Settings};
 use crate::tls::Certificates;
 
-/// Files of the runtime, the listener, and the connections that are being refused.
-const FILES_SPARE: usize = 8 + Limits::DEFAULT.refusals;
+/// Makes this program the process in which the gateway checks and merges Yjs updates.
+pub(crate) const WORKER_FLAG: &str = "--yjs-worker";
+
+/// Files of the runtime, the listener, the workers, mDNS, and connections that are being refused.
+const FILES_SPARE: usize = 24 + Limits::DEFAULT.refusals;
 
 /// The thread of the gateway. Dropping it closes all connections.
 pub(crate) struct GatewayServer {
@@ -39,6 +50,9 @@ struct Host {
     certificates: Arc<Certificates>,
     /// Set once the node takes clients.
     node: OnceLock<(Arc<Shared>, Relay)>,
+    apps: Apps,
+    /// The name under which mDNS has the node.
+    announced: OnceLock<String>,
 }
 
 /// How the gateway uses its part of the limit on open files.
@@ -68,8 +82,8 @@ impl GatewayServer {
             let _entered = runtime.enter();
             tokio::net::TcpListener::from_std(listener)?
         };
-        let (host, statistics) =
-            (Arc::new(Host { certificates, node: OnceLock::new() }), Arc::default());
+        let (node, apps, announced, statistics) = Default::default();
+        let host = Arc::new(Host { certificates, node, apps, announced });
         let registry = settings.registry.is_enabled.then(|| {
             let expires_max = settings.registry.expires_max.as_secs();
             warlock_registry::router(warlock_registry::Options { expires_max })
@@ -83,10 +97,14 @@ impl GatewayServer {
             statistics: Arc::clone(&statistics),
         };
         let (site, (stage, stages)) = (Arc::clone(&host), watch::channel(Stage::Serving));
+        if settings.gateway.announces {
+            let announcer = Announcer::new(Arc::clone(&host), settings, address);
+            runtime.spawn(announcer.run(stages.clone()));
+        }
         let serve = async move {
             let gateway = Gateway::with_links(Arc::<Host>::clone(&site), links);
-            let router = server::router(gateway, Vec::from_iter(registry));
-            server::serve(listener, site, router, options, stages).await;
+            let routers = server::routers(gateway, Vec::from_iter(registry), worker);
+            server::serve(listener, site, routers, options, stages).await;
         };
         let thread = std::thread::Builder::new().name("gateway".into());
         let thread = Some(thread.spawn(move || runtime.block_on(serve))?);
@@ -117,6 +135,21 @@ impl GatewayServer {
     pub(crate) fn statistics(&self) -> Arc<Statistics> {
         Arc::clone(&self.statistics)
     }
+}
+
+fn worker() -> std::process::Command {
+    let mut command = program::command();
+    command.arg(WORKER_FLAG);
+    command
+}
+
+/// The body of a process that [`worker`] has started. It returns when the node is gone.
+pub(crate) fn work() {
+    for (resource, limit) in [(Resource::As, WORKER_BYTES_MAX), (Resource::Core, 0)] {
+        // A service manager may forbid the call, and then has limits of its own.
+        _ = setrlimit(resource, Rlimit { current: Some(limit), maximum: Some(limit) });
+    }
+    _ = warlock_gateway::sockets::work(io::stdin().lock(), io::stdout().lock());
 }
 
 impl Drop for GatewayServer {
@@ -154,8 +187,35 @@ impl Node for Host {
                 common_name: it.common_name.clone(),
                 uris: it.uris.clone(),
             });
-        relay.connect(peer.address, peer.is_tls, certificate)
+        let app_user = peer.app.as_ref().map(|app| app.user.clone());
+        relay.connect(peer.address, peer.is_tls, certificate, app_user)
     }
+
+    fn gateways(&self, peer: &Peer) -> (Vec<String>, bool) {
+        let Some((shared, _)) = self.node.get() else { return (Vec::new(), true) };
+        let (known, status) = (shared.gateways(clock::now()), shared.status.lock().clone());
+        let up = || status.nodes.iter().filter(|node| node.state != State::Down);
+        let addresses = up().filter_map(|node| {
+            let address = (*known.get(&node.id)?)?;
+            match address.ip().is_unspecified() {
+                true => Some(format!("{}:{}", host_of(&node.addr, &node.peer)?, address.port())),
+                false => Some(address.to_string()),
+            }
+        });
+        let is_reached = |address: &String| peer.is_local() || !is_own_machine(address);
+        (addresses.filter(is_reached).collect(), up().all(|node| known.contains_key(&node.id)))
+    }
+}
+
+/// The host of the first of a member's addresses that other machines can use, or else of the last.
+fn host_of<'a>(client: &'a str, peer: &'a str) -> Option<&'a str> {
+    let address = if client.is_empty() || is_own_machine(client) { peer } else { client };
+    address.rsplit_once(':').map(|(host, _)| host)
+}
+
+fn is_own_machine(address: &str) -> bool {
+    let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
+    address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| is_own(it.ip()))
 }
 
 impl Site for Host {
@@ -173,6 +233,15 @@ impl Site for Host {
         let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
         let names = names.map(|it| CertificateNames { common_name: it.common_name, uris: it.uris });
         Some((stream, names))
+    }
+
+    fn app(&self, host: &str) -> Option<Arc<App>> {
+        let (shared, _) = self.node.get().filter(|_| host.parse::<IpAddr>().is_err())?;
+        self.apps.by_host(&shared.store).get(&host.to_ascii_lowercase()).cloned()
+    }
+
+    fn is_announced(&self, host: &str) -> bool {
+        self.announced.get().is_some_and(|name| name.eq_ignore_ascii_case(host))
     }
 
     fn standing(&self, is_tls: bool) -> Standing {
@@ -202,7 +271,7 @@ mod tests {
     #[test]
     fn a_share_of_files_is_never_exceeded() {
         assert_eq!(Share::of(Share::FULL.files()), Share::FULL);
-        for files in [44, 85, 2048, 9001] {
+        for files in [60, 101, 2048, 9001] {
             assert!((files - 1..=files).contains(&Share::of(files).files()), "{files}");
         }
         let limits = Limits { connections: Share::of(2048).connections, ..Limits::DEFAULT };

@@ -105,6 +105,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "http-body-util",
             "hyper",
             "hyper-util",
+            "mime_guess",
             "parking_lot",
             "percent-encoding",
             "redis-protocol",
@@ -113,6 +114,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "sha1",
             "sha2",
             "tokio",
+            "tokio-tungstenite",
             "tower",
             "tracing",
             "utoipa",
@@ -120,6 +122,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-errors",
             "warlock-resp",
             "xxhash-rust",
+            "yrs",
         ],
     ),
     ("warlock-lua", &["itoa", "libm", "memchr", "xxhash-rust"]),
@@ -174,8 +177,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "crc32c",
             "getrandom",
             "hex",
+            "if-addrs",
             "lsm-tree",
             "maud",
+            "mdns-sd",
             "mio",
             "parking_lot",
             "prometheus-client",
@@ -405,7 +410,8 @@ fn every_directory_of_crates_is_a_member() {
     for entry in fs::read_dir(root().join("crates")).expect("crates/ can be read") {
         let name = entry.expect("an entry can be read").file_name().into_string();
         let name = name.expect("crate names are UTF-8");
-        if !members.contains(&name) {
+        let is_of_npm = root().join("crates").join(&name).join("package.json").is_file();
+        if !members.contains(&name) && !is_of_npm {
             findings.add(format!("crates/{name}"), "add it to the workspace, or delete it");
         }
     }

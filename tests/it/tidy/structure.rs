@@ -9,7 +9,10 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster output cli manual"),
-    ("gateway", "server console routes feeds auth link parameters text json problem limits"),
+    (
+        "gateway",
+        "server console apps routes sockets feeds auth link parameters text json problem limits",
+    ),
     ("node", "assembly host client cluster snapshot apply health api util"),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     (

@@ -42,7 +42,7 @@ const WAITING_HARNESS: &str = "tests/src/";
 
 /// What is written by hand and read line by line.
 fn is_source(file: &SourceFile) -> bool {
-    matches!(file.extension(), "rs" | "toml" | "sh" | "py" | "js" | "txt" | "service")
+    matches!(file.extension(), "rs" | "toml" | "sh" | "py" | "js" | "ts" | "txt" | "service")
         || file.path.starts_with("scripts/")
         || file.path.starts_with(".ci/")
 }

@@ -1,5 +1,6 @@
 //! The command line. The doc comments of the arguments are their `--help`.
 
+pub(crate) mod app;
 pub(crate) mod export;
 mod help;
 mod host;
@@ -163,6 +164,9 @@ pub(crate) enum Action {
     /// Create, list or revoke the tokens with which new nodes join.
     #[command(subcommand)]
     Token(TokenAction),
+    /// Deploy, list or remove the web apps that the gateways serve.
+    #[command(subcommand)]
+    App(app::AppAction),
     /// Remove the node at --addr from the cluster.
     ///
     /// A master transfers the leadership first. The node stops when it is no longer a member.
@@ -338,14 +342,17 @@ pub(crate) enum UpgradeAction {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TokenAction {
-    /// Print a token that lets one node join.
+    /// Print a token that lets a node join.
     ///
     /// Put it into the file that cluster.token_file names on the new node. It is shown only once,
     /// because the cluster keeps only its hash. The cluster needs a CA: see `secure init`.
     Create {
-        /// How long the token is valid, such as 10m or 24h. The limit is 30d.
+        /// How long the token is valid, such as 10m or 24h. The limit is 365d.
         #[arg(long, value_name = "TIME", default_value = "1h", value_parser = values::duration)]
         ttl: Duration,
+        /// How many nodes the token admits, up to 32.
+        #[arg(long, value_name = "NUMBER", default_value_t = 1)]
+        uses: u16,
     },
     /// List the tokens, with their expiry and the node that has used each.
     List,
@@ -481,6 +488,7 @@ impl Arguments {
             // These may have to copy all data.
             Action::Join { .. } | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
             Action::WaitReady
+            | Action::App(_)
             | Action::Import(_)
             | Action::Leave(_)
             | Action::Remove { .. }

@@ -1,5 +1,6 @@
 //! Dispatches the subcommands.
 
+mod app;
 mod backup;
 mod catch_up;
 mod lease;
@@ -84,11 +85,12 @@ const fn uses_cluster(action: &Action) -> bool {
 
 /// Whether the subcommand sends requests through an [`Operator`]. The others limit their own.
 const fn needs_operator(action: &Action) -> bool {
-    use Action::{Audit, Backup, Check, Digest, Exec, Export, Feeds, Import, Locks, Members};
+    use Action::{App, Audit, Backup, Check, Digest, Exec, Export, Feeds, Import, Locks, Members};
     use Action::{Snapshot, Status, Token, Top, Upgrade, Version, WaitReady, Watch};
     let reads =
         matches!(action, Status | Check { .. } | Members | Top { .. } | WaitReady | Audit { .. });
-    let copies = matches!(action, Backup { .. } | Export(_) | Import(_) | Watch(_) | Feeds);
+    let copies =
+        matches!(action, Backup { .. } | Export(_) | Import(_) | Watch(_) | Feeds | App(_));
     let is_one_call = matches!(action, Token(_) | Digest | Snapshot | Version | Exec { .. });
     let asks_security = matches!(
         action,
@@ -129,6 +131,7 @@ async fn dispatch(
             catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
         }
         Action::Token(action) => token::run(action, &client, output).await?,
+        Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave().await?,
         Action::Remove { node, consent } => {

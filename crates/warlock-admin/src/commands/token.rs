@@ -7,7 +7,7 @@ use warlock_client::Client;
 use crate::cli::TokenAction;
 use crate::cluster::query::{parse, warlock};
 use crate::output::failure::Failure;
-use crate::output::{Output, render};
+use crate::output::{Output, counted, render};
 
 /// A new token. Its JSON form is a public interface.
 #[derive(Debug, Deserialize, Serialize)]
@@ -15,6 +15,7 @@ struct Created {
     id: String,
     token: String,
     ttl_seconds: u64,
+    uses: u64,
 }
 
 /// All tokens. Its JSON form is a public interface.
@@ -29,6 +30,8 @@ struct Token {
     /// `unused`, `used` or `expired`.
     state: String,
     expires: String,
+    /// How many more nodes it admits.
+    uses_left: u16,
     /// The member that has used it.
     node: Option<u16>,
 }
@@ -40,16 +43,18 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let command = warlock("TOKEN");
     match action {
-        TokenAction::Create { ttl } => {
+        TokenAction::Create { ttl, uses } => {
             let seconds = ttl.as_millis().div_ceil(1000).to_string();
-            let reply = client.call(&command.args(["CREATE", "TTL", &seconds])).await?;
+            let words = ["CREATE", "TTL", &seconds, "USES", &uses.to_string()];
+            let reply = client.call(&command.args(words)).await?;
             let created: Created = parse(&reply, "TOKEN")?;
             // Standard output has only the token, so that it can go straight into a file.
             output.show(&created, &format!("{}\n", created.token));
             if !output.json {
-                let Created { id, ttl_seconds, .. } = created;
+                let Created { id, ttl_seconds, uses, .. } = created;
+                let nodes = if uses == 1 { "one node".to_owned() } else { counted(uses, "node") };
                 let advice = format!(
-                    "token {id} admits one node within {ttl_seconds} s: put it into the file that \
+                    "token {id} admits {nodes} within {ttl_seconds} s: put it into the file that \
                      cluster.token_file names there"
                 );
                 output.remark(&advice, &json!({}));
@@ -58,7 +63,7 @@ pub(super) async fn run(
         TokenAction::List => {
             let listed: Listed = parse(&client.call(&command.arg("LIST")).await?, "TOKEN")?;
             let mut table = output.table(&["ID", "STATE", "EXPIRES", "NODE"]);
-            for Token { id, state, expires, node } in &listed.tokens {
+            for Token { id, state, expires, node, .. } in &listed.tokens {
                 let node = node.map(|node| format!("n{node}")).unwrap_or_default();
                 table.add_row([id, state, expires, &node]);
             }

@@ -6,15 +6,23 @@ use std::{fmt, future};
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use warlock_errors::HttpError;
 
 use super::gateway::Gateway;
 use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
-use crate::limits::LOGIN_WAIT_MAX;
+use crate::limits::{LOGIN_WAIT_MAX, STREAMS_MAX};
 use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
+use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::Problem;
+
+pub(crate) const TICKET: Parameter = Parameter {
+    name: "ticket",
+    kind: Kind::Text,
+    help: "A ticket from POST /v1/tickets, in place of Authorization",
+};
 
 /// Whoever has sent a request. The node judges each of its commands.
 #[derive(Clone)]
@@ -105,14 +113,28 @@ impl Caller {
         Ok(pin(&self.pool.identity().login, user))
     }
 
-    /// The holder of a ticket, which this uses up.
-    pub(crate) fn by_ticket(
+    /// The user of an event stream or a WebSocket, which may log in with a [`TICKET`].
+    pub(crate) async fn of_stream(
         gateway: &Gateway,
-        parts: &Parts,
-        ticket: &str,
+        parts: &mut Parts,
+        given: &Given,
     ) -> Result<Self, Problem> {
+        match given.text(TICKET.name).filter(|_| peer(parts).is_ok_and(|it| it.app.is_none())) {
+            Some(ticket) => Self::by_ticket(gateway, parts, ticket),
+            None => Self::from_request_parts(parts, gateway).await,
+        }
+    }
+
+    /// A place for one more event stream or WebSocket.
+    pub(crate) fn stream_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
+        let place = Arc::clone(&self.gateway.0.streams).try_acquire_owned();
+        place.map_err(|_| Problem::busy(STREAMS_MAX, "event streams and WebSockets"))
+    }
+
+    /// The holder of a ticket, which this uses up.
+    fn by_ticket(gateway: &Gateway, parts: &Parts, ticket: &[u8]) -> Result<Self, Problem> {
         let (tickets, peer) = (&gateway.0.tickets, peer(parts)?);
-        let ticket = tickets.find(ticket.as_bytes(), Instant::now()).ok_or_else(|| {
+        let ticket = tickets.find(ticket, Instant::now()).ok_or_else(|| {
             let detail = "the ticket is used, has expired, or is not from this node: get a new \
                           one with POST /v1/tickets";
             Problem::new(HttpError::InvalidToken, detail)
@@ -155,6 +177,10 @@ impl FromRequestParts<Gateway> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let peer = peer(parts)?;
+        if let Some(app) = peer.app.clone() {
+            let login = Login { app: Some(app), ..Login::default() };
+            return Ok(Self::granted(gateway, peer, Arc::new(login), None));
+        }
         let password = match Shown::parse(&parts.headers, peer)? {
             Shown::Nothing => None,
             Shown::Password(password) => Some(password),
@@ -164,7 +190,7 @@ impl FromRequestParts<Gateway> for Caller {
                 return Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)));
             }
         };
-        let login = Login { password, certificate: peer.certificate.clone(), user: None };
+        let login = Login { password, certificate: peer.certificate.clone(), ..Login::default() };
         let visit = parts.extensions.get::<Visit>();
         let known = visit.and_then(|visit| visit.0.lock().clone());
         if let Some(pool) = known.filter(|pool| *pool.identity().login == login) {
@@ -215,10 +241,10 @@ pub(super) async fn verify(
 /// The same login, valid only while it stands for `user`.
 pub(super) fn pin(login: &Login, user: User) -> Arc<Login> {
     let (password, certificate) = (login.password.clone(), login.certificate.clone());
-    Arc::new(Login { password, certificate, user: Some(user) })
+    Arc::new(Login { password, certificate, app: login.app.clone(), user: Some(user) })
 }
 
-pub(super) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
+pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
     let missing = || Problem::new(HttpError::Internal, "the request has no peer");
     parts.extensions.get().ok_or_else(missing)
 }

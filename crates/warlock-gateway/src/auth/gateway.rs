@@ -3,9 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use tokio::sync::Semaphore;
+
 use super::gates::Gates;
 use super::tokens::Tokens;
-use crate::limits::LINKS_MAX;
+use crate::limits::{LINKS_MAX, STREAMS_MAX};
 use crate::link::{Links, Node};
 
 /// The state of the routers: the connections to the node, and the tokens that it has issued.
@@ -17,6 +19,7 @@ pub(super) struct Shared {
     pub(super) gates: Gates,
     pub(super) tokens: Tokens,
     pub(super) tickets: Tokens,
+    pub(super) streams: Arc<Semaphore>,
 }
 
 impl Gateway {
@@ -32,7 +35,12 @@ impl Gateway {
             gates: Gates::default(),
             tokens: Tokens::new("warlock-token-"),
             tickets: Tokens::new("warlock-ticket-"),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }))
+    }
+
+    pub(crate) fn node(&self) -> &dyn Node {
+        self.0.links.node()
     }
 }
 

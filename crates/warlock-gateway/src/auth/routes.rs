@@ -93,7 +93,8 @@ async fn log_in(
         (None, None, Shown::Nothing) if peer.certificate.is_some() => None,
         _ => return Err(nobody()),
     };
-    let login = Arc::new(Login { password, certificate: peer.certificate.clone(), user: None });
+    let certificate = peer.certificate.clone();
+    let login = Arc::new(Login { password, certificate, ..Login::default() });
     let user = verify(&gateway, peer, &login).await?;
     if login.password.is_none() && user.is_anonymous() {
         return Err(nobody());
@@ -113,9 +114,9 @@ async fn log_out(State(gateway): State<Gateway>, caller: Caller) -> Result<Statu
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Get a ticket for one event stream
+/// Get a ticket for one event stream or WebSocket
 ///
-/// A browser's `EventSource` cannot send a header. The ticket works once, and only for a feed.
+/// A browser's `EventSource` cannot send a header. The ticket works once, and for no other request.
 #[utoipa::path(post, path = "/v1/tickets", tag = "logins",
     responses((status = OK, description = "The ticket", body = Ticket)))]
 async fn issue_ticket(State(gateway): State<Gateway>, caller: Caller) -> Result<Response, Problem> {

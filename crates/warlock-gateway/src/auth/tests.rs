@@ -56,7 +56,8 @@ fn basic(pair: &str) -> String {
 }
 
 fn parts(address: &str, visit: &Visit, header: &str) -> Parts {
-    let peer = Peer { address: address.parse().unwrap(), is_tls: false, certificate: None };
+    let peer =
+        Peer { address: address.parse().unwrap(), is_tls: false, certificate: None, app: None };
     let request = Request::get("/").header("authorization", header).extension(peer);
     request.extension(visit.clone()).body(()).unwrap().into_parts().0
 }

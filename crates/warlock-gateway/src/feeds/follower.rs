@@ -49,7 +49,7 @@ impl Follower {
         start: Option<Position>,
         names: Option<Vec<String>>,
     ) -> Result<Body, Problem> {
-        let (place, pool) = (readers.admit()?, Arc::clone(caller.pool()));
+        let (place, pool) = (caller.stream_place()?, Arc::clone(caller.pool()));
         let mut cursor = Cursor::new(Arc::clone(&pool), name.clone(), None);
         // In this order, an entry that is trimmed between the two reads is found by one of them.
         let is_entry = match start.filter(|it| *it != Position::OLDEST) {

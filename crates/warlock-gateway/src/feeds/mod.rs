@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use axum::Extension;
 use axum::body::Body;
-use axum::extract::{FromRequestParts, State};
+use axum::extract::State;
 use axum::http::HeaderName;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
@@ -26,7 +26,7 @@ use self::event::Change;
 use self::follower::Follower;
 use self::position::Position;
 use self::reader::Readers;
-use crate::auth::{Caller, Gateway};
+use crate::auth::{Caller, Gateway, TICKET};
 use crate::limits::FEED_FILTER_NAMES_MAX;
 use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::{Problem, invalid};
@@ -46,12 +46,6 @@ const FOLLOW: &[Parameter] = &[
     },
     TICKET,
 ];
-
-const TICKET: Parameter = Parameter {
-    name: "ticket",
-    kind: Kind::Text,
-    help: "A ticket from POST /v1/tickets, in place of Authorization",
-};
 
 /// Events, each with the names that other systems have for it. No event has one of those.
 const MISNOMERS: &[(&str, &[&str])] = &[
@@ -98,16 +92,8 @@ async fn follow_feed(
     let resumed = resumed.map(|it| String::from_utf8_lossy(it.as_bytes()));
     let start = resumed.or_else(|| text("after")).as_deref().map_or(Ok(None), parse_start)?;
     let names = text("events").as_deref().map(parse_names).transpose()?;
-    let caller = caller_of(&gateway, &mut parts, &given).await?;
+    let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
     Ok(event_stream(Follower::open((caller, readers), name, start, names).await?))
-}
-
-/// The user of an event stream, which may log in with a ticket.
-async fn caller_of(gateway: &Gateway, parts: &mut Parts, given: &Given) -> Result<Caller, Problem> {
-    match given.text(TICKET.name) {
-        Some(ticket) => Caller::by_ticket(gateway, parts, &String::from_utf8_lossy(ticket)),
-        None => Caller::from_request_parts(parts, gateway).await,
-    }
 }
 
 fn event_stream(body: Body) -> Response {

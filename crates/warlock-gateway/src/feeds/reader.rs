@@ -10,15 +10,14 @@ use tokio::task::AbortHandle;
 use super::cursor::{Cursor, Page};
 use super::event::Event;
 use super::position::{Position, Window};
-use crate::limits::{FEED_CATCH_UPS_MAX, FEED_READERS_MAX, FEED_TAIL_BYTES, FOLLOWERS_MAX};
+use crate::limits::{FEED_CATCH_UPS_MAX, FEED_READERS_MAX, FEED_TAIL_BYTES};
 use crate::link::{Identity, Pool, WeakMap};
 use crate::problem::Problem;
 
-/// All readers of a gateway, and the limits on them and their followers.
+/// All readers of a gateway, and the limits on them.
 pub(super) struct Readers {
     all: WeakMap<(Bytes, Identity), Reader>,
     readers: Arc<Semaphore>,
-    followers: Arc<Semaphore>,
     /// Followers that read for themselves at a time.
     pub(super) catch_ups: Semaphore,
 }
@@ -47,14 +46,8 @@ impl Readers {
         Self {
             all: WeakMap::default(),
             readers: Arc::new(Semaphore::new(FEED_READERS_MAX)),
-            followers: Arc::new(Semaphore::new(FOLLOWERS_MAX)),
             catch_ups: Semaphore::new(FEED_CATCH_UPS_MAX),
         }
-    }
-
-    /// A place for one more follower.
-    pub(super) fn admit(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        take(&self.followers, FOLLOWERS_MAX, "event streams")
     }
 
     /// The reader for a follower that has just been allowed to see `window`.
@@ -68,7 +61,9 @@ impl Readers {
         if let Some(reader) = self.all.find(&key).filter(|it| it.tail.borrow().end.is_none()) {
             return Ok(reader);
         }
-        let place = take(&self.readers, FEED_READERS_MAX, "pairs of a feed and a login")?;
+        let place = Arc::clone(&self.readers).try_acquire_owned();
+        let place =
+            place.map_err(|_| Problem::busy(FEED_READERS_MAX, "pairs of a feed and a login"))?;
         let cursor = Cursor::new(Arc::clone(pool), name.clone(), Some(pool.exclusive()?));
         let (tx, tail) = watch::channel(Tail::new(window));
         let task = tokio::spawn(read(cursor, window.last, tx)).abort_handle();
@@ -117,12 +112,4 @@ async fn read(mut cursor: Cursor, mut position: Position, tail: watch::Sender<Ta
             Err(problem) => return tail.send_modify(|tail| tail.end = Some(problem)),
         }
     }
-}
-
-fn take(
-    places: &Arc<Semaphore>,
-    limit: usize,
-    what: &str,
-) -> Result<OwnedSemaphorePermit, Problem> {
-    Arc::clone(places).try_acquire_owned().map_err(|_| Problem::busy(limit, what))
 }

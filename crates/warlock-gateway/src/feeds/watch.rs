@@ -15,9 +15,9 @@ use serde_json::json;
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
+use super::event_stream;
 use super::follower::{KEEP_ALIVE, OPENING};
-use super::{TICKET, caller_of, event_stream};
-use crate::auth::{Caller, Gateway};
+use crate::auth::{Caller, Gateway, TICKET};
 use crate::limits::FEED_KEEP_ALIVE;
 use crate::link::{Command, Exclusive, Reply};
 use crate::parameters::{Given, Kind, Parameter};
@@ -70,7 +70,7 @@ pub(super) async fn watch(
     mut parts: Parts,
 ) -> Result<Response, Problem> {
     let given = Given::parse(WATCH, &parts.uri, &[])?;
-    let caller = caller_of(&gateway, &mut parts, &given).await?;
+    let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
     let pattern = given.text("match").unwrap_or(b"*");
     let mut link = caller.pool().exclusive()?;
     caller.noted(link.subscribe(Command::new("WARLOCK").arg("WATCH").arg(pattern)).await)?;

@@ -34,6 +34,8 @@ pub(super) struct Connection {
     has_farewell: bool,
     /// The pushes that were not taken yet, if they are wanted. One that is too long is a null.
     pushes: Option<Vec<Reply>>,
+    /// The memory that one of them may take.
+    push_room: usize,
     _place: OwnedSemaphorePermit,
 }
 
@@ -105,6 +107,7 @@ impl Connection {
             may_write: true,
             has_farewell: false,
             pushes: None,
+            push_room: PUSH_BYTES_MAX,
             _place: place,
         }
     }
@@ -127,9 +130,10 @@ impl Connection {
         receipt.outcome().await
     }
 
-    /// Keeps the pushes that come from now on.
-    pub(super) fn listen(&mut self) {
+    /// Keeps the pushes that come from now on, and that take at most `room` bytes.
+    pub(super) fn listen(&mut self, room: usize) {
         self.pushes.get_or_insert_default();
+        self.push_room = room;
     }
 
     /// Waits for some of them; none once the connection has ended. To cancel it loses nothing.
@@ -172,12 +176,12 @@ impl Connection {
 
     fn deliver(&mut self) -> Result<(), Malformed> {
         loop {
-            let room = self.pending.front().map_or(PUSH_BYTES_MAX, |it| it.room.unwrap_or(0));
+            let room = self.pending.front().map_or(self.push_room, |it| it.room.unwrap_or(0));
             let reply = match self.decoder.next(&mut self.input, room)? {
                 None => return Ok(()),
+                Some(Message::Push(push)) if is_confirmation(&push) => Some((push, 0)),
                 Some(Message::Push(push)) => {
-                    let word = push.as_array().and_then(|it| it.first()?.as_str());
-                    self.has_farewell |= word == Some(FAREWELL);
+                    self.has_farewell |= kind_of(&push) == Some(FAREWELL);
                     if let Some(pushes) = self.pushes.as_mut().filter(|_| !self.has_farewell) {
                         pushes.push(push);
                     }
@@ -220,6 +224,15 @@ impl Connection {
             job.finish(Err(loss));
         }
     }
+}
+
+fn kind_of(push: &Reply) -> Option<&str> {
+    push.as_array()?.first()?.as_str()
+}
+
+/// Whether a push stands in place of a reply. The gateway names one channel in each such command.
+fn is_confirmation(push: &Reply) -> bool {
+    matches!(kind_of(push), Some("subscribe" | "unsubscribe"))
 }
 
 impl Drop for Connection {

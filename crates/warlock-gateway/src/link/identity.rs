@@ -16,6 +16,21 @@ pub struct Peer {
     pub is_tls: bool,
     /// The names in its verified certificate, if it has shown one.
     pub certificate: Option<CertificateNames>,
+    /// The app to which the request was sent, or whose page has sent it.
+    pub app: Option<Arc<App>>,
+}
+
+/// A web app that the gateway serves.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub struct App {
+    /// Its name.
+    pub name: String,
+    /// The user as which all its requests act.
+    pub user: String,
+    /// How the names of its keys begin.
+    pub prefix: String,
+    /// The hash that has its files.
+    pub files: String,
 }
 
 /// The fields of a client certificate that can name a user.
@@ -40,6 +55,7 @@ pub(crate) struct Identity {
 pub(crate) struct Login {
     pub(crate) password: Option<Password>,
     pub(crate) certificate: Option<CertificateNames>,
+    pub(crate) app: Option<Arc<App>>,
     /// Behind a token: whom the rest must still stand for.
     pub(crate) user: Option<User>,
 }
@@ -84,7 +100,7 @@ impl Identity {
     /// What the node is told of the client.
     pub(super) fn peer(&self, port: u16) -> Peer {
         let (address, certificate) = ((self.address, port).into(), self.login.certificate.clone());
-        Peer { address, is_tls: self.is_tls, certificate }
+        Peer { address, is_tls: self.is_tls, certificate, app: self.login.app.clone() }
     }
 }
 

@@ -5,6 +5,7 @@ mod connection;
 mod decoder;
 mod identity;
 mod lane;
+mod listener;
 mod pool;
 mod reply;
 #[cfg(test)]
@@ -15,8 +16,9 @@ use std::io;
 use std::os::unix::net::UnixStream;
 
 pub use command::{Access, Command, Script};
-pub use identity::{CertificateNames, Peer};
+pub use identity::{App, CertificateNames, Peer};
 pub(crate) use identity::{Identity, Login, Password, User};
+pub(crate) use listener::{Interest, News};
 pub(crate) use pool::{Exclusive, Links, Pool};
 pub use reply::Reply;
 pub(crate) use weak_map::WeakMap;
@@ -28,4 +30,10 @@ pub trait Node: Send + Sync + 'static {
     /// # Errors
     /// The node is stopping, or has no file or room for another client.
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream>;
+
+    /// Where a client at `peer` reaches the gateways of the members, each as `HOST:PORT`, and
+    /// whether all members that are up have said so.
+    fn gateways(&self, _peer: &Peer) -> (Vec<String>, bool) {
+        (Vec::new(), true)
+    }
 }

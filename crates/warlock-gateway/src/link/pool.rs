@@ -12,11 +12,12 @@ use super::command::{Access, Command, Request, Script};
 use super::connection::{Connection, Job, Loss, Outcome};
 use super::identity::{Identity, Peer, User};
 use super::lane::Lanes;
+use super::listener::{Interest, Listener};
 use super::reply::Reply;
 use super::weak_map::WeakMap;
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX,
-    SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, PUSH_BYTES_MAX, QUEUED_BYTES_MAX, REPLY_BYTES_MAX,
+    REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
 use crate::problem::Problem;
 
@@ -28,6 +29,8 @@ pub(crate) struct Links {
     node: Arc<dyn Node>,
     /// A pool lives while it has a caller or a connection.
     pools: WeakMap<Identity, Pool>,
+    /// By the [standing](Identity::standing) of their clients.
+    listeners: WeakMap<Identity, Listener>,
     most: usize,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Semaphore>,
@@ -60,6 +63,7 @@ impl Links {
         Self {
             node,
             pools: WeakMap::default(),
+            listeners: WeakMap::default(),
             most,
             places: Arc::new(Semaphore::new(most)),
             exclusive_places: Arc::new(Semaphore::new(exclusive(most))),
@@ -76,6 +80,10 @@ impl Links {
             let (reads, writes) = Default::default();
             self.pools.insert(identity.clone(), Pool { links, identity, port, reads, writes })
         })
+    }
+
+    pub(crate) fn node(&self) -> &dyn Node {
+        &*self.node
     }
 
     /// Has the node judge a login as it judges that of any new client, throttling included (A8).
@@ -210,6 +218,16 @@ impl Pool {
         Ok(Exclusive { pool: Arc::clone(self), connection: None, _place: place })
     }
 
+    /// A new share of the connection on which clients with this login hear of changes.
+    pub(crate) fn interest(self: &Arc<Self>) -> Result<Interest, Problem> {
+        let (listeners, key) = (&self.links.listeners, self.identity.standing());
+        let listener = match listeners.find(&key).filter(|it| it.is_open()) {
+            Some(listener) => listener,
+            None => listeners.insert(key, Listener::start(self, self.links.exclusive_place()?)),
+        };
+        Ok(Interest::new(listener))
+    }
+
     /// Who the node now takes the identity for.
     pub(crate) async fn user(&self) -> Result<User, Problem> {
         Ok(self.links.open(&self.identity, self.port, true).await?.1)
@@ -242,7 +260,7 @@ impl Exclusive {
     /// Sends a command after which the node pushes, and keeps the pushes from its reply on.
     pub(crate) async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
         let mut connection = self.pool.connect().await?;
-        connection.listen();
+        connection.listen(PUSH_BYTES_MAX);
         let outcome = connection.exchange(Request::new(&[command])).await;
         let replies = outcome.map_err(|loss| explain(loss, Access::Read))?;
         replies.into_iter().try_for_each(|reply| reply.into_result().map(drop))?;
@@ -280,7 +298,7 @@ const fn exclusive(all: usize) -> usize {
 }
 
 /// The result of a request after one more attempt, or `None` if it is to be sent again.
-fn conclude(
+pub(super) fn conclude(
     outcome: Outcome,
     access: Access,
     attempts: &mut usize,

@@ -42,7 +42,12 @@ impl Stage {
 
     fn with_links(most: usize) -> Self {
         let (tx, arrivals) = unbounded_channel();
-        let peer = Peer { address: ([127, 0, 0, 1], 1).into(), is_tls: false, certificate: None };
+        let peer = Peer {
+            address: ([127, 0, 0, 1], 1).into(),
+            is_tls: false,
+            certificate: None,
+            app: None,
+        };
         let links = Arc::new(Links::new(Arc::new(Door(tx)), most));
         Self { pool: links.pool(Identity::new(&peer, Arc::default()), &peer), arrivals }
     }

@@ -8,6 +8,7 @@ mod description;
 mod keys;
 mod listing;
 mod locks;
+mod nodes;
 mod sessions;
 
 use axum::http::header::CONTENT_TYPE;
@@ -25,7 +26,14 @@ use crate::problem::invalid;
 
 /// All routes of this module but the description.
 pub fn router() -> OpenApiRouter<Gateway> {
-    let parts = [keys::router, listing::router, locks::router, sessions::router, command::router];
+    let parts = [
+        keys::router,
+        listing::router,
+        locks::router,
+        sessions::router,
+        command::router,
+        nodes::router,
+    ];
     parts.into_iter().fold(OpenApiRouter::default(), |all, part| all.merge(part()))
 }
 

@@ -42,7 +42,8 @@ pub(super) async fn run<S: Site>(
     {
         return;
     }
-    let mut peer = Peer { address, is_tls: first[0] == TLS_HANDSHAKE, certificate: None };
+    let mut peer =
+        Peer { address, is_tls: first[0] == TLS_HANDSHAKE, certificate: None, app: None };
     if !peer.is_tls {
         return serve(stream, peer, Arc::new(seat), front).await;
     }

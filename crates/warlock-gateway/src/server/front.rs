@@ -20,8 +20,8 @@ use super::body::{self, Outgoing};
 use super::limits::SMALL_BODY;
 use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
-use super::sites::Sites;
-use super::{Site, Standing, Wording};
+use super::sites::{Sites, Visitor};
+use super::{Routers, Site, Standing, Wording};
 use crate::link::Peer;
 use crate::routes::refuse_misplaced_serial;
 
@@ -36,7 +36,7 @@ const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 pub(super) struct Front<S> {
     node: HeaderValue,
     pub(super) site: Arc<S>,
-    router: Router,
+    routers: Routers,
     sites: Sites,
     wordings: Vec<Wording>,
 }
@@ -45,14 +45,22 @@ impl<S: Site> Front<S> {
     pub(super) fn new(
         node: u16,
         site: Arc<S>,
-        router: Router,
+        Routers { own, of_apps, of_app_pages }: Routers,
         sites: Sites,
         wordings: Vec<Wording>,
     ) -> Self {
-        let router = router
-            .fallback(async |uri: Uri| Refusal::NoRoute(uri))
-            .method_not_allowed_fallback(async |method: Method| Refusal::WrongMethod(method));
-        Self { node: node.into(), site, router, sites, wordings }
+        let [own, of_apps, of_app_pages] = [own, of_apps, of_app_pages].map(|router| {
+            router
+                .fallback(async |uri: Uri| Refusal::NoRoute(uri))
+                .method_not_allowed_fallback(async |method: Method| Refusal::WrongMethod(method))
+        });
+        Self {
+            node: node.into(),
+            site,
+            routers: Routers { own, of_apps, of_app_pages },
+            sites,
+            wordings,
+        }
     }
 
     pub(super) async fn answer(
@@ -63,12 +71,24 @@ impl<S: Site> Front<S> {
     ) -> Response<Outgoing> {
         let has_body = !request.body().is_end_stream();
         let is_of_script = request.headers().contains_key(REQUESTED_WITH);
-        let wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
-        let (origin, answer) = match self.sites.judge(&request, peer.is_tls) {
-            Ok(Some(origin)) if is_preflight(&request) && seat.refusal.is_none() => {
+        let mut wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
+        let (origin, answer) = match self.sites.judge(&request, peer.is_tls, &*self.site) {
+            Ok((Some(origin), _)) if is_preflight(&request) && seat.refusal.is_none() => {
                 (Some(origin), Ok(preflight(request.headers())))
             }
-            Ok(origin) => (origin, self.route(request, peer, &seat).await),
+            Ok((origin, visitor)) => {
+                let (router, app) = match visitor {
+                    Visitor::Other => (&self.routers.own, None),
+                    Visitor::OfApp(app) => (&self.routers.of_apps, Some(app)),
+                    Visitor::FromApp(app) => (&self.routers.of_app_pages, Some(app)),
+                };
+                wording.take_if(|_| app.is_some());
+                (origin, self.route(router, request, Peer { app, ..peer }, &seat).await)
+            }
+            // A node that is starting does not know the hosts of the apps yet.
+            Err(_) if self.site.standing(true) == Standing::Starting => {
+                (None, Err(Refusal::Starting))
+            }
             Err(refusal) => (None, Err(refusal)),
         };
         let mut response = answer.unwrap_or_else(|refusal| {
@@ -99,6 +119,7 @@ impl<S: Site> Front<S> {
     /// An error is a refusal that may have left a part of the body unread.
     async fn route(
         &self,
+        router: &Router,
         request: Request<Incoming>,
         peer: Peer,
         seat: &Seat,
@@ -125,7 +146,7 @@ impl<S: Site> Front<S> {
         }
         request.extensions_mut().insert(peer);
         let Ok(response) = match refuse_misplaced_serial(request.uri(), request.headers()) {
-            Ok(()) => self.router.clone().call(request).await,
+            Ok(()) => router.clone().call(request).await,
             Err(problem) => Ok(problem.into_response()),
         };
         if length > SMALL_BODY {

@@ -34,8 +34,9 @@ use self::lobby::Lobby;
 use self::sites::Sites;
 pub use self::wording::Wording;
 use crate::auth::{self, Gateway};
-use crate::link::CertificateNames;
-use crate::{feeds, routes};
+use crate::link::{App, CertificateNames};
+use crate::sockets::WorkerCommand;
+use crate::{apps, feeds, routes, sockets};
 
 /// How long to wait after an error that the next `accept` would meet again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -55,6 +56,16 @@ pub trait Site: Send + Sync + 'static {
 
     /// Whether the node takes a request now that comes with or without TLS.
     fn standing(&self, is_tls: bool) -> Standing;
+
+    /// The app that has this host name.
+    fn app(&self, _host: &str) -> Option<Arc<App>> {
+        None
+    }
+
+    /// Whether the node announces this name as its own.
+    fn is_announced(&self, _host: &str) -> bool {
+        false
+    }
 }
 
 /// Whether a node takes a request.
@@ -108,25 +119,46 @@ pub struct Statistics {
     pub evictions: AtomicU64,
 }
 
-/// The gateway's own routes, and those of `applications`.
-pub fn router(gateway: Gateway, applications: Vec<OpenApiRouter<Gateway>>) -> Router {
-    let own = routes::router().merge(auth::router()).merge(feeds::router());
-    routes::description(applications.into_iter().fold(own, OpenApiRouter::merge))
-        .with_state(gateway)
-        .merge(crate::console::router())
+/// The routes for each kind of request.
+#[derive(Debug, Default)]
+pub struct Routers {
+    /// For requests that have nothing to do with an app.
+    pub own: Router,
+    /// For requests to the host of an app: the API and its files.
+    pub of_apps: Router,
+    /// For requests that a page of an app sends to another name of the gateway: only the API, so
+    /// that no stored file is served from the origin of the console (G4).
+    pub of_app_pages: Router,
 }
 
-/// Serves `router` until the gateway has stopped. It needs a runtime with a single thread.
+/// The gateway's own routes, and those of `applications`. `worker` starts a process for Yjs.
+pub fn routers(
+    gateway: Gateway,
+    applications: Vec<OpenApiRouter<Gateway>>,
+    worker: WorkerCommand,
+) -> Routers {
+    let api = routes::router().merge(feeds::router()).merge(sockets::router(worker));
+    let own =
+        applications.into_iter().fold(api.clone().merge(auth::router()), OpenApiRouter::merge);
+    let api = Router::from(api);
+    Routers {
+        own: routes::description(own).with_state(gateway.clone()).merge(crate::console::router()),
+        of_apps: api.clone().merge(apps::router()).with_state(gateway.clone()),
+        of_app_pages: api.with_state(gateway),
+    }
+}
+
+/// Serves `routers` until the gateway has stopped. It needs a runtime with a single thread.
 pub async fn serve<S: Site>(
     listener: TcpListener,
     site: Arc<S>,
-    router: Router,
+    routers: Routers,
     options: Options,
     mut stage: watch::Receiver<Stage>,
 ) {
     let Options { node, hosts, origins, wordings, limits, statistics } = options;
     let lobby = Arc::new(Lobby::new(limits, statistics));
-    let front = Arc::new(Front::new(node, site, router, Sites::new(hosts, origins), wordings));
+    let front = Arc::new(Front::new(node, site, routers, Sites::new(hosts, origins), wordings));
     tokio::select! {
         () = accept(listener, &lobby, &front) => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}

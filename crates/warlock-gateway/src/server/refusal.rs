@@ -110,7 +110,10 @@ impl Refusal {
             Self::SlowHead(time) => format!("the request's headers did not come within {time:?}"),
             Self::BadHost => "a request needs one Host header, with a host and a port".to_owned(),
             Self::ForeignHost(host) => {
-                format!("the gateway does not answer as {host:?}: add that name to gateway.hosts")
+                format!(
+                    "the gateway does not answer as {host:?}: add that name to gateway.hosts, or \
+                     deploy an app under it"
+                )
             }
             Self::ForeignOrigin(origin) => {
                 format!("pages of {origin:?} may not use the gateway: add it to gateway.origins")

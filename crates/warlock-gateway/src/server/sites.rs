@@ -4,15 +4,28 @@
 //! gateway (DNS rebinding), the browser takes both for one origin, and `Host` has that name.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
+use std::sync::Arc;
 
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::{HeaderValue, Request, Version};
 
+use super::Site;
 use super::refusal::Refusal;
+use crate::link::App;
 
 pub(super) struct Sites {
     hosts: Vec<String>,
     origins: Vec<String>,
+}
+
+/// What a request has to do with an app. Either kind acts as the user of the app (G6).
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Visitor {
+    /// It was sent to a host of the app.
+    OfApp(Arc<App>),
+    /// A page of the app has sent it to another name, as it does to reach a certain node.
+    FromApp(Arc<App>),
+    Other,
 }
 
 /// A host without a dot at its end, and a port.
@@ -28,21 +41,31 @@ impl Sites {
         &self,
         request: &Request<B>,
         is_tls: bool,
-    ) -> Result<Option<HeaderValue>, Refusal> {
+        site: &impl Site,
+    ) -> Result<(Option<HeaderValue>, Visitor), Refusal> {
         let own = target(request)?;
-        if let Some((host, _)) = own.filter(|(host, _)| !self.is_host(host)) {
-            return Err(Refusal::ForeignHost(host.to_owned()));
-        }
+        let visitor = match own.map(|(host, _)| (host, site.app(host))) {
+            Some((_, Some(app))) => Visitor::OfApp(app),
+            Some((host, None)) if !self.is_host(host) && !site.is_announced(host) => {
+                return Err(Refusal::ForeignHost(host.to_owned()));
+            }
+            Some(_) | None => Visitor::Other,
+        };
         let mut origins = request.headers().get_all(ORIGIN).iter();
-        let Some(origin) = origins.next() else { return Ok(None) };
+        let Some(origin) = origins.next() else { return Ok((None, visitor)) };
         let text = origin.to_str().unwrap_or_default();
         let own = own.map(|own| (if is_tls { "https" } else { "http" }, own));
         let is_own =
             own.zip(split_origin(text)).is_some_and(|(own, it)| is_same(own, it, is_equal));
-        if origins.next().is_none() && (is_own || self.is_origin(text)) {
-            return Ok(Some(origin.clone()));
-        }
-        Err(Refusal::ForeignOrigin(text.to_owned()))
+        let allowed = match (split_origin(text).and_then(|(_, (host, _))| site.app(host)), visitor)
+        {
+            (Some(app), Visitor::Other) => Some(Visitor::FromApp(app)),
+            (Some(app), visitor) => Some(visitor).filter(|it| *it == Visitor::OfApp(app)),
+            (None, visitor) => Some(visitor).filter(|_| is_own || self.is_origin(text)),
+        };
+        let allowed = allowed.filter(|_| origins.next().is_none());
+        let visitor = allowed.ok_or_else(|| Refusal::ForeignOrigin(text.to_owned()))?;
+        Ok((Some(origin.clone()), visitor))
     }
 
     fn is_host(&self, host: &str) -> bool {
@@ -114,17 +137,32 @@ fn matches(pattern: &str, host: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::super::tests::Plain;
     use super::*;
 
     fn request(headers: &[(&str, &str)]) -> Request<()> {
         headers.iter().fold(Request::builder(), |all, it| all.header(it.0, it.1)).body(()).unwrap()
     }
 
-    fn judge(headers: &[(&str, &str)], is_tls: bool) -> Result<Option<HeaderValue>, Refusal> {
+    fn judge(headers: &[(&str, &str)], is_tls: bool) -> Result<Visitor, Refusal> {
         let owned = |words: &[&str]| words.iter().map(|it| (*it).to_owned()).collect();
         let origins = owned(&["https://app.test", "http://*.dev.test:3000"]);
         let request = request(headers);
-        Sites::new(owned(&["DB.test.", "*.api.test"]), origins).judge(&request, is_tls)
+        let sites = Sites::new(owned(&["DB.test.", "*.api.test"]), origins);
+        sites.judge(&request, is_tls, &Plain::open()).map(|(_, visitor)| visitor)
+    }
+
+    #[test]
+    fn a_page_of_an_app_acts_as_that_app_or_not_at_all() {
+        let visitor = |host, origin| judge(&[("host", host), ("origin", origin)], false).ok();
+        let app = || Plain::open().app("a.local").unwrap();
+        assert_eq!(judge(&[("host", "a.local:80")], false).ok(), Some(Visitor::OfApp(app())));
+        assert_eq!(visitor("a.local", "http://a.local"), Some(Visitor::OfApp(app())));
+        assert_eq!(visitor("a.local", "https://app.test"), Some(Visitor::OfApp(app())));
+        assert_eq!(visitor("192.0.2.1:81", "http://a.local"), Some(Visitor::FromApp(app())));
+        assert_eq!(visitor("b.local", "http://a.local"), None);
+        assert_eq!(visitor("a.local", "http://other.test"), None);
+        assert_eq!(visitor("other.test", "http://a.local"), None);
     }
 
     #[test]

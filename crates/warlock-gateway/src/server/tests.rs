@@ -25,7 +25,14 @@ const KIB: usize = 1024;
 /// More than the buffers of two sockets hold.
 const LARGE: usize = 32 * KIB * KIB;
 
-struct Plain(Mutex<Standing>);
+/// A node that has an app for every name under `.local`.
+pub(super) struct Plain(Mutex<Standing>);
+
+impl Plain {
+    pub(super) const fn open() -> Self {
+        Self(Mutex::new(Standing::Open))
+    }
+}
 
 impl Site for Plain {
     type Encrypted = TcpStream;
@@ -40,6 +47,11 @@ impl Site for Plain {
 
     fn standing(&self, _: bool) -> Standing {
         *self.0.lock()
+    }
+
+    fn app(&self, host: &str) -> Option<Arc<App>> {
+        let [name, user, prefix, files] = [host.strip_suffix(".local")?; 4].map(String::from);
+        Some(Arc::new(App { name, user, prefix, files }))
     }
 }
 
@@ -81,9 +93,10 @@ impl Server {
             limits,
             statistics: Arc::clone(&statistics),
         };
-        let site = Arc::new(Plain(Mutex::new(Standing::Open)));
+        let site = Arc::new(Plain::open());
         let (stage, stages) = watch::channel(Stage::Serving);
-        let task = tokio::spawn(serve(listener, Arc::clone(&site), router, options, stages));
+        let routers = Routers { own: router, ..Routers::default() };
+        let task = tokio::spawn(serve(listener, Arc::clone(&site), routers, options, stages));
         Self { address, site, statistics, stage, task }
     }
 

@@ -133,7 +133,10 @@ pub const TOKEN_FILE_BYTES_MAX: usize = 4096;
 pub const TOKEN_TTL_DEFAULT_S: u64 = 3600;
 
 /// Most seconds for which a join token is valid: 30 days.
-pub const TOKEN_TTL_MAX_S: u64 = 30 * 86_400;
+pub const TOKEN_TTL_MAX_S: u64 = 365 * 86_400;
+
+/// Nodes that one join token admits.
+pub const TOKEN_USES_MAX: u16 = 32;
 
 /// Bits of a proposal's sequence number that count within one boot: far more than a process uses.
 pub(crate) const SEQUENCE_BITS: u32 = 40;

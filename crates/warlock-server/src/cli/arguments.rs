@@ -7,7 +7,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
 
-use super::dev;
+use super::{app, dev};
 use crate::settings::{Key, RETIRED, counterpart, keys};
 
 /// Settings that were given as flags, by key or by the name of a flag of `redis-server`.
@@ -30,6 +30,7 @@ Usage: warlockd [OPTIONS] [COMMAND]
 
 Commands (without one, warlockd runs a node):
   dev           Run a development cluster on this machine until Ctrl-C
+  app           Serve a web app to the local network until Ctrl-C
   check-config  Check a settings file, or convert a redis.conf
   restore       Start a new cluster of this node from a backup
   recover       Continue after a majority was permanently lost
@@ -65,6 +66,7 @@ Examples:
   warlockd                                     run one node for development
   warlockd --port 6380 --dir ./data            the same, as for redis-server
   warlockd dev                                 run 3 nodes on this machine
+  warlockd app ./queue                         serve a web app as queue.local
   warlockd check-config redis.conf > w.toml    convert the settings of Redis
   warlockd check-config w.toml                 check a settings file
   warlockd --config w.toml                     run a node
@@ -128,6 +130,13 @@ pub(super) enum Action {
     /// Each change of master and each exit of a node then prints a line. Settings given as flags
     /// apply to every node. Each node reserves 320 MB of disk.
     Dev(dev::DevOptions),
+    /// Serve a web app to the local network until Ctrl-C
+    ///
+    /// It runs a node with its gateway, deploys the files of DIR, announces NAME.local by mDNS, and
+    /// prints a line with which further machines join. With three machines, any one may fail. On
+    /// Ctrl-C a machine leaves the cluster, so the last one still serves. The same command joins
+    /// again. Settings given as flags apply to the node.
+    App(app::AppOptions),
     /// Check a settings file, or convert a redis.conf
     ///
     /// For a redis.conf or valkey.conf, it prints the matching settings as TOML. Comments name the

@@ -1,5 +1,6 @@
 //! The command line of `warlockd`: parses the arguments, runs the command, and reports its result.
 
+mod app;
 mod arguments;
 mod config;
 mod dev;
@@ -22,6 +23,7 @@ use warlock_errors::DaemonExit;
 use self::arguments::{Action, Cli, Flags, command};
 use self::dev::{DevError, DevOptions};
 use self::spelling::Line;
+use crate::gateway::{self, WORKER_FLAG};
 use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG};
 
@@ -54,6 +56,10 @@ pub fn main() -> ExitCode {
 
 fn run() -> Result<(), Failure> {
     let first = std::env::args_os().nth(1);
+    if first.as_ref().is_some_and(|it| it == WORKER_FLAG) {
+        gateway::work();
+        return Ok(());
+    }
     if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
         return Ok(watcher::watch(id)?);
     }
@@ -77,6 +83,7 @@ fn run() -> Result<(), Failure> {
     match cli.command.take() {
         None => node::run(cli, flags),
         Some(Action::Dev(options)) => run_dev(options, flags),
+        Some(Action::App(options)) => app::run(&options, flags),
         Some(Action::CheckConfig { file }) => config::check(&file, flags),
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),

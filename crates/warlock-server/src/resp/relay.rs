@@ -37,6 +37,7 @@ impl Relay {
         peer: SocketAddr,
         is_tls: bool,
         certificate: Option<CertificateNames>,
+        app_user: Option<String>,
     ) -> io::Result<UnixStream> {
         if self.halt.stopping.load(Ordering::Acquire) {
             return Err(io::Error::other("the node is stopping"));
@@ -50,6 +51,7 @@ impl Relay {
             is_tls,
             is_gateway: true,
             certificate,
+            app_user,
         };
         let relayed = Box::new(Relayed { origin, local: self.local });
         let wire = Wire::Relayed(mio::net::UnixStream::from_std(far), relayed);

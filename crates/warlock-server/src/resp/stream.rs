@@ -103,7 +103,7 @@ impl Stream {
             return relayed.origin.clone();
         }
         let (is_local, is_unix) = (self.peer.is_local(), self.peer.is_unix());
-        Origin { is_local, is_unix, is_tls: false, is_gateway: false, certificate: None }
+        Origin { is_local, is_unix, ..Origin::default() }
     }
 
     pub(super) const fn is_open(&self) -> bool {

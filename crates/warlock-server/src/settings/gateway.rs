@@ -24,6 +24,8 @@ pub struct GatewaySettings {
     pub hosts: Vec<String>,
     /// The origins whose pages may call the API, as browsers write them, with the same wildcards.
     pub origins: Vec<String>,
+    /// The node announces itself and the apps by mDNS.
+    pub announces: bool,
 }
 
 /// Section `[registry]`.
@@ -41,6 +43,7 @@ impl GatewaySettings {
             listen: values.listen("gateway.listen").first().map(|it| it.address),
             hosts: values.list("gateway.hosts"),
             origins: values.list("gateway.origins"),
+            announces: values.text("gateway.announce") == "true",
         }
     }
 
@@ -53,7 +56,8 @@ impl GatewaySettings {
     pub(super) fn doubt(&self) -> Option<&'static str> {
         let mut names = self.hosts.iter().chain(&self.origins);
         match self.listen {
-            None => names.next().map(|_| "[gateway] has no effect without gateway.listen"),
+            None => (self.announces || names.next().is_some())
+                .then_some("[gateway] has no effect without gateway.listen"),
             Some(_) => names.any(|it| it == "*").then_some(
                 "with \"*\" in gateway.hosts or gateway.origins, any web page can use the gateway \
                  from a browser that reaches it: require a login",

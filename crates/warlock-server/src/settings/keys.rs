@@ -366,6 +366,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"\""),
     },
     Key {
+        path: "gateway.announce",
+        comment: "Whether the node announces itself and the apps on the local network, by mDNS.",
+        kind: Kind::Switch,
+        standard: Standard::Default("false"),
+    },
+    Key {
         path: "registry.enabled",
         comment: "Whether the gateway serves the domain registry.",
         kind: Kind::Switch,

@@ -22,6 +22,8 @@ pub struct Token {
     pub directory: Option<u128>,
     /// That directory has become a member. If it is removed, the token does not add it again.
     pub is_spent: bool,
+    /// How many more directories it admits. Each of them gets an entry of its own.
+    pub uses_left: u16,
 }
 
 /// A change of [`Tokens`]. The order of the variants is part of the log format.
@@ -33,6 +35,8 @@ pub enum TokenChange {
         hash: Fingerprint,
         /// For how many seconds it is valid.
         ttl_s: u64,
+        /// How many data directories it admits.
+        uses: u16,
     },
     /// Removes the token with this [id](Token::id).
     Revoke(String),
@@ -43,8 +47,13 @@ pub enum TokenChange {
         /// The incarnation of the directory.
         directory: u128,
     },
-    /// Records that the directory of the token with this hash has become a member.
-    Spend(Fingerprint),
+    /// Records that a directory has become a member with its token.
+    Spend {
+        /// Which token.
+        hash: Fingerprint,
+        /// The incarnation of the directory.
+        directory: u128,
+    },
     /// Removes all tokens.
     Clear,
 }
@@ -56,34 +65,32 @@ impl Tokens {
     /// The reply, if there are too many tokens or none with the id.
     pub fn apply(&mut self, change: TokenChange, date_us: u64) -> Result<(), String> {
         match change {
-            TokenChange::Create { hash, ttl_s } => {
+            TokenChange::Create { hash, ttl_s, uses: uses_left } => {
                 self.make_room(date_us)?;
                 let expires_us = date_us.saturating_add(ttl_s.saturating_mul(1_000_000));
-                self.tokens.push(Token { hash, expires_us, directory: None, is_spent: false });
+                let (directory, is_spent) = (None, false);
+                self.tokens.push(Token { hash, expires_us, directory, is_spent, uses_left });
             }
             TokenChange::Revoke(id) => {
-                let place = self.tokens.iter().position(|it| Token::id(&it.hash) == id);
-                self.tokens.remove(place.ok_or(NO_SUCH_TOKEN)?);
+                let revoked = self.tokens.extract_if(.., |it| Token::id(&it.hash) == id);
+                revoked.last().ok_or(NO_SUCH_TOKEN)?;
             }
-            TokenChange::Claim { hash, directory } => {
-                if let Some(token) = self.find_mut(&hash).filter(|it| !it.is_expired(date_us)) {
-                    token.directory.get_or_insert(directory);
-                }
-            }
-            TokenChange::Spend(hash) => {
-                if let Some(token) = self.find_mut(&hash) {
-                    token.is_spent = token.directory.is_some();
-                }
+            TokenChange::Claim { hash, directory } => self.claim(&hash, directory, date_us)?,
+            TokenChange::Spend { hash, directory } => {
+                let is_it = |it: &&mut Token| (it.hash, it.directory) == (hash, Some(directory));
+                self.tokens.iter_mut().filter(is_it).for_each(|it| it.is_spent = true);
             }
             TokenChange::Clear => self.tokens.clear(),
         }
         Ok(())
     }
 
-    /// The token with this hash.
+    /// The token with this hash as it concerns a directory: its own entry, or else one that is
+    /// unused, or else that of another directory.
     #[must_use]
-    pub fn find(&self, hash: &Fingerprint) -> Option<&Token> {
-        self.iter().find(|it| it.hash == *hash)
+    pub fn find(&self, hash: &Fingerprint, directory: u128) -> Option<&Token> {
+        let entries = self.iter().filter(|it| it.hash == *hash);
+        entries.min_by_key(|it| (it.directory != Some(directory), it.directory.is_some()))
     }
 
     /// All tokens, also used and expired ones.
@@ -107,8 +114,16 @@ impl Tokens {
         Ok(())
     }
 
-    fn find_mut(&mut self, hash: &Fingerprint) -> Option<&mut Token> {
-        self.tokens.iter_mut().find(|it| it.hash == *hash)
+    fn claim(&mut self, hash: &Fingerprint, directory: u128, date_us: u64) -> Result<(), String> {
+        let is_open = |it: &&Token| it.directory.is_none() && !it.is_expired(date_us);
+        let Some(open) = self.find(hash, directory).filter(is_open).cloned() else { return Ok(()) };
+        if open.uses_left > 1 {
+            self.make_room(date_us)?;
+            self.tokens.push(Token { uses_left: open.uses_left - 1, ..open.clone() });
+        }
+        let claimed = self.tokens.iter_mut().find(|it| **it == open).expect("it is not over");
+        (claimed.directory, claimed.uses_left) = (Some(directory), 0);
+        Ok(())
     }
 }
 
@@ -136,7 +151,7 @@ mod tests {
     const SECOND: u64 = 1_000_000;
 
     fn create(number: usize) -> TokenChange {
-        Create { hash: [u8::try_from(number).unwrap(); 32], ttl_s: 10 }
+        Create { hash: [u8::try_from(number).unwrap(); 32], ttl_s: 10, uses: 1 }
     }
 
     #[test]
@@ -145,13 +160,28 @@ mod tests {
         for number in [1, 2] {
             tokens.apply(create(number), SECOND).unwrap();
         }
-        tokens.apply(Spend([1; 32]), SECOND).unwrap();
+        tokens.apply(Spend { hash: [1; 32], directory: 7 }, SECOND).unwrap();
         for directory in [7, 8] {
             tokens.apply(Claim { hash: [1; 32], directory }, 11 * SECOND - 1).unwrap();
             tokens.apply(Claim { hash: [2; 32], directory }, 11 * SECOND).unwrap();
         }
         let uses = Vec::from_iter(tokens.iter().map(|it| (it.directory, it.is_spent)));
         assert_eq!(uses, [(Some(7), false), (None, false)]);
+    }
+
+    #[test]
+    fn a_token_admits_as_many_directories_as_it_has_uses() {
+        let (mut tokens, hash) = (Tokens::default(), [10; 32]);
+        tokens.apply(Create { hash, ttl_s: 10, uses: 2 }, 0).unwrap();
+        for directory in [7, 7, 8, 9] {
+            tokens.apply(Claim { hash, directory }, 0).unwrap();
+        }
+        tokens.apply(Spend { hash, directory: 8 }, 0).unwrap();
+        let uses = Vec::from_iter(tokens.iter().map(|it| (it.directory, it.is_spent)));
+        assert_eq!(uses, [(Some(7), false), (Some(8), true)]);
+        assert_eq!(tokens.find(&hash, 8).unwrap().directory, Some(8));
+        tokens.apply(Revoke(Token::id(&hash)), 0).unwrap();
+        assert_eq!(tokens, Tokens::default());
     }
 
     #[test]
@@ -173,10 +203,10 @@ mod tests {
         }
         assert!(tokens.apply(create(200), 0).unwrap_err().contains("token revoke"));
         tokens.apply(Claim { hash: [5; 32], directory: 7 }, 0).unwrap();
-        tokens.apply(Spend([5; 32]), 0).unwrap();
+        tokens.apply(Spend { hash: [5; 32], directory: 7 }, 0).unwrap();
         tokens.apply(create(200), 0).unwrap();
         tokens.apply(create(201), 10 * SECOND).unwrap();
         assert_eq!(tokens.iter().count(), JOIN_TOKENS);
-        assert!(tokens.find(&[5; 32]).is_none() && tokens.find(&[0; 32]).is_none());
+        assert!(tokens.find(&[5; 32], 7).is_none() && tokens.find(&[0; 32], 7).is_none());
     }
 }

@@ -59,6 +59,18 @@ impl Report {
     }
 }
 
+impl Shared {
+    /// Where the gateway of each member listens, as far as the members have said. A first call
+    /// makes the node ask them.
+    #[must_use]
+    pub fn gateways(&self, now: Instant) -> BTreeMap<u16, Option<SocketAddr>> {
+        let activity = &self.counters.activity;
+        let own = (self.status.lock().local, activity.gateway.get().copied());
+        let peers = activity.peers.lock().want(now).into_iter();
+        peers.map(|(node, report)| (node, report.gateway)).chain([own]).collect()
+    }
+}
+
 /// The last report of each peer.
 #[derive(Debug, Default)]
 pub(crate) struct PeerReports {

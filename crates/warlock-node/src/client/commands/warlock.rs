@@ -59,7 +59,7 @@ pub(super) const COMMANDS: &[Row] = &[
     security("warlock|audit", -2, audit, "Return the newest administrative acts as JSON")
         .usage("[count]"),
     security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
-        .usage("<CREATE [TTL seconds] | LIST | REVOKE id>"),
+        .usage("<CREATE [TTL seconds] [USES count] | LIST | REVOKE id>"),
     security("warlock|local-reads", -3, placement::local_reads, "Give or take read leases")
         .usage("<ADD node | REMOVE node | LIST>"),
     security("warlock|priority", -2, placement::priority, "Set or list the priorities for master")

@@ -58,6 +58,7 @@ pub(crate) enum Bar {
 enum Credential {
     Password { user: User, password: Vec<u8> },
     Certificate,
+    App,
 }
 
 /// Why a request is not run.
@@ -91,8 +92,9 @@ impl Login {
     /// Undoes a login by password.
     pub(crate) fn reset(&mut self, now: Instant) {
         let certificate = self.origin.certificate.as_ref().map(|_| Credential::Certificate);
-        self.is_confirmed = certificate.is_none();
-        (self.user, self.credential) = (User::ANONYMOUS, certificate.map(Box::new));
+        let credential = self.origin.app_user.as_ref().map(|_| Credential::App).or(certificate);
+        self.is_confirmed = credential.is_none();
+        (self.user, self.credential) = (User::ANONYMOUS, credential.map(Box::new));
         self.assess(now);
     }
 
@@ -274,6 +276,11 @@ impl Login {
                 self.user = self.certified().unwrap_or(User::ANONYMOUS);
                 true
             }
+            // Without its user, an app must not get the rights of `default`.
+            Some(Credential::App) => {
+                let user = self.origin.app_user.as_ref().and_then(|name| self.enabled(name));
+                user.map(|user| self.user = user).is_some()
+            }
             None => true,
         };
         let (policy, is_anonymous) = (&self.access.policy, self.is_anonymous());
@@ -303,8 +310,12 @@ impl Login {
             CertificateField::CommonName => certificate.common_name.as_slice(),
             CertificateField::Uri => certificate.uris.as_slice(),
         };
-        let mut accounts = names.iter().filter_map(|it| self.access.users.named(it.as_bytes()));
-        accounts.find(|account| account.is_enabled()).map(Account::number)
+        names.iter().find_map(|name| self.enabled(name))
+    }
+
+    fn enabled(&self, name: &str) -> Option<User> {
+        let account = self.access.users.named(name.as_bytes());
+        account.filter(|account| account.is_enabled()).map(Account::number)
     }
 }
 

@@ -14,6 +14,8 @@ pub struct Origin {
     pub is_gateway: bool,
     /// The names in its verified certificate, if it has shown one.
     pub certificate: Option<CertificateNames>,
+    /// The user of the app whose page has made the request. Only the gateway names one.
+    pub app_user: Option<String>,
 }
 
 impl Origin {
@@ -34,6 +36,13 @@ pub struct CertificateNames {
 
 impl Default for Origin {
     fn default() -> Self {
-        Self { is_local: true, is_unix: false, is_tls: false, is_gateway: false, certificate: None }
+        Self {
+            is_local: true,
+            is_unix: false,
+            is_tls: false,
+            is_gateway: false,
+            certificate: None,
+            app_user: None,
+        }
     }
 }

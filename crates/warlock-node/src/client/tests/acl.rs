@@ -192,7 +192,7 @@ fn rules_go_by_the_categories_that_command_shows_with_these_exceptions() {
         .collect();
     others.sort_unstable();
     let expected = "cluster|replicas cluster|slaves dbsize digest eval_ro evalsha_ro fcall_ro \
-                    lock.force object|help pubsub|help sort sort_ro warlock|ready warlock|version \
-                    xgroup|help xinfo|help";
+                    lock.force object|help pubsub|help shared.tag sort sort_ro warlock|ready \
+                    warlock|version xgroup|help xinfo|help";
     assert_eq!(others.join(" "), expected);
 }

@@ -50,7 +50,7 @@ pub(crate) fn judge_token(
     let Credential::Token(hash) = request.credential else { return Err(missing_token(access)) };
     let (id, directory) = (Token::id(&hash), request.incarnation.bits());
     let refusal = |why: &str| format!("the join token {id} {why}: {NEW_TOKEN}");
-    let token = access.tokens.find(&hash);
+    let token = access.tokens.find(&hash, directory);
     let token = token.ok_or_else(|| refusal("was revoked, or is unknown to this cluster"))?;
     let record = |text, change| Ok(Some(Act::of_node(text, vec![Change::Tokens(change)])));
     match token.directory {
@@ -58,7 +58,7 @@ pub(crate) fn judge_token(
             Err(refusal("was used by another data directory"))
         }
         Some(_) if is_member && token.is_spent => Ok(None),
-        Some(_) if is_member => record(String::new(), TokenChange::Spend(hash)),
+        Some(_) if is_member => record(String::new(), TokenChange::Spend { hash, directory }),
         Some(_) if token.is_spent => Err(refusal("was used by a node that has been removed")),
         _ if token.is_expired(date_us) => {
             Err(refusal(&format!("expired at {}", Date(token.expires_us))))
@@ -111,7 +111,7 @@ mod tests {
 
     fn with_token() -> Access {
         let mut access = Access::default();
-        access.tokens.apply(TokenChange::Create { hash: HASH, ttl_s: 1 }, 0).unwrap();
+        access.tokens.apply(TokenChange::Create { hash: HASH, ttl_s: 1, uses: 1 }, 0).unwrap();
         access
     }
 

@@ -21,7 +21,7 @@ use crate::process::{program, systemd};
 use crate::settings::redis::setting_of;
 use crate::settings::{Password, keys};
 
-pub(super) const LIFELINE_FLAG: &str = "--exit-with-stdin";
+pub(in crate::cli) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
 const UNIX_SOCKET: &str = "client.unix_socket";
 

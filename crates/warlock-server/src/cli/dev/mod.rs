@@ -24,6 +24,7 @@ use crate::process::shutdown::Shutdown;
 use crate::settings::redis::setting_of;
 use crate::settings::{GatewaySettings, Layers};
 
+pub(super) use children::LIFELINE_FLAG;
 use children::{Child, Exit};
 use watch::Watcher;
 

@@ -37,7 +37,7 @@ fn admission(context: &Context, request: &JoinRequest) -> Option<Admission> {
         // A node that has its keys does not show the token again, so that must be spent first.
         Credential::Token(hash) => {
             let access = context.store.access();
-            access.tokens.find(&hash).filter(|token| token.is_spent)?;
+            access.tokens.find(&hash, request.incarnation.bits()).filter(|token| token.is_spent)?;
             let keys = Box::new((*context.credentials.keyring().keys()).clone());
             // A keyring that is behind the state would give the node a secret that is retired.
             let is_current = keys.standing().secret == access.trust.secret;

@@ -5,7 +5,7 @@ use warlock_resp::decimal;
 use warlock_store::access::{Change, Token, TokenChange};
 use warlock_wal::Secret;
 
-use crate::api::limits::{TOKEN_TTL_DEFAULT_S, TOKEN_TTL_MAX_S};
+use crate::api::limits::{TOKEN_TTL_DEFAULT_S, TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
 use crate::client::commands::call::{Call, Next, Outcome, SYNTAX};
 use crate::cluster::token::JoinToken;
 use crate::util::date::Date;
@@ -17,21 +17,32 @@ const NO_ID: &str =
 
 pub(super) fn token(call: &mut Call<'_>) -> Outcome {
     call.node.require_users()?;
-    let words = Vec::from_iter(call.args.rest().take(4).map(<[u8]>::to_ascii_lowercase));
+    let words = Vec::from_iter(call.args.rest().take(6).map(<[u8]>::to_ascii_lowercase));
     match Vec::from_iter(words.iter().map(Vec::as_slice))[..] {
-        [b"create"] => create(call, TOKEN_TTL_DEFAULT_S),
-        [b"create", b"ttl", seconds] => {
-            let ttl_s = decimal::parse(seconds).and_then(|it| u64::try_from(it).ok());
-            let wrong = || format!("ERR the TTL must be from 1 to {TOKEN_TTL_MAX_S} seconds");
-            create(call, ttl_s.filter(|it| (1..=TOKEN_TTL_MAX_S).contains(it)).ok_or_else(wrong)?)
-        }
+        [b"create", ref options @ ..] => create(call, options),
         [b"list"] => list(call),
         [b"revoke", id] => revoke(call, id),
         _ => Err(SYNTAX),
     }
 }
 
-fn create(call: &Call<'_>, ttl_s: u64) -> Outcome {
+fn create(call: &Call<'_>, options: &[&[u8]]) -> Outcome {
+    let (mut ttl_s, mut uses) = (TOKEN_TTL_DEFAULT_S, 1);
+    for option in options.chunks(2) {
+        match option {
+            [b"ttl", seconds] => {
+                let given = decimal::parse(seconds).and_then(|it| u64::try_from(it).ok());
+                let wrong = || format!("ERR the TTL must be from 1 to {TOKEN_TTL_MAX_S} seconds");
+                ttl_s = given.filter(|it| (1..=TOKEN_TTL_MAX_S).contains(it)).ok_or_else(wrong)?;
+            }
+            [b"uses", number] => {
+                let given = decimal::parse(number).and_then(|it| u16::try_from(it).ok());
+                let wrong = || format!("ERR a token has from 1 to {TOKEN_USES_MAX} uses");
+                uses = given.filter(|it| (1..=TOKEN_USES_MAX).contains(it)).ok_or_else(wrong)?;
+            }
+            _ => return Err(SYNTAX),
+        }
+    }
     let access = call.node.shared.store.access();
     let pins = Vec::from_iter(access.trust.authorities().map(|it| it.fingerprint));
     if pins.is_empty() {
@@ -41,11 +52,12 @@ fn create(call: &Call<'_>, ttl_s: u64) -> Outcome {
     let token = JoinToken { secret: Secret::new(secret), pins };
     let hash = JoinToken::hash(&token.secret);
     let id = Token::id(&hash);
-    let text = format!("WARLOCK TOKEN CREATE TTL {ttl_s}, with the id {id}");
-    let next = call.act(text, vec![Change::Tokens(TokenChange::Create { hash, ttl_s })])?;
+    let several = if uses > 1 { format!(" USES {uses}") } else { String::new() };
+    let text = format!("WARLOCK TOKEN CREATE TTL {ttl_s}{several}, with the id {id}");
+    let next = call.act(text, vec![Change::Tokens(TokenChange::Create { hash, ttl_s, uses })])?;
     let Next::Act(act) = next else { return Ok(next) };
-    let reply = json!({ "id": id, "token": token.expose(), "ttl_seconds": ttl_s }).to_string();
-    Ok(Next::Reveal { act, reply })
+    let reply = json!({ "id": id, "token": token.expose(), "ttl_seconds": ttl_s, "uses": uses });
+    Ok(Next::Reveal { act, reply: reply.to_string() })
 }
 
 fn list(call: &mut Call<'_>) -> Outcome {
@@ -64,6 +76,7 @@ fn list(call: &mut Call<'_>) -> Outcome {
             "id": Token::id(&token.hash),
             "state": state,
             "expires": Date(token.expires_us).to_string(),
+            "uses_left": token.uses_left,
             "node": member.map(|it| it.node.number()),
         })
     };

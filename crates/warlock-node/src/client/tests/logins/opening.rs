@@ -68,7 +68,7 @@ fn a_token_is_shown_only_if_the_log_has_taken_its_hash() {
     let keys = PendingKeys { authority: authority.clone(), secret: None, holders: Vec::new() };
     desk.change(Change::Trust(TrustChange::Announce { authority, secret: None, after: None }));
     desk.change(Change::Trust(TrustChange::Activate(keys.id())));
-    for ttl in ["0", "2592001", "soon"] {
+    for ttl in ["0", "31536001", "soon"] {
         assert!(desk.run(&format!("WARLOCK TOKEN CREATE TTL {ttl}")).starts_with("-ERR the TTL"));
     }
 

@@ -1,0 +1,60 @@
+//! `GET /v1/nodes`: where a page can go on when its node fails.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::request::Parts;
+use axum::response::Response;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+use utoipa::ToSchema;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use super::respond;
+use crate::auth::{Caller, Gateway, peer};
+use crate::limits::NODES_WAIT_MAX;
+use crate::link::Command;
+use crate::parameters::Given;
+use crate::problem::Problem;
+
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The gateways of a cluster.
+#[derive(Serialize, ToSchema)]
+struct Nodes<'a> {
+    /// The URLs of those that are up.
+    gateways: Vec<String>,
+    /// How the keys of the app begin, if the request is one of an app. Otherwise it is empty.
+    prefix: &'a str,
+}
+
+pub(super) fn router() -> OpenApiRouter<Gateway> {
+    OpenApiRouter::default().routes(routes!(list_nodes))
+}
+
+/// List the gateways of the cluster
+#[utoipa::path(get, path = "/v1/nodes", tag = "description", responses(
+    (status = 200, description = "The gateways that this node knows of.", body = Nodes),
+))]
+async fn list_nodes(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    Given::parse(&[], &parts.uri, &[])?;
+    // The node judges the login only when it gets a command.
+    caller.read(Command::new("PING")).await?;
+    let (peer, end) = (peer(&parts)?, Instant::now() + NODES_WAIT_MAX);
+    let addresses = loop {
+        match gateway.node().gateways(peer) {
+            (_, false) if Instant::now() < end => sleep(PAUSE).await,
+            (addresses, _) => break addresses,
+        }
+    };
+    let scheme = if peer.is_tls { "https" } else { "http" };
+    let gateways = addresses.iter().map(|address| format!("{scheme}://{address}")).collect();
+    let prefix = peer.app.as_ref().map_or("", |app| &app.prefix);
+    Ok(respond(StatusCode::OK, &Nodes { gateways, prefix }))
+}

@@ -1,0 +1,108 @@
+//! The WebSocket routes: shared objects, Yjs documents, signalling and streams.
+//!
+//! Each socket is one task that handles one thing at a time: a message of its client, or news from
+//! its [`Interest`](crate::link::Interest). It keeps only positions, and the node keeps the data.
+
+mod handshake;
+mod metered;
+mod objects;
+mod signal;
+mod socket;
+mod streams;
+mod tail;
+mod yjs;
+
+use std::sync::Arc;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::request::Parts;
+use axum::response::Response;
+use bytes::Bytes;
+use tokio::sync::Semaphore;
+use utoipa_axum::router::OpenApiRouter;
+use utoipa_axum::routes;
+
+use self::handshake::Handshake;
+use self::metered::Memory;
+use self::yjs::Workers;
+pub use self::yjs::{WorkerCommand, work};
+use crate::auth::{Gateway, TICKET};
+use crate::limits::{
+    NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, SIGNAL_BYTES_MAX, SOCKET_BYTES_MAX, UPDATE_BYTES_MAX,
+};
+use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::problem::{Problem, invalid};
+use crate::text::name_in;
+
+const LOGIN: &[Parameter] = &[TICKET];
+
+const FOLLOW: &[Parameter] = &[
+    Parameter {
+        name: "after",
+        kind: Kind::Text,
+        help: "The id of the entry to start after. The default is the start of the stream.",
+    },
+    TICKET,
+];
+
+/// The routes of this module.
+pub(crate) fn router(worker: WorkerCommand) -> OpenApiRouter<Gateway> {
+    OpenApiRouter::default()
+        .routes(taking(LOGIN, routes!(share_objects)))
+        .routes(taking(LOGIN, routes!(edit_document)))
+        .routes(taking(LOGIN, routes!(relay_signals)))
+        .routes(taking(FOLLOW, routes!(follow_stream)))
+        .layer(Extension(Memory(Arc::new(Semaphore::new(SOCKET_BYTES_MAX)))))
+        .layer(Extension(Arc::new(Workers::new(worker))))
+}
+
+/// Share sets and counters
+#[utoipa::path(get, path = "/v1/objects", tag = "sockets",
+    responses((status = 101, description = "A WebSocket with messages in JSON")))]
+async fn share_objects(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
+    let given = Given::parse(LOGIN, &parts.uri, &[])?;
+    let handshake = Handshake::new(&gateway, parts, &given).await?;
+    Ok(handshake.accept(OBJECT_MESSAGE_BYTES_MAX, objects::serve))
+}
+
+/// Edit a Yjs document
+#[utoipa::path(get, path = "/v1/yjs/{*doc}", tag = "sockets",
+    params(("doc" = String, Path, description = "The key of the document", min_length = 1)),
+    responses((status = 101, description = "A WebSocket with the protocol of y-websocket")))]
+async fn edit_document(
+    State(gateway): State<Gateway>,
+    Extension(workers): Extension<Arc<Workers>>,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    let (given, key) = (Given::parse(LOGIN, &parts.uri, &[])?, key_in(&parts)?);
+    let handshake = Handshake::new(&gateway, parts, &given).await?;
+    Ok(handshake.accept(UPDATE_BYTES_MAX, |socket| yjs::serve(socket, key, workers)))
+}
+
+/// Introduce WebRTC peers to each other
+#[utoipa::path(get, path = "/v1/signal", tag = "sockets",
+    responses((status = 101, description = "A WebSocket with the signalling of y-webrtc")))]
+async fn relay_signals(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
+    let given = Given::parse(LOGIN, &parts.uri, &[])?;
+    Ok(Handshake::new(&gateway, parts, &given).await?.accept(SIGNAL_BYTES_MAX, signal::serve))
+}
+
+/// Follow a stream
+#[utoipa::path(get, path = "/v1/streams/{*key}", tag = "sockets",
+    params(("key" = String, Path, description = "The key of the stream", min_length = 1)),
+    responses((status = 101, description = "A WebSocket with the entries in JSON")))]
+async fn follow_stream(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
+    let (given, key) = (Given::parse(FOLLOW, &parts.uri, &[])?, key_in(&parts)?);
+    let tail = tail::Tail::new(key, given.text("after").map(Bytes::copy_from_slice));
+    let handshake = Handshake::new(&gateway, parts, &given).await?;
+    Ok(handshake.accept(NAME_BYTES_MAX, |socket| streams::serve(socket, tail)))
+}
+
+fn key_in(parts: &Parts) -> Result<Bytes, Problem> {
+    let key = name_in(&parts.uri)?;
+    match key.len() <= NAME_BYTES_MAX {
+        true => Ok(key.into_owned().into()),
+        false => Err(invalid(format!("the name in the path has at most {NAME_BYTES_MAX} bytes"))),
+    }
+}

@@ -1,0 +1,236 @@
+//! `warlockd app`: one machine of a local app. It runs a node as a child process, and does through
+//! the node's client port what an operator would do.
+
+mod child;
+mod machine;
+mod network;
+mod operator;
+
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use warlock_client::internal::{App, AppFiles};
+
+use self::child::{Child, Exit};
+use self::machine::Machine;
+use self::network::{Finder, Place};
+use self::operator::{Operator, View};
+use super::{Failure, Flags};
+use crate::process::shutdown::Shutdown;
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// How often people are told what the machine waits for.
+const REPORTED_EVERY: Duration = Duration::from_secs(5);
+
+/// How long a member may take to answer a request to join before another is asked.
+const JOIN_PATIENCE: Duration = Duration::from_secs(8);
+
+/// How long a machine tries to leave before it stops as a member.
+const LEAVE_PATIENCE: Duration = Duration::from_secs(6);
+
+/// Directories whose name says nothing of the app.
+const BUILD_DIRECTORIES: [&str; 6] = ["build", "dist", "out", "public", "site", "www"];
+
+#[derive(Debug, clap::Args)]
+pub(super) struct AppOptions {
+    /// The directory that has index.html. A machine that joins needs none
+    #[arg(value_name = "DIR", required_unless_present = "name")]
+    directory: Option<PathBuf>,
+    /// The name of the app [default: from the path of DIR]
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// Join the machines that serve the app, with the token from the line that one has printed
+    #[arg(id = "app_join", long = "join", value_name = "TOKEN")]
+    join: Option<String>,
+    /// The peer address of such a machine, for a network that does not carry mDNS
+    #[arg(long, value_name = "HOST:PORT")]
+    via: Option<String>,
+    /// The address of this machine. With 127.0.0.1, the app is NAME.localhost and is not announced
+    #[arg(long, value_name = "IP")]
+    address: Option<IpAddr>,
+    /// The port of the app, the same on all machines [default: 80, or else --base-port + 300]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    port: Option<u16>,
+    /// The client port of the node. Its peer port is 100 higher, and its HTTP port 200
+    #[arg(long, value_name = "PORT", default_value_t = 7501)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=65_235))]
+    base_port: u16,
+    /// Keep data and logs here [default: warlock/apps/NAME in ~/.local/state]
+    #[arg(id = "app_data_dir", long = "data-dir", value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+}
+
+/// This machine while it serves.
+struct Server {
+    app: App,
+    files: Option<AppFiles>,
+    machine: Machine,
+    place: Place,
+    finder: Finder,
+    settings: Flags,
+    operator: Operator,
+    child: Option<Child>,
+}
+
+/// Serves the app until the operator stops it.
+pub(super) fn run(options: &AppOptions, settings: Flags) -> Result<(), Failure> {
+    let files = options.directory.as_deref().map(AppFiles::read).transpose();
+    let files = files.map_err(|error| Failure::usage(&error))?;
+    let name = options.name.clone().or_else(|| name_of(options.directory.as_deref()?));
+    let app = App::new(&name.unwrap_or_default(), &[]);
+    let app = app.map_err(|error| Failure::usage(&format!("{error}; --name gives another")))?;
+    let machine = Machine::open(options, app.name())?;
+    let place = Place::choose(options, machine.is_founder())?;
+    child::check_settings(&machine, &place, &settings)?;
+    if files.is_none() && machine.is_founder() {
+        return Err(Failure::usage("name the DIR of the app, or --join a machine that serves it"));
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let mut shutdown = Shutdown::install().and_then(Shutdown::with_terminal)?;
+        let finder = Finder::start(&place, options.via.clone());
+        let (operator, child) = (Operator::new(&place), None);
+        let mut server = Server { app, files, machine, place, finder, settings, operator, child };
+        let outcome = tokio::select! {
+            outcome = server.serve() => outcome,
+            _ = shutdown.next() => Ok(()),
+        };
+        tokio::select! {
+            stopped = server.stop() => outcome.and(stopped),
+            _ = shutdown.next() => Err("stopped at once: it may still be a member".into()),
+        }
+    })
+}
+
+impl Server {
+    async fn serve(&mut self) -> Result<(), Failure> {
+        if self.machine.is_new() && self.machine.is_founder() {
+            self.finder.refuse_namesake(self.app.name()).await?;
+        }
+        while !self.start().await? {}
+        self.finder.close();
+        self.operator.settle(&mut self.machine, &self.place).await?;
+        if let Some(files) = self.files.take() {
+            self.app.deploy(self.operator.client(), &files, |_| ()).await?;
+        }
+        say(&self.introduction());
+        let (child, mut told) = (self.child.as_mut().expect("it has started"), String::new());
+        loop {
+            if let Some(summary) = self.operator.view().await.as_ref().map(View::summary)
+                && summary != told
+            {
+                say(&summary);
+                told = summary;
+            }
+            if let Ok(exit) = timeout(5 * POLL, child.exit()).await {
+                return Err(child.explain(&exit).into());
+            }
+        }
+    }
+
+    /// Starts the node. Returns whether it has become a voter, or else has to be started again.
+    async fn start(&mut self) -> Result<bool, Failure> {
+        let member = match self.machine.has_to_join() {
+            true => Some(self.finder.find(&self.machine).await),
+            false => None,
+        };
+        let child = Child::start(&self.machine, &self.place, member.as_deref(), &self.settings)?;
+        let (child, began) = (self.child.insert(child), Instant::now());
+        let mut report = began + REPORTED_EVERY;
+        let exit = loop {
+            if let Ok(exit) = timeout(POLL, child.exit()).await {
+                break exit;
+            }
+            let view = self.operator.view().await;
+            if view.as_ref().is_some_and(View::is_serving) {
+                return Ok(true);
+            } else if member.is_some()
+                && began.elapsed() > JOIN_PATIENCE
+                && !view.as_ref().is_some_and(View::has_master)
+            {
+                child.stop().await;
+                return Ok(false);
+            } else if Instant::now() > report {
+                report += REPORTED_EVERY;
+                let reason = view.and_then(View::obstacle).unwrap_or("the node is starting".into());
+                complain(&format!("not ready yet: {reason}"));
+            }
+        };
+        match exit {
+            // The others have removed this machine while it was away.
+            Exit::Removed => self.machine.note_left(Vec::new())?,
+            Exit::NotAdmitted if member.is_some() && self.machine.try_next_token() => {}
+            // It has just learned of that, and says so at its next start.
+            Exit::Orderly => sleep(POLL).await,
+            exit @ (Exit::NotAdmitted | Exit::Failed(_)) => {
+                return Err(child.explain(&exit).into());
+            }
+        }
+        Ok(false)
+    }
+
+    /// Leaves the cluster unless this is its last machine, and stops the node.
+    async fn stop(&mut self) -> Result<(), Failure> {
+        let Some(mut child) = self.child.take().filter(Child::runs) else { return Ok(()) };
+        let mut others = Vec::new();
+        let outcome = match self.machine.can_return() {
+            true => self.operator.leave(&mut others, Instant::now() + LEAVE_PATIENCE).await,
+            false => Err("it has not finished joining".to_owned()),
+        };
+        if outcome == Ok(true) {
+            // The node stops by itself once the others can do without it.
+            _ = timeout(LEAVE_PATIENCE, child.exit()).await;
+        }
+        child.stop().await;
+        say(&match outcome {
+            Ok(true) => {
+                self.machine.note_left(others)?;
+                "This machine has left. The same command joins again.".to_owned()
+            }
+            Ok(false) => {
+                "This was the last machine. It has the data: start it first next time.".to_owned()
+            }
+            Err(reason) => format!("This machine has stopped without leaving: {reason}"),
+        });
+        Ok(())
+    }
+
+    fn introduction(&self) -> String {
+        let (name, place) = (self.app.name(), &self.place);
+        format!(
+            "{name} is served at {}\n\n  \
+             To add a machine, run this there within {}:\n    \
+             warlockd app --name {name}{} --join {}\n\n  \
+             Data and log: {}\n  \
+             Console:      http://{}/ui/\n  \
+             Commands:     warlock-admin --addr {} status\n  \
+             Ctrl-C stops this machine.\n",
+            place.url(name),
+            self.machine.invitation_left(),
+            place.shared_flags(),
+            self.machine.invitation(),
+            self.machine.home().display(),
+            place.local(place.port),
+            place.local(place.client_port),
+        )
+    }
+}
+
+fn name_of(directory: &Path) -> Option<String> {
+    let directory = directory.canonicalize().ok()?;
+    let mut names = directory.iter().rev().filter_map(|name| name.to_str());
+    Some(names.find(|name| !BUILD_DIRECTORIES.contains(name))?.replace(['_', ' ', '.'], "-"))
+}
+
+/// Writes a line to standard output. A closed one is not an error.
+fn say(line: &str) {
+    _ = writeln!(io::stdout(), "{line}");
+}
+
+fn complain(line: &str) {
+    _ = writeln!(io::stderr(), "warlockd app: {line}");
+}

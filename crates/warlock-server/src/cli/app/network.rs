@@ -1,0 +1,199 @@
+//! Where a machine of a local app listens, and how it finds the others.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::machine::Machine;
+use super::{AppOptions, POLL, REPORTED_EVERY, complain};
+use crate::cli::Failure;
+use crate::gateway::discovery::{Record, Responder};
+
+const HTTP_PORT: u16 = 80;
+
+/// Distance between the ports of clients, peers, HTTP and the gateway.
+const PORT_SPAN: u16 = 100;
+
+/// How long a new app listens for one with the same name.
+const LISTENING: Duration = Duration::from_millis(700);
+
+const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Addresses of other machines that are remembered.
+const CANDIDATES_MAX: usize = 32;
+
+/// How the interfaces of containers, virtual machines and tunnels begin.
+const VIRTUAL: [&str; 9] =
+    ["docker", "br-", "virbr", "vmnet", "vboxnet", "cni", "tun", "wg", "tailscale"];
+
+/// The addresses of this machine.
+pub(super) struct Place {
+    pub(super) ip: IpAddr,
+    pub(super) client_port: u16,
+    /// That of the app.
+    pub(super) port: u16,
+}
+
+/// Finds a machine that serves the app.
+pub(super) struct Finder {
+    responder: Option<Responder>,
+    /// Peer addresses, the next one to try first.
+    candidates: Vec<String>,
+}
+
+impl Place {
+    /// A machine that joins must use the port of the others, because the name moves among them.
+    pub(super) fn choose(options: &AppOptions, is_founder: bool) -> Result<Self, Failure> {
+        let ip = options.address.map_or_else(own_address, Ok)?;
+        if ip.is_unspecified() || TcpListener::bind((ip, 0)).is_err() {
+            return Err(Failure::usage(&format!("--address {ip} is no address of this machine")));
+        }
+        let mut place =
+            Self { ip, client_port: options.base_port, port: options.port.unwrap_or(HTTP_PORT) };
+        if let Err(error) = TcpListener::bind(place.gateway())
+            && options.port.is_none()
+            && is_founder
+        {
+            place.port = options.base_port + 3 * PORT_SPAN;
+            complain(&format!(
+                "port {HTTP_PORT} cannot be used ({error}), so the app has {}",
+                place.port
+            ));
+        }
+        let port = place.port;
+        TcpListener::bind(place.gateway()).map_err(|error| match error.kind() {
+            io::ErrorKind::PermissionDenied => {
+                format!("port {port} needs root: use sudo, or --port on all machines")
+            }
+            _ => format!("port {port} cannot be used: {error}; stop what uses it, or pass --port"),
+        })?;
+        for address in [place.local(place.client_port), place.peer(), place.http()] {
+            let taken = |error| format!("{address} cannot be used: {error}; pass --base-port");
+            TcpListener::bind(address).map_err(taken)?;
+        }
+        Ok(place)
+    }
+
+    /// Whether other machines can reach it.
+    pub(super) const fn is_on_network(&self) -> bool {
+        !self.ip.is_loopback()
+    }
+
+    /// A port as programs on this machine reach it, which need no login there.
+    pub(super) fn local(&self, port: u16) -> SocketAddr {
+        (if self.is_on_network() { Ipv4Addr::LOCALHOST.into() } else { self.ip }, port).into()
+    }
+
+    pub(super) fn gateway(&self) -> SocketAddr {
+        (if self.is_on_network() { Ipv4Addr::UNSPECIFIED.into() } else { self.ip }, self.port)
+            .into()
+    }
+
+    pub(super) fn peer(&self) -> SocketAddr {
+        (self.ip, self.client_port + PORT_SPAN).into()
+    }
+
+    pub(super) fn http(&self) -> SocketAddr {
+        self.local(self.client_port + 2 * PORT_SPAN)
+    }
+
+    pub(super) fn url(&self, name: &str) -> String {
+        let domain = if self.is_on_network() { "local" } else { "localhost" };
+        let port = if self.port == HTTP_PORT { String::new() } else { format!(":{}", self.port) };
+        format!("http://{name}.{domain}{port}")
+    }
+
+    /// The flags that a further machine needs.
+    pub(super) fn shared_flags(&self) -> String {
+        let port = (self.port != HTTP_PORT).then(|| format!(" --port {}", self.port));
+        let via = (!self.is_on_network()).then(|| format!(" --via {}", self.peer()));
+        port.into_iter().chain(via).collect()
+    }
+}
+
+impl Finder {
+    pub(super) fn start(place: &Place, via: Option<String>) -> Self {
+        let started = place.is_on_network().then(|| Responder::start(place.ip)).transpose();
+        let responder = started.unwrap_or_else(|error| {
+            complain(&format!("cannot use mDNS: {error}"));
+            None
+        });
+        Self { responder, candidates: Vec::from_iter(via) }
+    }
+
+    /// Refuses to start a second cluster under a name that is in use on this network.
+    pub(super) async fn refuse_namesake(&self, name: &str) -> Result<(), Failure> {
+        if self.responder.is_some() {
+            sleep(LISTENING).await;
+        }
+        match self.heard().find(|(record, _)| record.name == name) {
+            None => Ok(()),
+            Some((_, other)) => Err(Failure::from(format!(
+                "{} serves {name}.local already: run the line that it has printed, or pass --name",
+                other.ip()
+            ))),
+        }
+    }
+
+    /// Stops to look. Unread events would hold up the responder.
+    pub(super) fn close(&mut self) {
+        self.responder = None;
+    }
+
+    /// The peer address of a machine that is up, and another one at the next call.
+    pub(super) async fn find(&mut self, machine: &Machine) -> String {
+        let mut report = Instant::now() + REPORTED_EVERY;
+        loop {
+            let heard = self.heard().filter(|(record, _)| machine.is_invited_by(&record.authority));
+            let heard = Vec::from_iter(heard.map(|(_, address)| address.to_string()));
+            for address in machine.others().iter().cloned().chain(heard) {
+                self.candidates.extend((!self.candidates.contains(&address)).then_some(address));
+            }
+            self.candidates.drain(..self.candidates.len().saturating_sub(CANDIDATES_MAX));
+            if let Some(address) = self.candidates.first().cloned() {
+                self.candidates.rotate_left(1);
+                if let Ok(Ok(_)) = timeout(CONNECT_PATIENCE, TcpStream::connect(&address)).await {
+                    return address;
+                }
+            }
+            if Instant::now() > report {
+                report += 3 * REPORTED_EVERY;
+                complain(&format!(
+                    "waiting for a machine that serves {}. Start the one that stopped last, which \
+                     has the data, or name one with --via. To begin anew, move {} away",
+                    machine.name(),
+                    machine.home().display()
+                ));
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    fn heard(&self) -> impl Iterator<Item = (Record, SocketAddr)> {
+        let events = self.responder.iter().flat_map(|it| it.events.try_iter());
+        events.filter_map(|event| Record::of_event(&event))
+    }
+}
+
+/// The one IPv4 address of this machine on a real network.
+fn own_address() -> Result<IpAddr, Failure> {
+    let mut all = if_addrs::get_if_addrs()?;
+    all.retain(|it| it.ip().is_ipv4() && !it.is_loopback() && it.is_oper_up());
+    let is_real =
+        |it: &if_addrs::Interface| !VIRTUAL.iter().any(|start| it.name.starts_with(start));
+    if all.iter().any(is_real) {
+        all.retain(is_real);
+    }
+    match &all[..] {
+        [only] => Ok(only.ip()),
+        [] => Err("this machine is on no network: connect it, or pass --address 127.0.0.1".into()),
+        several => {
+            let flag = |it: &if_addrs::Interface| format!("--address {} ({})", it.ip(), it.name);
+            let flags = Vec::from_iter(several.iter().map(flag)).join(" or ");
+            Err(Failure::usage(&format!("this machine is on several networks: pass {flags}")))
+        }
+    }
+}

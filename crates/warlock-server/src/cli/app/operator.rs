@@ -1,0 +1,247 @@
+//! The administrative commands of a local app, sent to the node of this machine.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep, timeout_at};
+use warlock_client::{Client, Command, Credentials, Error, FromValue, Options};
+use warlock_errors::ErrorCode;
+use warlock_node::JoinToken;
+use warlock_node::api::limits::{TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
+use warlock_store::access::Token;
+
+use super::POLL;
+use super::machine::{INVITATION_TIME, Machine};
+use super::network::Place;
+use crate::cli::Failure;
+
+/// That of the first machine. Each further one gets the next lower.
+const FIRST_PRIORITY: u32 = 1000;
+
+/// How long the steps after the start may take, through elections and changes of the membership.
+const SETTLE_PATIENCE: Duration = Duration::from_secs(30);
+
+const CALL_PATIENCE: Duration = Duration::from_secs(1);
+
+/// The user that `WARLOCK SECURE INIT` creates. Nobody knows its password.
+const ADMIN: &str = "admin";
+
+pub(super) struct Operator {
+    client: Client,
+}
+
+/// The cluster as the node of this machine sees it.
+pub(super) struct View {
+    node: u16,
+    status: Status,
+}
+
+#[derive(Deserialize)]
+struct Status {
+    master: Option<u16>,
+    unready: Option<String>,
+    nodes: Vec<Member>,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    id: u16,
+    addr: String,
+    peer: String,
+    role: String,
+    state: String,
+    #[serde(default)]
+    priority: u32,
+}
+
+impl Operator {
+    pub(super) fn new(place: &Place) -> Self {
+        let options = Options::new([place.local(place.client_port).to_string()]);
+        Self { client: Client::new(options).with_discovery(false) }
+    }
+
+    pub(super) const fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// `None` while the node does not answer.
+    pub(super) async fn view(&self) -> Option<View> {
+        let membership: serde_json::Value = self.describe(&["MEMBERSHIP"]).await.ok()?;
+        let node = u16::try_from(membership["node"].as_u64()?).ok()?;
+        Some(View { node, status: self.describe(&["STATUS"]).await.ok()? })
+    }
+
+    /// Does what a machine needs once its node is a voter. Each step can be repeated.
+    pub(super) async fn settle(&self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
+        let end = Instant::now() + SETTLE_PATIENCE;
+        loop {
+            match self.try_to_settle(machine, place).await {
+                Err(_) if Instant::now() < end => sleep(POLL).await,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    /// Has the node removed, and notes where the `others` are. Returns `false` if there are none.
+    ///
+    /// # Errors
+    /// Why it is still a member at the `end`.
+    pub(super) async fn leave(
+        &self,
+        others: &mut Vec<String>,
+        end: Instant,
+    ) -> Result<bool, String> {
+        let (mut reason, mut master) = ("the node does not answer".to_owned(), None);
+        while let Ok(step) = timeout_at(end, self.try_to_leave(others, &mut master)).await {
+            match step {
+                Ok(has_left) => return Ok(has_left),
+                Err(error) => reason = error.to_string(),
+            }
+            sleep(POLL / 2).await;
+        }
+        Err(reason)
+    }
+
+    async fn try_to_settle(&self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
+        let view = self.view().await.ok_or("the node does not answer")?;
+        let (node, address) = (view.node.to_string(), place.peer().to_string());
+        // A machine that is alone may have been carried to another network.
+        if view.status.nodes.len() == 1 && view.status.nodes[0].peer != address {
+            self.ask(&["READDRESS", &node, &address]).await?;
+        }
+        self.secure().await?;
+        let lowest = view.status.nodes.iter().map(|it| it.priority).filter(|it| *it > 0).min();
+        let priority =
+            machine.priority().unwrap_or(lowest.map_or(FIRST_PRIORITY, |it| (it - 1).max(1)));
+        self.ask(&["PRIORITY", &node, &priority.to_string()]).await?;
+        // It is made now, because the others may remove this machine after a crash.
+        let (old, new) = (machine.own_token(), self.create_token(TOKEN_TTL_MAX_S, 1).await?);
+        machine.note_member(priority, new)?;
+        if let Some(old) = old {
+            // The cluster may have dropped it already.
+            _ = self.ask(&["TOKEN", "REVOKE", &Token::id(&JoinToken::hash(&old.secret))]).await;
+        }
+        if !machine.has_invitation() {
+            let token = self.create_token(INVITATION_TIME.as_secs(), TOKEN_USES_MAX).await?;
+            machine.note_invitation(token)?;
+        }
+        Ok(())
+    }
+
+    /// Gives a new cluster the authority that join tokens need.
+    async fn secure(&self) -> Result<(), Failure> {
+        let status: serde_json::Value = self.describe(&["SECURE", "STATUS"]).await?;
+        if status["authority"].is_null() {
+            let setting = ["SET", "tls-auth-clients-user", "CN"];
+            self.client.call(&Command::new("CONFIG").args(setting)).await?;
+            let mut hash = [0; 32];
+            getrandom::fill(&mut hash)?;
+            self.ask(&["SECURE", "INIT", &hex::encode(hash), ADMIN]).await?;
+        }
+        Ok(())
+    }
+
+    async fn create_token(&self, seconds: u64, uses: u16) -> Result<String, Failure> {
+        let words = ["TOKEN", "CREATE", "TTL", &seconds.to_string(), "USES", &uses.to_string()];
+        let created: serde_json::Value = self.describe(&words).await?;
+        Ok(created["token"].as_str().ok_or("the node has sent no token")?.to_owned())
+    }
+
+    /// `master` is the client that has asked for the removal, and the id of this node.
+    async fn try_to_leave(
+        &self,
+        others: &mut Vec<String>,
+        master: &mut Option<(Client, u16)>,
+    ) -> Result<bool, Error> {
+        let Some(View { node, status }) = self.view().await else {
+            // A node stops when it is removed, which may be before the reply arrives.
+            let (client, node) = master.as_ref().ok_or(Error::Usage("the node does not answer"))?;
+            return remove(client, *node).await.map(|()| true);
+        };
+        *others =
+            status.nodes.iter().filter(|it| it.id != node).map(|it| it.peer.clone()).collect();
+        if status.nodes.iter().all(|it| it.id == node || it.role == "observer") {
+            return Ok(false);
+        }
+        let leader = status.nodes.iter().find(|it| Some(it.id) == status.master);
+        let leader = leader.ok_or(Error::Usage("most other machines are down"))?;
+        let client = match leader.id == node {
+            true => self.client.clone(),
+            false => self.log_in(&leader.addr).await?,
+        };
+        let (client, _) = master.insert((client, node));
+        let outcome = remove(client, node).await;
+        // A machine that is down must not keep the others from leaving. It can join again.
+        let down = status.nodes.iter().find(|it| it.state == "down");
+        if let Some(down) = down.filter(|_| is_refused(&outcome, ErrorCode::WouldLoseQuorum)) {
+            remove(client, down.id).await?;
+        }
+        outcome.map(|()| true)
+    }
+
+    /// A client of another machine, with a certificate that the node of this one issues.
+    async fn log_in(&self, address: &str) -> Result<Client, Error> {
+        let ca = self.ask(&["CERT", "CA"]).await?;
+        let issued = self.ask(&["CERT", "ISSUE", ADMIN, "TTL", "86400"]).await?;
+        let (certificate, key) = issued.split_at(issued.rfind("-----BEGIN").unwrap_or(0));
+        let mut credentials = Credentials::default();
+        (credentials.ca, credentials.certificate) = (Some(ca), Some(certificate.to_owned()));
+        credentials.key = Some(key.to_owned());
+        let options = Options { call_timeout: CALL_PATIENCE, ..Options::new([address]) };
+        let client = Client::with_credentials(options, &credentials);
+        Ok(client.map_err(|error| Error::Refused(error.to_string()))?.with_discovery(false))
+    }
+
+    async fn ask(&self, words: &[&str]) -> Result<String, Error> {
+        let command = Command::new("WARLOCK").args(words);
+        FromValue::from_value(self.client.call_within(&command, CALL_PATIENCE).await?)
+    }
+
+    async fn describe<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, Error> {
+        serde_json::from_str(&self.ask(words).await?).map_err(|it| Error::Mismatch(it.to_string()))
+    }
+}
+
+impl View {
+    pub(super) fn is_serving(&self) -> bool {
+        let is_voter = |it: &Member| it.id == self.node && it.role != "observer";
+        self.status.unready.is_none() && self.status.nodes.iter().any(is_voter)
+    }
+
+    pub(super) const fn has_master(&self) -> bool {
+        self.status.master.is_some()
+    }
+
+    pub(super) fn obstacle(self) -> Option<String> {
+        self.status.unready
+    }
+
+    /// One line on who serves, and what the app survives.
+    pub(super) fn summary(&self) -> String {
+        let voters = || self.status.nodes.iter().filter(|it| it.role != "observer");
+        let (all, up) = (voters().count(), voters().filter(|it| it.state != "down").count());
+        let host = |it: &Member| it.peer.rsplit_once(':').map_or("", |it| it.0).to_owned();
+        let master = match voters().find(|it| Some(it.id) == self.status.master) {
+            Some(master) if master.id == self.node => "this one is the master".to_owned(),
+            Some(master) => format!("{} is the master", host(master)),
+            None => return format!("{up} of {all} machines up, and no master: calls wait"),
+        };
+        let spare = match up.saturating_sub(all / 2 + 1) {
+            0 => "none may fail".to_owned(),
+            spare => format!("{spare} may fail"),
+        };
+        format!("{up} of {all} machines up, {master}, {spare}")
+    }
+}
+
+/// A node that is no member counts as removed: an earlier attempt has succeeded.
+async fn remove(master: &Client, node: u16) -> Result<(), Error> {
+    let outcome = master.call(&Command::new("WARLOCK").arg("REMOVE").arg(node.to_string())).await;
+    if is_refused(&outcome, ErrorCode::NotAMember) { Ok(()) } else { outcome.map(drop) }
+}
+
+fn is_refused<T>(outcome: &Result<T, Error>, code: ErrorCode) -> bool {
+    let (Err(Error::Server(text)) | Err(Error::Refused(text))) = outcome else { return false };
+    ErrorCode::of_reply(text) == Some(code)
+}
