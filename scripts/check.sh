@@ -23,7 +23,7 @@ step() {
 step cargo fmt --all --check
 if command -v shellcheck >/dev/null; then
     mapfile -t shell < <(grep --files-with-matches --recursive --extended-regexp \
-        '^(#!.*sh$|# shellcheck shell=bash)' scripts .ci config/debian)
+        '^(#!.*sh$|# shellcheck shell=bash)' scripts .ci config/debian crates/warlock-web/tests)
     step shellcheck "${shell[@]}"
 else
     echo "SKIPPED shellcheck: it is not installed"

@@ -1,0 +1,65 @@
+/** A queue for office hours. Start it with `scripts/example queue`. */
+
+import { register } from 'warlock-web/app';
+import { init, operations, type Queue, type Ticket } from './queue.js';
+
+const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+
+const app = register('queue', { init, operations });
+const device =
+  sessionStorage.getItem('device') ?? crypto.getRandomValues(new Uint32Array(2)).join();
+sessionStorage.setItem('device', device);
+
+app.on('state', render);
+app.on('connect', () => showStatus('Connected', false));
+app.on('disconnect', ({ code }) => {
+  if (code === 'outdated') location.reload();
+  showStatus('Reconnecting', true);
+});
+
+byId('join').onsubmit = (event) => {
+  event.preventDefault();
+  const value = (id: string) => byId<HTMLInputElement>(id).value;
+  report(app.call('join', { id: device, name: value('name'), question: value('question') }));
+};
+byId('next').onclick = () => report(app.call('next', app.state.current?.id ?? null));
+
+function render({ current, waiting }: Queue): void {
+  const place = waiting.findIndex((ticket) => ticket.id === device) + 1;
+  const hasTicket = place > 0 || current?.id === device;
+  [byId('join').hidden, byId('place').hidden] = [hasTicket, !hasTicket];
+  byId('place').textContent = place > 0 ? `You are number ${place}.` : 'It is your turn.';
+  byId('current').replaceChildren(...(current ? describe(current) : ['Nobody']));
+  byId('next').textContent = current && waiting.length === 0 ? 'Finish' : 'Call the next';
+  byId<HTMLButtonElement>('next').disabled = !current && waiting.length === 0;
+  byId('empty').hidden = waiting.length > 0;
+  byId('waiting').replaceChildren(...waiting.map(row));
+}
+
+function row(ticket: Ticket, index: number): HTMLElement {
+  const template = byId<HTMLTemplateElement>('entry').content.firstElementChild!;
+  const item = template.cloneNode(true) as HTMLElement;
+  item.classList.toggle('own', ticket.id === device);
+  item.querySelector('b')!.textContent = `${index + 1}`;
+  item.querySelector('span')!.replaceChildren(...describe(ticket));
+  item.querySelector('button')!.hidden = ticket.id !== device;
+  item.querySelector('button')!.onclick = () => report(app.call('leave', device));
+  return item;
+}
+
+/** What people type goes into `textContent`, so it never becomes markup. */
+function describe({ name, question }: Ticket): HTMLElement[] {
+  const element = (tag: string, textContent: string) =>
+    Object.assign(document.createElement(tag), { textContent });
+  return [element('bdi', name), element('small', question)];
+}
+
+function report(call: Promise<void>): void {
+  byId('error').textContent = '';
+  call.catch((error: Error) => (byId('error').textContent = error.message));
+}
+
+function showStatus(text: string, isOffline: boolean): void {
+  byId('status').textContent = text;
+  byId('status').classList.toggle('offline', isOffline);
+}

@@ -1,0 +1,39 @@
+/** The rules of the queue. Every page runs them on the same calls, in the same order. */
+
+export interface Ticket {
+  /** Chosen by the device, so that a reloaded page finds its ticket. */
+  id: string;
+  name: string;
+  question: string;
+}
+
+export interface Queue {
+  current: Ticket | null;
+  waiting: Ticket[];
+}
+
+const WAITING_MAX = 1000;
+
+export const init: Queue = { current: null, waiting: [] };
+
+export const operations = {
+  join(queue: Queue, ticket: Ticket): void {
+    // Any page can send anything, so the rules check it.
+    const text = (value: unknown, most: number) =>
+      typeof value === 'string' ? value.trim().slice(0, most) : '';
+    const [id, name] = [text(ticket.id, 40), text(ticket.name, 40)];
+    if (!id || !name) throw new Error('Enter your name.');
+    if (queue.waiting.length === WAITING_MAX) throw new Error('The queue is full.');
+    if (queue.waiting.some((it) => it.id === id)) return;
+    queue.waiting.push({ id, name, question: text(ticket.question, 200) });
+  },
+
+  leave(queue: Queue, id: string): void {
+    queue.waiting = queue.waiting.filter((ticket) => ticket.id !== id);
+  },
+
+  /** It names the ticket that it ends, so two clicks at the same time call only one person. */
+  next(queue: Queue, ended: string | null): void {
+    if ((queue.current?.id ?? null) === ended) queue.current = queue.waiting.shift() ?? null;
+  },
+};

@@ -1,0 +1,67 @@
+/** A shopping list with a counter and a note. Start it with `scripts/example shopping`. */
+
+import { connect } from 'warlock-web';
+import { openDocument } from 'warlock-web/yjs';
+import { WebsocketProvider } from 'y-websocket';
+import * as Y from 'yjs';
+import { bind } from './note.js';
+
+const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+
+/** An app may use only the keys and channels that begin with its name. */
+const PREFIX = 'app:shopping:';
+
+async function start(): Promise<void> {
+  const warlock = await connect(undefined, { group: `${PREFIX}tabs` });
+  const items = await warlock.objects.set(`${PREFIX}items`);
+  const guests = await warlock.objects.counter(`${PREFIX}guests`);
+
+  const showStatus = () => {
+    const [unsaved, { peers }] = [items.unsaved + guests.unsaved, warlock.objects];
+    const saving = unsaved === 0 ? 'Saved' : `${unsaved} unsaved`;
+    const parts = [items.isOnline ? saving : `Offline, ${saving.toLowerCase()}`];
+    if (peers > 0) parts.push(`${peers} other ${peers === 1 ? 'tab' : 'tabs'}`);
+    byId('status').textContent = parts.join(', ');
+    byId('status').classList.toggle('offline', !items.isOnline);
+  };
+  const row = (item: string) => {
+    const template = byId<HTMLTemplateElement>('entry').content.firstElementChild!;
+    const element = template.cloneNode(true) as HTMLElement;
+    // What people type goes into `textContent`, so it never becomes markup.
+    element.querySelector('span')!.textContent = item;
+    element.querySelector('button')!.onclick = () => items.remove(item);
+    return element;
+  };
+  items.onChange(() => {
+    byId('items').replaceChildren(...items.values().map(row));
+    byId('empty').hidden = items.size > 0;
+  });
+  guests.onChange(() => {
+    byId('guests').textContent = `${guests.bigValue}`;
+    byId<HTMLButtonElement>('fewer').disabled = guests.bigValue <= 0n;
+  });
+  for (const object of [items, guests]) {
+    object.onChange(showStatus);
+    object.onUnconfirmed(({ error }) => fail(error));
+  }
+
+  byId<HTMLFormElement>('add').onsubmit = (event) => {
+    event.preventDefault();
+    const input = byId<HTMLInputElement>('item');
+    if (input.value.trim()) items.add(input.value.trim());
+    input.value = '';
+  };
+  byId('more').onclick = () => guests.increment();
+  byId('fewer').onclick = () => guests.decrement();
+
+  const note = new Y.Doc();
+  await openDocument(warlock, WebsocketProvider, `${PREFIX}note`, note);
+  bind(byId<HTMLTextAreaElement>('note'), note.getText('note'));
+  document.querySelector('main')!.hidden = false;
+}
+
+function fail(error: Error): void {
+  byId('error').textContent = error.message;
+}
+
+start().catch(fail);

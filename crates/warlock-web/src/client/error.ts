@@ -1,0 +1,40 @@
+/** What became of a call that has failed. */
+export type Outcome = 'not-executed' | 'unknown' | 'executed';
+
+/** The members of an error in a response of the gateway. */
+export interface Problem {
+  code: string;
+  detail: string;
+  status?: number;
+  final?: boolean;
+}
+
+/** A refusal by the cluster, or a failure to reach it. */
+export class WarlockError extends Error {
+  override readonly name = 'WarlockError';
+
+  constructor(
+    /** A code of the manual's list of errors, or one of the package, such as `unreachable`. */
+    readonly code: string,
+    readonly detail: string,
+    /** With `unknown`, the call may have taken effect or may still. */
+    readonly outcome: Outcome = 'not-executed',
+    /** The HTTP status, or 0 without a response. */
+    readonly status = 0,
+  ) {
+    super(`${code}: ${detail}${outcome === 'unknown' ? ' (the outcome is unknown)' : ''}`);
+  }
+
+  static of({ code, detail, status = 0 }: Problem, outcome?: Outcome): WarlockError {
+    return new WarlockError(code, detail, outcome, status);
+  }
+
+  /** Whether another node would refuse the call too. */
+  get isPermanent(): boolean {
+    return this.status >= 400 && this.status < 500 && ![408, 421, 429].includes(this.status);
+  }
+}
+
+export function closedError(): WarlockError {
+  return new WarlockError('closed', 'it was closed');
+}

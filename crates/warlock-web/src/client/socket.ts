@@ -1,0 +1,176 @@
+/** A WebSocket that moves to another node when its own fails or falls silent. */
+
+import { onAbort, pause } from '../util.js';
+import { WarlockError, type Problem } from './error.js';
+import type { Http } from './http.js';
+
+/** Connections are cheap, so a second node is tried soon. */
+const CONNECT_HEDGE_MS = 100;
+const CONNECT_MAX_MS = 5000;
+
+/** After so long without a connection, a request finds out whether the login is at fault. */
+const DIAGNOSIS_MS = 1000;
+
+/** Pings without any message, after which the node counts as gone. */
+const MISSED_MIN = 3;
+const MISSED_MAX = 200;
+
+const BACKOFF_MAX_MS = 2000;
+
+export interface Route<Incoming> {
+  /** The path and query of the next connection. */
+  path(): string;
+  ping: object;
+  pingMs: number;
+  opened?(): void;
+  received(message: Incoming): void;
+  /** The connection has ended, or none can be made. Unless it is closed now, it tries again. */
+  lost(error: WarlockError): void;
+}
+
+/** Node has no `WebSocket` before version 22. */
+export async function webSocketClass(): Promise<typeof WebSocket> {
+  if (typeof WebSocket !== 'undefined') return WebSocket;
+  const name = 'ws';
+  const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name);
+  return (module as { default: typeof WebSocket }).default;
+}
+
+export class Socket<Incoming> {
+  readonly #ending = new AbortController();
+  #current: { socket: WebSocket; drop(error: WarlockError): void } | undefined;
+  /** It grows while connections time out, because one large message may take that long. */
+  #missedMax = MISSED_MIN;
+
+  constructor(
+    private readonly http: Http,
+    private readonly route: Route<Incoming>,
+  ) {
+    const undo = onAbort([http.closing.signal], () => this.close());
+    void this.#run().finally(undo);
+  }
+
+  get isOpen(): boolean {
+    return this.#current !== undefined;
+  }
+
+  /** A message without a connection is dropped. */
+  send(message: object): void {
+    this.#current?.socket.send(JSON.stringify(message));
+  }
+
+  /** Connects anew, with the path that the route has then. */
+  restart(): void {
+    this.#current?.drop(new WarlockError('restarted', 'the connection is made again'));
+  }
+
+  close(): void {
+    this.#ending.abort();
+    this.restart();
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#ending;
+    for (let failures = 0; !signal.aborted; failures += 1) {
+      const began = Date.now();
+      const error = await this.#connect().catch((it: WarlockError) => it);
+      if (signal.aborted) return;
+      this.route.lost(error);
+      if (Date.now() - began > BACKOFF_MAX_MS && !error.isPermanent) failures = 0;
+      if (failures > 1) await pause(Math.min(10 * 2 ** failures, BACKOFF_MAX_MS), signal);
+    }
+  }
+
+  /** Connects, and resolves with the reason when that connection has ended. */
+  async #connect(): Promise<WarlockError> {
+    const [Class, connecting] = [await webSocketClass(), new AbortController()];
+    const undo = onAbort([this.#ending.signal], () => connecting.abort());
+    let refusal: WarlockError | undefined;
+    void this.#diagnose(connecting.signal).then((error) => (refusal = error) && connecting.abort());
+    const attempt = (url: string, over: AbortSignal) =>
+      new Promise<{ ended: Promise<WarlockError> }>((resolve, reject) => {
+        const socket = new Class(
+          url.replace('http', 'ws') + this.route.path(),
+          this.http.protocols,
+        );
+        const fail = () => {
+          clearTimeout(timer);
+          discard(socket);
+          reject(new WarlockError('unreachable', `cannot open a WebSocket to ${url}`));
+        };
+        const timer = setTimeout(fail, CONNECT_MAX_MS);
+        const keep = onAbort([over], fail);
+        socket.onerror = socket.onclose = fail;
+        socket.onopen = () => {
+          if (this.#current) return fail();
+          clearTimeout(timer);
+          keep();
+          resolve({ ended: this.#serve(url, socket) });
+        };
+      });
+    const race = { hedgeMs: CONNECT_HEDGE_MS, timeoutMs: Infinity, signal: connecting.signal };
+    try {
+      const { ended } = await this.http.nodes.race(attempt, race);
+      connecting.abort();
+      return await ended;
+    } catch (error) {
+      this.restart();
+      return refusal ?? (error as WarlockError);
+    } finally {
+      undo();
+    }
+  }
+
+  /** A browser hides why a handshake was refused. Resolves with a refusal of the login, if any. */
+  async #diagnose(signal: AbortSignal): Promise<WarlockError | undefined> {
+    while (await pause(DIAGNOSIS_MS, signal).then(() => !signal.aborted)) {
+      const ping = { method: 'POST', path: '/v1/command', body: ['PING'], isHarmless: true };
+      const error: unknown = await this.http.send({ ...ping, signal }).catch((it: unknown) => it);
+      if (error instanceof WarlockError && error.isPermanent) return error;
+    }
+    return undefined;
+  }
+
+  #serve(url: string, socket: WebSocket): Promise<WarlockError> {
+    return new Promise((resolve) => {
+      let missed = 0;
+      const drop = (error: WarlockError) => {
+        clearInterval(timer);
+        discard(socket);
+        this.#current = undefined;
+        if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(url);
+        resolve(error);
+      };
+      // It counts pings and not time, because a browser may have held this page up.
+      const timer = setInterval(() => {
+        if (++missed < this.#missedMax) return this.send(this.route.ping);
+        this.#missedMax = Math.min(2 * this.#missedMax, MISSED_MAX);
+        drop(new WarlockError('unreachable', `${url} does not answer`));
+      }, this.route.pingMs);
+      socket.onerror = socket.onclose = () =>
+        drop(new WarlockError('unreachable', `the connection to ${url} has ended`));
+      socket.onmessage = ({ data }) => {
+        const message = JSON.parse(data as string) as { kind?: string; type?: string };
+        if ((message.kind ?? message.type) === 'pong' && missed <= 1) {
+          this.#missedMax = Math.max(this.#missedMax - 1, MISSED_MIN);
+        }
+        missed = 0;
+        // In signalling, any peer could publish a message with that kind.
+        const isError = message.kind === 'error' && message.type === undefined;
+        if (isError) drop(WarlockError.of(message as unknown as Problem));
+        else this.route.received(message as Incoming);
+      };
+      this.#current = { socket, drop };
+      this.route.opened?.();
+    });
+  }
+}
+
+function discard(socket: WebSocket): void {
+  socket.onopen = socket.onmessage = socket.onclose = null;
+  socket.onerror = () => undefined;
+  // Node would wait half a minute for a dead peer, and keep the process alive meanwhile.
+  const terminate = (socket as { terminate?: () => void }).terminate?.bind(socket);
+  if (terminate) terminate();
+  else socket.close();
+}

@@ -1,0 +1,240 @@
+/** The client. */
+
+import { Objects, type ObjectsOptions } from '../objects/objects.js';
+import { pause, utf8 } from '../util.js';
+import { WarlockError, type Problem } from './error.js';
+import { Feed, type FeedOptions } from './feed.js';
+import { Http, type Login } from './http.js';
+import { Lock, type LockOptions } from './lock.js';
+import { Nodes } from './nodes.js';
+import { Once } from './once.js';
+import { checkTime, Session, type SessionOptions } from './session.js';
+import { decode, encode, type Reply, type Word } from './words.js';
+
+/** How often the client asks for the gateways of the cluster, if it learns them. */
+const DISCOVERY_MS = 2000;
+
+/** How long a page that has been here before waits for a node, before it goes on without one. */
+const OFFLINE_START_MS = 500;
+
+const CLOSE_MS = 1000;
+
+export interface Options extends Login, ObjectsOptions {
+  /** Milliseconds for which a call is repeated before it fails. The default is 10,000. */
+  timeout?: number;
+  /** Milliseconds without an answer after which another node is asked too. The default is 1,000. */
+  hedge?: number;
+  /** Whether to learn the other gateways from the given ones. It is on if none is given. */
+  discover?: boolean;
+}
+
+export interface SetOptions {
+  /** Milliseconds after which the key expires. */
+  ttl?: number;
+  /** Delete the key when this session ends. */
+  session?: Session;
+  /** Write only if the key does not exist. */
+  ifAbsent?: boolean;
+  /** Write only if the key has this value. */
+  ifEquals?: Word;
+}
+
+/**
+ * Connects to a cluster through its gateways. A page that a gateway serves needs no URL.
+ *
+ * It fails if the login is refused or no node answers. A page that has connected before starts
+ * without a node too, so that its shared objects work offline.
+ */
+export function connect(
+  urls?: string | readonly string[],
+  options: Options = {},
+): Promise<Warlock> {
+  return Warlock.connect(urls, options);
+}
+
+/** Every write is executed once, however often a failure makes the client repeat it. */
+export class Warlock {
+  /** Shared sets and counters. */
+  readonly objects: Objects;
+  /** @internal */
+  readonly once: Once;
+  readonly #sessions = new Set<{ signal: AbortSignal; close(): Promise<void> }>();
+  #prefix = '';
+
+  private constructor(
+    /** @internal */
+    readonly http: Http,
+    /** The name under which a browser remembers this cluster and user. */
+    private readonly place: string | undefined,
+    options: Options,
+  ) {
+    this.once = new Once(http);
+    this.objects = new Objects(http, place, options);
+  }
+
+  /** @internal */
+  static async connect(urls: string | readonly string[] | undefined, options: Options) {
+    const { timeout = 10_000, hedge = 1000, discover = urls === undefined } = options;
+    if (timeout !== Infinity) checkTime('timeout', timeout, 1);
+    checkTime('hedge', hedge, 1);
+    const own = typeof location === 'undefined' ? [] : [location.origin];
+    const nodes = new Nodes(typeof urls === 'string' ? urls.split(',') : (urls ?? own));
+    // Whose a token is would be unknown offline.
+    const user = options.token === undefined ? (options.user ?? 'default') : undefined;
+    const { storage = user && `${user} ${[...nodes.given].sort().join(' ')}` } = options;
+    const place = storage ? `warlock ${storage}` : undefined;
+    const warlock = new Warlock(new Http(nodes, options, timeout, hedge), place, options);
+    await warlock.#start(discover);
+    return warlock;
+  }
+
+  /** How the keys, locks and channels of this page must begin, if it belongs to an app. */
+  get prefix(): string {
+    return this.#prefix;
+  }
+
+  /** The value of a key as text, or null. */
+  async get(key: string): Promise<string | null> {
+    const value = await this.read('GET', key);
+    if (value instanceof Uint8Array) throw new TypeError(`${key} is not UTF-8: use getBytes()`);
+    return value as string | null;
+  }
+
+  async getBytes(key: string): Promise<Uint8Array | null> {
+    const value = await this.read('GET', key);
+    return typeof value === 'string' ? utf8(value) : (value as Uint8Array | null);
+  }
+
+  /** Returns whether the key was written, which only a condition prevents. */
+  async set(key: string, value: Word, options: SetOptions = {}): Promise<boolean> {
+    const words = ['SET', key, value];
+    if (options.ttl !== undefined) words.push('PX', options.ttl);
+    if (options.session) words.push('SESSION', options.session.id);
+    if (options.ifAbsent) words.push('NX');
+    if (options.ifEquals !== undefined) words.push('IFEQ', options.ifEquals);
+    return (await this.command(...words)) !== null;
+  }
+
+  /** Returns whether the key existed. */
+  async delete(key: string): Promise<boolean> {
+    return (await this.command('DEL', key)) === 1;
+  }
+
+  /** Every key with the prefix that exists throughout, in no order. */
+  async *keys(prefix = ''): AsyncGenerator<string | Uint8Array> {
+    const query = new URLSearchParams({ prefix });
+    for (;;) {
+      const page = await this.http.send({
+        method: 'GET',
+        path: `/v1/keys?${query}`,
+        isHarmless: true,
+      });
+      yield* decode(page['keys']) as (string | Uint8Array)[];
+      if (typeof page['cursor'] !== 'string') return;
+      query.set('cursor', page['cursor']);
+    }
+  }
+
+  /** Executes any command on data exactly once. A blocking command does not wait. */
+  async command(...words: Word[]): Promise<Reply> {
+    return decode((await this.once.send(encode(words.flat())))['result']);
+  }
+
+  /** Executes commands as one step, exactly once. It throws if one fails, but the others run. */
+  async transaction(commands: Word[][]): Promise<Reply[]> {
+    return decode((await this.once.send(commands.map(encode)))['results']) as Reply[];
+  }
+
+  /** Sends a command that changes nothing. It is faster than `command`, but may be sent twice. */
+  async read(...words: Word[]): Promise<Reply> {
+    const request = { method: 'POST', path: '/v1/command', isHarmless: true };
+    const { result, error } = await this.http.send({ ...request, body: encode(words.flat()) });
+    if (error) throw WarlockError.of(error as Problem, 'executed');
+    return decode(result);
+  }
+
+  async session(options: SessionOptions = {}): Promise<Session> {
+    const session = await Session.open(this.http, options);
+    this.#keep({ signal: session.signal, close: () => session.close() });
+    return session;
+  }
+
+  /** Waits for a lock, without a limit unless the options have one. */
+  async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    const lock = await Lock.acquire(this.http, (...words) => this.command(...words), name, options);
+    this.#keep({ signal: lock.signal, close: () => lock.release() });
+    return lock;
+  }
+
+  /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
+  async withLock<T>(name: string, work: (lock: Lock) => Promise<T> | T, options?: LockOptions) {
+    const lock = await this.lock(name, options);
+    try {
+      const result = await work(lock);
+      if (!lock.isHeld) throw new WarlockError('lost', `the lock ${name} was lost`, 'executed');
+      return result;
+    } finally {
+      // If this fails, the lock expires.
+      await lock.release().catch(() => undefined);
+    }
+  }
+
+  /** Follows a feed that `FEED.CREATE` has made. */
+  follow(feed: string, options: FeedOptions = {}): Promise<Feed> {
+    return Feed.open(this.http, feed, options);
+  }
+
+  /**
+   * Releases all locks and sessions, and ends feeds and objects. Await `saved()` of those first.
+   */
+  async close(): Promise<void> {
+    const closed = [...this.#sessions].map((it) => it.close()).concat(this.once.close(CLOSE_MS));
+    await Promise.race([Promise.allSettled(closed), pause(CLOSE_MS, this.http.closing.signal)]);
+    this.http.closing.abort();
+  }
+
+  #keep(session: { signal: AbortSignal; close(): Promise<void> }): void {
+    this.#sessions.add(session);
+    session.signal.addEventListener('abort', () => this.#sessions.delete(session));
+  }
+
+  async #start(discover: boolean): Promise<void> {
+    const known = this.#storage((storage, place) => storage.getItem(place));
+    const timeoutMs = typeof known === 'string' ? OFFLINE_START_MS : this.http.timeoutMs;
+    try {
+      await this.#greet(discover, timeoutMs);
+    } catch (error) {
+      if (typeof known !== 'string' || (error as WarlockError).isPermanent) throw error;
+      this.#prefix = known;
+    }
+    if (discover) void this.#discover();
+  }
+
+  async #greet(discover: boolean, timeoutMs: number): Promise<void> {
+    const request = discover
+      ? { method: 'GET', path: '/v1/nodes' }
+      : { method: 'POST', path: '/v1/command', body: ['PING'] };
+    const { gateways, prefix } = await this.http.send({ ...request, timeoutMs, isHarmless: true });
+    this.http.nodes.learn((gateways as string[] | undefined) ?? []);
+    this.#prefix = (prefix as string | undefined) ?? '';
+    this.#storage((storage, place) => storage.setItem(place, this.#prefix));
+  }
+
+  async #discover(): Promise<void> {
+    const { signal } = this.http.closing;
+    while (await pause(DISCOVERY_MS, signal).then(() => !signal.aborted)) {
+      await this.#greet(true, this.http.timeoutMs).catch(() => undefined);
+    }
+  }
+
+  /** A browser may forbid its storage. */
+  #storage<T>(use: (storage: Storage, place: string) => T): T | undefined {
+    try {
+      return this.place && typeof document !== 'undefined'
+        ? use(localStorage, this.place)
+        : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+}

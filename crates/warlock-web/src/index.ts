@@ -1,0 +1,9 @@
+/** Keys, locks, sessions and feeds of a Warlock cluster, from a browser or from Node. */
+
+export { connect, Warlock, type Options, type SetOptions } from './client/warlock.js';
+export { WarlockError, type Outcome } from './client/error.js';
+export type { Change, Feed, FeedOptions } from './client/feed.js';
+export type { Lock, LockOptions } from './client/lock.js';
+export type { Session, SessionOptions } from './client/session.js';
+export type { Reply, Word } from './client/words.js';
+export type { Objects, SharedCounter, SharedSet, Unconfirmed } from './objects/index.js';

@@ -1,0 +1,151 @@
+/** Shared objects as a page uses them. */
+
+import { closedError, type WarlockError } from '../client/error.js';
+import { isText } from '../util.js';
+import { MEMBER_BYTES_MAX, type Operation } from './protocol.js';
+import type { Shared, Unconfirmed } from './shared.js';
+
+/** @internal What a handle has of the connection. */
+export interface Hold {
+  shared: Shared;
+  isSynced(): boolean;
+  isClosed(): boolean;
+  release(): void;
+}
+
+abstract class Handle {
+  #listeners: (() => void)[] | undefined = [];
+
+  /** @internal */
+  constructor(protected readonly hold: Hold) {}
+
+  get name(): string {
+    return this.hold.shared.name;
+  }
+
+  /** Whether changes of the store reach this tab now, directly or through another tab. */
+  get isOnline(): boolean {
+    return this.hold.isSynced();
+  }
+
+  /** The number of this tab's changes that are not saved yet. */
+  get unsaved(): number {
+    return this.hold.shared.unsaved;
+  }
+
+  /** Why the object is not online though the cluster answers, such as a missing permission. */
+  get error(): WarlockError | undefined {
+    return this.hold.shared.refusal;
+  }
+
+  /**
+   * Calls `listener` once soon, and then whenever the value, `isOnline` or `unsaved` may have
+   * changed. Returns a function that removes it.
+   */
+  onChange(listener: (object: this) => void): () => void {
+    this.hold.shared.announce();
+    return this.#listen(this.hold.shared.changes.add(() => listener(this)));
+  }
+
+  /** Calls `listener` with changes that were given up, also those from before this call. */
+  onUnconfirmed(listener: (loss: Unconfirmed) => void): () => void {
+    queueMicrotask(() => this.hold.shared.repeatLosses());
+    return this.#listen(this.hold.shared.losses.add(listener));
+  }
+
+  /**
+   * Resolves when all changes made so far are on the disks of a majority. It waits while offline.
+   */
+  saved(): Promise<void> {
+    const isStuck = this.hold.isClosed() && this.unsaved > 0;
+    return isStuck ? Promise.reject(closedError()) : this.hold.shared.saved();
+  }
+
+  /** Stops following the object. Unsaved changes are still sent. */
+  close(): void {
+    if (!this.#listeners) return;
+    this.#listeners.forEach((remove) => remove());
+    this.#listeners = undefined;
+    this.hold.release();
+  }
+
+  protected make(op: Operation): void {
+    if (!this.#listeners || this.hold.isClosed()) throw closedError();
+    this.hold.shared.make(op);
+  }
+
+  #listen(remove: () => void): () => void {
+    this.#listeners?.push(remove);
+    return remove;
+  }
+}
+
+/** A set of strings. If one tab adds a member while another removes it, the member stays. */
+export class SharedSet extends Handle implements Iterable<string> {
+  get size(): number {
+    return this.hold.shared.view.size;
+  }
+
+  has(member: string): boolean {
+    return this.hold.shared.view.has(member);
+  }
+
+  /** The members in sorted order, which is the same in every tab. */
+  values(): string[] {
+    return this.hold.shared.view.members().sort();
+  }
+
+  [Symbol.iterator](): Iterator<string> {
+    return this.values().values();
+  }
+
+  add(member: string): this {
+    this.make({ add: checked(member), seen: this.#seen(member) });
+    return this;
+  }
+
+  /** Returns whether the member was there. */
+  remove(member: string): boolean {
+    if (!this.has(checked(member))) return false;
+    this.make({ remove: member, seen: this.#seen(member) });
+    return true;
+  }
+
+  /** The same as `remove`, under the name that `Set` has for it. */
+  delete(member: string): boolean {
+    return this.remove(member);
+  }
+
+  #seen(member: string) {
+    return { ...this.hold.shared.view.tags(member) };
+  }
+}
+
+/** An integer that every tab may count up or down. */
+export class SharedCounter extends Handle {
+  /** It throws rather than round a value beyond 2^53. */
+  get value(): number {
+    const value = Number(this.bigValue);
+    if (Number.isSafeInteger(value)) return value;
+    throw new RangeError(`${this.name} is too large for a number: use bigValue`);
+  }
+
+  get bigValue(): bigint {
+    return this.hold.shared.view.counter ?? 0n;
+  }
+
+  increment(amount = 1): this {
+    if (!Number.isSafeInteger(amount)) throw new TypeError('a counter counts in whole numbers');
+    this.make({ increment: amount });
+    return this;
+  }
+
+  decrement(amount = 1): this {
+    return this.increment(typeof amount === 'number' ? -amount : amount);
+  }
+}
+
+function checked(member: string): string {
+  if (isText(member, MEMBER_BYTES_MAX)) return member;
+  throw new TypeError(`a member is a well-formed string of at most ${MEMBER_BYTES_MAX} bytes`);
+}

@@ -1,0 +1,248 @@
+/** The shared objects of one client, and the choice of who talks to the store for them. */
+
+import { closedError, WarlockError } from '../client/error.js';
+import type { Http } from '../client/http.js';
+import { Mesh } from '../mesh/mesh.js';
+import { Deferred, isText, onAbort, randomId } from '../util.js';
+import { Copy, type Surroundings } from './copy.js';
+import { SharedCounter, SharedSet, type Hold } from './handles.js';
+import { Peer, type PeerEvents } from './peer.js';
+import { NAME_BYTES_MAX, OBJECTS_MAX } from './protocol.js';
+import type { Upstream } from './source.js';
+import { Storage } from './storage.js';
+import { Store } from './store.js';
+
+/**
+ * Tabs of one user that talk to the store for the others. The second makes a failover immediate.
+ */
+const DELEGATES = 2;
+
+/** How long a tab that has failed at that is passed over. */
+const UNFIT_MS = 30_000;
+
+/**
+ * How long `set` and `counter` wait for the store before they use the state of an earlier visit.
+ */
+const CACHED_START_MS = 500;
+
+/** The period of the gateway, for a tab that has not reached one yet. */
+const PERIOD_MS = 7 * 86_400_000;
+
+export interface ObjectsOptions {
+  /**
+   * Tabs with the same group exchange their changes directly, over WebRTC. It is a channel's name.
+   */
+  group?: string;
+  /** STUN and TURN servers. Tabs on one network need none. */
+  iceServers?: RTCIceServer[];
+  /** The name under which a browser keeps unsaved changes, or `false` to keep none. */
+  storage?: string | false;
+  /** Milliseconds for which a change can still be saved, if that is to be less than a week. */
+  period?: number;
+}
+
+export class Objects {
+  readonly #copies = new Map<string, Copy>();
+  readonly #peers = new Set<Peer>();
+  #around: Surroundings | undefined;
+  #mesh: Mesh | undefined;
+  /** Why the gateway refuses this client as a whole. */
+  #refusal: WarlockError | undefined;
+
+  /** @internal It connects when the first object is opened. */
+  constructor(
+    private readonly http: Http,
+    private readonly place: string | undefined,
+    private readonly options: ObjectsOptions,
+  ) {}
+
+  /** The number of tabs to which this one has a direct link. */
+  get peers(): number {
+    return [...this.#peers].filter((peer) => peer.status).length;
+  }
+
+  /** Opens the set with this key. A key that does not exist is an empty set. */
+  async set(name: string): Promise<SharedSet> {
+    return new SharedSet(await this.#open(name, 'set'));
+  }
+
+  /** Opens the counter with this key. A key that does not exist is 0. */
+  async counter(name: string): Promise<SharedCounter> {
+    return new SharedCounter(await this.#open(name, 'counter'));
+  }
+
+  async #open(name: string, type: 'set' | 'counter'): Promise<Hold> {
+    if (!isText(name, NAME_BYTES_MAX)) {
+      throw new TypeError(`the name of an object is a string of at most ${NAME_BYTES_MAX} bytes`);
+    }
+    const { signal } = this.http.closing;
+    if (signal.aborted) throw closedError();
+    const copy = this.#copy(name);
+    if (!copy) throw new RangeError(`a client has at most ${OBJECTS_MAX} objects: close() some`);
+    copy.handles += 1;
+    const release = () => {
+      copy.handles -= 1;
+      this.#review();
+    };
+    try {
+      await this.#firstState(copy);
+      const { size, counter } = copy.shared.view;
+      if (type === 'set' ? counter !== null : size > 0) {
+        throw new WarlockError('WRONGTYPE', `${name} is no ${type}`, 'not-executed', 409);
+      }
+    } catch (error) {
+      release();
+      throw error;
+    }
+    const isSynced = () => copy.source.isSynced && !signal.aborted;
+    return { shared: copy.shared, isSynced, isClosed: () => signal.aborted, release };
+  }
+
+  async #firstState({ name, shared, source, loaded }: Copy): Promise<void> {
+    await loaded;
+    this.#review();
+    const ready = new Deferred<void>();
+    const check = () => {
+      const refusal = this.#refusal ?? shared.refusal;
+      if (source.isSynced) ready.resolve();
+      else if (refusal?.isPermanent) ready.reject(refusal);
+    };
+    const isCached = shared.confirmed.position !== undefined;
+    const late = new WarlockError('unreachable', `no node has sent the state of ${name}`);
+    const giveUp = () => (isCached ? ready.resolve() : ready.reject(shared.refusal ?? late));
+    const timer = setTimeout(
+      giveUp,
+      Math.min(isCached ? CACHED_START_MS : this.http.timeoutMs, 2 ** 30),
+    );
+    const undo = [
+      shared.changes.add(check),
+      onAbort([this.http.closing.signal], () => ready.reject(closedError())),
+    ];
+    check();
+    await ready.promise.finally(() => [clearTimeout(timer), ...undo.map((it) => it())]);
+  }
+
+  #copy(name: string): Copy | undefined {
+    let copy = this.#copies.get(name);
+    if (!copy && this.#copies.size < OBJECTS_MAX) {
+      this.#copies.set(name, (copy = new Copy(name, (this.#around ??= this.#start()))));
+      void copy.loaded.then(() => this.#review());
+    }
+    return copy;
+  }
+
+  #start(): Surroundings {
+    const storage = new Storage(this.place);
+    const store: Store = new Store(this.http, {
+      changed: (error) => this.#storeChanged(store, error),
+      update: (update) => this.#copies.get(update.object)?.update(store, update),
+      acknowledged: (object) => this.#copies.get(object)?.submit(),
+      refused: (object, client, error) => this.#copies.get(object)?.drop(client, error),
+    });
+    void storage.unsavedObjects().then((names) => names.forEach((name) => this.#copy(name)));
+    const timer = setInterval(() => this.#tick(), 1000);
+    const leave = () => {
+      this.#copies.forEach((copy) => copy.save());
+      this.#peers.forEach((peer) => peer.link.close());
+    };
+    globalThis.addEventListener?.('pagehide', leave);
+    onAbort([this.http.closing.signal], () => {
+      clearInterval(timer);
+      globalThis.removeEventListener?.('pagehide', leave);
+      this.#mesh?.close();
+      for (const copy of this.#copies.values()) {
+        copy.save();
+        copy.shared.interrupt(closedError());
+      }
+      storage.close();
+    });
+    return { store, storage, peers: this.#peers, newClient: () => this.#newClient(store) };
+  }
+
+  /** An id is used for a seventh of the period, and is valid for a whole one after that. */
+  #newClient({ welcome }: Store) {
+    const period = Math.min(this.options.period ?? Infinity, welcome?.period ?? PERIOD_MS);
+    const usableUntil = Date.now() + Math.ceil(period / 7);
+    return { id: `${usableUntil + (welcome?.aheadMs ?? 0) + period}-${randomId()}`, usableUntil };
+  }
+
+  #storeChanged(store: Store, error: WarlockError | undefined): void {
+    // After a gap, the next connection is of use again.
+    this.#refusal = error?.isPermanent && error.code !== 'SERIAL' ? error : undefined;
+    for (const { shared } of this.#copies.values()) {
+      if (!this.#refusal) break;
+      shared.refusal = this.#refusal;
+      shared.interrupt(this.#refusal);
+      shared.announce();
+    }
+    const { group, iceServers = [] } = this.options;
+    if (store.isOnline && group !== undefined && typeof RTCPeerConnection !== 'undefined') {
+      this.#mesh ??= new Mesh(this.http, group, { iceServers }, (id, link) => {
+        const peer = new Peer(id, link, store.welcome!, this.#peerEvents);
+        this.#peers.add(peer);
+        this.#review();
+        return { received: (text) => peer.receive(text), closed: () => this.#lose(peer) };
+      });
+    }
+    this.#review();
+  }
+
+  readonly #peerEvents: PeerEvents = {
+    changed: (peer, opened) => {
+      for (const name of opened)
+        peer.sendEntries(name, this.#copies.get(name)?.shared.pending.entries ?? []);
+      if (peer.isTrusted) peer.status?.needed.forEach((name) => this.#copy(name));
+      this.#copies.forEach(({ shared }) => shared.announce());
+      this.#review();
+    },
+    entries: (peer, object, entries) => this.#copies.get(object)?.takeEntries(peer, entries),
+    dropped: (_, object, client, error) => this.#copies.get(object)?.drop(client, error),
+    follow: (peer, object, since) => this.#copies.get(object)?.source.serve(peer, since),
+    leave: (peer, object) => this.#copies.get(object)?.source.release(peer),
+    update: (peer, update) => this.#copies.get(update.object)?.update(peer, update),
+  };
+
+  #lose(peer: Peer): void {
+    this.#peers.delete(peer);
+    for (const { source, shared } of this.#copies.values()) {
+      source.release(peer);
+      shared.announce();
+    }
+    this.#review();
+  }
+
+  #tick(): void {
+    this.#peers.forEach((peer) => peer.tick());
+    for (const copy of this.#copies.values()) {
+      const { upstream } = copy.source;
+      if (copy.tick() && upstream instanceof Peer) upstream.unfitUntil = Date.now() + UNFIT_MS;
+    }
+    this.#review();
+  }
+
+  /** Closes the objects that nobody needs, tells the other tabs, and chooses the upstreams. */
+  #review(): void {
+    const [peers, store] = [[...this.#peers], this.#around!.store];
+    const wanted = new Set(peers.flatMap((peer) => (peer.isTrusted && peer.status?.needed) || []));
+    for (const [name, copy] of this.#copies) {
+      if (copy.isNeeded || wanted.has(name)) continue;
+      copy.save();
+      copy.switchTo(undefined);
+      this.#copies.delete(name);
+    }
+    const copies = [...this.#copies.values()].filter((copy) => copy.isLoaded);
+    const open = copies.map(({ name }) => name);
+    const needed = copies.filter((copy) => copy.isNeeded).map(({ name }) => name);
+    peers.forEach((peer) => peer.tell({ isOnline: store.isOnline, open, needed }));
+    const fit = peers.filter((peer) => peer.isFit).sort((a, b) => (a.id < b.id ? -1 : 1));
+    copies.forEach((copy) => copy.switchTo(this.#upstream(copy.name, fit, store)));
+  }
+
+  /** The oldest tabs talk to the store. A tab follows only an older one, so there is no circle. */
+  #upstream(name: string, fit: Peer[], store: Store): Upstream | undefined {
+    const able = fit.filter((peer) => peer.status?.open.includes(name));
+    if (!store.isOnline) return able[0];
+    const older = able.filter((peer) => peer.id < this.#mesh!.id);
+    return older.length < DELEGATES ? store : older[0];
+  }
+}

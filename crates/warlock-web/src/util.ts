@@ -1,0 +1,78 @@
+/** Small things that the parts of the package share. */
+
+/** Resolves after `ms`, or as soon as `signal` aborts. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const finish = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', finish);
+      resolve();
+    };
+    const timer = setTimeout(finish, signal?.aborted ? 0 : ms);
+    signal?.addEventListener('abort', finish);
+  });
+}
+
+/** Calls `abort` when one of the signals aborts. Returns a function that undoes this. */
+export function onAbort(signals: (AbortSignal | undefined)[], abort: () => void): () => void {
+  if (signals.some((signal) => signal?.aborted)) abort();
+  for (const signal of signals) signal?.addEventListener('abort', abort);
+  return () => signals.forEach((signal) => signal?.removeEventListener('abort', abort));
+}
+
+/** 16 random hexadecimal digits. Unlike `randomUUID`, this works on a page without TLS. */
+export function randomId(): string {
+  return hex(crypto.getRandomValues(new Uint8Array(8)));
+}
+
+export function hex(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+export function utf8(text: string): Uint8Array<ArrayBuffer> {
+  return new TextEncoder().encode(text);
+}
+
+/** Whether the gateway can take `text` as a name of at most `bytesMax` bytes. */
+export function isText(text: unknown, bytesMax: number): text is string {
+  if (typeof text !== 'string' || /\p{Surrogate}/u.test(text)) return false;
+  return 3 * text.length <= bytesMax || utf8(text).length <= bytesMax;
+}
+
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** Callbacks of the application. One that throws disturbs neither the others nor the package. */
+export class Listeners<T> {
+  readonly #all = new Set<(value: T) => void>();
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  /** Returns a function that removes the listener. */
+  add(listener: (value: T) => void): () => void {
+    if (typeof listener !== 'function') throw new TypeError('a listener must be a function');
+    this.#all.add(listener);
+    return () => void this.#all.delete(listener);
+  }
+
+  emit(value: T): void {
+    for (const listener of [...this.#all]) {
+      try {
+        listener(value);
+      } catch (error) {
+        if (typeof reportError === 'function') reportError(error);
+        else console.error(error);
+      }
+    }
+  }
+}
+
+/** A promise with its two ends. */
+export class Deferred<T> {
+  resolve!: (value: T) => void;
+  reject!: (error: unknown) => void;
+  readonly promise = new Promise<T>((resolve, reject) => Object.assign(this, { resolve, reject }));
+}

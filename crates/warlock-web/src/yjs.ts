@@ -1,0 +1,95 @@
+/** Optional conveniences for the unchanged `WebsocketProvider` of y-websocket. */
+
+import { WarlockError } from './client/error.js';
+import { webSocketClass } from './client/socket.js';
+import type { Warlock } from './client/warlock.js';
+import { onAbort } from './util.js';
+
+/** The type of message with which the gateway says that earlier updates are stored. */
+const SAVED = 102;
+
+/** What this module uses of a `WebsocketProvider`. */
+export interface Provider {
+  serverUrl: string;
+  shouldConnect: boolean;
+  readonly synced: boolean;
+  ws: { send(data: Uint8Array<ArrayBuffer>): void } | null;
+  messageHandlers: unknown[];
+  on(name: 'sync' | 'connection-close', listener: () => void): unknown;
+  destroy(): void;
+}
+
+interface ProviderOptions {
+  protocols: string[];
+  WebSocketPolyfill: typeof WebSocket;
+}
+
+/** The requests of `saved` that have no answer yet, by their numbers. */
+type Requests = Map<number, (refusal?: string) => void>;
+
+const requestsOf = new WeakMap<Provider, Requests>();
+let lastNumber = 0;
+
+/** Makes a provider that has the login of `warlock`, and that moves on when its node fails. */
+export async function openDocument<Doc, P extends Provider>(
+  warlock: Warlock,
+  Class: new (url: string, name: string, doc: Doc, options: ProviderOptions) => P,
+  name: string,
+  doc: Doc,
+): Promise<P> {
+  const { nodes, protocols, closing } = warlock.http;
+  let node = nodes.first;
+  const url = () => `${node.replace('http', 'ws')}/v1/yjs`;
+  const options = { protocols, WebSocketPolyfill: await webSocketClass() };
+  const provider = new Class(url(), encodeURIComponent(name), doc, options);
+  provider.on('connection-close', () => {
+    if (provider.shouldConnect) nodes.demote(node);
+    node = nodes.first;
+    provider.serverUrl = url();
+  });
+  onAbort([closing.signal], () => provider.destroy());
+  return provider;
+}
+
+/**
+ * Resolves when all changes that this client has made so far are on the disks of a majority. It
+ * waits while the provider is offline, and fails if the gateway refuses the changes.
+ */
+export function saved(provider: Provider): Promise<void> {
+  const requests = requestsOf.get(provider) ?? listen(provider);
+  const number = (lastNumber = (lastNumber + 1) % 2 ** 28);
+  return new Promise((resolve, reject) => {
+    requests.set(number, (refusal) => {
+      requests.delete(number);
+      if (refusal === undefined) resolve();
+      else reject(new WarlockError('not-saved', refusal));
+    });
+    if (provider.synced) ask(provider, number);
+    else if (!provider.shouldConnect) requests.get(number)?.(DISCONNECTED);
+  });
+}
+
+const DISCONNECTED = 'the provider was disconnected, or the gateway has refused it';
+
+function listen(provider: Provider): Requests {
+  const requests: Requests = new Map();
+  requestsOf.set(provider, requests);
+  provider.messageHandlers[SAVED] = (_: unknown, { arr }: { arr: Uint8Array }) => {
+    const number = arr.subarray(1, -1).reduceRight((high, byte) => high * 128 + (byte & 127), 0);
+    const refusal = 'the user may not write the document, or the document is full';
+    requests.get(number)?.(arr.at(-1) === 1 ? undefined : refusal);
+  };
+  provider.on('sync', () => {
+    if (provider.synced) requests.forEach((_, number) => ask(provider, number));
+  });
+  // The provider decides only after this event whether it connects again.
+  provider.on('connection-close', () =>
+    queueMicrotask(() => provider.shouldConnect || requests.forEach((it) => it(DISCONNECTED))),
+  );
+  return requests;
+}
+
+function ask(provider: Provider, number: number): void {
+  const bytes = [0, 7, 14, 21].map((shift) => ((number >> shift) & 127) | (shift < 21 ? 128 : 0));
+  provider.ws?.send(Uint8Array.of(SAVED, ...bytes));
+}

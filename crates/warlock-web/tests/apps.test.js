@@ -1,0 +1,171 @@
+// Deployed apps, the state that their pages share, and the examples.
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { after, afterEach, before, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { register } from '../dist/app/index.js';
+import { Stage, visit } from './browser.js';
+import { eventually, killMaster, PATIENCE_MS, range, whole } from './harness.js';
+
+const MARKUP = '<img src=x onerror=alert(1)>';
+
+const operations = {
+  add: (state, item) => state.items.push(item),
+  fail(state) {
+    state.items.push('half');
+    throw new Error('refused');
+  },
+};
+
+let stage, cluster;
+const apps = [];
+
+before(async () => ({ cluster } = stage = await Stage.start()));
+afterEach(async () => {
+  await Promise.all(apps.splice(0).map((app) => app.close()));
+  assert.deepEqual(await stage.clear(), []);
+});
+after(() => stage.stop());
+
+const address = (name, node) => cluster.gateway(node).replace('127.0.0.1', `${name}.localhost`);
+
+function follow(name, node = 1, version = 0) {
+  const options = { urls: cluster.gateway(node), discover: true, timeout: PATIENCE_MS };
+  apps.push(register(name, { init: { items: [] }, operations, version }, options));
+  return apps.at(-1);
+}
+
+async function openExample(name) {
+  cluster.admin(
+    1,
+    'app',
+    'deploy',
+    name,
+    fileURLToPath(new URL(`../examples/${name}/dist`, import.meta.url)),
+  );
+  return Promise.all(
+    [1, 2].map((node) => eventually(() => visit(stage.browser, address(name, node)))),
+  );
+}
+
+test('an app is served by every node, and reaches only its own keys', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'warlock-app-'));
+  const deploy = (title) => {
+    writeFileSync(join(directory, 'index.html'), `<title>${title}</title>`);
+    cluster.admin(1, 'app', 'deploy', 'plain', directory);
+  };
+  writeFileSync(join(directory, '.env'), 'secret');
+  writeFileSync(join(directory, 'old.txt'), 'old');
+  deploy('first');
+  await cluster.ask('SET private value');
+  const page = await eventually(() => visit(stage.browser, address('plain', 3)));
+  const status = (path, body) =>
+    page.evaluate(
+      ([path, body]) => fetch(path, body && { method: 'POST', body }).then((it) => it.status),
+      [path, JSON.stringify(body)],
+    );
+  assert.deepEqual([await page.title(), await status('/old.txt')], ['first', 200]);
+  assert.equal(await status('/v1/command', ['SET', 'app:plain:key', 'value']), 200);
+  for (const path of ['/.env', '/ui/', '/ui/index.html'])
+    assert.equal(await status(path), 404, path);
+  assert.equal(await status('/v1/keys/private'), 403);
+  for (const line of [
+    'GET private',
+    'HSET app-files:plain a b',
+    'FLUSHALL',
+    'WARLOCK STATUS',
+    'ACL LIST',
+  ]) {
+    assert.equal(await status('/v1/command', line.split(' ')), 403, line);
+  }
+  rmSync(join(directory, 'old.txt'));
+  deploy('second');
+  await page.reload();
+  assert.deepEqual([await page.title(), await status('/old.txt')], ['second', 404]);
+  assert.match(cluster.admin(2, 'app', 'list'), /plain/);
+  cluster.admin(2, 'app', 'remove', 'plain');
+  await eventually(async () => assert.notEqual(await status('/'), 200));
+  assert.equal(await cluster.ask('GET app:plain:key'), 'value');
+  rmSync(directory, { recursive: true });
+});
+
+test('calls are applied once and in one order through a kill, in a short stream', async () => {
+  const all = [1, 2, 3].map((node) => follow('order', node));
+  await Promise.all(all.map((app) => app.call('add', 'first')));
+  const calls = all.flatMap((app, place) =>
+    range(600).map((it) => app.call('add', `${place}:${it}`)),
+  );
+  await calls[100];
+  await killMaster(cluster);
+  const places = await Promise.all(calls);
+  assert.deepEqual(
+    places.toSorted((a, b) => a - b),
+    range(1800).map((it) => it + 4),
+  );
+  await whole(cluster);
+  await eventually(async () => assert.ok((await cluster.ask('XLEN order:calls')) < 1200));
+  all.push(follow('order', 2));
+  await eventually(() => all.forEach((app) => assert.deepEqual(app.state, all[0].state)));
+  assert.equal(new Set(all[3].state.items).size, 1801);
+});
+
+test('a call that throws or is malformed changes no page', async () => {
+  const [app, other] = [follow('faults'), follow('faults', 2)];
+  await assert.rejects(app.call('fail'), /refused/);
+  await assert.rejects(app.call('missing'), /the operations are add, fail/);
+  const [[last]] = await cluster.ask('XREVRANGE faults:calls + - COUNT 1');
+  for (const text of ['{', '{"operation":"constructor"}', 'null']) {
+    await cluster.send(['XADD', 'faults:calls', `${last.split('-')[0]}-*`, 'call', text]);
+  }
+  assert.equal(await other.call('add', 'kept'), 1);
+  await eventually(() => assert.deepEqual(app.state, { items: ['kept'] }));
+  await cluster.ask('DEL faults:calls');
+  await eventually(() => assert.deepEqual(app.state, { items: [] }));
+  assert.equal(await app.call('add', 'anew'), 1);
+});
+
+test('messages reach other pages, and a newer version stops an older page', async () => {
+  const [old, heard] = [follow('versions'), []];
+  old.on('message', (data) => heard.push(data));
+  old.on('disconnect', ({ code }) => heard.push(code));
+  const next = follow('versions', 2, 1);
+  await eventually(() =>
+    next.send({ hello: 1 }).then(() => assert.deepEqual(heard[0], { hello: 1 })),
+  );
+  await next.call('add', 'new');
+  await eventually(() => assert.ok(heard.includes('outdated')));
+  assert.deepEqual(old.state, { items: [] });
+});
+
+test('the queue example shows what people type as text', async () => {
+  const [student, teacher] = await openExample('queue');
+  await student.getByLabel('Your name').fill(MARKUP);
+  await student.getByLabel('Your question').fill(MARKUP);
+  await student.keyboard.press('Enter');
+  await teacher.locator('#waiting').getByText(MARKUP).last().waitFor();
+  await student.reload();
+  await student.getByText('You are number 1.').waitFor();
+  await teacher.getByRole('button', { name: 'Call the next' }).click();
+  await student.getByText('It is your turn.').waitFor();
+  assert.equal(await teacher.locator('img').count(), 0);
+});
+
+test('the shopping example shares its list, counter and note', async () => {
+  const [first, second] = await openExample('shopping');
+  await first.getByLabel('Item').fill(MARKUP);
+  await first.keyboard.press('Enter');
+  await second.getByRole('button', { name: 'One guest more' }).click();
+  await first.getByLabel('Note').fill('for Friday 🙂');
+  await eventually(async () => {
+    assert.equal(await second.getByLabel('Note').inputValue(), 'for Friday 🙂');
+    assert.deepEqual(await second.locator('li span').allTextContents(), [MARKUP]);
+    assert.equal(await first.locator('#guests').textContent(), '1');
+    assert.equal(await first.getByRole('status').textContent(), 'Saved, 1 other tab');
+    assert.deepEqual(await cluster.ask('SMEMBERS app:shopping:items'), [MARKUP]);
+  });
+  await second.getByRole('button', { name: 'Bought' }).click();
+  await first.getByText('The list is empty.').waitFor();
+});

@@ -1,0 +1,79 @@
+// Chromium, and a page of another origin than the gateways that has the package.
+
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { fileURLToPath } from 'node:url';
+import { chromium } from 'playwright-core';
+import { build } from 'vite';
+import { chromiumPath, Cluster, PATIENCE_MS, Relay, urlsOf } from './harness.js';
+
+export function launch(executablePath = chromiumPath()) {
+  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
+}
+
+/** Opens a URL on a device of its own. `page.faults` collects uncaught errors and dialogs. */
+export async function visit(browser, url, options = {}) {
+  const context = await browser.newContext(options);
+  context.setDefaultTimeout(PATIENCE_MS);
+  const page = Object.assign(await context.newPage(), { faults: [] });
+  page.on('pageerror', (error) => page.faults.push(error.stack));
+  page.on('dialog', (dialog) => dialog.dismiss().then(() => page.faults.push('a dialog')));
+  await page.goto(url);
+  return page;
+}
+
+/** The files of a site whose page has the modules of `page.js`. */
+export async function siteFiles() {
+  const input = fileURLToPath(new URL('page.js', import.meta.url));
+  const options = { write: false, minify: false, rollupOptions: { input } };
+  const { output } = await build({ configFile: false, logLevel: 'silent', build: options });
+  const page = '<link rel="icon" href="data:,"><script type="module" src="page.js"></script>';
+  return { 'index.html': page, 'page.js': output[0].code };
+}
+
+/** A cluster that restarts its nodes, the site, and a browser. */
+export class Stage {
+  static async start(...options) {
+    if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
+    const [stage, files] = [new Stage(), await siteFiles()];
+    stage.site = createServer(({ url }, response) => {
+      const isScript = url.endsWith('.js');
+      response.setHeader('Content-Type', isScript ? 'text/javascript' : 'text/html');
+      response.end(files[isScript ? 'page.js' : 'index.html']);
+    });
+    await once(stage.site.listen(0, '127.0.0.1'), 'listening');
+    stage.origin = `http://127.0.0.1:${stage.site.address().port}`;
+    const started = Cluster.start('--restart', '--gateway.origins', stage.origin, ...options);
+    [stage.cluster, stage.browser] = await Promise.all([started, launch()]);
+    return stage;
+  }
+
+  /** A tab with a client `warlock`, whose way to the cluster can be cut. It begins with `node`. */
+  async tab(node, options = {}) {
+    const urls = urlsOf(this.cluster);
+    const relays = await Promise.all([0, 1, 2].map((it) => Relay.start(urls[(node - 1 + it) % 3])));
+    const page = await visit(this.browser, this.origin);
+    page.connect = () =>
+      page.evaluate(
+        async (words) => void (window.warlock = await window.connect(...words)),
+        [relays.map(({ url }) => url), { timeout: PATIENCE_MS, ...options }],
+      );
+    page.loseCluster = () => relays.forEach((relay) => relay.cut());
+    page.goOffline = () => (page.loseCluster(), page.evaluate(() => window.cutLinks()));
+    page.comeBack = () => relays.forEach((relay) => (relay.isCut = false));
+    await page.connect();
+    return page;
+  }
+
+  /** Closes all tabs, and returns their faults. */
+  async clear() {
+    const faults = this.browser.contexts().flatMap((it) => it.pages().flatMap((it) => it.faults));
+    await Promise.all(this.browser.contexts().map((context) => context.close()));
+    return faults;
+  }
+
+  async stop() {
+    await Promise.all([this.browser.close(), this.cluster.stop()]);
+    this.site.close();
+  }
+}

@@ -1,0 +1,151 @@
+// The client in Node: keys, locks, sessions and feeds, through failures.
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { after, afterEach, before, test } from 'node:test';
+import { connect, WarlockError } from '../dist/index.js';
+import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
+import { Relay, size, urlsOf, whole } from './harness.js';
+
+let cluster;
+const clients = [];
+
+async function client(urls = urlsOf(cluster), options = {}) {
+  clients.push(await connect(urls, { timeout: PATIENCE_MS, ...options }));
+  return clients.at(-1);
+}
+
+before(async () => (cluster = await Cluster.start('--restart')));
+afterEach(() => Promise.all(clients.splice(0).map((it) => it.close())).then(() => whole(cluster)));
+after(() => cluster.stop());
+
+test('keys hold text, bytes and large integers unchanged', async () => {
+  const warlock = await client();
+  const [key, bytes] = ['k/ü ?#%/../x', Uint8Array.of(0, 255, 10)];
+  assert.equal(await warlock.get(key), null);
+  assert.equal(await warlock.set(key, '<b>🙂\n'), true);
+  assert.equal(await warlock.set(key, 'other', { ifAbsent: true }), false);
+  assert.equal(await warlock.set(key, 'other', { ifEquals: 'wrong' }), false);
+  assert.equal(await warlock.get(key), '<b>🙂\n');
+  await warlock.set('k/bytes', bytes, { ttl: 600_000 });
+  assert.deepEqual(await warlock.getBytes('k/bytes'), bytes);
+  await assert.rejects(warlock.get('k/bytes'), /getBytes/);
+  assert.equal(await warlock.command('INCRBY', 'large', 2n ** 62n + 1n), 2n ** 62n + 1n);
+  const keys = [];
+  for await (const name of warlock.keys('k/')) keys.push(name);
+  assert.deepEqual(keys.sort(), ['k/bytes', key]);
+  const steps = [
+    ['HSET', 'h', 'base64', 'x'],
+    ['HGETALL', 'h'],
+  ];
+  assert.deepEqual(await warlock.transaction(steps), [1, new Map([['base64', 'x']])]);
+  const failing = warlock.transaction([
+    ['INCR', 'h'],
+    ['HSET', 'h', 'base64', 'y'],
+  ]);
+  await assert.rejects(failing, { code: 'WRONGTYPE', outcome: 'executed' });
+  assert.equal(await warlock.read('HGET', 'h', 'base64'), 'y');
+  assert.deepEqual([await warlock.delete(key), await warlock.delete(key)], [true, false]);
+});
+
+test('mistakes get errors that say what to do', async () => {
+  const warlock = await client(cluster.gateway(1).replace('http://', ' ') + '/ui/');
+  await assert.rejects(warlock.command('NOSUCH'), WarlockError);
+  await assert.rejects(warlock.set('key', undefined), /a string, a finite number/);
+  await assert.rejects(warlock.lock('job', { ttl: 30 }), /milliseconds/);
+  await assert.rejects(connect('redis://127.0.0.1'), /http:/);
+  await assert.rejects(connect(`127.0.0.1:${cluster.base}`, { timeout: 300 }), /gateway/);
+  await assert.rejects(client(undefined, { user: 'nobody', password: 'x' }), { status: 401 });
+  assert.equal(await warlock.command('INCR', 'after-mistakes'), 1);
+});
+
+test('a write whose response is lost is executed once', async () => {
+  const relay = await Relay.start(cluster.gateway(1));
+  const warlock = await client([relay.url, cluster.gateway(2)]);
+  assert.equal(await warlock.command('INCR', 'lost'), 1);
+  relay.losesResponses = true;
+  assert.equal(await warlock.command('INCR', 'lost'), 2);
+  assert.equal(await warlock.get('lost'), '2');
+});
+
+test('a write that no node answers is reported as unknown', async () => {
+  const relay = await Relay.start(cluster.gateway(1));
+  const warlock = await client(relay.url, { timeout: 2000 });
+  await eventually(() => warlock.command('SET', 'doubt', 0));
+  relay.losesResponses = true;
+  await assert.rejects(warlock.command('INCR', 'doubt'), { outcome: 'unknown' });
+  relay.losesResponses = false;
+  await eventually(() => warlock.command('SET', 'next', 'call'));
+  assert.deepEqual([await warlock.get('doubt'), await warlock.get('next')], ['1', 'call']);
+});
+
+test('writes and a feed go on through kills of the master, each once', async () => {
+  const warlock = await client();
+  await warlock.command('FEED.CREATE', 'counts', 'PREFIX', 'count', 'VALUES');
+  const feed = await warlock.follow('counts');
+  let isDone = false;
+  const count = async () => {
+    const results = [];
+    while (!isDone) results.push(await warlock.command('INCR', 'count'));
+    return results;
+  };
+  const counters = range(3).map(count);
+  for (let kills = size(2, 10); kills > 0; kills -= 1) await killMaster(cluster);
+  await whole(cluster);
+  isDone = true;
+  const results = (await Promise.all(counters)).flat().sort((a, b) => a - b);
+  assert.deepEqual(
+    results,
+    range(results.length).map((it) => it + 1),
+  );
+  const values = [];
+  for await (const { value } of feed) if (values.push(Number(value)) === results.length) break;
+  assert.deepEqual(values, results);
+});
+
+test('a lock has one holder, also through a kill of the master', async () => {
+  const [first, second] = [await client(), await client(urlsOf(cluster).reverse())];
+  const lock = await first.lock('job');
+  await assert.rejects(second.lock('job', { wait: 0 }), { code: 'lock-held' });
+  const waiter = second.lock('job');
+  await killMaster(cluster);
+  assert.equal(await lock.guard('SET', 'result', 'first'), 'OK');
+  await lock.release();
+  assert.ok((await waiter).token > lock.token);
+  await assert.rejects(lock.guard('SET', 'result', 'late'), { code: 'FENCED' });
+  await (await waiter).release();
+  const add = async (it) => it.set('sum', Number(await it.get('sum')) + 1);
+  const turns = range(10).map((turn) => (turn % 2 ? first : second));
+  await Promise.all(turns.map((it) => it.withLock('job', () => add(it))));
+  assert.equal(await first.get('sum'), '10');
+});
+
+test('a holder that is cut off hears of it before the next one gets the lock', async () => {
+  const relay = await Relay.start(cluster.gateway(1));
+  const [holder, other] = [await client(relay.url), await client()];
+  const lock = await eventually(() => holder.lock('cut', { ttl: 2000 }));
+  const aborted = once(lock.signal, 'abort');
+  relay.cut();
+  await other.lock('cut');
+  assert.equal(lock.isHeld, false);
+  await aborted;
+});
+
+test('the keys of a session end with it, and a wait can be given up', async () => {
+  const [warlock, other] = [await client(), await client()];
+  await warlock.set('present', 'yes', { session: await warlock.session() });
+  await warlock.lock('held');
+  await assert.rejects(other.lock('held', { signal: AbortSignal.timeout(200) }));
+  assert.equal(await other.get('present'), 'yes');
+  await warlock.close();
+  await eventually(async () => assert.equal(await other.get('present'), null));
+  await other.lock('held');
+  await assert.rejects(warlock.get('present'), { code: 'closed' });
+});
+
+test('a client that learns the gateways outlives the one that it was given', async () => {
+  const relay = await Relay.start(cluster.gateway(1));
+  const warlock = await client(relay.url, { discover: true });
+  relay.cut();
+  assert.equal(await warlock.command('INCR', 'learned'), 1);
+});

@@ -1,0 +1,109 @@
+// What the tests of the web package share.
+
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { connect, createServer } from 'node:net';
+import { promisify } from 'node:util';
+import WebSocket from 'ws';
+import { eventually } from '../../../tests/src/cluster.mjs';
+
+export * from '../../../tests/src/cluster.mjs';
+
+/** A size or duration: the first for every run, the second for `scripts/web.sh --full`. */
+export const size = (short, full) => (process.env.FULL ? full : short);
+
+export const range = (count) => Array.from({ length: count }, (_, index) => index);
+
+export const urlsOf = (cluster) => [1, 2, 3].map((node) => cluster.gateway(node));
+
+export const run = promisify(execFile);
+
+/** A function that draws a whole number below its argument, the same ones for the same seed. */
+export function seeded(seed) {
+  let state = Math.imul(seed + 1, 0x9e3779b1);
+  return (bound) => {
+    state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
+    return Math.floor((state / 2 ** 32) * bound);
+  };
+}
+
+export const clientId = (number, lifeMs = 3_600_000) =>
+  `${Date.now() + lifeMs}-${number.toString(16).padStart(16, '0')}`;
+
+/** Runs redis-cli on a node, and returns the lines that it prints. */
+export async function redisCli(cluster, node, ...words) {
+  const { stdout } = await run('redis-cli', ['-e', '-p', `${cluster.base - 1 + node}`, ...words]);
+  return stdout.split('\n').filter(Boolean);
+}
+
+/** Waits until all three nodes serve. */
+export async function whole(cluster) {
+  for (const node of [1, 2, 3]) await eventually(() => cluster.ask('GET any', { node }));
+}
+
+/** Kills the master of a cluster that restarts its nodes, and returns its id. */
+export async function killMaster(cluster) {
+  await whole(cluster);
+  const [master] = await cluster.roles();
+  cluster.signal(master, 'SIGKILL');
+  return master;
+}
+
+/** Passes connections on to a gateway, until it is cut. */
+export class Relay {
+  isCut = false;
+  /** While it is set, responses are dropped and their connection is ended. */
+  losesResponses = false;
+  #sockets = new Set();
+
+  static async start(gateway) {
+    const relay = new Relay();
+    relay.server = createServer({ noDelay: true }, (near) => relay.#join(near, new URL(gateway)));
+    await once(relay.server.listen(0, '127.0.0.1').unref(), 'listening');
+    relay.url = `http://127.0.0.1:${relay.server.address().port}`;
+    return relay;
+  }
+
+  cut() {
+    this.isCut = true;
+    this.#sockets.forEach((socket) => socket.destroy());
+  }
+
+  #join(near, { hostname, port }) {
+    if (this.isCut) return near.destroy();
+    const far = connect({ host: hostname, port, noDelay: true });
+    near.pipe(far);
+    far.on('data', (bytes) => (this.losesResponses ? far.destroy() : near.write(bytes)));
+    for (const socket of [near, far]) {
+      this.#sockets.add(socket.unref().on('error', () => {}));
+      socket.on('close', () => [this.#sockets.delete(socket), near.end(), far.destroy()]);
+    }
+  }
+}
+
+/** A WebSocket that keeps what it gets. `login` is `user:password`. */
+export async function openSocket(gateway, path, { login, ...options } = {}) {
+  const socket = new WebSocket(gateway.replace('http', 'ws') + path, { auth: login, ...options });
+  const got = [];
+  socket.on('message', (data, isBinary) => got.push(isBinary ? data : JSON.parse(data)));
+  const closed = once(socket, 'close').then(([code, reason]) => `${code} ${reason}`, String);
+  await once(socket, 'open');
+  socket.on('error', () => {});
+  const isRaw = (it) => typeof it === 'string' || it instanceof Uint8Array;
+  return {
+    got,
+    closed,
+    raw: socket,
+    send: (message) => socket.send(isRaw(message) ? message : JSON.stringify(message)),
+    close: () => socket.terminate(),
+    /** Removes and returns the first message that fits: a `kind` or `type`, or a function. */
+    async next(fits) {
+      const test = typeof fits === 'string' ? (it) => (it.kind ?? it.type) === fits : fits;
+      while (!got.some(test)) {
+        const end = await Promise.race([once(socket, 'message').then(() => {}), closed]);
+        if (end && !got.some(test)) throw new Error(`${end} after ${JSON.stringify(got)}`);
+      }
+      return got.splice(got.findIndex(test), 1)[0];
+    },
+  };
+}

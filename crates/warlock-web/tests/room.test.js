@@ -1,0 +1,127 @@
+// The queue example on several machines: the checks Z1 to Z6 of docs/internals/local-apps.md.
+// The times that they name are measured by bench.js.
+
+import assert from 'node:assert/strict';
+import { describe, after, before, test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { visit } from './browser.js';
+import { eventually, size } from './harness.js';
+import { Room } from './room.js';
+
+const QUEUE = fileURLToPath(new URL('../examples/queue/dist', import.meta.url));
+
+let room, servers, browser, pages, names;
+
+async function furnish(serverCount, pageCount) {
+  [room, names] = [new Room(), []];
+  servers = await room.serve(QUEUE, serverCount);
+  browser = await room.device();
+  pages = [];
+  while (pages.length < pageCount) await newPage();
+}
+
+async function newPage(device = browser) {
+  pages.push(await visit(device, 'http://queue.local'));
+  await pages.at(-1).getByText('Connected').waitFor();
+  return pages.at(-1);
+}
+
+/** Submits the form of a page, whether or not the page is connected. */
+async function enqueue(page) {
+  const name = `person ${names.length}`;
+  names.push(name);
+  await page.getByLabel('Your name').fill(name);
+  await page.keyboard.press('Enter');
+}
+
+const allShowEachOnce = () =>
+  eventually(async () => {
+    for (const page of pages) {
+      assert.deepEqual(
+        (await page.locator('#waiting bdi').allTextContents()).sort(),
+        names.toSorted(),
+      );
+      assert.deepEqual(page.faults, []);
+    }
+  });
+
+/** Some calls are on their way when the machines die, and the others come right after. */
+async function enqueueThroughCrashOf(...victims) {
+  const calls = pages.map(enqueue);
+  await Promise.race(calls);
+  victims.forEach((victim) => victim.crash());
+  await Promise.all(calls);
+  await allShowEachOnce();
+}
+
+describe('three machines', () => {
+  before(() => furnish(3, 0));
+  after(() => room.close());
+
+  test('Z1: a browser on another machine opens queue.local', async () => {
+    assert.match(servers[0].output, /^queue is served at http:\/\/queue.local$/m);
+    assert.equal(await (await newPage()).title(), 'Office hours');
+    const status = (url) => browser.machine.run('curl', '-so/dev/null', '-w%{http_code}', url);
+    assert.equal(await status('http://queue.local/ui/'), '404');
+    assert.match(await status(`http://${servers[0].address}/v1/keys`), /^40[13]$/);
+  });
+
+  test('discovery alone admits no machine', async () => {
+    const other = await room.machine();
+    const namesake = other.start(process.env.WARLOCKD, 'app', QUEUE);
+    await eventually(() => assert.equal(namesake.exitCode, 1));
+    assert.match(namesake.output, /serves queue.local already/);
+  });
+
+  test('Z2: eight clients are served after a crash, and every entry is there once', async () => {
+    while (pages.length < 8) await newPage();
+    await enqueueThroughCrashOf(servers[0]);
+  });
+
+  test('Z3: a new device opens the name after the crash, and so does a reloaded page', async () => {
+    await enqueue(await newPage(await room.device()));
+    await allShowEachOnce();
+    // The browser keeps the dead address for a minute.
+    if (size(false, true)) await eventually(() => pages[0].reload({ timeout: 5000 }), 120_000);
+    await allShowEachOnce();
+  });
+
+  test('Z4: the first machine returns, and becomes master again', async () => {
+    await servers[0].serve();
+    await eventually(async () => assert.ok(await servers[0].isMaster()));
+    await enqueue(await newPage());
+    await allShowEachOnce();
+  });
+});
+
+describe('five machines', () => {
+  before(() => furnish(5, size(3, 8)));
+  after(() => room.close());
+
+  test('Z5: the master and its successor die together', async () => {
+    await enqueueThroughCrashOf(servers[0], servers[1]);
+    await Promise.all([servers[0].serve(), servers[1].serve()]);
+  });
+
+  test('Z6: the machines stop one after the other, and the last one accepts calls', async () => {
+    for (const server of servers.slice(0, 4)) {
+      assert.equal(await server.stop(), 0);
+      assert.match(server.output, /This machine has left/);
+    }
+    await pages[0].getByRole('button', { name: 'Leave' }).click();
+    names.shift();
+    await allShowEachOnce();
+  });
+
+  test('a machine that has left joins again with the same command, and has all data', async () => {
+    await servers[0].serve();
+    assert.equal(await servers[4].stop(), 0);
+    await enqueue(pages[0]);
+    await allShowEachOnce();
+    assert.equal(await servers[0].stop(), 0);
+    assert.match(servers[0].output, /This was the last machine/);
+    await servers[0].serve();
+    await enqueue(await newPage(await room.device()));
+    await allShowEachOnce();
+  });
+});
