@@ -5,19 +5,35 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const finish = () => {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', finish);
+      undo();
       resolve();
     };
     const timer = setTimeout(finish, signal?.aborted ? 0 : ms);
-    signal?.addEventListener('abort', finish);
+    const undo = onAbort(signal?.aborted ? [] : [signal], finish);
   });
 }
+
+/** Each signal gets one listener, because Node warns of more than ten. */
+const waitingFor = new WeakMap<AbortSignal, Set<() => void>>();
 
 /** Calls `abort` when one of the signals aborts. Returns a function that undoes this. */
 export function onAbort(signals: (AbortSignal | undefined)[], abort: () => void): () => void {
   if (signals.some((signal) => signal?.aborted)) abort();
-  for (const signal of signals) signal?.addEventListener('abort', abort);
-  return () => signals.forEach((signal) => signal?.removeEventListener('abort', abort));
+  for (const signal of signals) {
+    if (!signal) continue;
+    const all = waitingFor.get(signal) ?? new Set();
+    if (!waitingFor.has(signal)) signal.addEventListener('abort', () => all.forEach((it) => it()));
+    waitingFor.set(signal, all.add(abort));
+  }
+  return () => signals.forEach((signal) => signal && waitingFor.get(signal)?.delete(abort));
+}
+
+/** Refuses options that would be ignored, such as those of another client. */
+export function checkOptions(call: string, options: unknown, names: string): void {
+  const isKnown = (name: string) => names.split(' ').includes(name);
+  if (!isRecord(options) || !Object.keys(options).every(isKnown)) {
+    throw new TypeError(`the options of ${call} are an object with: ${names.replace(/ /g, ', ')}`);
+  }
 }
 
 /** 16 random hexadecimal digits. Unlike `randomUUID`, this works on a page without TLS. */
@@ -31,6 +47,12 @@ export function hex(bytes: Uint8Array): string {
 
 export function utf8(text: string): Uint8Array<ArrayBuffer> {
   return new TextEncoder().encode(text);
+}
+
+export function concat(parts: Uint8Array[]): Uint8Array<ArrayBuffer> {
+  const whole = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));
+  parts.reduce((start, part) => (whole.set(part, start), start + part.length), 0);
+  return whole;
 }
 
 /** Whether the gateway can take `text` as a name of at most `bytesMax` bytes. */

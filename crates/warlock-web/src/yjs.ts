@@ -3,7 +3,7 @@
 import { WarlockError } from './client/error.js';
 import { webSocketClass } from './client/socket.js';
 import type { Warlock } from './client/warlock.js';
-import { onAbort } from './util.js';
+import { isText, onAbort } from './util.js';
 
 /** The type of message with which the gateway says that earlier updates are stored. */
 const SAVED = 102;
@@ -15,7 +15,7 @@ export interface Provider {
   readonly synced: boolean;
   ws: { send(data: Uint8Array<ArrayBuffer>): void } | null;
   messageHandlers: unknown[];
-  on(name: 'sync' | 'connection-close', listener: () => void): unknown;
+  on(name: 'sync' | 'connection-close', listener: (event: unknown) => void): unknown;
   destroy(): void;
 }
 
@@ -37,11 +37,16 @@ export async function openDocument<Doc, P extends Provider>(
   name: string,
   doc: Doc,
 ): Promise<P> {
+  // A URL cannot have these as a part of its path.
+  if (!isText(name, 1024) || ['', '.', '..'].includes(name)) {
+    throw new RangeError('the name of a document is a string of 1 to 1024 bytes, not . or ..');
+  }
   const { nodes, protocols, closing } = warlock.http;
   let node = nodes.first;
   const url = () => `${node.replace('http', 'ws')}/v1/yjs`;
   const options = { protocols, WebSocketPolyfill: await webSocketClass() };
   const provider = new Class(url(), encodeURIComponent(name), doc, options);
+  listen(provider);
   provider.on('connection-close', () => {
     if (provider.shouldConnect) nodes.demote(node);
     node = nodes.first;
@@ -65,11 +70,15 @@ export function saved(provider: Provider): Promise<void> {
       else reject(new WarlockError('not-saved', refusal));
     });
     if (provider.synced) ask(provider, number);
-    else if (!provider.shouldConnect) requests.get(number)?.(DISCONNECTED);
+    else if (!provider.shouldConnect) requests.get(number)?.(reasonOf(provider));
   });
 }
 
-const DISCONNECTED = 'the provider was disconnected, or the gateway has refused it';
+const reasons = new WeakMap<Provider, string | undefined>();
+
+function reasonOf(provider: Provider): string {
+  return reasons.get(provider) || 'the provider was disconnected';
+}
 
 function listen(provider: Provider): Requests {
   const requests: Requests = new Map();
@@ -83,9 +92,12 @@ function listen(provider: Provider): Requests {
     if (provider.synced) requests.forEach((_, number) => ask(provider, number));
   });
   // The provider decides only after this event whether it connects again.
-  provider.on('connection-close', () =>
-    queueMicrotask(() => provider.shouldConnect || requests.forEach((it) => it(DISCONNECTED))),
-  );
+  provider.on('connection-close', (event) => {
+    reasons.set(provider, (event as CloseEvent | null)?.reason);
+    queueMicrotask(
+      () => provider.shouldConnect || requests.forEach((it) => it(reasonOf(provider))),
+    );
+  });
   return requests;
 }
 

@@ -61,7 +61,7 @@ impl Generator {
     /// Changes a counter, a small and a large shared set, and removes an add that is yet to come.
     pub(super) fn write_objects(&mut self) {
         self.node.select(SAMPLE_DB);
-        let date = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+        let date = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let [own, other] = [1, 2].map(|it| format!("{}-{it:016x}", date + DAY_MS as u128));
         self.run(&format!("SHARED.APPLY shared:counter {own} 1 INCRBY 5 INCRBY -2"));
         self.run(&format!("SHARED.APPLY shared:small {own} 1 ADD a - REMOVE b {other}:3"));

@@ -82,7 +82,7 @@ async fn remove(name: &str, client: &Client, output: &Output) -> Result<(), Fail
     let apps = App::list(client).await?;
     let Some(app) = apps.iter().find(|app| app.name().eq_ignore_ascii_case(name)) else {
         let message = format!("there is no app {name:?}: see `warlock-admin app list`");
-        return Err(Failure::new(ErrorCode::NoChange, message));
+        return Err(Failure::new(ErrorCode::InvalidUsage, message));
     };
     app.remove(client).await?;
     let text = format!("{} is removed. Its keys {}* stay.\n", app.name(), app.prefix());

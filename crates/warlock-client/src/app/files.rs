@@ -56,7 +56,8 @@ impl AppFiles {
         self.bytes
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&String, &Vec<u8>)> {
+    /// The paths in sorted order, each with its content.
+    pub fn iter(&self) -> impl Iterator<Item = (&String, &Vec<u8>)> {
         self.contents.iter()
     }
 

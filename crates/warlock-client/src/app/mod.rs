@@ -123,6 +123,15 @@ impl App {
         Ok(client.call(&rules).await.map(drop)?)
     }
 
+    /// Whether the cluster has its user and its files.
+    ///
+    /// # Errors
+    /// A command has failed.
+    pub async fn is_deployed(&self, client: &Client) -> Result<bool, Error> {
+        let has_user = Self::list(client).await?.iter().any(|app| app.name == self.name);
+        Ok(has_user && client.query(&Command::new("EXISTS").arg(self.files_key())).await?)
+    }
+
     /// Removes the user and the files. The keys that the pages have written stay.
     ///
     /// # Errors

@@ -119,7 +119,9 @@ impl Tokens {
         let Some(open) = self.find(hash, directory).filter(is_open).cloned() else { return Ok(()) };
         if open.uses_left > 1 {
             self.make_room(date_us)?;
-            self.tokens.push(Token { uses_left: open.uses_left - 1, ..open.clone() });
+            let mut rest = open.clone();
+            rest.uses_left -= 1;
+            self.tokens.push(rest);
         }
         let claimed = self.tokens.iter_mut().find(|it| **it == open).expect("it is not over");
         (claimed.directory, claimed.uses_left) = (Some(directory), 0);

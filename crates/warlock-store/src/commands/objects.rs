@@ -165,6 +165,7 @@ fn reply_position(position: Position, reply: &mut ReplyWriter<'_>) {
 }
 
 fn hello(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let date_us = step.scope.decided_clock().ok_or(CommandError::Undecided)?.date_us();
     let (access, user) = step.scope.asker();
     let account = access.users.acting(user).map_err(|_| "NOAUTH Authentication required.")?;
     // The seed is the one secret of the state. The passwords end the access of a former holder.
@@ -173,7 +174,7 @@ fn hello(step: &mut Step<'_, '_, '_>) -> Outcome {
     account.hashes().for_each(|hash| secret.update(hash));
     let is_public = user == User::ANONYMOUS || account.has_no_password();
     step.reply.map(3);
-    reply_entry_number("date", step.scope.moment.now.date_us() / MICROSECONDS, step.reply);
+    reply_entry_number("date", date_us / MICROSECONDS, step.reply);
     step.reply.bulk(b"user");
     step.reply.bulk(account.name().as_bytes());
     step.reply.bulk(b"key");

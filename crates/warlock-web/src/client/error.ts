@@ -26,7 +26,8 @@ export class WarlockError extends Error {
   }
 
   static of({ code, detail, status = 0 }: Problem, outcome?: Outcome): WarlockError {
-    return new WarlockError(code, detail, outcome, status);
+    const advice = detail.replace('send this command by itself', 'send this one with read()');
+    return new WarlockError(code, advice, outcome, status);
   }
 
   /** Whether another node would refuse the call too. */

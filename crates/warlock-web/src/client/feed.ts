@@ -97,7 +97,7 @@ export class Feed implements AsyncIterable<Change> {
   #connect(timeoutMs: number): Promise<Connection> {
     const query = new URLSearchParams();
     if (this.#position !== undefined) query.set('after', this.#position);
-    if (this.options.events) query.set('events', this.options.events.join(','));
+    if (this.options.events) query.set('events', String(this.options.events));
     const path = `/v1/feeds/${encodeURIComponent(this.name)}?${query}`;
     let isWon = false;
     const attempt = async (url: string, over: AbortSignal) => {

@@ -3,7 +3,7 @@
 import { isRecord, onAbort } from '../util.js';
 import { WarlockError, type Problem } from './error.js';
 import type { Nodes } from './nodes.js';
-import { parse, toBase64 } from './words.js';
+import { parse, toBase64, urlSafe } from './words.js';
 
 /** How long one node may take to answer, before the size of the request is counted. */
 const ATTEMPT_MS = 15_000;
@@ -61,7 +61,6 @@ export class Http {
 
   /** The subprotocols that log a WebSocket in. */
   get protocols(): string[] {
-    const urlSafe = (it: string) => it.replace(/\+/g, '-').replace(/\//g, '_').replace(/=/g, '');
     const login = this.#authorization?.map(urlSafe).join('.');
     return login === undefined ? [] : ['warlock', `warlock.${login}`];
   }

@@ -1,13 +1,17 @@
 /** Native locks. Each has a session of its own, so it is kept for as long as this program runs. */
 
-import { onAbort, randomId } from '../util.js';
-import { WarlockError } from './error.js';
+import { onAbort, pause, randomId } from '../util.js';
+import { WarlockError, type Problem } from './error.js';
 import type { Http } from './http.js';
 import { checkTime, Session } from './session.js';
-import type { Reply, Word } from './words.js';
+import { encode, type Reply, type Word } from './words.js';
 
 /** The longest wait of one request. The gateway takes no more. */
 const WAIT_MAX_MS = 86_400_000;
+
+/** The pauses of a page between two looks at its place in a queue. */
+const POLL_MIN_MS = 10;
+const POLL_MAX_MS = 250;
 
 export interface LockOptions {
   /** Milliseconds to wait in the queue, after which the call fails with `lock-held`. */
@@ -45,7 +49,10 @@ export class Lock {
     const session = await Session.open(http, { ttl, name: 'warlock-web' });
     const body = { session: session.id, owner: `web-${randomId()}`, shared, permits };
     try {
-      const token = await request(http, { path, body }, deadline, [signal, session.signal]);
+      const signals = [signal, session.signal];
+      const token = await (typeof location === 'undefined' || wait === 0
+        ? request(http, { path, body }, deadline, signals)
+        : poll(http, name, body, deadline, signals));
       // Somebody may have forced it.
       const check = { method: 'GET', path: `${path}?token=${token}`, signal: session.signal };
       session.check = async () => void (await http.send({ ...check, timeoutMs: Infinity }));
@@ -71,7 +78,20 @@ export class Lock {
 
   /** Executes a command only if this grant still holds the lock. Fails with `FENCED` otherwise. */
   guard(...words: Word[]): Promise<Reply> {
-    return this.execute('LOCK.GUARD', this.name, this.token, ...words);
+    return this.execute('LOCK.GUARD', this.name, this.token, ...words).catch((error: unknown) => {
+      const isFenced = error instanceof WarlockError && error.code === 'FENCED';
+      if (isFenced) this.release().catch(() => undefined);
+      throw error;
+    });
+  }
+
+  /** @internal Asks the cluster, because an operator may have forced the lock. */
+  async verify(): Promise<boolean> {
+    const isKnown = await this.session.check?.().then(
+      () => true,
+      () => false,
+    );
+    return isKnown === true && this.isHeld;
   }
 
   release(): Promise<void> {
@@ -100,9 +120,50 @@ async function request(
     } catch (error) {
       const code = error instanceof WarlockError ? error.code : undefined;
       const hasMoved = code === 'aborted' && !signals.some((signal) => signal?.aborted);
-      if (!hasMoved && !(code === 'lock-held' && Date.now() < deadline - 1000)) throw error;
+      // An earlier request that arrives late takes the place of this one.
+      const goesOn = code === 'UNBLOCKED' || (code === 'lock-held' && Date.now() < deadline - 1000);
+      if (!hasMoved && !goesOn) throw error;
     } finally {
       undo.forEach((it) => it());
     }
+  }
+}
+
+/**
+ * The same for a page, which keeps a place in the queue and asks again. A browser opens only six
+ * connections to a gateway, so requests that wait would starve the holder of the lock.
+ */
+async function poll(
+  http: Http,
+  name: string,
+  claim: { session: number; owner: string; shared?: boolean; permits?: number },
+  deadline: number,
+  signals: (AbortSignal | undefined)[],
+): Promise<number> {
+  const words: Word[] = ['LOCK.ACQUIRE', name, claim.owner, 'SESSION', claim.session, 'QUEUE', 0];
+  if (claim.shared) words.push('SHARED');
+  if (claim.permits !== undefined) words.push('PERMITS', claim.permits);
+  const ending = new AbortController();
+  const undo = onAbort(signals, () => ending.abort());
+  try {
+    const { signal } = ending;
+    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(1.5 * pauseMs, POLL_MAX_MS)) {
+      const timeoutMs = Math.max(deadline - Date.now(), 0) + http.timeoutMs;
+      const request = {
+        method: 'POST',
+        path: '/v1/command',
+        body: encode(words),
+        timeoutMs,
+        signal,
+      };
+      const { result, error } = await http.send(request);
+      if (typeof result === 'number') return result;
+      if (error) throw WarlockError.of(error as Problem);
+      if (Date.now() >= deadline)
+        throw new WarlockError('lock-held', `${name} is held`, 'not-executed', 409);
+      await pause(Math.min(pauseMs, deadline - Date.now()), signal);
+    }
+  } finally {
+    undo();
   }
 }

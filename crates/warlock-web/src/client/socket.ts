@@ -95,11 +95,12 @@ export class Socket<Incoming> {
         );
         const fail = () => {
           clearTimeout(timer);
+          keep();
           discard(socket);
           reject(new WarlockError('unreachable', `cannot open a WebSocket to ${url}`));
         };
         const timer = setTimeout(fail, CONNECT_MAX_MS);
-        const keep = onAbort([over], fail);
+        const keep = onAbort(over.aborted ? [] : [over], fail);
         socket.onerror = socket.onclose = fail;
         socket.onopen = () => {
           if (this.#current) return fail();

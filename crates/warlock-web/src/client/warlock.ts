@@ -1,7 +1,7 @@
 /** The client. */
 
 import { Objects, type ObjectsOptions } from '../objects/objects.js';
-import { pause, utf8 } from '../util.js';
+import { checkOptions, pause, utf8 } from '../util.js';
 import { WarlockError, type Problem } from './error.js';
 import { Feed, type FeedOptions } from './feed.js';
 import { Http, type Login } from './http.js';
@@ -74,6 +74,8 @@ export class Warlock {
 
   /** @internal */
   static async connect(urls: string | readonly string[] | undefined, options: Options) {
+    const ofObjects = 'group iceServers storage period';
+    checkOptions('connect', options, `user password token timeout hedge discover ${ofObjects}`);
     const { timeout = 10_000, hedge = 1000, discover = urls === undefined } = options;
     if (timeout !== Infinity) checkTime('timeout', timeout, 1);
     checkTime('hedge', hedge, 1);
@@ -107,11 +109,18 @@ export class Warlock {
 
   /** Returns whether the key was written, which only a condition prevents. */
   async set(key: string, value: Word, options: SetOptions = {}): Promise<boolean> {
+    checkOptions('set', options, 'ttl session ifAbsent ifEquals');
+    if (options.ttl !== undefined && !(Number.isSafeInteger(options.ttl) && options.ttl > 0)) {
+      throw new RangeError('ttl is a whole number of milliseconds');
+    } else if (options.session && (options.ttl ?? !(options.session instanceof Session))) {
+      throw new TypeError('session takes the result of session(), and excludes ttl');
+    }
     const words = ['SET', key, value];
     if (options.ttl !== undefined) words.push('PX', options.ttl);
     if (options.session) words.push('SESSION', options.session.id);
     if (options.ifAbsent) words.push('NX');
-    if (options.ifEquals !== undefined) words.push('IFEQ', options.ifEquals);
+    // An undefined value is refused, rather than taken for no condition.
+    if ('ifEquals' in options) words.push('IFEQ', options.ifEquals!);
     return (await this.command(...words)) !== null;
   }
 
@@ -142,6 +151,9 @@ export class Warlock {
 
   /** Executes commands as one step, exactly once. It throws if one fails, but the others run. */
   async transaction(commands: Word[][]): Promise<Reply[]> {
+    if (!Array.isArray(commands) || !commands.every(Array.isArray)) {
+      throw new TypeError("transaction() takes a list of commands, such as [['INCR', 'a']]");
+    }
     return decode((await this.once.send(commands.map(encode)))['results']) as Reply[];
   }
 
@@ -154,6 +166,7 @@ export class Warlock {
   }
 
   async session(options: SessionOptions = {}): Promise<Session> {
+    checkOptions('session', options, 'ttl name');
     const session = await Session.open(this.http, options);
     this.#keep({ signal: session.signal, close: () => session.close() });
     return session;
@@ -161,6 +174,7 @@ export class Warlock {
 
   /** Waits for a lock, without a limit unless the options have one. */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
+    checkOptions('lock', options, 'wait ttl shared permits signal');
     const lock = await Lock.acquire(this.http, (...words) => this.command(...words), name, options);
     this.#keep({ signal: lock.signal, close: () => lock.release() });
     return lock;
@@ -168,10 +182,11 @@ export class Warlock {
 
   /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
   async withLock<T>(name: string, work: (lock: Lock) => Promise<T> | T, options?: LockOptions) {
+    if (typeof work !== 'function') throw new TypeError('call withLock(name, function, options)');
     const lock = await this.lock(name, options);
     try {
       const result = await work(lock);
-      if (!lock.isHeld) throw new WarlockError('lost', `the lock ${name} was lost`, 'executed');
+      if (!(await lock.verify())) throw new WarlockError('lost', `${name} was lost`, 'executed');
       return result;
     } finally {
       // If this fails, the lock expires.
@@ -180,7 +195,8 @@ export class Warlock {
   }
 
   /** Follows a feed that `FEED.CREATE` has made. */
-  follow(feed: string, options: FeedOptions = {}): Promise<Feed> {
+  async follow(feed: string, options: FeedOptions = {}): Promise<Feed> {
+    checkOptions('follow', options, 'after events signal');
     return Feed.open(this.http, feed, options);
   }
 

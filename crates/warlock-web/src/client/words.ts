@@ -65,6 +65,11 @@ export function toBase64(data: Uint8Array | string): string {
   return btoa(binary);
 }
 
-export function fromBase64(text: string): Uint8Array {
+export function fromBase64(text: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+}
+
+/** Turns base64 into the form for URLs and subprotocols. */
+export function urlSafe(text: string): string {
+  return text.replace(/\+/g, '-').replace(/\//g, '_').replace(/=/g, '');
 }

@@ -1,17 +1,17 @@
-/** A WebRTC data channel to one other tab, for text messages of any length. */
+/** A WebRTC data channel to one other tab, for messages of any length. */
 
-import { Deferred } from '../util.js';
+import { concat, Deferred } from '../util.js';
 
-/** Characters of one part of a message. Every browser takes 64 KiB. */
-const PART_LENGTH = 16_000;
+/** Bytes of one part of a message. Every browser takes 64 KiB. */
+const PART_LENGTH = 60_000;
 
-/** The first character of a part. */
-const [MORE, LAST] = ['+', '.'];
+/** The first byte of a part. */
+const [MORE, LAST] = [0, 1];
 
 /** Bytes that are handed to the browser at a time. */
 const BUFFERED_MAX = 1024 * 1024;
 
-/** Characters that may wait for a slow peer. */
+/** Bytes that may wait for a slow peer. */
 const QUEUED_MAX = 64 * 1024 * 1024;
 
 /** How long two tabs may take to connect. */
@@ -27,20 +27,20 @@ export interface LinkEvents {
   signal(signal: Signal): void;
   opened(): void;
   /** A message that makes this throw closes the link. */
-  received(text: string): void;
+  received(message: Uint8Array<ArrayBuffer>): void;
   closed(): void;
 }
 
 export class Link {
-  /** Characters of a message from the peer. */
+  /** Bytes of a message from the peer. */
   lengthMax = 1024 * 1024;
   readonly #connection: RTCPeerConnection;
   readonly #channel: RTCDataChannel;
   readonly #described = new Deferred<void>();
   readonly #timer = setTimeout(() => this.close(), OPENING_MS);
-  readonly #queue: string[] = [];
+  readonly #queue: Uint8Array<ArrayBuffer>[] = [];
   #queued = 0;
-  #incoming = '';
+  #incoming = { parts: [] as Uint8Array[], length: 0 };
   #isClosed = false;
 
   constructor(
@@ -54,6 +54,7 @@ export class Link {
       candidate && events.signal({ candidate: candidate.toJSON() });
     connection.onconnectionstatechange = () =>
       connection.connectionState === 'failed' && this.close();
+    channel.binaryType = 'arraybuffer';
     channel.bufferedAmountLowThreshold = BUFFERED_MAX / 2;
     channel.onbufferedamountlow = () => this.#flush();
     channel.onclose = () => this.close();
@@ -94,14 +95,13 @@ export class Link {
     }
   }
 
-  send(text: string): void {
-    for (let start = 0, end = 0; end < text.length; start = end) {
-      // A part must not end within a surrogate pair.
-      end =
-        start + PART_LENGTH + ((text.codePointAt(start + PART_LENGTH - 1) ?? 0) > 0xffff ? 1 : 0);
-      this.#queue.push((end < text.length ? MORE : LAST) + text.slice(start, end));
+  send(message: Uint8Array): void {
+    for (let start = 0; start < message.length; start += PART_LENGTH) {
+      const end = start + PART_LENGTH;
+      const head = Uint8Array.of(end < message.length ? MORE : LAST);
+      this.#queue.push(concat([head, message.subarray(start, end)]));
     }
-    this.#queued += text.length;
+    this.#queued += message.length;
     if (this.#queued > QUEUED_MAX) this.close();
     this.#flush();
   }
@@ -131,16 +131,17 @@ export class Link {
     });
   }
 
-  #take(part: unknown): void {
-    if (typeof part !== 'string' || ![MORE, LAST].includes(part.charAt(0))) {
-      throw new Error('a part of a message is malformed');
-    }
-    this.#incoming += part.slice(1);
-    if (this.#incoming.length > this.lengthMax) throw new Error('a message is too long');
-    if (part.startsWith(MORE)) return;
-    const text = this.#incoming;
-    this.#incoming = '';
-    this.events.received(text);
+  #take(data: unknown): void {
+    const part = new Uint8Array(data instanceof ArrayBuffer ? data : new ArrayBuffer(0));
+    if (part.length < 2 || part[0]! > LAST) throw new Error('a part of a message is malformed');
+    const { parts, length } = this.#incoming;
+    parts.push(part.subarray(1));
+    if (length + part.length - 1 > this.lengthMax) throw new Error('a message is too long');
+    const isLast = part[0] === LAST;
+    this.#incoming = isLast
+      ? { parts: [], length: 0 }
+      : { parts, length: length + part.length - 1 };
+    if (isLast) this.events.received(concat(parts));
   }
 
   #guarded(work: () => void): void {

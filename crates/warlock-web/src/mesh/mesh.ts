@@ -89,7 +89,7 @@ export class Mesh {
     const link: Link = new Link(this.configuration, isOffering, {
       signal: (signal) => this.#publish({ from: this.id, to: id, link: name, ...signal }),
       opened,
-      received: (text) => opened().received(text),
+      received: (message) => opened().received(message),
       closed: () => {
         handler?.closed();
         if (this.#links.get(id)?.link !== link) return;

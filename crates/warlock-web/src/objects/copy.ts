@@ -70,6 +70,9 @@ export class Copy {
     if (this.source.take(update)) [this.#isStale, this.#ticks] = [true, 0];
     // Without any state, the next visit could not open the object offline.
     if (isFirst) this.save();
+    const { refusal, pending } = this.shared;
+    // These would be executed whenever the cause is gone, long after the page has heard of it.
+    if (refusal?.isPermanent) [...pending.last.keys()].forEach((it) => this.drop(it, refusal));
     if (update.kind !== 'synced' || this.source.isWaiting) return;
     // The store is as new as it gets, so the operations that these wait for will never come.
     const orphans = this.shared.pending.held.filter((entry) => this.#stored.has(entry.client));

@@ -8,6 +8,8 @@ import type { Shared, Unconfirmed } from './shared.js';
 /** @internal What a handle has of the connection. */
 export interface Hold {
   shared: Shared;
+  /** The error if the key holds the other type of object. */
+  mismatch(): WarlockError | undefined;
   isSynced(): boolean;
   isClosed(): boolean;
   release(): void;
@@ -25,7 +27,7 @@ abstract class Handle {
 
   /** Whether changes of the store reach this tab now, directly or through another tab. */
   get isOnline(): boolean {
-    return this.hold.isSynced();
+    return this.hold.isSynced() && !this.error;
   }
 
   /** The number of this tab's changes that are not saved yet. */
@@ -35,7 +37,7 @@ abstract class Handle {
 
   /** Why the object is not online though the cluster answers, such as a missing permission. */
   get error(): WarlockError | undefined {
-    return this.hold.shared.refusal;
+    return this.hold.shared.refusal ?? this.hold.mismatch();
   }
 
   /**
@@ -43,6 +45,7 @@ abstract class Handle {
    * changed. Returns a function that removes it.
    */
   onChange(listener: (object: this) => void): () => void {
+    if (typeof listener !== 'function') throw new TypeError('a listener must be a function');
     this.hold.shared.announce();
     return this.#listen(this.hold.shared.changes.add(() => listener(this)));
   }
@@ -71,6 +74,7 @@ abstract class Handle {
 
   protected make(op: Operation): void {
     if (!this.#listeners || this.hold.isClosed()) throw closedError();
+    if (this.error?.isPermanent) throw this.error;
     this.hold.shared.make(op);
   }
 

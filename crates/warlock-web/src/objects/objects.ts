@@ -84,18 +84,21 @@ export class Objects {
       copy.handles -= 1;
       this.#review();
     };
+    const mismatch = () => {
+      const { size, counter } = copy.shared.view;
+      if (type === 'set' ? counter === null : size === 0) return undefined;
+      return new WarlockError('WRONGTYPE', `${name} is no ${type}`, 'not-executed', 409);
+    };
     try {
       await this.#firstState(copy);
-      const { size, counter } = copy.shared.view;
-      if (type === 'set' ? counter !== null : size > 0) {
-        throw new WarlockError('WRONGTYPE', `${name} is no ${type}`, 'not-executed', 409);
-      }
+      const error = mismatch();
+      if (error) throw error;
     } catch (error) {
       release();
       throw error;
     }
     const isSynced = () => copy.source.isSynced && !signal.aborted;
-    return { shared: copy.shared, isSynced, isClosed: () => signal.aborted, release };
+    return { shared: copy.shared, mismatch, isSynced, isClosed: () => signal.aborted, release };
   }
 
   async #firstState({ name, shared, source, loaded }: Copy): Promise<void> {
@@ -179,9 +182,10 @@ export class Objects {
     if (store.isOnline && group !== undefined && typeof RTCPeerConnection !== 'undefined') {
       this.#mesh ??= new Mesh(this.http, group, { iceServers }, (id, link) => {
         const peer = new Peer(id, link, store.welcome!, this.#peerEvents);
+        const received = (bytes: Uint8Array) => peer.receive(new TextDecoder().decode(bytes));
         this.#peers.add(peer);
         this.#review();
-        return { received: (text) => peer.receive(text), closed: () => this.#lose(peer) };
+        return { received, closed: () => this.#lose(peer) };
       });
     }
     this.#review();

@@ -16,7 +16,7 @@ import type { Downstream, Upstream } from './source.js';
 const MISSED_UNFIT = 3;
 const MISSED_MAX = 20;
 
-/** Characters of a message from a trusted tab, which may be the state of a large set. */
+/** Bytes of a message from a trusted tab, which may be the state of a large set. */
 const TRUSTED_LENGTH_MAX = 64 * 1024 * 1024;
 
 /** What a tab tells the others of itself. */
@@ -172,7 +172,7 @@ export class Peer implements Upstream, Downstream {
   }
 
   #send(message: Message): void {
-    if (this.#proofs) this.link.send(JSON.stringify(message));
+    if (this.#proofs) this.link.send(utf8(JSON.stringify(message)));
     else this.#early[1].push(message);
   }
 }

@@ -100,7 +100,6 @@ export class Source {
     for (const follower of [...waiting, ...this.#followers]) follower.update(refused);
     this.#followers.clear();
     [this.isSynced, this.shared.refusal] = [false, WarlockError.of(refused)];
-    if (this.shared.refusal.isPermanent) this.shared.interrupt(this.shared.refusal);
     this.shared.announce();
   }
 }

@@ -51,6 +51,8 @@ struct Memory {
     invitation: Option<(String, SystemTime)>,
     /// The peer addresses of the others when this machine left.
     others: Vec<String>,
+    /// The digest of the files that this machine has last deployed.
+    deployed: String,
 }
 
 impl Machine {
@@ -97,6 +99,15 @@ impl Machine {
         self.save()
     }
 
+    pub(super) fn note_deployed(&mut self, digest: String) -> io::Result<()> {
+        self.memory.deployed = digest;
+        self.save()
+    }
+
+    pub(super) fn has_deployed(&self, digest: &str) -> bool {
+        self.memory.deployed == digest
+    }
+
     /// Sets the data directory aside, because a node that was removed can never use it again.
     pub(super) fn note_left(&mut self, others: Vec<String>) -> io::Result<()> {
         let left = self.home.join("node.left");
@@ -120,7 +131,9 @@ impl Machine {
 
     /// Whether it has a token of the cluster with this [`Record::authority`].
     pub(super) fn is_invited_by(&self, authority: &str) -> bool {
-        self.tokens.iter().flat_map(|it| &it.pins).any(|pin| Record::authority_of(pin) == authority)
+        let own = self.own_token();
+        let mut pins = self.tokens.iter().chain(&own).flat_map(|it| &it.pins);
+        pins.any(|pin| Record::authority_of(pin) == authority)
     }
 
     /// Whether it starts a cluster, or has not finished doing so.

@@ -11,6 +11,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep, timeout};
 use warlock_client::internal::{App, AppFiles};
 
@@ -53,7 +54,8 @@ pub(super) struct AppOptions {
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
     /// The port of the app, the same on all machines [default: 80, or else --base-port + 300]
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(id = "app_port", long = "port", value_name = "PORT")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
     /// The client port of the node. Its peer port is 100 higher, and its HTTP port 200
     #[arg(long, value_name = "PORT", default_value_t = 7501)]
@@ -112,11 +114,8 @@ impl Server {
             self.finder.refuse_namesake(self.app.name()).await?;
         }
         while !self.start().await? {}
-        self.finder.close();
         self.operator.settle(&mut self.machine, &self.place).await?;
-        if let Some(files) = self.files.take() {
-            self.app.deploy(self.operator.client(), &files, |_| ()).await?;
-        }
+        self.deploy().await?;
         say(&self.introduction());
         let (child, mut told) = (self.child.as_mut().expect("it has started"), String::new());
         loop {
@@ -126,10 +125,27 @@ impl Server {
                 say(&summary);
                 told = summary;
             }
+            self.finder.warn_of_namesakes(&self.machine);
             if let Ok(exit) = timeout(5 * POLL, child.exit()).await {
                 return Err(child.explain(&exit).into());
             }
         }
+    }
+
+    /// Files that this machine has deployed before must not undo a later deployment of another.
+    async fn deploy(&mut self) -> Result<(), Failure> {
+        let Some(files) = self.files.take() else { return Ok(()) };
+        let (client, mut digest) = (self.operator.client(), Sha256::new());
+        for part in files.iter().flat_map(|(path, content)| [path.as_bytes(), content]) {
+            digest.update((part.len() as u64).to_le_bytes());
+            digest.update(part);
+        }
+        let digest = hex::encode(digest.finalize());
+        if !self.machine.has_deployed(&digest) || !self.app.is_deployed(client).await? {
+            self.app.deploy(client, &files, |_| ()).await?;
+            self.machine.note_deployed(digest)?;
+        }
+        Ok(())
     }
 
     /// Starts the node. Returns whether it has become a voter, or else has to be started again.
@@ -179,7 +195,7 @@ impl Server {
         let mut others = Vec::new();
         let outcome = match self.machine.can_return() {
             true => self.operator.leave(&mut others, Instant::now() + LEAVE_PATIENCE).await,
-            false => Err("it has not finished joining".to_owned()),
+            false => Err("it had not finished starting".to_owned()),
         };
         if outcome == Ok(true) {
             // The node stops by itself once the others can do without it.

@@ -17,8 +17,8 @@ const HTTP_PORT: u16 = 80;
 /// Distance between the ports of clients, peers, HTTP and the gateway.
 const PORT_SPAN: u16 = 100;
 
-/// How long a new app listens for one with the same name.
-const LISTENING: Duration = Duration::from_millis(700);
+/// How long a new app listens for one with the same name. The query is repeated after a second.
+const LISTENING: Duration = Duration::from_millis(1500);
 
 const CONNECT_PATIENCE: Duration = Duration::from_millis(500);
 
@@ -64,11 +64,10 @@ impl Place {
             ));
         }
         let port = place.port;
-        TcpListener::bind(place.gateway()).map_err(|error| match error.kind() {
-            io::ErrorKind::PermissionDenied => {
-                format!("port {port} needs root: use sudo, or --port on all machines")
-            }
-            _ => format!("port {port} cannot be used: {error}; stop what uses it, or pass --port"),
+        TcpListener::bind(place.gateway()).map_err(|error| {
+            let is_low = error.kind() == io::ErrorKind::PermissionDenied;
+            let remedy = if is_low { "use sudo" } else { "stop what uses it" };
+            format!("port {port} cannot be used: {error}; {remedy}, or pass --port on all machines")
         })?;
         for address in [place.local(place.client_port), place.peer(), place.http()] {
             let taken = |error| format!("{address} cannot be used: {error}; pass --base-port");
@@ -138,9 +137,19 @@ impl Finder {
         }
     }
 
-    /// Stops to look. Unread events would hold up the responder.
-    pub(super) fn close(&mut self) {
-        self.responder = None;
+    /// Tells of another cluster with the same name, which has started at the same time or
+    /// elsewhere.
+    pub(super) fn warn_of_namesakes(&self, machine: &Machine) {
+        for (Record { name, authority, .. }, other) in self.heard() {
+            if name == machine.name() && !authority.is_empty() && !machine.is_invited_by(&authority)
+            {
+                complain(&format!(
+                    "{} serves {name}.local too, with other data: stop one of the two, move its \
+                     data away, and --join the other",
+                    other.ip()
+                ));
+            }
+        }
     }
 
     /// The peer address of a machine that is up, and another one at the next call.

@@ -123,8 +123,7 @@ pub(crate) fn between(
     let (mut events, mut start) = (Vec::new(), now);
     while !since.reaches(start) {
         let Some(entry) = entries.next() else { return Ok(None) };
-        let (before, after, event): (Position, Position, Event) =
-            wincode::deserialize_exact(entry).expect(WHOLE);
+        let (before, after, event) = decode(entry);
         if !after.reaches(start) {
             return Ok(None);
         }
@@ -136,6 +135,10 @@ pub(crate) fn between(
         events.push((now, Event { client: ClientId::STORE, operations: Vec::new() }));
     }
     Ok(Some(events))
+}
+
+fn decode(entry: &[u8]) -> (Position, Position, Event) {
+    wincode::deserialize_exact(entry).expect(WHOLE)
 }
 
 const WHOLE: &str = "the history of an object is a list of whole entries";
