@@ -3,12 +3,13 @@
 #   scripts/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice] [--json]
 #                  [--read-leases]
 #   scripts/sim.sh replay SEED [--lines K] [--nodes N]
+#   scripts/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 cargo build --quiet --profile sim --package warlock-sim
 program="${CARGO_TARGET_DIR:-target}/sim/warlock-sim"
-if [[ "${1:-}" == replay ]]; then
+if [[ "${1:-}" == replay || "${1:-}" == rooms ]]; then
     exec "$program" "$@"
 fi
 exec "$program" run --threads "$(nproc)" "$@"

@@ -14,6 +14,7 @@ pub mod mutants;
 mod judge;
 mod random;
 pub mod report;
+pub mod rooms;
 mod run;
 mod users;
 mod world;

@@ -1,6 +1,7 @@
 //! `warlock-sim`: runs seeds of the simulator on all cores, and one of them again.
 
 mod batch;
+mod room_batch;
 
 use std::process::ExitCode;
 
@@ -25,6 +26,8 @@ enum Command {
     Replay(ReplayArgs),
     /// Explores small worlds exhaustively.
     Model(ModelArgs),
+    /// Runs many seeds of rooms.
+    Rooms(room_batch::RoomArgs),
 }
 
 /// What `run` takes.
@@ -107,6 +110,7 @@ fn main() -> ExitCode {
         Command::Run(args) => batch::run(&args),
         Command::Replay(args) => replay(&args),
         Command::Model(args) => explore(&args),
+        Command::Rooms(args) => room_batch::run(&args),
     }
 }
 

@@ -14,12 +14,13 @@ const LAW_CRATES: &[&str] = &[
     "warlock-paxos",
     "warlock-rdb",
     "warlock-resp",
+    "warlock-room",
     "warlock-store",
     "warlock-wal",
 ];
 
 /// Law crates that do without an operating system altogether.
-const NO_STD_CRATES: &[&str] = &["warlock-errors", "warlock-paxos", "warlock-resp"];
+const NO_STD_CRATES: &[&str] = &["warlock-errors", "warlock-paxos", "warlock-resp", "warlock-room"];
 
 /// What a law crate must not even reach through others: clocks, sockets, random sources and
 /// executors. (`rustix` in `warlock-wal` is how it reaches its disk.)
@@ -42,7 +43,7 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
 ];
 
 /// At most this many crates: a new one must be a law, an artefact or a quarantine.
-const CRATES_MAX: usize = 14;
+const CRATES_MAX: usize = 15;
 
 /// Direct dependencies that each crate may have. To add one, add it here with the change that
 /// needs it, and say in the description of the change why no present library does the job.
@@ -164,6 +165,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("warlock-resp", &["bytes", "thiserror"]),
+    ("warlock-room", &["bytes", "thiserror", "warlock-paxos", "wincode"]),
     (
         "warlock-server",
         &[
@@ -206,6 +208,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-paxos",
             "warlock-registry",
             "warlock-resp",
+            "warlock-room",
             "warlock-store",
             "warlock-wal",
             "x509-parser",
@@ -223,6 +226,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-node",
             "warlock-paxos",
             "warlock-resp",
+            "warlock-room",
             "warlock-store",
             "warlock-wal",
             "xxhash-rust",

@@ -15,6 +15,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("node", "assembly host client cluster snapshot apply health api util"),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
+    ("room", "room status member presence outbox ledger wire event limits"),
     (
         "server",
         "cli daemon security cluster first_release runtime gateway http resp peer tls keyring \

@@ -108,8 +108,12 @@ pub const DIGESTS_KEPT: usize = 16;
 /// whole list must fit into a handshake.
 pub const STARTS_MAX: usize = 1000;
 
-/// Voters in one membership. More would make every quorum slower and none safer.
+/// Voters of a cluster. More would make every quorum slower and none safer.
 pub const VOTERS_MAX: usize = 7;
+
+/// Voters in any membership. Only [`Change::Seat`](crate::Change::Seat) exceeds [`VOTERS_MAX`], for
+/// hosts whose nodes fail in numbers, as the tabs of a browser do.
+pub const SEATS_MAX: usize = 21;
 
 /// Observers in one membership. The master sends every batch to each of them.
 pub const OBSERVERS_MAX: usize = 16;

@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
+use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, SEATS_MAX, VOTERS_MAX};
 use crate::base::{Fault, Incarnation, NodeId, Slot, View};
 use crate::membership::{Member, Membership, MembershipRecord, Seat, UsedIds};
 
@@ -37,6 +37,14 @@ pub enum Change {
         /// The new voters, in any order.
         voters: Vec<NodeId>,
     },
+    /// Like [`SetVoters`](Self::SetVoters), with up to [`SEATS_MAX`] voters. It also removes the
+    /// observers that are in neither list.
+    Seat {
+        /// The new voters, in any order.
+        voters: Vec<NodeId>,
+        /// The observers that stay.
+        observers: Vec<NodeId>,
+    },
     /// Changes the address of a node.
     Readdress {
         /// The node.
@@ -53,7 +61,7 @@ impl fmt::Display for Change {
             Self::AddObserver { wish: None, .. } => f.write_str("add an observer"),
             Self::Promote { node } => write!(f, "promote {node}"),
             Self::Remove { node } => write!(f, "remove {node}"),
-            Self::SetVoters { voters } => {
+            Self::SetVoters { voters } | Self::Seat { voters, .. } => {
                 f.write_str("let")?;
                 voters.iter().try_for_each(|node| write!(f, " {node}"))?;
                 f.write_str(" vote")
@@ -248,9 +256,18 @@ impl Membership {
             Change::Promote { node } => find(&mut members, *node)?.seat = Seat::Voter,
             Change::Remove { node } => find(&mut members, *node)?.seat = Seat::Leaving,
             Change::SetVoters { voters } => set_voters(&mut members, voters)?,
+            Change::Seat { voters, observers } => {
+                set_voters(&mut members, voters)?;
+                members.retain(|it| it.seat != Seat::Observer || observers.contains(&it.node));
+            }
             Change::Readdress { node, address } => {
                 find(&mut members, *node)?.address.clone_from(address);
             }
+        }
+        let voters = members.iter().filter(|member| member.seat == Seat::Voter).count();
+        let most = if matches!(change, Change::Seat { .. }) { SEATS_MAX } else { VOTERS_MAX };
+        if voters > most.max(self.voters().len()) {
+            return Err(Refusal::TooManyVoters);
         }
         self.followed_by(members, used)
     }
@@ -258,13 +275,10 @@ impl Membership {
     /// Builds the next membership, which is transitional if the voters differ.
     fn followed_by(&self, mut members: Vec<Member>, used: UsedIds) -> Result<Self, Refusal> {
         let count = |seat| members.iter().filter(|member| member.seat == seat).count();
-        let voters = count(Seat::Voter);
         if members == *self.members() {
             return Err(Refusal::NoChange);
-        } else if voters == 0 {
+        } else if count(Seat::Voter) == 0 {
             return Err(Refusal::NoVoters);
-        } else if voters > VOTERS_MAX {
-            return Err(Refusal::TooManyVoters);
         } else if count(Seat::Observer) > OBSERVERS_MAX {
             return Err(Refusal::TooManyObservers);
         } else if members.iter().any(|member| member.address.len() > ADDRESS_BYTES_MAX) {
@@ -327,6 +341,20 @@ mod tests {
             }
         }
         Ok(membership)
+    }
+
+    #[test]
+    fn one_change_can_seat_more_voters_and_drop_observers() {
+        let full = (4..20).fold(three(), |all, id| all.changed(&add(id)).unwrap());
+        let (voters, observers) = ((2..=11).map(node).collect(), Vec::from([node(19)]));
+        let next = full.changed(&Change::Seat { voters, observers }).unwrap();
+        assert!(full.may_be_followed_by(&next));
+        let stable = next.stabilised();
+        assert_eq!((stable.voters().len(), stable.members().len()), (10, 11));
+        assert_eq!(
+            stable.changed(&Change::Promote { node: node(19) }),
+            Err(Refusal::TooManyVoters)
+        );
     }
 
     #[test]

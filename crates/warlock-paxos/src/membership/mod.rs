@@ -18,7 +18,7 @@ use wincode::{SchemaRead, SchemaWrite};
 pub use self::change::*;
 pub use self::tally::Tally;
 pub use self::used_ids::UsedIds;
-use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, VOTERS_MAX};
+use crate::base::limits::{ADDRESS_BYTES_MAX, OBSERVERS_MAX, SEATS_MAX, VOTERS_MAX};
 use crate::base::{Incarnation, NodeId, View};
 
 /// The function of a node in a membership.
@@ -95,7 +95,7 @@ impl MembershipRecord {
             "a node id is not recorded as used",
         )?;
         require(count(Seat::Voter) > 0, "it has no voter")?;
-        require(count(Seat::Voter) <= VOTERS_MAX && voted <= VOTERS_MAX, "too many voters")?;
+        require(count(Seat::Voter) <= SEATS_MAX && voted <= SEATS_MAX, "too many voters")?;
         require(count(Seat::Observer) <= OBSERVERS_MAX, "too many observers")?;
         require(
             members.iter().all(|member| member.address.len() <= ADDRESS_BYTES_MAX),
@@ -152,6 +152,9 @@ impl Membership {
             incarnation,
         };
         let mut members: Vec<Member> = voters.into_iter().map(member).collect();
+        if members.len() > VOTERS_MAX {
+            return Err(MalformedMembership("too many voters"));
+        }
         members.sort_unstable_by_key(|member| member.node);
         let used = UsedIds::of(members.iter().map(|member| member.node));
         Self::from_record(MembershipRecord { view, transitional: false, used, members })

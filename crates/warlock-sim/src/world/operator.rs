@@ -484,6 +484,7 @@ impl World {
             Change::AddObserver { .. } => self.counters.node_added += 1,
             Change::Promote { .. } => self.counters.node_promoted += 1,
             Change::Readdress { .. } => self.counters.readdressed += 1,
+            Change::Seat { .. } => unreachable!("only rooms ask for it"),
             Change::Remove { node } => {
                 let is_down = self.nodes[Self::index_of(*node)].process.is_none();
                 self.counters.node_removed += 1;
