@@ -202,3 +202,12 @@ pub const WORKER_BYTES_MAX: u64 = 2 * 1024 * MIB as u64;
 
 /// How long `GET /v1/nodes` waits for members that have not told of their gateways yet.
 pub(crate) const NODES_WAIT_MAX: Duration = Duration::from_millis(1500);
+
+/// Bytes of a packet between a tab and the voter of its room. Twice as many may wait for a tab.
+pub const ROOM_PACKET_BYTES_MAX: usize = 4 * MIB;
+
+/// Tabs that have a link to one voter: the members, and some that want to join.
+pub(crate) const ROOM_LINKS_MAX: usize = 48;
+
+/// How long a voter keeps a room without tabs.
+pub(crate) const ROOM_IDLE_MAX: Duration = Duration::from_secs(600);

@@ -4,6 +4,7 @@
 mod announcer;
 mod apps;
 pub(crate) mod discovery;
+pub(crate) mod voter;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -18,6 +19,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use warlock_gateway::limits::{LINKS_MAX, WORKER_BYTES_MAX};
 use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Statistics};
+use warlock_gateway::sockets::Voters;
 use warlock_gateway::{App, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::api::status::State;
@@ -101,9 +103,10 @@ impl GatewayServer {
             let announcer = Announcer::new(Arc::clone(&host), settings, address);
             runtime.spawn(announcer.run(stages.clone()));
         }
+        let voters = Voters::new(voter::command, settings.gateway.rooms_max);
         let serve = async move {
             let gateway = Gateway::with_links(Arc::<Host>::clone(&site), links);
-            let routers = server::routers(gateway, Vec::from_iter(registry), worker);
+            let routers = server::routers(gateway, Vec::from_iter(registry), worker, voters);
             server::serve(listener, site, routers, options, stages).await;
         };
         let thread = std::thread::Builder::new().name("gateway".into());

@@ -136,8 +136,9 @@ pub fn routers(
     gateway: Gateway,
     applications: Vec<OpenApiRouter<Gateway>>,
     worker: WorkerCommand,
+    voters: sockets::Voters,
 ) -> Routers {
-    let api = routes::router().merge(feeds::router()).merge(sockets::router(worker));
+    let api = routes::router().merge(feeds::router()).merge(sockets::router(worker, voters));
     let own =
         applications.into_iter().fold(api.clone().merge(auth::router()), OpenApiRouter::merge);
     let api = Router::from(api);

@@ -1,4 +1,4 @@
-//! The WebSocket routes: shared objects, Yjs documents, signalling and streams.
+//! The WebSocket routes: shared objects, Yjs documents, signalling, streams and rooms.
 //!
 //! Each socket is one task that handles one thing at a time: a message of its client, or news from
 //! its [`Interest`](crate::link::Interest). It keeps only positions, and the node keeps the data.
@@ -6,6 +6,7 @@
 mod handshake;
 mod metered;
 mod objects;
+mod rooms;
 mod signal;
 mod socket;
 mod streams;
@@ -25,11 +26,13 @@ use utoipa_axum::routes;
 
 use self::handshake::Handshake;
 use self::metered::Memory;
+pub use self::rooms::{Record, Voters};
 use self::yjs::Workers;
 pub use self::yjs::{WorkerCommand, work};
 use crate::auth::{Gateway, TICKET};
 use crate::limits::{
-    NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, SIGNAL_BYTES_MAX, SOCKET_BYTES_MAX, UPDATE_BYTES_MAX,
+    NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX, SIGNAL_BYTES_MAX,
+    SOCKET_BYTES_MAX, UPDATE_BYTES_MAX,
 };
 use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::{Problem, invalid};
@@ -47,12 +50,14 @@ const FOLLOW: &[Parameter] = &[
 ];
 
 /// The routes of this module.
-pub(crate) fn router(worker: WorkerCommand) -> OpenApiRouter<Gateway> {
+pub(crate) fn router(worker: WorkerCommand, voters: Voters) -> OpenApiRouter<Gateway> {
     OpenApiRouter::default()
         .routes(taking(LOGIN, routes!(share_objects)))
         .routes(taking(LOGIN, routes!(edit_document)))
         .routes(taking(LOGIN, routes!(relay_signals)))
         .routes(taking(FOLLOW, routes!(follow_stream)))
+        .routes(taking(LOGIN, routes!(vote_in_room)))
+        .layer(Extension(Arc::new(voters)))
         .layer(Extension(Memory(Arc::new(Semaphore::new(SOCKET_BYTES_MAX)))))
         .layer(Extension(Arc::new(Workers::new(worker))))
 }
@@ -97,6 +102,20 @@ async fn follow_stream(State(gateway): State<Gateway>, parts: Parts) -> Result<R
     let tail = tail::Tail::new(key, given.text("after").map(Bytes::copy_from_slice));
     let handshake = Handshake::new(&gateway, parts, &given).await?;
     Ok(handshake.accept(NAME_BYTES_MAX, |socket| streams::serve(socket, tail)))
+}
+
+/// Link a tab to the voter of its room
+#[utoipa::path(get, path = "/v1/rooms/{*channel}", tag = "sockets",
+    params(("channel" = String, Path, description = "The channel of the room", min_length = 1)),
+    responses((status = 101, description = "A WebSocket with the packets of the room")))]
+async fn vote_in_room(
+    State(gateway): State<Gateway>,
+    Extension(voters): Extension<Arc<Voters>>,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    let (given, channel) = (Given::parse(LOGIN, &parts.uri, &[])?, key_in(&parts)?);
+    let handshake = Handshake::new(&gateway, parts, &given).await?;
+    Ok(handshake.accept(ROOM_PACKET_BYTES_MAX, |socket| rooms::serve(socket, channel, voters)))
 }
 
 fn key_in(parts: &Parts) -> Result<Bytes, Problem> {

@@ -59,6 +59,10 @@ fn run() -> Result<(), Failure> {
     if first.as_ref().is_some_and(|it| it == WORKER_FLAG) {
         gateway::work();
         return Ok(());
+    } else if first.as_ref().is_some_and(|it| it == gateway::voter::FLAG)
+        && let Some(id) = std::env::args_os().nth(2).and_then(|it| it.to_str()?.parse().ok())
+    {
+        return Ok(gateway::voter::run(id)?);
     }
     if let Some(id) = first.and_then(|it| it.to_str()?.strip_prefix(WATCH_FLAG)?.parse().ok()) {
         return Ok(watcher::watch(id)?);

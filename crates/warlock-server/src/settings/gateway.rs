@@ -26,6 +26,8 @@ pub struct GatewaySettings {
     pub origins: Vec<String>,
     /// The node announces itself and the apps by mDNS.
     pub announces: bool,
+    /// The rooms in which it votes at a time.
+    pub rooms_max: usize,
 }
 
 /// Section `[registry]`.
@@ -44,6 +46,7 @@ impl GatewaySettings {
             hosts: values.list("gateway.hosts"),
             origins: values.list("gateway.origins"),
             announces: values.text("gateway.announce") == "true",
+            rooms_max: values.size("gateway.rooms_max"),
         }
     }
 
@@ -56,7 +59,7 @@ impl GatewaySettings {
     pub(super) fn doubt(&self) -> Option<&'static str> {
         let mut names = self.hosts.iter().chain(&self.origins);
         match self.listen {
-            None => (self.announces || names.next().is_some())
+            None => (self.announces || self.rooms_max > 0 || names.next().is_some())
                 .then_some("[gateway] has no effect without gateway.listen"),
             Some(_) => names.any(|it| it == "*").then_some(
                 "with \"*\" in gateway.hosts or gateway.origins, any web page can use the gateway \

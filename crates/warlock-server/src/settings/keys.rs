@@ -372,6 +372,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("false"),
     },
     Key {
+        path: "gateway.rooms_max",
+        comment: "Rooms in which this node votes at a time, 0 to 64. Each takes up to 128 MiB.",
+        kind: Kind::Number(0, 64),
+        standard: Standard::Default("0"),
+    },
+    Key {
         path: "registry.enabled",
         comment: "Whether the gateway serves the domain registry.",
         kind: Kind::Switch,

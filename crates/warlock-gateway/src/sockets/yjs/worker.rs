@@ -23,7 +23,7 @@ use crate::limits::{CHECK_TIME_MAX, DOCUMENT_LOADS_MAX, MERGE_TIME_MAX};
 use crate::problem::Problem;
 use crate::sockets::socket::malformed;
 
-/// Makes the command that starts a process which calls [`work`].
+/// Makes the command that starts a process of the gateway, such as one that calls [`work`].
 pub type WorkerCommand = fn() -> std::process::Command;
 
 /// The first string of a request. That of a reply is empty, or says what is wrong.
