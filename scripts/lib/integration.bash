@@ -22,7 +22,12 @@ readonly QUICK=(
 # scripts/test-releases runs these. scripts/test-deep runs it, and every test that is left.
 readonly ROLLING=rolling::
 
+# These mostly wait, and none is about timing. scripts/test-deep runs them beside the others.
+readonly PATIENT='^(manual|operations)::'
+
 readonly TEST_SECONDS_MAX=600
+# The command under which run_tests starts each test.
+wrapper=()
 
 # Builds the programs and all tests, and sets `tests` to the program of the integration tests.
 # Always the whole workspace: a smaller selection has other features and is compiled again.
@@ -49,14 +54,14 @@ list_tests() { # all, quick or deep
 # Runs each test in a process of its own, one after the other, and without cargo, whose lock the
 # background job holds. A test is skipped if the harness reports that it lacks root or a program.
 run_tests() { # test...
-    local name began reason passed=0 failed=0 skipped=0 log=$notes/test
+    local name began reason passed=0 failed=0 skipped=0 log=$notes/test-$BASHPID
     local unmet='.*(needs root|run scripts/setup)'
     # A node of the back end redis says it in its own words.
     command -v redis-server >/dev/null || unmet+='|apt install redis-server'
     for name in "$@"; do
         began=$SECONDS
-        if timeout --foreground "$TEST_SECONDS_MAX" env --chdir=tests "$tests" --exact "$name" \
-            >"$log" 2>&1 </dev/null; then
+        if timeout --foreground "$TEST_SECONDS_MAX" "${wrapper[@]}" env --chdir=tests "$tests" \
+            --exact "$name" >"$log" 2>&1 </dev/null; then
             printf 'ok %4d s  %s\n' $((SECONDS - began)) "$name"
             passed=$((passed + 1))
         elif reason=$(grep --max-count=1 --only-matching --extended-regexp "$unmet" "$log") &&
@@ -75,8 +80,14 @@ run_tests() { # test...
     ((failed == 0 && passed > 0))
 }
 
-integration() { # quick or deep
+integration() { # quick or deep, options of grep that select some
     local names
-    mapfile -t names < <(list_tests "$1")
+    mapfile -t names < <(list_tests "$1" | grep --extended-regexp "${@:2}")
     run_tests "${names[@]}"
+}
+
+# Each of these has a network of its own, so it cannot take a port or an address of another test.
+patient_tests() {
+    wrapper=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
+    integration deep "$PATIENT"
 }
