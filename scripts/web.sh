@@ -3,15 +3,17 @@
 # real nodes. It needs Node 20. The tests need root, because their machines are network namespaces.
 #
 #   scripts/web.sh                 prettier, eslint, tsc, and the short form of the tests
-#   scripts/web.sh --full          the same, with the sizes and durations of the design
+#   scripts/web.sh --test NAME     only the tests in tests/NAME.test.js
+#   scripts/web.sh --full [NAME]   the tests with their full sizes, which takes about an hour
 #   scripts/web.sh --lint          without the tests
 #   scripts/web.sh --fix           lets prettier rewrite the sources, and then the same
-#   scripts/web.sh --build         only builds the package and the examples
+#   scripts/web.sh --build [NAME]  only builds the package, and all examples or one
 #   scripts/web.sh --pack DIR      writes an archive for `npm install` into DIR
 #   scripts/web.sh --bench [NAME]  runs the benchmarks, or one of objects, apps and traffic
+#   scripts/web.sh --bench-rooms   what `scripts/bench rooms [--quick]` runs
 #
 # WARLOCKD names the program to test; the default is a debug build, or a release build for --bench.
-# CHROMIUM names the browser, unless it is `chromium` on the path.
+# CHROMIUM and FIREFOX name the browsers, unless they are `chromium` and `firefox-esr` on the path.
 set -o errexit -o nounset -o pipefail
 readonly CALLER=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -24,16 +26,18 @@ tool() { # name, arguments...
     env --chdir=$PACKAGE "node_modules/.bin/$1" "${@:2}"
 }
 
-build() {
+build() { # the examples, or none for all
+    local example all=(queue shopping chat)
+    if [[ ${1:-chat} == chat ]]; then scripts/wasm.sh; fi
     npm run --silent --prefix $PACKAGE build
-    tool vite build --logLevel warn examples/queue
-    tool vite build --logLevel warn examples/shopping
+    for example in "${@:-${all[@]}}"; do tool vite build --logLevel warn "examples/$example"; done
 }
 
 lint() { # --check or --write
     tool prettier --log-level warn "$1" src examples tests ./eslint.config.js '!**/dist'
     tool eslint .
     tool tsc
+    scripts/wasm.sh --clippy
 }
 
 # Browsers and nodes announce themselves by multicast, which must not leave this machine.
@@ -47,21 +51,36 @@ isolated() { # command...
 
 run_tests() {
     build_warlockd debug --workspace --bins
-    isolated node --test --test-concurrency=1 --test-reporter=spec $PACKAGE/tests/*.test.js
-    # It needs the package registry.
-    node --test --test-reporter=spec $PACKAGE/tests/archive.js
+    # A new project with the packed archive, and the same tools as the package.
+    PROJECT=$(mktemp --directory)
+    trap 'rm --recursive --force "$PROJECT"' EXIT
+    jq '{type, devDependencies: .devDependencies | {vite, typescript, yjs, "y-websocket"}}' \
+        $PACKAGE/package.json >"$PROJECT/package.json"
+    npm install --silent --prefer-offline --no-audit --prefix "$PROJECT" "$(pack "$PROJECT")"
+    export PROJECT
+    # shellcheck disable=SC2086 # the name may be a pattern
+    isolated node --test --test-concurrency=1 --test-reporter=spec $PACKAGE/tests/${1:-*}.test.js
+}
+
+pack() { # directory
+    local name
+    name=$(cd $PACKAGE && npm pack --silent --pack-destination "$1") || return
+    echo "$1/$name"
 }
 
 npm_install $PACKAGE
 case "${1:-}:$#" in
     :0) build; lint --check; run_tests ;;
-    --full:1) build; lint --check; FULL=1 run_tests ;;
+    --test:2) build; run_tests "$2" ;;
+    --full:[12]) build; FULL=1 run_tests "${@:2}" ;;
     --lint:1) build; lint --check ;;
     --fix:1) build; lint --write ;;
-    --build:1) build ;;
-    --pack:2)
-        directory=$(cd "$CALLER" && mkdir --parents "$2" && realpath "$2")
-        echo "$directory/$(cd $PACKAGE && npm pack --silent --pack-destination "$directory")"
+    --build:[12]) build "${@:2}" ;;
+    --pack:2) pack "$(cd "$CALLER" && mkdir --parents "$2" && realpath "$2")" ;;
+    --bench-rooms:[12])
+        build chat
+        build_warlockd release --release
+        isolated node $PACKAGE/tests/bench-rooms.js "${@:2}"
         ;;
     --bench:[12])
         build
@@ -69,7 +88,7 @@ case "${1:-}:$#" in
         isolated node $PACKAGE/tests/bench.js "${@:2}"
         ;;
     *)
-        echo "usage: scripts/web.sh [--full | --lint | --fix | --build | --pack DIR | --bench]" >&2
+        echo "usage: scripts/web.sh [--test NAME | --full | --lint | --fix | --pack DIR | ...]" >&2
         exit 2
         ;;
 esac

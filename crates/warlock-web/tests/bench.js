@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { siteFiles, Stage, visit } from './browser.js';
 import { eventually, range } from './harness.js';
-import { Room } from './room.js';
+import { Network } from './network.js';
 
 const now = () => performance.timeOrigin + performance.now();
 
@@ -79,12 +79,16 @@ async function objects() {
 
 /** Machines that serve the page of the tests. Its one operation notes when it runs. */
 async function furnish(count) {
-  const room = new Room();
-  const directory = join(room.directory, 'bench');
+  const network = new Network();
+  const directory = join(network.directory, 'bench');
   mkdirSync(directory);
   for (const [name, text] of Object.entries(await siteFiles()))
     writeFileSync(join(directory, name), text);
-  const [servers, browser, pages] = [await room.serve(directory, count), await room.device(), []];
+  const [servers, browser, pages] = [
+    await network.serve(directory, count),
+    await network.device(),
+    [],
+  ];
   // Up to ten clients share a tab, so that the browser leaves the nodes some of the two cores.
   const addClients = async (clients) => {
     pages.push(await visit(browser, 'http://bench.local'));
@@ -97,7 +101,7 @@ async function furnish(count) {
       }
     }, clients);
   };
-  return { room, servers, browser, pages, addClients };
+  return { network, servers, browser, pages, addClients };
 }
 
 let calls = 0;
@@ -141,7 +145,7 @@ async function timeCrash({ servers, pages }, victims, bytes, callers) {
 
 async function takeover(count) {
   const place = await furnish(count);
-  const { room, servers, pages, addClients } = place;
+  const { network, servers, pages, addClients } = place;
   while (pages.length < 8) await addClients(1);
   const [times, crashes, pauses] = [[], [], []];
   if (count === 3) {
@@ -169,7 +173,7 @@ async function takeover(count) {
   report(`${count > 3 ? 'Z5' : 'Z2'}: a crash until 8 clients are served`, crashes, '< 1000');
   if (count === 3)
     report('Z4: the longest call while the first machine takes over', pauses, '< 50');
-  await room.close();
+  await network.close();
 }
 
 async function table() {
@@ -192,7 +196,7 @@ async function table() {
       const cells = [clients, label, `${quantile(times, 0.5)} ms`, `${traffic.toFixed(0)} kB`];
       console.log(`| ${cells.join(' | ')} | ${crash.toFixed(0)} ms |`);
     }
-    await place.room.close();
+    await place.network.close();
   }
 }
 

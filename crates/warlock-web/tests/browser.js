@@ -25,24 +25,31 @@ export async function visit(browser, url, options = {}) {
 /** The files of a site whose page has the modules of `page.js`. */
 export async function siteFiles() {
   const input = fileURLToPath(new URL('page.js', import.meta.url));
-  const options = { write: false, minify: false, rollupOptions: { input } };
+  const options = { write: false, minify: false, assetsDir: '', rollupOptions: { input } };
   const { output } = await build({ configFile: false, logLevel: 'silent', build: options });
-  const page = '<link rel="icon" href="data:,"><script type="module" src="page.js"></script>';
-  return { 'index.html': page, 'page.js': output[0].code };
+  const script = `<script type="module" src="${output[0].fileName}"></script>`;
+  const files = output.map(({ fileName, code, source }) => [fileName, code ?? source]);
+  return { 'index.html': `<link rel="icon" href="data:,">${script}`, ...Object.fromEntries(files) };
+}
+
+/** Serves that site. */
+export async function serveSite() {
+  if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
+  const files = await siteFiles();
+  const site = createServer(({ url }, response) => {
+    response.setHeader('Content-Type', url.endsWith('.js') ? 'text/javascript' : 'text/html');
+    response.end(files[url.slice(1)] ?? files['index.html']);
+  });
+  await once(site.listen(0, '127.0.0.1'), 'listening');
+  return Object.assign(site, { files, origin: `http://127.0.0.1:${site.address().port}` });
 }
 
 /** A cluster that restarts its nodes, the site, and a browser. */
 export class Stage {
   static async start(...options) {
-    if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
-    const [stage, files] = [new Stage(), await siteFiles()];
-    stage.site = createServer(({ url }, response) => {
-      const isScript = url.endsWith('.js');
-      response.setHeader('Content-Type', isScript ? 'text/javascript' : 'text/html');
-      response.end(files[isScript ? 'page.js' : 'index.html']);
-    });
-    await once(stage.site.listen(0, '127.0.0.1'), 'listening');
-    stage.origin = `http://127.0.0.1:${stage.site.address().port}`;
+    const stage = new Stage();
+    stage.site = await serveSite();
+    stage.origin = stage.site.origin;
     const started = Cluster.start('--restart', '--gateway.origins', stage.origin, ...options);
     [stage.cluster, stage.browser] = await Promise.all([started, launch()]);
     return stage;

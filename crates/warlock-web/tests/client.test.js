@@ -53,6 +53,12 @@ test('mistakes get errors that say what to do', async () => {
   await assert.rejects(warlock.command('NOSUCH'), WarlockError);
   await assert.rejects(warlock.set('key', undefined), /a string, a finite number/);
   await assert.rejects(warlock.lock('job', { ttl: 30 }), /milliseconds/);
+  for (const options of [{ nx: true }, 5000, { ifEquals: undefined }, { session: 7 }]) {
+    await assert.rejects(warlock.set('key', 'value', options), TypeError);
+  }
+  await assert.rejects(warlock.command('PING'), /read\(\)/);
+  const force = () => warlock.command('LOCK.FORCE', 'forced', 'stuck');
+  await assert.rejects(warlock.withLock('forced', force), { code: 'lost' });
   await assert.rejects(connect('redis://127.0.0.1'), /http:/);
   await assert.rejects(connect(`127.0.0.1:${cluster.base}`, { timeout: 300 }), /gateway/);
   await assert.rejects(client(undefined, { user: 'nobody', password: 'x' }), { status: 401 });

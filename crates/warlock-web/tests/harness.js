@@ -73,6 +73,7 @@ export class Relay {
     if (this.isCut) return near.destroy();
     const far = connect({ host: hostname, port, noDelay: true });
     near.pipe(far);
+    this.tap?.(near, far);
     far.on('data', (bytes) => (this.losesResponses ? far.destroy() : near.write(bytes)));
     for (const socket of [near, far]) {
       this.#sockets.add(socket.unref().on('error', () => {}));

@@ -6,16 +6,16 @@ import { describe, after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { visit } from './browser.js';
 import { eventually, size } from './harness.js';
-import { Room } from './room.js';
+import { Network } from './network.js';
 
 const QUEUE = fileURLToPath(new URL('../examples/queue/dist', import.meta.url));
 
-let room, servers, browser, pages, names;
+let network, servers, browser, pages, names;
 
 async function furnish(serverCount, pageCount) {
-  [room, names] = [new Room(), []];
-  servers = await room.serve(QUEUE, serverCount);
-  browser = await room.device();
+  [network, names] = [new Network(), []];
+  servers = await network.serve(QUEUE, serverCount);
+  browser = await network.device();
   pages = [];
   while (pages.length < pageCount) await newPage();
 }
@@ -56,7 +56,7 @@ async function enqueueThroughCrashOf(...victims) {
 
 describe('three machines', () => {
   before(() => furnish(3, 0));
-  after(() => room.close());
+  after(() => network.close());
 
   test('Z1: a browser on another machine opens queue.local', async () => {
     assert.match(servers[0].output, /^queue is served at http:\/\/queue.local$/m);
@@ -67,7 +67,7 @@ describe('three machines', () => {
   });
 
   test('discovery alone admits no machine', async () => {
-    const other = await room.machine();
+    const other = await network.machine();
     const namesake = other.start(process.env.WARLOCKD, 'app', QUEUE);
     await eventually(() => assert.equal(namesake.exitCode, 1));
     assert.match(namesake.output, /serves queue.local already/);
@@ -79,7 +79,7 @@ describe('three machines', () => {
   });
 
   test('Z3: a new device opens the name after the crash, and so does a reloaded page', async () => {
-    await enqueue(await newPage(await room.device()));
+    await enqueue(await newPage(await network.device()));
     await allShowEachOnce();
     // The browser keeps the dead address for a minute.
     if (size(false, true)) await eventually(() => pages[0].reload({ timeout: 5000 }), 120_000);
@@ -96,7 +96,7 @@ describe('three machines', () => {
 
 describe('five machines', () => {
   before(() => furnish(5, size(3, 8)));
-  after(() => room.close());
+  after(() => network.close());
 
   test('Z5: the master and its successor die together', async () => {
     await enqueueThroughCrashOf(servers[0], servers[1]);
@@ -121,7 +121,7 @@ describe('five machines', () => {
     assert.equal(await servers[0].stop(), 0);
     assert.match(servers[0].output, /This was the last machine/);
     await servers[0].serve();
-    await enqueue(await newPage(await room.device()));
+    await enqueue(await newPage(await network.device()));
     await allShowEachOnce();
   });
 });

@@ -12,14 +12,14 @@ const AVAHI = '[server]\nuse-ipv6=no\nenable-dbus=no\n[publish]\ndisable-publish
 
 const ip = (...words) => execFileSync('ip', words);
 
-export class Room {
-  directory = mkdtempSync(join(tmpdir(), 'warlock-room-'));
+export class Network {
+  directory = mkdtempSync(join(tmpdir(), 'warlock-lan-'));
   machines = [];
   #browsers = [];
 
   constructor() {
     if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
-    ip('link', 'add', 'room', 'up', 'type', 'bridge', 'mcast_snooping', '0');
+    ip('link', 'add', 'lan', 'up', 'type', 'bridge', 'mcast_snooping', '0');
   }
 
   async machine() {
@@ -66,7 +66,7 @@ export class Room {
   async close() {
     await Promise.all(this.#browsers.map((browser) => browser.close()));
     await Promise.all(this.machines.map((machine) => machine.remove()));
-    ip('link', 'delete', 'room');
+    ip('link', 'delete', 'lan');
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 10 });
   }
 }
@@ -92,7 +92,7 @@ class Machine {
       this.link,
       'up',
       'master',
-      'room',
+      'lan',
       'type',
       'veth',
       'peer',
@@ -125,7 +125,7 @@ class Machine {
   /** Runs `warlockd app` until it serves. Without words, it repeats the last command. */
   async serve(...words) {
     if (words.length > 0) this.words = words;
-    ip('link', 'set', this.link, 'master', 'room');
+    ip('link', 'set', this.link, 'master', 'lan');
     this.app = this.start(process.env.WARLOCKD, 'app', ...this.words);
     await eventually(() => {
       if (!this.output.includes('Ctrl-C stops')) throw new Error(this.output);

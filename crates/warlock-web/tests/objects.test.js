@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { after, afterEach, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Stage } from './browser.js';
+import { Stage, visit } from './browser.js';
 import { eventually, killMaster, range, redisCli, seeded, size, whole } from './harness.js';
 
 let stage, cluster;
@@ -238,6 +238,12 @@ test('tabs follow a key that is deleted, replaced, or given another type', async
     all[0].evaluate(() => warlock.objects.set('other:counter').then(() => {})),
     /WRONGTYPE/,
   );
+  await assert.rejects(
+    all[0].evaluate(() => void set.add('refused')),
+    /WRONGTYPE/,
+  );
+  await cluster.ask('SET other:set 5');
+  await all[0].waitForFunction(() => set.error?.detail.endsWith('is no set') && !set.isOnline);
   await cluster.ask('SADD source new');
   await cluster.ask('RENAME source other:set');
   await show(all, ['new'], 41);
@@ -256,4 +262,27 @@ test('a malformed message of a tab ends only its link', async () => {
   });
   await show(all, ['whole']);
   await linked(all);
+});
+
+test('a change that is reported as refused is not executed later', async () => {
+  const [tab] = await tabs('late', {});
+  await tab.goOffline();
+  await tab.evaluate(() => void counter.increment(10));
+  await cluster.ask('SET late:counter text');
+  tab.comeBack();
+  await assert.rejects(saved(tab), /WRONGTYPE/);
+  await cluster.ask('SET late:counter 1');
+  await show([tab], [], 1);
+  await tab.evaluate(() => counter.increment(10).saved());
+  assert.deepEqual(await stored('late'), [[], 11]);
+});
+
+test('more waits for a lock than a browser has connections are all granted', async () => {
+  const tab = await visit(stage.browser, stage.origin);
+  const counts = await tab.evaluate(async (url) => {
+    const warlock = await window.connect(url, { timeout: Infinity });
+    const turn = () => warlock.withLock('crowd', (lock) => lock.guard('INCR', 'crowd:turns'));
+    return Promise.all(Array.from({ length: 12 }, turn));
+  }, cluster.gateway(1));
+  assert.equal(new Set(counts).size, 12);
 });

@@ -5,6 +5,7 @@ import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { register } from '../dist/app/index.js';
 import { connect } from '../dist/index.js';
+import { Room } from '../dist/room/index.js';
 import { saved } from '../dist/yjs.js';
 
 const connections = new Set();
@@ -16,5 +17,5 @@ window.RTCPeerConnection = class extends RTCPeerConnection {
   }
 };
 
-Object.assign(window, { connect, register, saved, Y, WebrtcProvider, WebsocketProvider });
+Object.assign(window, { connect, register, Room, saved, Y, WebrtcProvider, WebsocketProvider });
 window.cutLinks = () => connections.forEach((connection) => connection.close());

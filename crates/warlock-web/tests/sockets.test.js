@@ -109,3 +109,19 @@ test('a stream is followed from a position, in order, until it is deleted', asyn
   await cluster.ask('DEL a/log');
   assert.match(await socket.closed, /^4404/);
 });
+
+test('a gateway that has just started tells the right date', async () => {
+  const fresh = await Cluster.start('--restart');
+  [1, 2, 3].forEach((node) => fresh.signal(node, 'SIGKILL'));
+  const date = async () => {
+    for (;;) {
+      const socket = await openSocket(fresh.gateway(1), '/v1/objects').catch(() => undefined);
+      const welcome = await socket?.next('welcome').catch(() => undefined);
+      socket?.close();
+      if (welcome) return welcome.date;
+    }
+  };
+  const dates = await Promise.all(range(4).map(date));
+  await fresh.stop();
+  dates.forEach((it) => assert.ok(Math.abs(it - Date.now()) < 3_600_000, `${it}`));
+});

@@ -1,8 +1,7 @@
 // The packed archive in a new Vite project, with the examples of the manual as they are printed.
 
 import assert from 'node:assert/strict';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -11,7 +10,11 @@ import { Cluster, eventually, PATIENCE_MS, run } from './harness.js';
 
 const PACKAGE = fileURLToPath(new URL('..', import.meta.url));
 
-const project = mkdtempSync(join(tmpdir(), 'warlock-project-'));
+/** That of Vite. The test has a network of its own. */
+const PORT = 5173;
+
+/** It has the package already, because installing needs the registry. */
+const project = process.env.PROJECT;
 const inProject = (program, ...words) =>
   run(program, words, { cwd: project, timeout: 5 * PATIENCE_MS });
 const write = (name, text) => writeFileSync(join(project, name), text);
@@ -22,7 +25,9 @@ let cluster;
 function examples(page) {
   const text = readFileSync(join(PACKAGE, '../../docs/using', page), 'utf8');
   const port = (_, node) => `${cluster.base + 299 + Number(node)}`;
-  return [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, it]) => it.replace(/730(\d)/g, port));
+  return [...text.matchAll(/^```[jt]s\n(.*?)^```/gms)].map(([, it]) =>
+    it.replace(/730(\d)/g, port),
+  );
 }
 
 async function printed(source) {
@@ -30,28 +35,10 @@ async function printed(source) {
   return (await inProject('node', 'example.js')).stdout.trim().split('\n');
 }
 
-before(async () => {
-  cluster = await Cluster.start();
-  const { devDependencies } = JSON.parse(readFileSync(join(PACKAGE, 'package.json')));
-  const tools = ['vite', 'typescript', 'yjs', 'y-websocket'].map(
-    (it) => `${it}@${devDependencies[it]}`,
-  );
-  const { stdout } = await inProject('npm', 'pack', '--silent', PACKAGE);
-  write('package.json', '{"private": true, "type": "module"}');
-  await inProject(
-    'npm',
-    'install',
-    '--prefer-offline',
-    '--no-audit',
-    `./${stdout.trim()}`,
-    ...tools,
-  );
-});
-
-after(async () => {
-  await cluster.stop();
-  rmSync(project, { recursive: true });
-});
+before(
+  async () => (cluster = await Cluster.start('--gateway.origins', `http://127.0.0.1:${PORT}`)),
+);
+after(() => cluster.stop());
 
 test('the examples of the manual run in Node', async () => {
   const [first, ...rest] = examples('web.md');
@@ -67,6 +54,28 @@ test('the examples of the manual run in Node', async () => {
     ['XLEN', 'notes:2'],
   ];
   assert.deepEqual(await cluster.send(keys), ['done', '2', 1]);
+});
+
+test('the whiteboard of the manual works under the development server of Vite', async (t) => {
+  write('main.ts', examples('rooms.md')[0]);
+  write('index.html', '<body><script type="module" src="main.ts"></script>');
+  await inProject('npx', 'tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
+  const { createServer } = await import(join(project, 'node_modules/vite/dist/node/index.js'));
+  const server = await createServer({
+    root: project,
+    logLevel: 'warn',
+    server: { host: '127.0.0.1', port: PORT },
+  });
+  const [browser] = await Promise.all([launch(), server.listen()]);
+  t.after(() => Promise.all([browser.close(), server.close()]));
+  const first = await visit(browser, `http://127.0.0.1:${PORT}`);
+  await first.locator('canvas').click({ position: { x: 20, y: 30 } });
+  const second = await visit(browser, first.url());
+  await second.getByText('2 here').waitFor();
+  await second.waitForFunction(
+    () => document.querySelector('canvas').getContext('2d').getImageData(20, 30, 1, 1).data[3],
+  );
+  assert.deepEqual([...first.faults, ...second.faults], []);
 });
 
 test('the types check a program', async () => {
@@ -86,8 +95,9 @@ test('the types check a program', async () => {
 });
 
 test('the app of the manual is built by Vite, and works in a browser', async (t) => {
-  write('main.js', examples('local-apps.md')[0]);
-  write('index.html', '<body><script type="module" src="main.js"></script>');
+  write('main.ts', examples('local-apps.md')[0]);
+  write('index.html', '<body><script type="module" src="main.ts"></script>');
+  await inProject('npx', 'tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
   assert.equal((await inProject('npx', 'vite', 'build')).stderr, '');
   cluster.admin(1, 'app', 'deploy', 'poll', join(project, 'dist'));
   const browser = await launch();

@@ -1,0 +1,100 @@
+/** A chat whose tabs agree on the order of its lines. Start it with `scripts/example chat`. */
+
+import { Room, type Member, type Status } from 'warlock-web/room';
+
+const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
+
+/** Lines that the page keeps. */
+const LINES_MAX = 2000;
+
+/** Every change of the members has an election, which is not worth a message. */
+const QUIET_MS = 300;
+
+if (location.hash) void enter(() => Room.join(location.href));
+else byId('open').hidden = false;
+onhashchange = () => location.reload();
+
+byId('open').onsubmit = (event) => {
+  event.preventDefault();
+  void enter(() => Room.create(undefined, { server: byId<HTMLInputElement>('server').checked }));
+};
+
+async function enter(open: () => Promise<Room>): Promise<void> {
+  [byId('open').hidden, byId('status').textContent, byId('error').textContent] = [
+    true,
+    'Joining',
+    '',
+  ];
+  try {
+    chat(await open());
+  } catch (error) {
+    [byId('open').hidden, byId('status').textContent] = [false, ''];
+    byId('error').textContent = (error as Error).message;
+  }
+}
+
+function chat(room: Room): void {
+  history.replaceState(null, '', room.link);
+  byId<HTMLAnchorElement>('link').href = room.link;
+  document.querySelector('main')!.hidden = false;
+  byId('line').focus();
+
+  let [waiting, timer] = [0, 0];
+  const showCounts = () => {
+    byId('length').textContent = count(room.length, 'line');
+    byId('waiting').textContent = waiting > 0 ? `${count(waiting, 'line')} not decided yet` : '';
+  };
+  showCounts();
+  room.onEntry((entry, from) => {
+    showLine(new TextDecoder().decode(entry), from, from === room.id);
+    showCounts();
+  });
+  room.onStatus((status) => {
+    clearTimeout(timer);
+    timer = setTimeout(() => showStatus(status), status.phase === 'electing' ? QUIET_MS : 0);
+  });
+  byId('say').onsubmit = (event) => {
+    event.preventDefault();
+    const input = byId<HTMLInputElement>('line');
+    room.append(input.value).then(
+      () => ((waiting -= 1), showCounts()),
+      (error: Error) => (byId('error').textContent = error.message),
+    );
+    [input.value, waiting] = ['', waiting + 1];
+    showCounts();
+  };
+}
+
+/** What people type goes into `textContent`, so it never becomes markup. */
+function showLine(text: string, from: number, isOwn: boolean): void {
+  const element = (tag: string, textContent: string) =>
+    Object.assign(document.createElement(tag), { textContent });
+  const [lines, line, author] = [byId('lines'), element('li', ''), element('b', `Tab ${from}`)];
+  author.classList.toggle('own', isOwn);
+  line.append(author, element('bdi', text));
+  lines.append(line);
+  if (lines.childElementCount > LINES_MAX) lines.firstElementChild!.remove();
+  requestAnimationFrame(
+    () => line === lines.lastElementChild && (lines.scrollTop = lines.scrollHeight),
+  );
+}
+
+function showStatus({ phase, reason, members, ballot, survives }: Status): void {
+  const name = ({ id, isServer }: Member) => (isServer ? 'Server' : `Tab ${id}`);
+  const role = ({ isMaster, votes }: Member) =>
+    isMaster ? 'master' : votes ? 'voter' : 'observer';
+  const [own, master] = [members.find((it) => it.isSelf), members.find((it) => it.isMaster)];
+  byId('status').textContent =
+    phase === 'ready' && master ? `${name(master)} is master` : 'No master';
+  byId('status').classList.toggle('offline', phase !== 'ready');
+  byId('error').textContent = reason;
+  byId('role').textContent = own ? `${name(own)}, ${role(own)}` : 'No member';
+  byId('members').textContent = members.map((it) => `${name(it)} (${role(it)})`).join(', ');
+  byId('ballot').textContent = ballot ?? 'None';
+  byId('survives').textContent =
+    survives > 0 ? `A crash of ${count(survives, 'voter')}` : 'No crash, but tabs may close';
+}
+
+function count(number: number, noun: string): string {
+  return `${number} ${noun}${number === 1 ? '' : 's'}`;
+}

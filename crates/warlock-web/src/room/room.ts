@@ -1,0 +1,302 @@
+/** One tab of a room. It connects the core in its worker with the links and the application. */
+
+import { closedError, WarlockError } from '../client/error.js';
+import { Http, type Login } from '../client/http.js';
+import { Nodes } from '../client/nodes.js';
+import { checkOptions, Deferred, Listeners, pause, randomId } from '../util.js';
+import type { Input, Output, View } from './engine.js';
+import { keysOf, linkOf, newSecret, parseLink, type Invitation, type Keys } from './invitation.js';
+import { Links, type LinkEvents } from './links.js';
+import { Log, type EntryListener, type Snapshots } from './log.js';
+import { ServerLink } from './server.js';
+import { Signals } from './signals.js';
+import { statusOf, type Status } from './status.js';
+
+/** How long the farewell gets to leave, before the links are closed. */
+const FAREWELL_MS = 200;
+
+/** How long a gateway may be silent before the next one is asked too. */
+const HEDGE_MS = 1000;
+
+const REFUSALS = {
+  'room-full': 'the room has as many members as it can have',
+  'no-id-left': 'the room has had 65,535 members: create a new one',
+};
+
+export interface RoomOptions extends Login {
+  /** Milliseconds after which `create` or `join` fails. The default is 10,000. */
+  timeout?: number;
+  /** STUN and TURN servers. Tabs on one network need none. */
+  iceServers?: RTCIceServer[];
+  /** Without them, a room forgets its oldest entries. All tabs must have them, or none. */
+  snapshots?: Snapshots;
+}
+
+export interface CreateOptions extends RoomOptions {
+  /** How many members vote, from 3 to 21. The default is 7. */
+  voters?: number;
+  /** Whether the node of the first gateway is a voter. */
+  server?: boolean;
+}
+
+const OPTIONS = 'user password token timeout iceServers snapshots';
+
+export class Room {
+  /** Whoever has it can join, read and append. */
+  readonly link: string;
+  readonly #own = randomId();
+  readonly #worker = new Worker(new URL('./worker.js', import.meta.url), { type: 'module' });
+  readonly #log: Log;
+  readonly #links: Links;
+  readonly #server: ServerLink | undefined;
+  readonly #listeners = new Listeners<Status>();
+  readonly #joined = new Deferred<void>();
+  #status: Status = statusOf({ phase: 'joining', members: [] } as unknown as View, this.#own);
+  #author = 0;
+  #farewell: Uint8Array<ArrayBuffer> | undefined;
+
+  private constructor(
+    private readonly http: Http,
+    prefix: string,
+    invitation: Invitation,
+    keys: Keys,
+    { iceServers = [], snapshots }: RoomOptions,
+  ) {
+    const [channel, own] = [`${prefix}room:${keys.name}`, this.#own];
+    const post = (input: Input) => this.#worker.postMessage(input);
+    const events: LinkEvents = {
+      opened: (peer) => post({ kind: 'opened', peer }),
+      received: (peer, bytes) => post({ kind: 'packet', peer, bytes }),
+      closed: (peer) => post({ kind: 'closed', peer }),
+    };
+    const signals = new Signals(http, channel, own, keys.signals, {
+      opened: () => this.#links.review(),
+      received: (from, message) => this.#status.error ?? this.#links.hear(from, message),
+      refused: (error) => this.#joined.reject(error),
+    });
+    this.link = linkOf(invitation);
+    this.#log = new Log(keys.entries, snapshots, { post, fail: (error) => void this.#end(error) });
+    this.#links = new Links(own, { iceServers }, signals, events);
+    if (invitation.server) {
+      const path = `/v1/rooms/${encodeURIComponent(channel)}`;
+      const url = invitation.server.replace('http', 'ws') + path;
+      this.#server = new ServerLink(http, url, ServerLink.greeting(keys.links, own), events);
+    }
+    this.#worker.onmessage = ({ data }: MessageEvent<Output[]>) =>
+      data.forEach((it) => this.#take(it));
+    this.#worker.onerror = () =>
+      this.#take({ kind: 'failed', reason: 'its worker cannot be loaded' });
+    addEventListener('pagehide', this.#hide);
+  }
+
+  /** Opens a new room. A page that a gateway serves needs no URL. */
+  static async create(
+    urls?: string | readonly string[],
+    options: CreateOptions = {},
+  ): Promise<Room> {
+    checkOptions('create', options, `${OPTIONS} voters server`);
+    const { voters = 7, server = false, snapshots } = options;
+    if (!Number.isInteger(voters) || voters < 3 || voters > 21) {
+      throw new RangeError('a room has 3 to 21 voters');
+    }
+    const given = urls === undefined ? undefined : originsOf(urls);
+    const first = server ? (given?.[0] ?? location.origin) : undefined;
+    const invitation = {
+      secret: newSecret(),
+      urls: given,
+      server: first,
+      hasSnapshots: !!snapshots,
+    };
+    return Room.#enter(invitation, voters, options);
+  }
+
+  /** Joins the room of a link. It resolves when this tab has the room's history. */
+  static async join(
+    link: string,
+    options: RoomOptions & { urls?: string | readonly string[] } = {},
+  ): Promise<Room> {
+    checkOptions('join', options, `${OPTIONS} urls`);
+    const { urls, server, ...rest } = parseLink(link);
+    const own = options.urls === undefined ? undefined : originsOf(options.urls);
+    const invitation = {
+      ...rest,
+      urls: own ?? (urls && originsOf(urls)),
+      server: server && originsOf(server)[0],
+    };
+    const named = [...(invitation.urls ?? []), invitation.server ?? location.origin];
+    // Anybody can make a link.
+    if (
+      (options.password ?? options.token) !== undefined &&
+      named.some((it) => it !== location.origin && !own?.includes(it))
+    ) {
+      throw new TypeError(
+        'a login goes only to the gateways in the option urls, and the link has others',
+      );
+    } else if (invitation.hasSnapshots !== !!options.snapshots) {
+      throw new TypeError('join() needs the option snapshots if and only if create() had it');
+    }
+    return Room.#enter(invitation, 0, options);
+  }
+
+  static async #enter(invitation: Invitation, voters: number, options: RoomOptions): Promise<Room> {
+    const { user, password, token, timeout = 10_000, snapshots } = options;
+    if (typeof RTCPeerConnection === 'undefined')
+      throw new Error('a room needs a browser with WebRTC');
+    if (
+      snapshots &&
+      ![typeof snapshots.save, typeof snapshots.load].every((it) => it === 'function')
+    ) {
+      throw new TypeError('the option snapshots has the functions save and load');
+    }
+    const [keys, module] = await Promise.all([keysOf(invitation.secret), compile()]);
+    const nodes = new Nodes(invitation.urls ?? [location.origin]);
+    const http = new Http(nodes, { user, password, token }, timeout, HEDGE_MS);
+    const { gateways, prefix } = await http.send({
+      method: 'GET',
+      path: '/v1/nodes',
+      isHarmless: true,
+    });
+    if (!invitation.urls) nodes.learn(gateways as string[]);
+    const room = new Room(http, prefix as string, invitation, keys, options);
+    room.#worker.postMessage({ kind: 'start', peer: room.#own, voters, module });
+    const timer = setTimeout(
+      () => room.#joined.reject(room.#lateness()),
+      Math.min(timeout, 2 ** 30),
+    );
+    try {
+      // A room that was to have a server must not seem to have one.
+      room.#server?.first.promise.catch(
+        (error: unknown) => voters > 0 && room.#joined.reject(error),
+      );
+      await room.#joined.promise;
+      return room;
+    } catch (error) {
+      void room.close();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** The `from` of this tab's entries. */
+  get id(): number {
+    return this.#author;
+  }
+
+  /** The number of entries that the room has had, as far as this tab has got. */
+  get length(): number {
+    return this.#log.length;
+  }
+
+  get status(): Status {
+    return this.#status;
+  }
+
+  /**
+   * Calls `listener` with each entry, in the order that all tabs have. The first listener also gets
+   * the history. Returns a function that removes it.
+   */
+  onEntry(listener: EntryListener): () => void {
+    return this.#log.listen(listener);
+  }
+
+  /** Calls `listener` now, and whenever the status changes. Returns a function that removes it. */
+  onStatus(listener: (status: Status) => void): () => void {
+    const remove = this.#listeners.add(listener);
+    listener(this.#status);
+    return remove;
+  }
+
+  /**
+   * Resolves when the entry is decided, and this tab has it. It is applied once, whatever fails.
+   */
+  async append(entry: Uint8Array | string): Promise<void> {
+    return this.#log.append(entry);
+  }
+
+  /** Leaves the room. A page that closes does that by itself. */
+  close(): Promise<void> {
+    return this.#end(closedError());
+  }
+
+  #take(output: Output): void {
+    // After the farewell, nothing that the core does may be seen.
+    if (this.#status.error) return;
+    if (output.kind === 'send') {
+      if (output.peer === this.#server?.peer) this.#server.send(output.bytes);
+      else this.#links.send(output.peer, output.bytes);
+    } else if (output.kind === 'farewell') {
+      this.#farewell = output.bytes;
+    } else if (output.kind === 'view') {
+      this.#show(output.view);
+    } else if (output.kind === 'tick') {
+      this.#links.review();
+      this.#server?.review();
+    } else if (output.kind === 'refused') {
+      console.warn(`warlock: closing the link to a member of the room: ${output.reason}`);
+      if (output.peer === this.#server?.peer) this.#server.drop();
+      else this.#links.drop(output.peer);
+    } else if (output.kind === 'failed') {
+      void this.#end(new WarlockError('internal', `the room has failed: ${output.reason}`));
+    } else {
+      this.#log.take(output);
+    }
+  }
+
+  #show(view: View): void {
+    if (view.phase === 'room-full' || view.phase === 'no-id-left') {
+      return void this.#end(new WarlockError(view.phase, REFUSALS[view.phase]));
+    }
+    this.#links.review(view);
+    this.#log.after(() => {
+      [this.#author, this.#status] = [view.author, statusOf(view, this.#own)];
+      const lacksServer =
+        view.author === 1 && this.#server && !view.members.some((it) => it.isServer && it.votes);
+      if (view.phase === 'ready' && !lacksServer) this.#joined.resolve();
+      this.#listeners.emit(this.#status);
+    });
+  }
+
+  #lateness(): WarlockError {
+    return this.#links.hasHeard
+      ? new WarlockError(
+          'unreachable',
+          'the room has no majority, or WebRTC finds no way to its master',
+        )
+      : new WarlockError(
+          'room-empty',
+          'nobody is in this room: it has ended, or the link is wrong',
+        );
+  }
+
+  readonly #hide = () => void this.close();
+
+  async #end(error: WarlockError): Promise<void> {
+    if (this.#status.error) return;
+    const reason = error.code === 'closed' ? 'This tab has left the room.' : error.message;
+    this.#status = { ...this.#status, phase: 'closed', ballot: null, reason, error };
+    if (this.#farewell) this.#links.sendToAll(this.#farewell);
+    if (this.#farewell) this.#server?.send(this.#farewell);
+    this.#worker.terminate();
+    removeEventListener('pagehide', this.#hide);
+    this.#log.stop(error);
+    this.#joined.reject(error);
+    this.#listeners.emit(this.#status);
+    this.http.closing.abort();
+    await pause(FAREWELL_MS);
+    this.#links.close();
+    this.#server?.drop();
+  }
+}
+
+function originsOf(urls: string | readonly string[]): string[] {
+  return [...new Nodes(typeof urls === 'string' ? urls.split(',') : urls).given];
+}
+
+async function compile(): Promise<WebAssembly.Module> {
+  const url = new URL('./room.wasm', import.meta.url);
+  const response = await fetch(url);
+  return WebAssembly.compile(await response.arrayBuffer()).catch(() => {
+    throw new Error(`${url.href} is not the module of rooms: let the bundler copy room.wasm`);
+  });
+}

@@ -1,0 +1,43 @@
+/** What a page shows of its room. */
+
+import type { WarlockError } from '../client/error.js';
+import type { View } from './engine.js';
+
+export interface Member {
+  /** No other member has ever had it. A tab that was removed returns with a new one. */
+  id: number;
+  votes: boolean;
+  isMaster: boolean;
+  isServer: boolean;
+  isSelf: boolean;
+}
+
+export interface Status {
+  /** Entries are decided only while it is `ready`. In the others but `closed`, they wait. */
+  phase: 'joining' | 'ready' | 'electing' | 'no-majority' | 'closed';
+  members: Member[];
+  /** That of the master, or null without one. */
+  ballot: string | null;
+  /** How many voters may crash at the same time. */
+  survives: number;
+  /** Why this tab cannot append now, as a sentence. */
+  reason: string | null;
+  /** What has closed the room for this tab. */
+  error: WarlockError | null;
+}
+
+export function statusOf(view: View, own: string): Status {
+  const members = view.members.map(({ peer, id, votes, isServer }) => {
+    return { id, votes, isMaster: id === view.master, isServer, isSelf: peer === own };
+  });
+  const voters = members.filter(({ votes }) => votes).length;
+  const [majority, phase] = [Math.floor(voters / 2) + 1, view.phase as Status['phase']];
+  const reached = `${view.heard} of ${voters} voters`;
+  const reasons: Partial<Record<Status['phase'], string>> = {
+    joining: 'This tab is joining the room.',
+    electing: 'The room is electing a master.',
+    'no-majority': `There is no majority: this tab reaches ${reached}, and needs ${majority}.`,
+  };
+  const [survives, reason] = [Math.max(voters - majority, 0), reasons[phase] ?? null];
+  return { phase, members, ballot: view.ballot || null, survives, reason, error: null };
+}

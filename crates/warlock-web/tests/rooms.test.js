@@ -1,0 +1,269 @@
+// Rooms in real browsers: the checks C2 to C8 of docs/internals/rooms.md.
+/* global room, log, Room */
+
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { after, afterEach, before, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
+import { readdirSync, readFileSync } from 'node:fs';
+import puppeteer from 'puppeteer-core';
+import { Receiver } from 'ws';
+import { eventually, openSocket, range, seeded, size } from './harness.js';
+import { logOf, say, Tabs } from './tabs.js';
+
+const CHAT = fileURLToPath(new URL('../examples/chat/dist', import.meta.url));
+
+let tabs;
+
+before(async () => (tabs = await Tabs.start()));
+afterEach(async () => assert.deepEqual(await tabs.clear(), []));
+after(() => tabs.stop());
+
+async function equalLogs() {
+  const [first, ...others] = await Promise.all(tabs.living.map(logOf));
+  others.forEach((log) => assert.deepEqual(log, first));
+  return first;
+}
+
+test('C2: one master, equal members and equal logs after each random step', async () => {
+  const draw = seeded(Number(process.env.SEED ?? 2));
+  let [{ master, voters }, lines] = [await tabs.furnish(3), 0];
+  for (const step of range(Number(process.env.STEPS ?? size(14, 1000)))) {
+    const { living } = tabs;
+    const tab = draw(3) === 0 ? master : living[draw(living.length)];
+    const type = () => say(tab, `line ${lines++}`);
+    const steps = {
+      open: () => living.length < 9 && tabs.open(),
+      close: () => living.length > 1 && tabs.close(tab),
+      hide: () => tabs.hide(tab),
+      kill: () => voters.length > 2 && tabs.kill(tab).then(() => tab.browserContext().close()),
+      freeze: () =>
+        tabs
+          .setState(tab, 'frozen')
+          .then(() => delay(draw(2000)))
+          .then(() => tabs.setState(tab, 'active')),
+      cut: () => Promise.all([type(), tab.evaluate(() => window.cutLinks())]),
+      type,
+    };
+    const names = ['open', ...Object.keys(steps)];
+    const name = names[step < names.length ? step : draw(names.length)];
+    await steps[name]();
+    ({ master, voters } = await tabs.settle().catch((error) => assert.fail(`${name}: ${error}`)));
+    assert.deepEqual(
+      await equalLogs(),
+      range(lines).map((it) => `line ${it}`),
+      `step ${step}`,
+    );
+  }
+});
+
+test('C3, C4: lines appear once and in order through kills, and the server sees none', async () => {
+  const captured = [];
+  tabs.relay.tap = (near, far) => {
+    // What a browser sends over a WebSocket is masked.
+    let frames;
+    far.on('data', (bytes) => captured.push(bytes));
+    near.on('data', (bytes) => {
+      captured.push(Buffer.from(bytes));
+      frames?.write(Buffer.from(bytes));
+      if (!frames && bytes.includes('Upgrade: websocket')) {
+        frames = new Receiver({ isServer: true }).on('message', (it) => captured.push(it));
+      }
+    });
+  };
+  await tabs.furnish(5, { server: true });
+  const all = [...tabs.living];
+  const type = (tab, name) =>
+    tab.evaluate((name) => {
+      window.typed = (async () => {
+        const appended = [];
+        for (let line = 0; line < 200; line += 1) {
+          appended.push(room.append(`private words ${name} ${line}`));
+          await new Promise((done) => setTimeout(done, 25));
+        }
+        await Promise.all(appended);
+      })();
+    }, name);
+  await Promise.all(all.map(type));
+  for (const lines of [100, 400]) {
+    const isMaster = (lines) =>
+      log.length > lines && room.status.members.some((it) => it.isSelf && it.isMaster);
+    const find = (tab) => tab.evaluate(isMaster, lines).then((it) => (it ? tab : assert.fail()));
+    await tabs.kill(await eventually(() => Promise.any(tabs.living.map(find))));
+  }
+  await Promise.all(tabs.living.map((tab) => tab.evaluate(() => window.typed)));
+  await tabs.settle(1);
+  const lines = await equalLogs();
+  for (const [name, tab] of all.entries()) {
+    const own = lines.filter((line) => line.startsWith(`private words ${name} `));
+    const count = tabs.living.includes(tab) ? 200 : own.length;
+    assert.deepEqual(
+      own,
+      range(count).map((line) => `private words ${name} ${line}`),
+    );
+  }
+  const capture = Buffer.concat(captured);
+  assert.ok(capture.includes('"subscribe"') && capture.length > 50 * lines.length);
+  const secret = /room=([\w-]+)/.exec(tabs.link)[1];
+  for (const it of ['private words', 'candidate:', secret, Buffer.from(secret, 'base64url')]) {
+    assert.ok(!capture.includes(it), String(it));
+  }
+});
+
+test('C5: without the gateway the chat goes on, and a killed tab is removed', async () => {
+  const { master } = await tabs.furnish(3);
+  tabs.relay.cut();
+  await say(tabs.living[1], 'before');
+  await tabs.kill(master);
+  await say(tabs.living[1], 'after');
+  await tabs.settle();
+  assert.deepEqual(await equalLogs(), ['before', 'after']);
+});
+
+test('C6: a hidden tab stays the master', async (t) => {
+  const { master } = await tabs.furnish(3);
+  await tabs.hide(master);
+  const timeLine = async () => {
+    const began = performance.now();
+    await room.append('line');
+    return performance.now() - began;
+  };
+  const times = [];
+  for (const end = Date.now() + size(4000, 600_000); Date.now() < end; await delay(500)) {
+    times.push(await tabs.living[1].evaluate(timeLine));
+  }
+  t.diagnostic(`the slowest of ${times.length} lines took ${Math.max(...times).toFixed(0)} ms`);
+  await eventually(async () => assert.equal((await tabs.settle()).master, master));
+  assert.equal((await equalLogs()).length, times.length);
+});
+
+test('C7: Chromium, Firefox and warlockd are members of one room', async (t) => {
+  const firefox = await puppeteer.launch({
+    browser: 'firefox',
+    executablePath:
+      process.env.FIREFOX ?? execFileSync('which', ['firefox-esr'], { encoding: 'utf8' }).trim(),
+  });
+  t.after(() => firefox.close());
+  const first = await tabs.open({ server: true });
+  await say(first, 'from Chromium');
+  await say(await tabs.enter(await tabs.load(firefox)), 'from Firefox');
+  await tabs.settle(1);
+  assert.deepEqual(await equalLogs(), ['from Chromium', 'from Firefox']);
+  await tabs.kill(first);
+  await say(tabs.living[0], 'with the server');
+});
+
+test('C8: of two tabs either may close, and the other still writes', async () => {
+  await tabs.open();
+  for (const leaver of [0, 1]) {
+    await tabs.open();
+    await tabs.settle();
+    await tabs.close(tabs.living[leaver]);
+    await say(tabs.living[0], `alone ${leaver}`);
+  }
+  assert.deepEqual(await equalLogs(), ['alone 0', 'alone 1']);
+});
+
+test('a server keeps a room that all tabs have left, and returns after a restart', async () => {
+  await tabs.furnish(2, { server: true });
+  tabs.cluster.signal(1, 'SIGKILL');
+  await say(tabs.living[1], 'kept');
+  await eventually(async () => {
+    const { members } = await tabs.living[0].evaluate(() => room.status);
+    assert.ok(members.some(({ id, isServer, votes }) => id > 3 && isServer && votes));
+  });
+  await tabs.settle(1);
+  for (const tab of tabs.living) await tabs.close(tab);
+  assert.deepEqual(await logOf(await tabs.open()), ['kept']);
+});
+
+test('history is bounded, by forgetting or by snapshots', async () => {
+  const fill = () =>
+    Promise.all(Array.from({ length: 100 }, () => room.append('x'.repeat(65_536))));
+  for (const options of [{}, { snapshots: true }]) {
+    await (await tabs.open(options)).evaluate(fill);
+    await say(tabs.living[0], 'last');
+    const newcomer = await tabs.open(options);
+    await tabs.settle();
+    const [length, kept, loaded] = await newcomer.evaluate(() => [
+      room.length,
+      log.length,
+      window.loaded,
+    ]);
+    assert.equal(length, 101);
+    assert.ok(options.snapshots ? kept === 101 && loaded > 60 : kept < 40, `${kept} ${loaded}`);
+    await tabs.clear();
+  }
+});
+
+test('a malformed packet closes its link, and never a tab or the voter', async () => {
+  await tabs.furnish(2, { server: true });
+  for (const bytes of [[1], [1, 1, 255, 255], [1, 9, 9], [7, 1]]) {
+    await tabs.living[1].evaluate((bytes) => {
+      for (const { prototype } of [RTCDataChannel, WebSocket]) {
+        const { send } = prototype;
+        prototype.send = function (data) {
+          if (typeof data === 'string') return send.call(this, data);
+          prototype.send = send;
+          send.call(this, Uint8Array.from(bytes));
+        };
+      }
+    }, bytes);
+    await say(tabs.living[1], `${bytes}`);
+    await tabs.settle(1);
+  }
+  assert.equal((await equalLogs()).length, 4);
+});
+
+test('mistakes and limits get errors that say what is wrong', async () => {
+  const tab = await tabs.open();
+  const wrong = tabs.link.replace(/room=.{4}/, 'room=AAAA');
+  const join = (link, options) =>
+    tab.evaluate((...words) => Room.join(...words).then(() => {}), link, options);
+  await assert.rejects(join(wrong, { timeout: 1500 }), /room-empty/);
+  await assert.rejects(join(tabs.link.replace(/room=./, 'room='), {}), /no whole link/);
+  await assert.rejects(join(tabs.link, { password: 'secret' }), /only to the gateways/);
+  await assert.rejects(say(tab, 'x'.repeat(65_537)), /at most 65536 bytes/);
+  await assert.rejects(say(tab, {}), /JSON.stringify/);
+  const link = async (name) => {
+    const socket = await openSocket(tabs.cluster.gateway(1), `/v1/rooms/${name}`);
+    socket.send(Buffer.alloc(40));
+    return socket.next(() => true).then(() => socket);
+  };
+  const held = await eventually(() => Promise.all([link('one'), link('two')]));
+  await assert.rejects(link('three'), /limit of 2 rooms/);
+  held.forEach((socket) => socket.close());
+  (await eventually(() => link('three'))).close();
+});
+
+test('C8: the chat says why it cannot write, and can with a voting server', async () => {
+  tabs.cluster.admin(1, 'app', 'deploy', 'chat', CHAT);
+  const address = tabs.cluster.gateway(1).replace('127.0.0.1', 'chat.localhost');
+  const sees = (tab, text) =>
+    tab.waitForFunction((it) => document.body.innerText.includes(it), { polling: 50 }, text);
+  for (const hasServer of [false, true]) {
+    const first = await tabs.load(tabs.browser, address);
+    if (hasServer) await first.click('#server');
+    await first.click('button');
+    await sees(first, 'Tab 1 is master');
+    const second = await tabs.load(tabs.browser, await first.$eval('#link', (it) => it.href));
+    await sees(second, ', voter');
+    await second.type('#line', '<img src=x onerror=alert(1)>\n');
+    await sees(first, '<img src=x');
+    await tabs.kill(first);
+    await second.type('#line', 'still there?\n');
+    await sees(
+      second,
+      hasServer ? 'still there?' : 'There is no majority: this tab reaches 1 of 2 voters',
+    );
+  }
+});
+
+test('the chat with the module has under 250 kB, compressed', () => {
+  const sizes = readdirSync(`${CHAT}/assets`).map(
+    (it) => gzipSync(readFileSync(`${CHAT}/assets/${it}`)).length,
+  );
+  assert.ok(sizes.reduce((sum, it) => sum + it) < 250_000, `${sizes}`);
+});
