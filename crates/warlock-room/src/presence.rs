@@ -1,6 +1,7 @@
 //! Who is there, and what follows from that for the membership.
 
 use alloc::collections::BTreeMap;
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 
 use warlock_paxos::{
@@ -9,9 +10,9 @@ use warlock_paxos::{
 
 use crate::event::PeerId;
 use crate::limits::{LINKS_MAX, RETRY};
-use crate::wire::Farewell;
+use crate::wire::{Applicant, Farewell};
 
-/// The address of a member that is a `warlockd`. Tabs have none.
+/// The address of a member that is a `warlockd`. That of a tab is its first id, if it has another.
 pub(crate) const SERVER: &str = "server";
 
 #[derive(Debug)]
@@ -26,8 +27,8 @@ pub(crate) struct Peer {
     is_linked: bool,
     /// The generation in its last packet, and when that came.
     heard: Option<(u32, Instant)>,
-    /// When it last asked to join, and whether it is a server.
-    pub(crate) asked: Option<(Instant, bool)>,
+    /// When it last asked to join, and as what.
+    pub(crate) asked: Option<(Instant, Applicant)>,
     /// When it last asked for a vote.
     pub(crate) ready: Option<Instant>,
     pub(crate) farewell: Option<Farewell>,
@@ -113,9 +114,14 @@ impl Presence {
     /// The peers that ask to join, each with the change that admits it.
     pub(crate) fn joiners(&self, now: Instant) -> impl Iterator<Item = (Incarnation, Change)> {
         self.peers.iter().filter(|(_, it)| it.farewell.is_none()).filter_map(move |(id, peer)| {
-            let (_, is_server) = peer.asked.filter(|(at, _)| is_recent(now, *at))?;
+            let (_, applicant) = peer.asked.filter(|(at, _)| is_recent(now, *at))?;
             let incarnation = id.incarnation(peer.heard?.0);
-            let address = if is_server { SERVER.into() } else { "".into() };
+            let address = match applicant {
+                Applicant::Tab(author) => {
+                    author.map(|it| it.number().to_string()).unwrap_or_default()
+                }
+                Applicant::Server => SERVER.into(),
+            };
             Some((incarnation, Change::AddObserver { wish: None, address, incarnation }))
         })
     }

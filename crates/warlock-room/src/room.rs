@@ -13,7 +13,7 @@ use crate::member::{Member, Surroundings};
 use crate::outbox::{Outbox, Refused};
 use crate::presence::Presence;
 use crate::status::{Phase, Status};
-use crate::wire::{self, Farewell, Frame, Malformed, Packet, Post, Settings};
+use crate::wire::{self, Applicant, Farewell, Frame, Malformed, Packet, Post, Settings};
 
 /// What runs a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,8 +167,8 @@ impl Room {
         let Some(peer) = self.around.presence.hear(now, from, generation) else { return Ok(()) };
         let (sender, own) = (from.incarnation(generation), self.own.incarnation(self.generation));
         match (frame, &mut self.member) {
-            (Frame::Join { is_server }, member) => {
-                peer.asked = Some((now, is_server));
+            (Frame::Join(applicant), member) => {
+                peer.asked = Some((now, applicant));
                 if let Some(member) =
                     member.as_ref().filter(|it| it.membership().node_of(sender).is_some())
                 {
@@ -214,7 +214,10 @@ impl Room {
         self.asks_at = now.after(RETRY);
         let (presence, post) = (&self.around.presence, &mut self.around.post);
         let Some(member) = &self.member else {
-            let join = Frame::Join { is_server: self.kind == Kind::Server };
+            let join = Frame::Join(match self.kind {
+                Kind::Tab => Applicant::Tab(self.around.outbox.author),
+                Kind::Server => Applicant::Server,
+            });
             let links = presence.links().filter(|_| self.end.is_none());
             return links.for_each(|peer| post.send(peer, join.clone()));
         };
@@ -235,3 +238,6 @@ impl Room {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

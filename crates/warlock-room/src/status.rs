@@ -44,6 +44,8 @@ pub struct Participant {
     pub peer: PeerId,
     /// Its id, which no other member has ever had.
     pub node: NodeId,
+    /// The author of its entries: the first id that its peer had.
+    pub author: NodeId,
     /// Whether it counts in elections. Two members need a link if either does.
     pub votes: bool,
     /// Whether it is a `warlockd`.
@@ -67,6 +69,7 @@ impl Status {
         let members = membership.members().iter().map(|it| Participant {
             peer: PeerId::of(it.incarnation),
             node: it.node,
+            author: it.address.parse().map_or(it.node, NodeId::new),
             votes: membership.is_elector(it.node),
             is_server: it.address == SERVER,
         });

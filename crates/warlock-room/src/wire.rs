@@ -72,9 +72,7 @@ pub enum Malformed {
 #[derive(Clone, Debug, SchemaRead, SchemaWrite)]
 pub(crate) enum Frame {
     /// Asks to be admitted.
-    Join {
-        is_server: bool,
-    },
+    Join(Applicant),
     /// A member that sees no master asks for the membership in force.
     Lost,
     /// The membership in force, in answer to either.
@@ -92,6 +90,14 @@ pub(crate) enum Frame {
         message: Bytes,
     },
     Farewell(Farewell),
+}
+
+/// Who asks to be admitted.
+#[derive(Clone, Copy, Debug, SchemaRead, SchemaWrite)]
+pub(crate) enum Applicant {
+    /// A tab, with its first id if it has been a member before.
+    Tab(Option<NodeId>),
+    Server,
 }
 
 /// The last frame of a peer: how far it has got.

@@ -198,6 +198,28 @@ test('history is bounded, by forgetting or by snapshots', async () => {
   }
 });
 
+test('entries wait for a listener, and an async load is refused', async () => {
+  const tab = await tabs.load();
+  const outcome = await tab.evaluate(async (url) => {
+    let count = 0;
+    const snapshots = { save: () => `${count}`, load: async () => {} };
+    const [own, listener] = [await Room.create(url, { snapshots }), () => (count += 1)];
+    const remove = own.onEntry(listener);
+    const appended = own.append('unheard');
+    remove();
+    await appended;
+    own.onEntry(listener);
+    for (let it = 0; it < 40; it += 1) await own.append(new Uint8Array(60_000));
+    const other = await Room.join(own.link, { snapshots });
+    other.onEntry(() => {});
+    return [
+      count,
+      await new Promise((done) => other.onStatus(({ error }) => error && done(error.message))),
+    ];
+  }, tabs.relay.url);
+  assert.deepEqual(outcome, [41, 'snapshot: Error: load() must not be async']);
+});
+
 test('a malformed packet closes its link, and never a tab or the voter', async () => {
   await tabs.furnish(2, { server: true });
   for (const bytes of [[1], [1, 1, 255, 255], [1, 9, 9], [7, 1]]) {

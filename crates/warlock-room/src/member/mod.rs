@@ -141,7 +141,7 @@ impl Member {
         if !self.is_removed {
             let (id, applied) = (self.id(), self.node.replica.applied());
             match around.presence.inheritance(id, applied, self.membership()) {
-                Some(record) => self.learn(record),
+                Some(record) => self.inherit(record, &mut around.post),
                 None => self.seating.review(now, &mut self.node, self.settings, around),
             }
             self.settle(now, around);
@@ -152,6 +152,15 @@ impl Member {
 
     pub(crate) fn next_timeout(&self) -> Option<Instant> {
         self.node.next_timeout().into_iter().chain(self.seating.next_timeout()).min()
+    }
+
+    /// The observers are told at once, because the next packet may be a farewell in the new view.
+    fn inherit(&mut self, record: MembershipRecord, post: &mut Post) {
+        for observer in record.members.iter().filter(|member| member.node != self.id()) {
+            let welcome = Frame::Welcome { record: record.clone(), settings: self.settings };
+            post.send(PeerId::of(observer.incarnation), welcome);
+        }
+        self.learn(record);
     }
 
     fn propose(&mut self, now: Instant, around: &mut Surroundings) {

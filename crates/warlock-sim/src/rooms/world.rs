@@ -200,6 +200,9 @@ impl World {
             let is_linked = |other| self.links.get(&pair(at, other)).is_some_and(is_whole);
             let is_calm = (status.phase, status.master) == (Phase::Ready, first.master)
                 && status.members == first.members
+                && status.members.iter().any(|it| {
+                    index(it.peer) == at && (it.is_server || Some(it.author) == status.author)
+                })
                 && (typed, *length) == (confirmed, self.truth.entries.len() as u64)
                 && *frozen_until <= self.now
                 && self.wanted(at).all(is_linked);

@@ -1,6 +1,6 @@
 /** A chat whose tabs agree on the order of its lines. Start it with `scripts/example chat`. */
 
-import { Room, type Member, type Status } from 'warlock-web/room';
+import { Room, type Member, type Status, type WarlockError } from 'warlock-web/room';
 
 const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 
@@ -29,7 +29,8 @@ async function enter(open: () => Promise<Room>): Promise<void> {
     chat(await open());
   } catch (error) {
     [byId('open').hidden, byId('status').textContent] = [false, ''];
-    byId('error').textContent = (error as Error).message;
+    byId('error').textContent =
+      `Cannot enter: ${(error as WarlockError).detail ?? (error as Error).message}.`;
   }
 }
 
@@ -56,6 +57,7 @@ function chat(room: Room): void {
   byId('say').onsubmit = (event) => {
     event.preventDefault();
     const input = byId<HTMLInputElement>('line');
+    if (!input.value.trim()) return;
     room.append(input.value).then(
       () => ((waiting -= 1), showCounts()),
       (error: Error) => (byId('error').textContent = error.message),

@@ -24,7 +24,8 @@ export class Nodes {
   readonly moves = new Listeners<void>();
 
   constructor(urls: readonly string[]) {
-    if (urls.length === 0) throw new TypeError('connect() needs the URL of a gateway');
+    if (!(urls?.length > 0))
+      throw new TypeError('the first argument is the URL of a gateway, or a list');
     this.given = this.#urls = [...new Set(urls.map(parseUrl))];
   }
 

@@ -9,7 +9,7 @@ export interface View {
   author: number;
   master: number;
   ballot: string;
-  members: { peer: string; id: number; votes: boolean; isServer: boolean }[];
+  members: { peer: string; id: number; author: number; votes: boolean; isServer: boolean }[];
 }
 
 /** A peer is named by 16 hexadecimal digits. With 0 voters, the tab joins. */

@@ -34,7 +34,7 @@ export function parseLink(link: string): Invitation {
   const parts = new URLSearchParams(text.slice(text.indexOf('#') + 1));
   const [room, server] = [parts.get('room') ?? '', parts.get('server')];
   if (!/^[\w-]{43}$/.test(room)) {
-    throw new TypeError('this is no whole link of a room: it has #room= and 43 characters');
+    throw new TypeError('this is no whole link of a room: copy it again, with all that follows #');
   }
   return {
     secret: fromBase64(room.replace(/-/g, '+').replace(/_/g, '/')),

@@ -11,25 +11,27 @@ const SNAPSHOT_BYTES_MAX = 512 * 1024;
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const ENTRY_OVERHEAD = 64;
 
-/** Entries that are kept for the first listener. The room itself keeps fewer. */
+/** Entries that are kept while there is no listener. The room itself keeps fewer. */
 const BACKLOG_MAX = 100_000;
+
+const NO_LISTENER = 'a room with snapshots needs a listener: call onEntry() first';
 
 /** Lets the room replace old entries with the state that they lead to. */
 export interface Snapshots {
   /** The state after all entries so far. It is not `async`. */
   save(): Uint8Array | string;
   /** Replaces the state. The next entry is the first one that it does not have. */
-  load(state: Uint8Array): void;
+  load(state: Uint8Array): unknown;
 }
 
-export type EntryListener = (entry: Uint8Array, from: number, index: number) => void;
+export type EntryListener = (entry: Uint8Array, from: number, index: number) => unknown;
 
 export class Log {
   /** The number of entries, as far as this tab has got. */
   length = 0;
   readonly #listeners = new Listeners<Parameters<EntryListener>>();
-  /** What has come before the first listener. */
-  #backlog: (() => void)[] | undefined = [];
+  /** What has come while there was no listener. */
+  readonly #backlog: (() => void)[] = [];
   /** The entries of this tab that are not applied, and the serial number before the first. */
   readonly #waiting: { bytes: number; done: Deferred<void> }[] = [];
   #applied = 0;
@@ -47,15 +49,18 @@ export class Log {
   listen(listener: EntryListener): () => void {
     if (typeof listener !== 'function') throw new TypeError('a listener must be a function');
     // Listeners that are added at the same moment all get the history.
-    this.after(() => this.#backlog?.splice(0).forEach((it) => it()));
-    this.after(() => (this.#backlog = undefined));
-    return this.#listeners.add((entry) => listener(...entry));
+    this.after(() => this.#flush());
+    return this.#listeners.add((entry) => {
+      if (!isPromise(listener(...entry)) || !this.snapshots) return;
+      this.host.fail(new WarlockError('snapshot', 'with snapshots, a listener must not be async'));
+    });
   }
 
   append(entry: Uint8Array | string): Promise<void> {
     const plain = bytesOf('an entry', entry, ENTRY_BYTES_MAX);
     const waiting = { bytes: plain.length + ENTRY_OVERHEAD, done: new Deferred<void>() };
     if (this.#end) throw this.#end;
+    if (this.snapshots && this.#listeners.size === 0) throw new TypeError(NO_LISTENER);
     if (this.#bytes + waiting.bytes > WAITING_BYTES_MAX) {
       throw new RangeError(`${WAITING_BYTES_MAX} bytes of entries wait: await append()`);
     }
@@ -79,7 +84,7 @@ export class Log {
       } else if (output.kind === 'snapshot') {
         this.length = output.through;
         if (this.snapshots && !plain) throw new Error('the snapshot of the room cannot be read');
-        if (this.snapshots) this.#deliver(() => this.snapshots!.load(plain!));
+        if (this.snapshots) this.#deliver(() => this.#load(plain!));
       } else if (output.kind === 'appended') {
         for (const { bytes, done } of this.#waiting.splice(0, output.serial - this.#applied)) {
           this.#bytes -= bytes;
@@ -107,21 +112,42 @@ export class Log {
   }
 
   #deliver(call: () => void): void {
-    if (!this.#backlog) return call();
-    if (this.#backlog.push(call) <= BACKLOG_MAX) return;
-    if (this.snapshots) throw new Error('a room with snapshots needs onEntry()');
+    this.#backlog.push(call);
+    this.#flush();
+    if (this.#backlog.length <= BACKLOG_MAX) return;
+    if (this.snapshots) throw new Error(NO_LISTENER);
     this.#backlog.splice(0, BACKLOG_MAX / 2);
+  }
+
+  #flush(): void {
+    while (this.#listeners.size > 0 && !this.#end && this.#backlog.length > 0) {
+      this.#backlog.shift()!();
+    }
+  }
+
+  #load(state: Uint8Array): void {
+    if (isPromise(this.snapshots!.load(state))) throw new Error('load() must not be async');
   }
 
   async #save(trimTo: number): Promise<void> {
     if (!this.snapshots) {
-      this.host.post({ kind: 'snapshot', through: trimTo, bytes: new Uint8Array() });
-    } else if (!this.#backlog) {
-      const state = bytesOf('a snapshot', this.snapshots.save(), SNAPSHOT_BYTES_MAX);
-      const bytes = await this.cipher.seal('snapshot', state);
-      this.host.post({ kind: 'snapshot', through: this.length, bytes });
+      return this.host.post({ kind: 'snapshot', through: trimTo, bytes: new Uint8Array() });
     }
+    this.#flush();
+    // A state that lacks entries must not replace them.
+    if (this.#backlog.length > 0) return;
+    const state = this.snapshots.save();
+    if (isPromise(state)) throw new Error('save() must not be async');
+    const bytes = await this.cipher.seal(
+      'snapshot',
+      bytesOf('a snapshot', state, SNAPSHOT_BYTES_MAX),
+    );
+    this.host.post({ kind: 'snapshot', through: this.length, bytes });
   }
+}
+
+function isPromise(value: unknown): boolean {
+  return value instanceof Promise;
 }
 
 /** A copy, so that the caller may reuse its array. */

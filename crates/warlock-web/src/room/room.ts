@@ -1,6 +1,6 @@
 /** One tab of a room. It connects the core in its worker with the links and the application. */
 
-import { closedError, WarlockError } from '../client/error.js';
+import { WarlockError } from '../client/error.js';
 import { Http, type Login } from '../client/http.js';
 import { Nodes } from '../client/nodes.js';
 import { checkOptions, Deferred, Listeners, pause, randomId } from '../util.js';
@@ -148,6 +148,8 @@ export class Room {
     ) {
       throw new TypeError('the option snapshots has the functions save and load');
     }
+    // This throws for a malformed server.
+    new RTCPeerConnection({ iceServers: options.iceServers ?? [] }).close();
     const [keys, module] = await Promise.all([keysOf(invitation.secret), compile()]);
     const nodes = new Nodes(invitation.urls ?? [location.origin]);
     const http = new Http(nodes, { user, password, token }, timeout, HEDGE_MS);
@@ -216,7 +218,7 @@ export class Room {
 
   /** Leaves the room. A page that closes does that by itself. */
   close(): Promise<void> {
-    return this.#end(closedError());
+    return this.#end(new WarlockError('closed', 'this tab has left the room'));
   }
 
   #take(output: Output): void {
@@ -258,10 +260,16 @@ export class Room {
   }
 
   #lateness(): WarlockError {
-    return this.#links.hasHeard
+    if (this.#status.members.length > 0) {
+      return new WarlockError(
+        'unreachable',
+        'the room is slow or has lost its master: raise timeout',
+      );
+    }
+    return this.#links.hasHeard || this.#server?.peer !== undefined
       ? new WarlockError(
           'unreachable',
-          'the room has no majority, or WebRTC finds no way to its master',
+          'no master has admitted this tab: the room has no majority, or is out of reach',
         )
       : new WarlockError(
           'room-empty',

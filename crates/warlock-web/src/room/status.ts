@@ -4,7 +4,7 @@ import type { WarlockError } from '../client/error.js';
 import type { View } from './engine.js';
 
 export interface Member {
-  /** No other member has ever had it. A tab that was removed returns with a new one. */
+  /** The author of its entries. */
   id: number;
   votes: boolean;
   isMaster: boolean;
@@ -27,8 +27,8 @@ export interface Status {
 }
 
 export function statusOf(view: View, own: string): Status {
-  const members = view.members.map(({ peer, id, votes, isServer }) => {
-    return { id, votes, isMaster: id === view.master, isServer, isSelf: peer === own };
+  const members = view.members.map(({ peer, id, author, votes, isServer }) => {
+    return { id: author, votes, isMaster: id === view.master, isServer, isSelf: peer === own };
   });
   const voters = members.filter(({ votes }) => votes).length;
   const [majority, phase] = [Math.floor(voters / 2) + 1, view.phase as Status['phase']];
@@ -38,6 +38,7 @@ export function statusOf(view: View, own: string): Status {
     electing: 'The room is electing a master.',
     'no-majority': `There is no majority: this tab reaches ${reached}, and needs ${majority}.`,
   };
-  const [survives, reason] = [Math.max(voters - majority, 0), reasons[phase] ?? null];
+  const survives = phase === 'no-majority' ? 0 : Math.max(voters - majority, 0);
+  const reason = reasons[phase] ?? null;
   return { phase, members, ballot: view.ballot || null, survives, reason, error: null };
 }

@@ -124,7 +124,11 @@ fn json(Status { phase, author, master, members }: &Status) -> String {
     };
     let members = members.iter().map(|it| {
         let (peer, id, votes, is_server) = (it.peer.0, it.node.number(), it.votes, it.is_server);
-        format!(r#"{{"peer":"{peer:016x}","id":{id},"votes":{votes},"isServer":{is_server}}}"#)
+        format!(
+            r#"{{"peer":"{peer:016x}","id":{id},"author":{},"votes":{votes},
+            "isServer":{is_server}}}"#,
+            it.author.number()
+        )
     });
     let (author, members) = (author.map_or(0, |it| it.number()), Vec::from_iter(members).join(","));
     let (master, ballot) = master.map(|it| (it.node.number(), it.to_string())).unwrap_or_default();
