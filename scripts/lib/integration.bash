@@ -22,8 +22,8 @@ readonly QUICK=(
 # scripts/test-releases runs these. scripts/test-deep runs it, and every test that is left.
 readonly ROLLING=rolling::
 
-# These mostly wait, and none is about timing. scripts/test-deep runs them beside the others.
-readonly PATIENT='^(manual|operations)::'
+# These mostly wait, and do not depend on timing. scripts/test-deep runs them beside the others.
+readonly PATIENT='^(manual::|operations::(backing_redis|membership|migrate|recovery|settings)::)'
 
 readonly TEST_SECONDS_MAX=600
 # The command under which run_tests starts each test.
@@ -88,6 +88,7 @@ integration() { # quick or deep, options of grep that select some
 
 # Each of these has a network of its own, so it cannot take a port or an address of another test.
 patient_tests() {
+    local -x WARLOCK_TEST_LANE=-patient
     wrapper=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
     integration deep "$PATIENT"
 }

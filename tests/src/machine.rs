@@ -22,10 +22,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    /// Waits until no other test runs a cluster.
+    /// Waits until no other test runs a cluster, except for those of another `WARLOCK_TEST_LANE`.
     #[must_use]
     pub fn reserve() -> Self {
-        let path = target().join("warlock-tests.lock");
+        let lane = std::env::var("WARLOCK_TEST_LANE").unwrap_or_default();
+        let path = target().join(format!("warlock-tests{lane}.lock"));
         let lock = File::create(&path).expect("the directory of the profile can be written");
         retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))
             .expect("a local file can be locked");

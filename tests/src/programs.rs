@@ -116,7 +116,7 @@ fn newest_source() -> SystemTime {
             newest = newest.max(metadata.modified().expect("files have times"));
             continue;
         }
-        let skipped = ["target", "tests", "benches"];
+        let skipped = ["target", "tests", "benches", "warlock-web"];
         if !skipped.iter().any(|name| path.ends_with(name)) {
             let entries = fs::read_dir(&path).expect("a listed directory can be read");
             paths.extend(entries.map(|entry| entry.expect("an entry can be read").path()));

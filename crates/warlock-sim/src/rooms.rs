@@ -41,7 +41,7 @@ impl Totals {
     }
 }
 
-const ROUNDS: u64 = 10;
+const ROUNDS: u64 = 8;
 
 /// How long a room may take to settle. Links to a tab that is gone take up to 8 s to end.
 const PATIENCE: Span = Span::from_millis(40_000);

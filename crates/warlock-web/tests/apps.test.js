@@ -158,9 +158,9 @@ test('the shopping example shares its list, counter and note', async () => {
   await first.getByLabel('Item').fill(MARKUP);
   await first.keyboard.press('Enter');
   await second.getByRole('button', { name: 'One guest more' }).click();
-  await first.getByLabel('Note').fill('for Friday 🙂');
+  await first.getByLabel('Note').fill('for Friday \u{1f642}');
   await eventually(async () => {
-    assert.equal(await second.getByLabel('Note').inputValue(), 'for Friday 🙂');
+    assert.equal(await second.getByLabel('Note').inputValue(), 'for Friday \u{1f642}');
     assert.deepEqual(await second.locator('li span').allTextContents(), [MARKUP]);
     assert.equal(await first.locator('#guests').textContent(), '1');
     assert.equal(await first.getByRole('status').textContent(), 'Saved, 1 other tab');

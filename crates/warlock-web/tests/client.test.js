@@ -21,12 +21,12 @@ after(() => cluster.stop());
 
 test('keys hold text, bytes and large integers unchanged', async () => {
   const warlock = await client();
-  const [key, bytes] = ['k/ü ?#%/../x', Uint8Array.of(0, 255, 10)];
+  const [key, bytes] = ['k/\u{fc} ?#%/../x', Uint8Array.of(0, 255, 10)];
   assert.equal(await warlock.get(key), null);
-  assert.equal(await warlock.set(key, '<b>🙂\n'), true);
+  assert.equal(await warlock.set(key, '<b>\u{1f642}\n'), true);
   assert.equal(await warlock.set(key, 'other', { ifAbsent: true }), false);
   assert.equal(await warlock.set(key, 'other', { ifEquals: 'wrong' }), false);
-  assert.equal(await warlock.get(key), '<b>🙂\n');
+  assert.equal(await warlock.get(key), '<b>\u{1f642}\n');
   await warlock.set('k/bytes', bytes, { ttl: 600_000 });
   assert.deepEqual(await warlock.getBytes('k/bytes'), bytes);
   await assert.rejects(warlock.get('k/bytes'), /getBytes/);

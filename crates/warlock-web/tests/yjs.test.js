@@ -74,7 +74,7 @@ test('O8: clients on different nodes converge through kills, and so does a newco
     isKilling = false;
   })();
   while (isKilling || length < 100_000 || (await cluster.ask('XLEN o8')) > length / 1000) {
-    const [word, share] = [`${length}🙂 `.padEnd(500, '.'), draw(100) / 100];
+    const [word, share] = [`${length}\u{1f642} `.padEnd(500, '.'), draw(100) / 100];
     await tabs[draw(3)].evaluate(
       ([word, share]) => {
         const text = doc.getText();
@@ -123,7 +123,7 @@ test('O8: a malformed or oversized update ends only its own connection', async (
 test('whatever mutated update the gateway stores, Yjs can load the document', async () => {
   const source = new Y.Doc();
   source.clientID = 7;
-  source.getText().insert(0, 'grüße 🙂', { bold: true });
+  source.getText().insert(0, 'gr\u{fc}\u{df}e \u{1f642}', { bold: true });
   source.getText().delete(1, 2);
   source
     .getMap('map')

@@ -10,9 +10,9 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use warlock_paxos::{
-    Acceptor, AcceptorState, Ballot, Batch, FeatureVersion, InForce, Incarnation, Instant, Leader,
-    LeaderState, LogTime, Membership, MembershipRecord, Message, Node, NodeEffect, NodeId,
-    NodeState, Notice, Replica, ReplicaState, Slot, Span, Timing,
+    Acceptor, AcceptorState, Ballot, Batch, Durable, FeatureVersion, Horizon, InForce, Incarnation,
+    Instant, Leader, LeaderState, LogTime, Membership, MembershipRecord, Message, Node, NodeEffect,
+    NodeId, NodeState, Notice, Replica, ReplicaState, Slot, Span, Timing,
 };
 
 use self::seating::Seating;
@@ -39,6 +39,7 @@ pub(crate) struct Member {
     pub(crate) settings: Settings,
     ledger: Ledger,
     log_time: LogTime,
+    horizon: Horizon,
     transfer: Transfer,
     seating: Seating,
     /// The peers of nodes that this member does not know, which the roles may answer in this turn.
@@ -62,6 +63,7 @@ impl Member {
             settings,
             ledger: Ledger::new(settings.history_bytes()),
             log_time: LogTime::ZERO,
+            horizon: Horizon::of(&Durable { ballot: Ballot::ZERO, slot: Slot::FIRST }),
             transfer: Transfer::default(),
             seating: Seating::default(),
             strangers: Vec::new(),
@@ -99,10 +101,13 @@ impl Member {
 
     /// Takes a message that the peer with this incarnation has sent as the node `from`.
     pub(crate) fn receive(&mut self, sender: Incarnation, from: NodeId, message: Message) {
+        if from == self.id() || !self.horizon.admits(&message) || !self.horizon.reaches(&message) {
+            return;
+        }
         let is_about_views = matches!(message, Message::Heartbeat(_) | Message::InForce(_));
-        if from != self.id() && self.membership().admits(from, sender) {
+        if self.membership().admits(from, sender) {
             self.node.receive(from, message);
-        } else if from != self.id() && !self.membership().is_member(from) && is_about_views {
+        } else if !self.membership().is_member(from) && is_about_views {
             // It has been removed, or knows a later view.
             self.strangers.push((from, PeerId::of(sender)));
             self.node.receive(from, message);

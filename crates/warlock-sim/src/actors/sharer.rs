@@ -38,6 +38,8 @@ pub(crate) struct Sharing {
     /// The highest serial number that was sent, and that was acknowledged, by object and client.
     sent: [[u64; 2]; 2],
     acknowledged: [[u64; 2]; 2],
+    /// The date may have been so wrong that the store has forgotten both clients.
+    is_forgotten: bool,
 }
 
 const OBJECTS: [&str; 2] = ["shared:counter", "shared:set"];
@@ -86,6 +88,11 @@ impl Actor {
 }
 
 impl Sharing {
+    /// Records by how many microseconds a wall clock is wrong.
+    pub(crate) const fn note_clock(&mut self, offset: i64) {
+        self.is_forgotten |= offset.unsigned_abs() / 1000 > CLIENT_MS / 3;
+    }
+
     /// Takes a reply. Returns whether the connection is of any use after it, or `None` for an error
     /// that any command can get.
     ///
@@ -98,8 +105,12 @@ impl Sharing {
     ) -> Option<Result<bool, String>> {
         let is_right = match (question, reply) {
             (_, Value::Error(text)) => {
-                return EXCUSES.iter().any(|it| text.contains(it)).then_some(Ok(false));
+                let is_of_date = self.is_forgotten
+                    && ["SERIAL", "id of a client"].iter().any(|it| text.contains(it));
+                return (is_of_date || EXCUSES.iter().any(|it| text.contains(it)))
+                    .then_some(Ok(false));
             }
+            _ if self.is_forgotten => true,
             (Question::Date, _) => {
                 let date_ms = field(reply, "date").and_then(number);
                 self.expires_ms = self.expires_ms.or(date_ms.map(|it| it + CLIENT_MS));

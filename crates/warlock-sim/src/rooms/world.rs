@@ -146,15 +146,17 @@ impl World {
         }
     }
 
-    /// Runs until the room has been settled for as long as a wrong removal would take to show.
+    /// Runs until the room is settled, and has kept its ballot for a while.
     pub(super) fn settle(&mut self, patience: Span) -> Result<(), String> {
         let (end, mut calm) = (self.now + patience.nanos(), 0);
         while calm < 3 {
+            let ballot = |world: &Self| world.tabs[world.living()[0]].status.master;
+            let before = ballot(self);
             self.run_until(self.now + 100 * MS);
             match self.unrest() {
-                None => calm += 1,
-                Some(_) if self.now < end => calm = 0,
-                Some(reason) => return Err(reason),
+                None if ballot(self) == before => calm += 1,
+                _ if self.now < end => calm = 0,
+                reason => return Err(reason.unwrap_or_else(|| "its ballot keeps changing".into())),
             }
         }
         self.totals.entries = self.truth.entries.len() as u64;

@@ -147,6 +147,7 @@ impl World {
     pub(super) fn observe_wall(&mut self, index: NodeIndex) {
         let node = &self.nodes[index];
         self.checks.dates.observe_clock(node.id, node.clock.wall_offset());
+        self.actors.journal.sharing.note_clock(node.clock.wall_offset());
     }
 
     /// A master sets the date anew.

@@ -44,20 +44,20 @@ pub(super) struct AppOptions {
     /// The name of the app [default: from the path of DIR]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
-    /// Join the machines that serve the app, with the token from the line that one has printed
+    /// Join the machines that serve the app, with the token that one has printed
     #[arg(id = "app_join", long = "join", value_name = "TOKEN")]
     join: Option<String>,
     /// The peer address of such a machine, for a network that does not carry mDNS
     #[arg(long, value_name = "HOST:PORT")]
     via: Option<String>,
-    /// The address of this machine. With 127.0.0.1, the app is NAME.localhost and is not announced
+    /// The address of this machine. With 127.0.0.1, the app is NAME.localhost
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
-    /// The port of the app, the same on all machines [default: 80, or else --base-port + 300]
+    /// The port of the app on all machines [default: 80, or else --base-port + 300]
     #[arg(id = "app_port", long = "port", value_name = "PORT")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// The client port of the node. Its peer port is 100 higher, and its HTTP port 200
+    /// The client port of the node. Its peer port is 100 higher
     #[arg(long, value_name = "PORT", default_value_t = 7501)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=65_235))]
     base_port: u16,
