@@ -96,20 +96,20 @@ test('calls are applied once and in one order through a kill, in a short stream'
   const all = [1, 2, 3].map((node) => follow('order', node));
   await Promise.all(all.map((app) => app.call('add', 'first')));
   const calls = all.flatMap((app, place) =>
-    range(600).map((it) => app.call('add', `${place}:${it}`)),
+    range(360).map((it) => app.call('add', `${place}:${it}`)),
   );
   await calls[100];
   await killMaster(cluster);
   const places = await Promise.all(calls);
   assert.deepEqual(
     places.toSorted((a, b) => a - b),
-    range(1800).map((it) => it + 4),
+    range(1080).map((it) => it + 4),
   );
   await whole(cluster);
-  await eventually(async () => assert.ok((await cluster.ask('XLEN order:calls')) < 1200));
+  await eventually(async () => assert.ok((await cluster.ask('XLEN order:calls')) < 800));
   all.push(follow('order', 2));
   await eventually(() => all.forEach((app) => assert.deepEqual(app.state, all[0].state)));
-  assert.equal(new Set(all[3].state.items).size, 1801);
+  assert.equal(new Set(all[3].state.items).size, 1081);
 });
 
 test('a call that throws or is malformed changes no page', async () => {

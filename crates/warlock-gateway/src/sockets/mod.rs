@@ -1,7 +1,7 @@
 //! The WebSocket routes: shared objects, Yjs documents, signalling, streams and rooms.
 //!
 //! Each socket is one task that handles one thing at a time: a message of its client, or news from
-//! its [`Interest`](crate::link::Interest). It keeps only positions, and the node keeps the data.
+//! its `Interest`. It keeps only positions, and the node keeps the data.
 
 mod handshake;
 mod metered;
