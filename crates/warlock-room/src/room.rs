@@ -231,6 +231,7 @@ impl Room {
         };
         let is_linked = |id| membership.member(id).is_some_and(|it| presence.is_linked(it));
         if member.has_caught_up
+            && membership.voters().len() < member.settings.voters()
             && !membership.is_elector(member.id())
             && membership.is_quorum(is_linked)
         {

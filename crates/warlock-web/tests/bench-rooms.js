@@ -2,11 +2,11 @@
 /* global room */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import { range } from './harness.js';
 import { Tabs } from './tabs.js';
 
 const isQuick = process.argv.includes('--quick');
-const [COUNTS, RUNS] = isQuick ? [[3, 7], 1] : [[3, 7, 11, 15, 21], Number(process.env.RUNS ?? 7)];
+const COUNTS = process.env.TABS?.split(',').map(Number) ?? (isQuick ? [3, 7] : [3, 7, 11, 15, 21]);
+const RUNS = Number(process.env.RUNS ?? (isQuick ? 1 : 7));
 
 const now = () => performance.timeOrigin + performance.now();
 const median = (all) => all.toSorted((a, b) => a - b)[all.length >> 1];
@@ -57,10 +57,10 @@ async function timeKill(count) {
 }
 
 async function measure(count) {
+  tabs.window = await tabs.browser.createBrowserContext();
   // The time of a room includes the loading of its pages.
   const began = now();
-  await tabs.open();
-  await Promise.all(range(count - 1).map(() => tabs.open()));
+  while (tabs.living.length < count) await tabs.open();
   const [up, lines] = [(await settled(tabs.living, count)) - began, []];
   await delay(1000);
   while (lines.length < 9) lines.push(await timeLine(lines.length));

@@ -44,6 +44,8 @@ async function objects() {
     tabs.push(tab);
   }
   await tabs[3].waitForFunction(() => warlock.objects.peers === 1);
+  // The browser is busy for a while after it has opened tabs.
+  await delay(5000);
   const delays = async (tab, sent) => {
     await tab.waitForFunction((it) => seen.has(it), sent.at(-1)[0]);
     return tab.evaluate((sent) => sent.map(([member, time]) => seen.get(member) - time), sent);
@@ -128,18 +130,17 @@ async function timeCall(pages, bytes, callers = pages.slice(0, 1)) {
   return Math.max(...(await Promise.all(ends))) - began;
 }
 
-/** Times calls right after the first machines die, and then starts those again. */
-async function timeCrash({ servers, pages }, victims, bytes, callers) {
-  await eventually(
-    async () => (await servers[0].isMaster()) || Promise.reject(new Error('not master')),
-  );
+/** Times calls right after the master and its successors die, and then starts those again. */
+async function timeCrash({ servers, pages }, count, bytes, callers) {
   // The pages learn of the machines that have returned.
   await delay(2500);
+  const find = async (server) => ((await server.isMaster()) ? server : Promise.reject());
+  const master = await eventually(() => Promise.any(servers.map(find)));
+  const victims = [master, ...servers.filter((it) => it !== master)].slice(0, count);
   const crashed = now();
-  servers.slice(0, victims).forEach((server) => server.crash());
-  const late = now() - crashed;
-  const time = late + (await timeCall(pages, bytes, callers));
-  await Promise.all(servers.slice(0, victims).map((server) => server.serve()));
+  victims.forEach((server) => server.crash());
+  const time = now() - crashed + (await timeCall(pages, bytes, callers));
+  await Promise.all(victims.map((server) => server.serve()));
   return time;
 }
 
@@ -152,9 +153,10 @@ async function takeover(count) {
     while (times.length < 200) times.push(await timeCall(pages, 100));
     report('a call until all of 8 clients have it', times, '< 20');
   }
-  while (crashes.length < 5) {
+  while (crashes.length < 3) {
     crashes.push(await timeCrash(place, count >> 1, 100, pages));
-    if (count > 3) continue;
+    // A machine that keeps failing has to wait ever longer before it leads again.
+    if (count > 3 || crashes.length > 1) continue;
     await pages[0].evaluate(() => {
       window.longest = (async () => {
         let longest = 0;

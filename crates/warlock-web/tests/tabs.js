@@ -17,6 +17,8 @@ export class Tabs {
   /** The tabs that are neither closed nor killed. */
   living = [];
   faults = [];
+  /** A browser context for all further tabs. Otherwise each has its own, and stays visible. */
+  window;
 
   /** One node, which is reached through a relay, and a browser. */
   static async start() {
@@ -46,7 +48,7 @@ export class Tabs {
 
   /** A page in a process of its own, which is in no room yet. */
   async load(browser = this.browser, url = this.site.origin) {
-    const tab = await (await browser.createBrowserContext()).newPage();
+    const tab = await (this.window ?? (await browser.createBrowserContext())).newPage();
     tab.setDefaultTimeout(PATIENCE_MS);
     tab.on(
       'pageerror',

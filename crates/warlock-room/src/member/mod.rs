@@ -19,7 +19,9 @@ use self::seating::Seating;
 use self::transfer::Transfer;
 use crate::event::{Event, PeerId};
 use crate::ledger::Ledger;
-use crate::limits::{LEASE_MAX, LEASE_MIN, LEASE_PER_PAIR, LOG_BYTES_MAX, PROPOSAL_BYTES_MAX};
+use crate::limits::{
+    LEASE_MAX, LEASE_MIN, LEASE_PER_MEMBER, LEASE_PER_PAIR, LOG_BYTES_MAX, PROPOSAL_BYTES_MAX,
+};
 use crate::outbox::Outbox;
 use crate::presence::{Presence, SERVER};
 use crate::wire::{self, Farewell, Frame, Post, Settings};
@@ -201,9 +203,10 @@ impl Member {
     fn send(&self, now: Instant, to: NodeId, message: &Message, post: &mut Post) {
         let (id, membership) = (self.id(), self.membership());
         let peer = membership.member(to).map(|member| PeerId::of(member.incarnation));
-        // While there is a master, observers exchange heartbeats only with it.
-        let is_spare = matches!(message, Message::Heartbeat(_))
-            && !(membership.is_elector(id) && membership.is_elector(to))
+        // Heartbeats are most of a tab's work. While there is a master, observers exchange them
+        // only with it, and other voters once in a lease.
+        let are_voters = membership.is_elector(id) && membership.is_elector(to);
+        let is_spare = matches!(message, Message::Heartbeat(it) if !are_voters || it.round % 4 != 0)
             && self.master(now).is_some_and(|master| ![id, to].contains(&master.node));
         let stranger = || self.strangers.iter().rfind(|(id, _)| *id == to).map(|(_, peer)| *peer);
         if let Some(peer) = peer.or_else(stranger).filter(|_| !is_spare) {
@@ -287,9 +290,8 @@ impl Member {
 /// The lease for a room of this size.
 pub(crate) fn lease(membership: &Membership) -> Span {
     let (voters, all) = (membership.voters().len() as u64, membership.members().len() as u64);
-    LEASE_PER_PAIR
-        .per_mille(1000 * (voters * (voters - 1) / 2 + all - voters))
-        .clamp(LEASE_MIN, LEASE_MAX)
+    let for_voters = LEASE_PER_PAIR.per_mille(500 * voters * (voters - 1));
+    LEASE_PER_MEMBER.per_mille(1000 * all).max(for_voters).clamp(LEASE_MIN, LEASE_MAX)
 }
 
 /// The roles of a node that has never run.
