@@ -242,13 +242,10 @@ fn a_line_has_an_end_and_leaves_nothing_behind() {
     trio.pass(2);
     let empty = trio.replicas[0].reader.checkpoint();
     let session = trio.ask(11, "SESSION.OPEN 100");
-    let request = |number| format!("LOCK.ACQUIRE a o{number} SESSION {session} QUEUE 0");
-    // The replicas are compared after each entry, which is slow for a long line.
-    for part in Vec::from_iter((0..CLAIMS_PER_NAME).map(request)).chunks(100) {
-        let replies = trio.transact(11, &Vec::from_iter(part.iter().map(String::as_str)));
-        assert!(!replies.contains('-'), "{replies}");
+    for number in 0..=CLAIMS_PER_NAME {
+        let reply = trio.ask(11, &format!("LOCK.ACQUIRE a o{number} SESSION {session} QUEUE 0"));
+        assert_eq!(reply == "-ERR", number == CLAIMS_PER_NAME);
     }
-    assert_eq!(trio.ask(11, &request(CLAIMS_PER_NAME)), "-ERR");
     (0..100).for_each(|_| trio.pass(10));
     assert_eq!([trio.ask(11, "LOCK.LIST"), trio.ask(11, "SESSION.LIST")], ["[]", "[]"]);
     assert_ne!(trio.replicas[0].reader.checkpoint(), empty, "the counter is in the digest");
