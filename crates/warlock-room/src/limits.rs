@@ -51,7 +51,7 @@ pub(crate) const LEASE_MAX: Span = Span::from_millis(1600);
 
 /// The least lease for each member, and for each pair of voters. So the rate of heartbeats stays
 /// about the same as a room grows.
-pub(crate) const LEASE_PER_MEMBER: Span = Span::from_millis(70);
+pub(crate) const LEASE_PER_MEMBER: Span = Span::from_millis(45);
 pub(crate) const LEASE_PER_PAIR: Span = Span::from_millis(15);
 
 /// For how many thousandths of a lease a member may be silent before it is removed. One that is

@@ -111,9 +111,9 @@ impl Room {
     pub fn turn(&mut self, now: Instant) -> Vec<Event> {
         if let Some(member) = &mut self.member {
             self.around.outbox.author.get_or_insert(member.id());
-            let was_behind = !member.has_caught_up;
+            let before = (member.has_caught_up, member.master(now));
             member.advance(now, &mut self.around);
-            if was_behind && member.has_caught_up {
+            if member.has_caught_up && before != (true, member.master(now)) {
                 self.asks_at = now;
             }
         }

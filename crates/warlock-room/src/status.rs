@@ -61,6 +61,7 @@ impl Status {
         let phase = match master {
             Some(_) if member.has_caught_up => Phase::Ready,
             _ if !member.has_caught_up => Phase::Joining,
+            _ if !member.has_asked_voters(now) => Phase::Electing,
             _ if membership.is_election_quorum(is_heard) => Phase::Electing,
             _ => {
                 Phase::NoMajority(membership.electors().iter().filter(|id| is_heard(**id)).count())

@@ -3,6 +3,7 @@
 //! Nothing is written anywhere. A peer that forgets its promises is never the same member again, so
 //! a record is as durable as it has to be once the acceptor has made it.
 
+mod heartbeats;
 mod seating;
 mod transfer;
 
@@ -15,6 +16,7 @@ use warlock_paxos::{
     NodeId, NodeState, Notice, Replica, ReplicaState, Slot, Span, Timing,
 };
 
+use self::heartbeats::Heartbeats;
 use self::seating::Seating;
 use self::transfer::Transfer;
 use crate::event::{Event, PeerId};
@@ -44,6 +46,7 @@ pub(crate) struct Member {
     horizon: Horizon,
     transfer: Transfer,
     seating: Seating,
+    heartbeats: Heartbeats,
     /// The peers of nodes that this member does not know, which the roles may answer in this turn.
     strangers: Vec<(NodeId, PeerId)>,
     /// A proposal of this member is applied, so it has every entry from before it joined.
@@ -68,6 +71,7 @@ impl Member {
             horizon: Horizon::of(&Durable { ballot: Ballot::ZERO, slot: Slot::FIRST }),
             transfer: Transfer::default(),
             seating: Seating::default(),
+            heartbeats: Heartbeats::new(now, id),
             strangers: Vec::new(),
             has_caught_up: false,
             is_removed: false,
@@ -91,6 +95,10 @@ impl Member {
 
     pub(crate) fn master(&self, now: Instant) -> Option<Ballot> {
         self.node.leader.master(now)
+    }
+
+    pub(crate) fn has_asked_voters(&self, now: Instant) -> bool {
+        self.heartbeats.has_asked_voters(now, self.membership())
     }
 
     pub(crate) fn farewell(&self) -> Farewell {
@@ -149,7 +157,10 @@ impl Member {
             let (id, applied) = (self.id(), self.node.replica.applied());
             match around.presence.inheritance(id, applied, self.membership()) {
                 Some(record) => self.inherit(record, &mut around.post),
-                None => self.seating.review(now, &mut self.node, self.settings, around),
+                None => {
+                    let predecessor = self.heartbeats.last_master;
+                    self.seating.review(now, &mut self.node, self.settings, predecessor, around);
+                }
             }
             self.settle(now, around);
             self.propose(now, around);
@@ -203,11 +214,8 @@ impl Member {
     fn send(&self, now: Instant, to: NodeId, message: &Message, post: &mut Post) {
         let (id, membership) = (self.id(), self.membership());
         let peer = membership.member(to).map(|member| PeerId::of(member.incarnation));
-        // Heartbeats are most of a tab's work. While there is a master, observers exchange them
-        // only with it, and other voters once in a lease.
-        let are_voters = membership.is_elector(id) && membership.is_elector(to);
-        let is_spare = matches!(message, Message::Heartbeat(it) if !are_voters || it.round % 4 != 0)
-            && self.master(now).is_some_and(|master| ![id, to].contains(&master.node));
+        let is_spare = matches!(message, Message::Heartbeat(heartbeat)
+            if !self.heartbeats.is_needed(now, membership, to, heartbeat));
         let stranger = || self.strangers.iter().rfind(|(id, _)| *id == to).map(|(_, peer)| *peer);
         if let Some(peer) = peer.or_else(stranger).filter(|_| !is_spare) {
             post.send(peer, Frame::of_roles(id, to, message));
@@ -236,6 +244,7 @@ impl Member {
                     }
                 }
             }
+            Notice::Master(it) => self.heartbeats.note_master(now, it.map(|ballot| ballot.node)),
             Notice::Retired => self.is_removed = true,
             Notice::RecordGrant(_) => node.acceptor.note_grant_recorded(),
             Notice::ReadLog { to, from, .. } => {

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use warlock_paxos::{Change, ChangeRequest, Instant, Member, Node, Refusal, Seat};
+use warlock_paxos::{Change, ChangeRequest, Instant, Member, Node, NodeId, Refusal, Seat};
 
 use super::{Surroundings, lease};
 use crate::event::{End, PeerId};
@@ -24,6 +24,7 @@ impl Seating {
         now: Instant,
         node: &mut Node,
         settings: Settings,
+        predecessor: Option<NodeId>,
         around: &mut Surroundings,
     ) {
         let is_master = node.leader.master(now).is_some_and(|it| it.node == node.id());
@@ -34,10 +35,12 @@ impl Seating {
         let (view, lease) = (node.leader.membership().view(), lease(node.leader.membership()));
         let since = self.reign.filter(|(_, last)| now.since(*last) < lease).map_or(now, |it| it.0);
         self.reign = Some((since, now));
-        // A new master has yet to hear from the observers, and one that has slept from anybody.
+        // A new master has yet to hear from the observers, and one that has slept from anybody. But
+        // the silence of its predecessor is why it was elected.
         let has_asked = now.since(since) >= lease.per_mille(500);
         let stays = |member: &&Member| match has_asked {
             true => around.presence.is_heard(now, member, lease.per_mille(SILENCE_PER_MILLE)),
+            _ if predecessor == Some(member.node) => around.presence.is_heard(now, member, lease),
             false => !around.presence.is_gone(member),
         };
         let membership = node.leader.membership();
