@@ -174,6 +174,11 @@ impl Running {
         // The front end has just answered those that waited.
         finish(gateway.as_ref(), Duration::from_nanos(REPLY_PATIENCE.nanos())).await;
         drop(gateway);
+        if orderly {
+            // The last commands, such as a reset, may have left entries for the audit trail.
+            tokio::task::yield_now().await;
+            let _ = tokio::time::timeout(STOP_PATIENCE, router.transport.flush()).await;
+        }
         router.close();
         if orderly {
             let _ = tokio::time::timeout(CLOSE_PATIENCE, router.boots.conclude()).await;
