@@ -2,6 +2,8 @@
 // The times that they name are measured by bench.js.
 
 import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { visit } from './browser.js';
@@ -73,6 +75,14 @@ describe('three machines', () => {
     assert.match(namesake.output, /serves queue.local already/);
   });
 
+  test('a machine that joins with a wrong name is told the right one', async () => {
+    const other = await network.machine();
+    const words = servers[1].words.map((word) => (word === 'queue' ? 'qeue' : word));
+    const joiner = other.start(process.env.WARLOCKD, 'app', ...words);
+    await eventually(() => assert.equal(joiner.exitCode, 2, joiner.output));
+    assert.match(joiner.output, /pass --name queue/);
+  });
+
   test('Z2: eight clients are served after a crash, and every entry is there once', async () => {
     while (pages.length < 8) await newPage();
     await enqueueThroughCrashOf(servers[0]);
@@ -91,6 +101,32 @@ describe('three machines', () => {
     await eventually(async () => assert.ok(await servers[0].isMaster()));
     await enqueue(await newPage());
     await allShowEachOnce();
+  });
+});
+
+describe('one machine', () => {
+  before(() => (network = new Network()));
+  after(() => network.close());
+
+  test('a restart keeps a later deployment, on the port that was asked for', async () => {
+    const [server] = await network.serve(QUEUE, 1, '--port', '8080');
+    assert.match(server.output, /served at http:..queue.local:8080$[^]* --port 8080 --join /m);
+    const later = join(network.directory, 'later');
+    mkdirSync(later);
+    writeFileSync(join(later, 'index.html'), 'a later version');
+    await server.admin('app', 'deploy', 'queue', later);
+    assert.equal(await server.stop(), 0);
+    await server.serve();
+    const page = await server.run('curl', '-sHHost:queue.local:8080', `${server.address}:8080`);
+    assert.equal(page, 'a later version');
+  });
+
+  test('an app that was started elsewhere under the same name is reported', async () => {
+    const other = await network.machine();
+    other.unplug();
+    await other.start(process.env.WARLOCKD, 'app', QUEUE).said(/Ctrl-C stops/);
+    other.plug();
+    await network.machines[0].app.said(/198.51.100.2 serves queue.local too/);
   });
 });
 

@@ -1,5 +1,6 @@
 // A local network without an uplink, whose machines are network namespaces.
 
+import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -25,7 +26,7 @@ export class Network {
   async machine() {
     const machine = new Machine(this.machines.length + 1, this.directory);
     this.machines.push(machine);
-    await machine.plugIn();
+    await machine.boot();
     return machine;
   }
 
@@ -54,9 +55,7 @@ export class Network {
       '-f',
       settings,
     );
-    await eventually(() => {
-      if (!avahi.output.includes('startup complete')) throw new Error(avahi.output);
-    });
+    await avahi.said(/startup complete/);
     const script = `#!/bin/sh\nexec nsenter ${machine.inside.join(' ')} ${chromiumPath()} "$@"\n`;
     writeFileSync(program, script, { mode: 0o755 });
     this.#browsers.push(Object.assign(await launch(program), { machine }));
@@ -80,7 +79,7 @@ class Machine {
     this.home = join(directory, this.link);
   }
 
-  async plugIn() {
+  async boot() {
     const script = 'mount --types tmpfs tmpfs /run && echo && exec sleep infinity';
     const holder = spawn('unshare', ['--net', '--mount', 'sh', '-c', script]);
     await once(holder.stdout, 'data');
@@ -112,6 +111,7 @@ class Machine {
     const env = { ...process.env, XDG_STATE_HOME: this.home };
     const child = Object.assign(spawn('nsenter', [...this.inside, ...words], { env }), {
       output: '',
+      said: (pattern) => eventually(() => assert.match(child.output, pattern)),
     });
     for (const it of [child.stdout, child.stderr]) it.on('data', (text) => (child.output += text));
     this.#processes.push(child);
@@ -125,11 +125,17 @@ class Machine {
   /** Runs `warlockd app` until it serves. Without words, it repeats the last command. */
   async serve(...words) {
     if (words.length > 0) this.words = words;
-    ip('link', 'set', this.link, 'master', 'lan');
+    this.plug();
     this.app = this.start(process.env.WARLOCKD, 'app', ...this.words);
-    await eventually(() => {
-      if (!this.output.includes('Ctrl-C stops')) throw new Error(this.output);
-    });
+    await this.app.said(/Ctrl-C stops/);
+  }
+
+  plug() {
+    ip('link', 'set', this.link, 'master', 'lan');
+  }
+
+  unplug() {
+    ip('link', 'set', this.link, 'nomaster');
   }
 
   admin(...words) {
@@ -145,7 +151,7 @@ class Machine {
   crash() {
     const { pid } = this.app;
     const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').split(' ');
-    ip('link', 'set', this.link, 'nomaster');
+    this.unplug();
     for (const it of [pid, ...children.filter(Boolean)]) process.kill(Number(it), 'SIGKILL');
   }
 

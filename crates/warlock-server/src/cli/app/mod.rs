@@ -151,7 +151,7 @@ impl Server {
     /// Starts the node. Returns whether it has become a voter, or else has to be started again.
     async fn start(&mut self) -> Result<bool, Failure> {
         let member = match self.machine.has_to_join() {
-            true => Some(self.finder.find(&self.machine).await),
+            true => Some(self.finder.find(&self.machine).await?),
             false => None,
         };
         let child = Child::start(&self.machine, &self.place, member.as_deref(), &self.settings)?;

@@ -153,11 +153,20 @@ impl Finder {
     }
 
     /// The peer address of a machine that is up, and another one at the next call.
-    pub(super) async fn find(&mut self, machine: &Machine) -> String {
+    pub(super) async fn find(&mut self, machine: &Machine) -> Result<String, Failure> {
         let mut report = Instant::now() + REPORTED_EVERY;
         loop {
             let heard = self.heard().filter(|(record, _)| machine.is_invited_by(&record.authority));
-            let heard = Vec::from_iter(heard.map(|(_, address)| address.to_string()));
+            let (records, heard): (Vec<_>, Vec<_>) = heard.unzip();
+            if let Some(Record { name, .. }) = records.first().filter(|_| machine.is_new())
+                && !records.iter().any(|record| record.name == machine.name())
+            {
+                let name = name.escape_debug();
+                return Err(Failure::usage(&format!(
+                    "the token is for {name}: pass --name {name}"
+                )));
+            }
+            let heard = heard.iter().map(SocketAddr::to_string);
             for address in machine.others().iter().cloned().chain(heard) {
                 self.candidates.extend((!self.candidates.contains(&address)).then_some(address));
             }
@@ -165,7 +174,7 @@ impl Finder {
             if let Some(address) = self.candidates.first().cloned() {
                 self.candidates.rotate_left(1);
                 if let Ok(Ok(_)) = timeout(CONNECT_PATIENCE, TcpStream::connect(&address)).await {
-                    return address;
+                    return Ok(address);
                 }
             }
             if Instant::now() > report {
