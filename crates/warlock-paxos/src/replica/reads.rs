@@ -163,3 +163,19 @@ impl Reads {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_is_repeated_sooner_once_the_round_trip_has_fallen() {
+        let at = |milliseconds| Instant::from_nanos(0).after(Span::from_millis(milliseconds));
+        let mut reads = Reads::new(NodeId::new(1), 1, Span::from_millis(50));
+        reads.note_round_trip(at(0), Span::from_millis(2000));
+        reads.ask(at(0), 7, at(60_000), Some(NodeId::new(2)), &mut Outputs::default());
+        assert!(reads.next_timeout() > Some(at(2000)));
+        reads.note_round_trip(at(100), Span::ZERO);
+        assert_eq!(reads.next_timeout(), Some(at(150)));
+    }
+}
