@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Feeds hostile bytes to whatever reads bytes from outside, each target for some seconds.
 #
-#   scripts/fuzz.sh [--seconds N] [--jobs N] [--seed S] [--address-sanitizer] [TARGET...]
+#   scripts/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S] [--address-sanitizer] [TARGET...]
 #
 # Without arguments: 60 seconds for each target, as many at a time as there are processors, from
 # the inputs that earlier runs found worth keeping. With --seed: from the committed ones alone and
 # by the same choices each time, so that a verdict speaks of the code and not of luck.
+# --quick is 5 seconds with the seed 1, in a build that is not optimised.
 # A finding leaves its input in tests/fuzz/artifacts/TARGET/ and makes the exit code 1.
 #
 # Needs a stable compiler and nothing else. The code is safe Rust with assertions on, so coverage
@@ -15,7 +16,7 @@ set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../tests/fuzz"
 
 usage() {
-    echo "usage: scripts/fuzz.sh [--seconds N] [--jobs N] [--seed S]" \
+    echo "usage: scripts/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S]" \
         '[--address-sanitizer] [TARGET...]' >&2
     exit 2
 }
@@ -31,6 +32,7 @@ seed=
 sanitizer=none
 while [[ "${1:-}" == --* ]]; do
     case "$1" in
+        --quick) seconds=5 seed=1 && export CARGO_PROFILE_RELEASE_{OPT_LEVEL,DEBUG}=0 ;;
         --seconds) seconds=$(positive "${2:-}") && shift ;;
         --jobs) jobs=$(positive "${2:-}") && shift ;;
         --seed) seed=$(positive "${2:-}") && shift ;;

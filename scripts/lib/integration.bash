@@ -22,9 +22,6 @@ readonly QUICK=(
 # scripts/test-releases runs these. scripts/test-deep runs it, and every test that is left.
 readonly ROLLING=rolling::
 
-# These mostly wait, and do not depend on timing. scripts/test-deep runs them beside the others.
-readonly PATIENT='^(manual::|operations::(backing_redis|membership|migrate|recovery|settings)::)'
-
 readonly TEST_SECONDS_MAX=600
 # The command under which run_tests starts each test.
 wrapper=()
@@ -86,9 +83,8 @@ integration() { # quick or deep, options of grep that select some
     run_tests "${names[@]}"
 }
 
-# Each of these has a network of its own, so it cannot take a port or an address of another test.
-patient_tests() {
-    local -x WARLOCK_TEST_LANE=-patient
+# From now on each test has a network of its own, so it can run beside those of another job.
+isolate_tests() {
+    export WARLOCK_TEST_LANE=-isolated
     wrapper=(unshare --net sh -c 'ip link set lo up && exec "$@"' sh)
-    integration deep "$PATIENT"
 }

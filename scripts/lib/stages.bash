@@ -4,29 +4,32 @@
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 export RUST_BACKTRACE=1 WARLOCK_TEST_CLIENTS=$target/clients
 notes=$(mktemp --directory)
-touch "$notes"/{results,output,background}
-background_job=
+touch "$notes"/{results,output}
+background_jobs=()
 clean() {
-    if [[ -n $background_job ]]; then kill -- "-$background_job" 2>/dev/null || true; fi
+    for job in "${background_jobs[@]}"; do kill -- "-$job" 2>/dev/null || true; done
     rm --recursive --force "$notes"
 }
 trap clean EXIT
 
 # Runs a stage. A failure does not stop the script, so that one run shows every failure.
 stage() { # name, command...
-    local name=$1 began=$SECONDS verdict=ok
+    local name=$1 verdict=ok TIMEFORMAT='%0R %0U %0S' real user system
     shift
     printf '\n===== %s: %s\n' "$name" "$*"
-    "$@" || verdict=FAILED
-    printf '%-14s %-6s %4d s\n' "$name" "$verdict" $((SECONDS - began)) >>"$notes/results"
+    { time "$@" 2>&1 || verdict=FAILED; } 2>"$notes/time-$name"
+    read -r real user system < <(tail --lines=1 "$notes/time-$name")
+    printf '%-14s %-6s %4d s, %4d s of CPU\n' "$name" "$verdict" "$real" $((user + system)) |
+        tee --append "$notes/results"
 }
 
-# Runs stages that only compute, at the lowest priority, while cluster tests mostly wait.
-in_background() { # command...
+# Runs stages beside the others, at a lower priority. `finish` prints their output.
+in_background() { # nice value, command...
+    local log=$notes/background-${#background_jobs[@]}
     # The job gets a process group, so that it can be ended with this script.
     set -o monitor
-    { renice --priority 19 "$BASHPID" >/dev/null && "$@"; } >"$notes/background" 2>&1 </dev/null &
-    background_job=$!
+    { renice --priority "$1" "$BASHPID" >/dev/null && "${@:2}"; } >"$log" 2>&1 </dev/null &
+    background_jobs+=("$!")
     set +o monitor
 }
 
@@ -36,16 +39,17 @@ skip() { # test, reason
     [[ -z ${WARLOCK_TEST_STRICT:-} ]]
 }
 
-# Waits for the background job, prints the summary, and exits with 1 if a stage has failed.
+# Waits for the background jobs, prints the summary, and exits with 1 if a stage has failed.
 finish() {
-    local failures
-    if [[ -n $background_job ]]; then
-        tail --lines=+1 --follow --pid="$background_job" "$notes/background"
-        wait "$background_job" || echo "background     FAILED" >>"$notes/results"
-        background_job=
-    fi
+    local failures place job
+    for place in "${!background_jobs[@]}"; do
+        job=${background_jobs[place]}
+        tail --lines=+1 --follow --pid="$job" "$notes/background-$place"
+        wait "$job" || echo "background     FAILED" >>"$notes/results"
+        unset "background_jobs[place]"
+    done
     printf '\n===== summary\n'
-    grep --no-filename --extended-regexp '^(SKIPPED|FAILED) ' "$notes"/{output,background} || true
+    cat "$notes/output"
     cat "$notes/results"
     if failures=$(grep --count FAILED "$notes/results"); then
         echo "$failures of $(wc --lines <"$notes/results") stages failed"

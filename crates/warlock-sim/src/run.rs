@@ -117,21 +117,13 @@ fn message_of(panic: &(dyn Any + Send)) -> String {
 mod tests {
     use super::*;
 
-    /// Within so many seeds every fault must have happened. The rarest come once in a hundred.
-    const SEEDS: core::ops::Range<u64> = 401..1401;
-
+    /// A batch of 1,000 seeds, as in `scripts/test-deep`, also requires that no fault is idle.
     #[test]
-    fn a_batch_of_seeds_passes_and_no_fault_is_idle() {
-        let mut counters = Counters::default();
-        for seed in SEEDS {
-            if seed > SEEDS.start + 100 && counters.idle().is_empty() {
-                return;
-            }
+    fn some_seeds_pass() {
+        for seed in 401..431 {
             let outcome = run_seed(seed, &Options::default());
             assert!(outcome.passed(), "seed {seed}: {:?}", outcome.verdict);
-            counters.add(&outcome.counters);
         }
-        assert_eq!(counters.idle(), [""; 0], "{counters}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use warlock_store::Directive;
 use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH, NAMES_PER_CLAIM};
 
 use crate::trio::{NOTHING, Trio};
-use warlock_store::conformance::{Draw, Replica};
+use warlock_store::conformance::{Draw, MapEngine, Replica};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -238,6 +238,9 @@ fn a_large_session_that_ends_holds_up_no_other_expiry() {
 #[test]
 fn a_line_has_an_end_and_leaves_nothing_behind() {
     let mut trio = Trio::new();
+    // That engine copies all that it has for each write.
+    let seldom = MapEngine::backend(200_000);
+    trio.replicas[2] = Replica::new(warlock_store::with_backend(crate::SHARDS, seldom));
     trio.ask(11, "LOCK.ACQUIRE a first PX 1");
     trio.pass(2);
     let empty = trio.replicas[0].reader.checkpoint();
