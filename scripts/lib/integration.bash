@@ -25,16 +25,18 @@ readonly ROLLING=rolling::
 readonly TEST_SECONDS_MAX=600
 # The command under which run_tests starts each test.
 wrapper=()
+tests=$notes/integration-tests
 
-# Builds the programs and all tests, and sets `tests` to the program of the integration tests.
+# Builds the programs and all tests, and links `tests` to the program of the integration tests.
 # Always the whole workspace: a smaller selection has other features and is compiled again.
 build() {
-    tests=$(cargo build --workspace --bins --tests --locked \
+    local program
+    program=$(cargo build --workspace --bins --tests --locked \
         --message-format=json-render-diagnostics | grep --fixed-strings '/tests#warlock-tests@' |
         sed --quiet 's|.*"executable":"\([^"]*/deps/it-[^"]*\)".*|\1|p') || return
     # Tells the tests that the programs are current.
     touch "$target/debug/warlock-tests.built"
-    [[ -x $tests ]]
+    [[ -x $program ]] && ln --symbolic "$program" "$tests"
 }
 
 list_tests() { # all, quick or deep

@@ -17,7 +17,8 @@ stage() { # name, command...
     local name=$1 verdict=ok TIMEFORMAT='%0R %0U %0S' real user system
     shift
     printf '\n===== %s: %s\n' "$name" "$*"
-    { time "$@" 2>&1 || verdict=FAILED; } 2>"$notes/time-$name"
+    # In a subshell, because the CPU time of this shell includes background jobs that end meanwhile.
+    (time "$@" 2>&1) 2>"$notes/time-$name" || verdict=FAILED
     read -r real user system < <(tail --lines=1 "$notes/time-$name")
     printf '%-14s %-6s %4d s, %4d s of CPU\n' "$name" "$verdict" "$real" $((user + system)) |
         tee --append "$notes/results"

@@ -60,7 +60,12 @@ async function measure(count) {
   tabs.window = await tabs.browser.createBrowserContext();
   // The time of a room includes the loading of its pages.
   const began = now();
-  while (tabs.living.length < count) await tabs.open();
+  let loading = 0;
+  while (tabs.living.length < count) {
+    const [before, tab] = [now(), await tabs.load()];
+    loading += now() - before;
+    await tabs.enter(tab);
+  }
   const [up, lines] = [(await settled(tabs.living, count)) - began, []];
   await delay(1000);
   while (lines.length < 9) lines.push(await timeLine(lines.length));
@@ -70,7 +75,7 @@ async function measure(count) {
   await delay(1000);
   const half = await timeKill((count - 1) >> 1);
   await tabs.clear();
-  return [up, leader, half, median(lines)];
+  return [up, leader, half, median(lines), loading];
 }
 
 console.log('| tabs | up | leader | half | line |\n|---|---|---|---|---|');
@@ -78,7 +83,9 @@ for (const count of COUNTS) {
   const runs = [];
   while (runs.length < RUNS) {
     runs.push(await measure(count));
-    console.error(`${count} tabs, run ${runs.length}: ${runs.at(-1).map(Math.round).join(' ')} ms`);
+    const [up, leader, half, line, loading] = runs.at(-1).map(Math.round);
+    const times = `${up} (${loading} for loading pages), ${leader}, ${half}, ${line} ms`;
+    console.error(`${count} tabs, run ${runs.length}: ${times}`);
   }
   const cells = [1, 2, 2, 3].map((digits, column) =>
     (median(runs.map((it) => it[column])) / 1000).toFixed(digits),

@@ -22,9 +22,9 @@ export async function visit(browser, url, options = {}) {
   return page;
 }
 
-/** The files of a site whose page has the modules of `page.js`. */
-export async function siteFiles() {
-  const input = fileURLToPath(new URL('page.js', import.meta.url));
+/** The files of a site whose page runs this script. */
+export async function siteFiles(page = 'page.js') {
+  const input = fileURLToPath(new URL(page, import.meta.url));
   const options = { write: false, minify: false, assetsDir: '', rollupOptions: { input } };
   const { output } = await build({ configFile: false, logLevel: 'silent', build: options });
   const script = `<script type="module" src="${output[0].fileName}"></script>`;
@@ -33,9 +33,9 @@ export async function siteFiles() {
 }
 
 /** Serves that site. */
-export async function serveSite() {
+export async function serveSite(page) {
   if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
-  const files = await siteFiles();
+  const files = await siteFiles(page);
   const site = createServer(({ url }, response) => {
     response.setHeader('Content-Type', url.endsWith('.js') ? 'text/javascript' : 'text/html');
     response.end(files[url.slice(1)] ?? files['index.html']);

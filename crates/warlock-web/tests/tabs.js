@@ -23,7 +23,7 @@ export class Tabs {
   /** One node, which is reached through a relay, and a browser. */
   static async start() {
     const tabs = new Tabs();
-    tabs.site = await serveSite();
+    tabs.site = await serveSite('room-page.js');
     const options = [
       '--nodes',
       1,

@@ -73,6 +73,7 @@ fn cargo_in(sources: &Path) -> Command {
         .env("CARGO_BUILD_BUILD_DIR", target().parent().expect("a profile is in target/"))
         .env("CARGO_PROFILE_DEV_OPT_LEVEL", "0")
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("CARGO_PROFILE_DEV_LTO", "off")
         .env("CARGO_INCREMENTAL", "0");
     command
 }
