@@ -8,6 +8,9 @@ use super::lease;
 /// For how many thousandths of a lease an observer leaves an election to the voters.
 const ELECTION_PER_MILLE: u64 = 1000;
 
+/// How many thousandths of a lease the answer to a heartbeat may take.
+const ANSWER_PER_MILLE: u64 = 500;
+
 /// Rounds of heartbeats in a lease.
 const ROUNDS: u64 = 4;
 
@@ -51,10 +54,13 @@ impl Heartbeats {
             }
     }
 
-    /// Whether this member exchanges heartbeats with the voters, so that their silence counts.
+    /// Whether the voters have had time to answer this member, so that their silence counts.
     pub(super) fn has_asked_voters(&self, now: Instant, membership: &Membership) -> bool {
-        membership.is_elector(self.own)
-            || self.is_lost_for(now, membership, ELECTION_PER_MILLE + 1250)
+        let first_heartbeat = match membership.is_elector(self.own) {
+            true => 0,
+            false => ELECTION_PER_MILLE + 1000,
+        };
+        self.is_lost_for(now, membership, first_heartbeat + ANSWER_PER_MILLE)
     }
 
     fn is_lost_for(&self, now: Instant, membership: &Membership, per_mille: u64) -> bool {
