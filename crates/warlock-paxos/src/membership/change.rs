@@ -38,7 +38,7 @@ pub enum Change {
         voters: Vec<NodeId>,
     },
     /// Like [`SetVoters`](Self::SetVoters), with up to [`SEATS_MAX`] voters. It also removes the
-    /// observers that are in neither list.
+    /// observers that are in neither list, and starts a new view even if nothing changes.
     Seat {
         /// The new voters, in any order.
         voters: Vec<NodeId>,
@@ -265,9 +265,12 @@ impl Membership {
             }
         }
         let voters = members.iter().filter(|member| member.seat == Seat::Voter).count();
-        let most = if matches!(change, Change::Seat { .. }) { SEATS_MAX } else { VOTERS_MAX };
+        let is_seating = matches!(change, Change::Seat { .. });
+        let most = if is_seating { SEATS_MAX } else { VOTERS_MAX };
         if voters > most.max(self.voters().len()) {
             return Err(Refusal::TooManyVoters);
+        } else if members == *self.members() && !is_seating {
+            return Err(Refusal::NoChange);
         }
         self.followed_by(members, used)
     }
@@ -275,9 +278,7 @@ impl Membership {
     /// Builds the next membership, which is transitional if the voters differ.
     fn followed_by(&self, mut members: Vec<Member>, used: UsedIds) -> Result<Self, Refusal> {
         let count = |seat| members.iter().filter(|member| member.seat == seat).count();
-        if members == *self.members() {
-            return Err(Refusal::NoChange);
-        } else if count(Seat::Voter) == 0 {
+        if count(Seat::Voter) == 0 {
             return Err(Refusal::NoVoters);
         } else if count(Seat::Observer) > OBSERVERS_MAX {
             return Err(Refusal::TooManyObservers);
@@ -355,6 +356,12 @@ mod tests {
             stable.changed(&Change::Promote { node: node(19) }),
             Err(Refusal::TooManyVoters)
         );
+    }
+
+    #[test]
+    fn the_same_seats_are_a_new_view() {
+        let same = Change::Seat { voters: three().voters().to_vec(), observers: Vec::new() };
+        assert_eq!(three().changed(&same).unwrap().to_string(), "v2[n1 n2 n3]");
     }
 
     #[test]

@@ -27,11 +27,9 @@ impl Seating {
         predecessor: Option<NodeId>,
         around: &mut Surroundings,
     ) {
-        let is_master = node.leader.master(now).is_some_and(|it| it.node == node.id());
-        self.next_review = is_master.then(|| now.after(REVIEW));
-        if !is_master {
-            return;
-        }
+        let ballot = node.leader.master(now).filter(|it| it.node == node.id());
+        self.next_review = ballot.map(|_| now.after(REVIEW));
+        let Some(ballot) = ballot else { return };
         let (view, lease) = (node.leader.membership().view(), lease(node.leader.membership()));
         let since = self.reign.filter(|(_, last)| now.since(*last) < lease).map_or(now, |it| it.0);
         self.reign = Some((since, now));
@@ -51,7 +49,10 @@ impl Seating {
         let seat =
             |voters: &Vec<_>| Change::Seat { voters: voters.clone(), observers: observers.clone() };
         let judge = |change| node.leader.judge(now, &ChangeRequest { view, change });
-        let mut is_due = staying.len() < membership.members().len();
+        // An earlier master of this view may have proposed a change that this one has not seen. A
+        // later one would carry it out, when it may no longer leave a majority. A new view ends it.
+        let may_be_pending = ballot.round > 1;
+        let mut is_due = staying.len() < membership.members().len() || may_be_pending;
         for candidate in around.presence.candidates(now, membership) {
             voters.push(candidate);
             let has_room = voters.len() <= settings.voters() && observers.contains(&candidate);
