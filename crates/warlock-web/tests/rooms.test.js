@@ -34,11 +34,12 @@ test('C2: one master, equal members and equal logs after each random step', asyn
     const { living } = tabs;
     const tab = draw(3) === 0 ? master : living[draw(living.length)];
     const type = () => say(tab, `line ${lines++}`);
+    const discard = () => tab.browserContext().close();
     const steps = {
       open: () => living.length < 9 && tabs.open(),
-      close: () => living.length > 1 && tabs.close(tab),
+      close: () => living.length > 1 && tabs.close(tab).then(discard),
       hide: () => tabs.hide(tab),
-      kill: () => voters.length > 2 && tabs.kill(tab).then(() => tab.browserContext().close()),
+      kill: () => voters.length > 2 && tabs.kill(tab).then(discard),
       freeze: () =>
         tabs
           .setState(tab, 'frozen')
@@ -56,6 +57,7 @@ test('C2: one master, equal members and equal logs after each random step', asyn
       range(lines).map((it) => `line ${it}`),
       `step ${step}`,
     );
+    if (step % 50 === 49) console.error(`C2: ${step + 1} steps`);
   }
 });
 

@@ -62,18 +62,15 @@ pub(super) fn sources(commit: &str) -> TempDir {
     directory
 }
 
-/// Cargo for the sources of a release. It reuses the dependencies that are compiled in this
-/// workspace. The crates of the release get another profile, which compiles fast and keeps their
-/// artifacts apart from those of this workspace.
+/// Cargo for the sources of a release. It optimises nothing, so that it compiles fast.
 fn cargo_in(sources: &Path) -> Command {
     let mut command = cargo();
     command
         .current_dir(sources)
+        .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
         .env("CARGO_TARGET_DIR", sources.join("target"))
-        .env("CARGO_BUILD_BUILD_DIR", target().parent().expect("a profile is in target/"))
         .env("CARGO_PROFILE_DEV_OPT_LEVEL", "0")
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
-        .env("CARGO_PROFILE_DEV_LTO", "off")
         .env("CARGO_INCREMENTAL", "0");
     command
 }
