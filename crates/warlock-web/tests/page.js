@@ -6,6 +6,6 @@ import * as Y from 'yjs';
 import { register } from '../dist/app/index.js';
 import { connect } from '../dist/index.js';
 import { saved } from '../dist/yjs.js';
-import './room-page.js';
+import { cutLinks } from './room-page.js';
 
-Object.assign(window, { connect, register, saved, Y, WebrtcProvider, WebsocketProvider });
+Object.assign(window, { connect, cutLinks, register, saved, Y, WebrtcProvider, WebsocketProvider });

@@ -11,5 +11,6 @@ window.RTCPeerConnection = class extends RTCPeerConnection {
   }
 };
 
-window.Room = Room;
-window.cutLinks = () => connections.forEach((connection) => connection.close());
+export const cutLinks = () => connections.forEach((connection) => connection.close());
+
+Object.assign(window, { cutLinks, Room });
