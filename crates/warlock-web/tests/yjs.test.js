@@ -63,9 +63,13 @@ test('O8: clients on different nodes converge through kills, and so does a newco
       window.doc = new window.Y.Doc();
       if (server) window.provider = new window.WebsocketProvider(server, 'o8', doc);
       const options = { signaling: [signal], peerOpts: { config: { iceServers: [] } } };
-      if (signal) new window.WebrtcProvider('o8-room', doc, options);
+      if (signal) window.webrtc = new window.WebrtcProvider('o8-room', doc, options);
     }, urls);
   }
+  // y-webrtc does not repeat a signal that is lost with its node, so the kills wait for the link.
+  await tabs[2].waitForFunction(() =>
+    [...(window.webrtc.room?.webrtcConns.values() ?? [])].some((it) => it.connected),
+  );
   const draw = seeded(8);
   let [length, isKilling] = [0, true];
   const killer = (async () => {
