@@ -5,17 +5,7 @@ import { WebsocketProvider } from 'y-websocket';
 import * as Y from 'yjs';
 import { register } from '../dist/app/index.js';
 import { connect } from '../dist/index.js';
-import { Room } from '../dist/room/index.js';
 import { saved } from '../dist/yjs.js';
+import { cutLinks } from './room-page.js';
 
-const connections = new Set();
-
-window.RTCPeerConnection = class extends RTCPeerConnection {
-  constructor(...options) {
-    super(...options);
-    connections.add(this);
-  }
-};
-
-Object.assign(window, { connect, register, Room, saved, Y, WebrtcProvider, WebsocketProvider });
-window.cutLinks = () => connections.forEach((connection) => connection.close());
+Object.assign(window, { connect, cutLinks, register, saved, Y, WebrtcProvider, WebsocketProvider });
