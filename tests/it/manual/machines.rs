@@ -118,6 +118,16 @@ impl Machines {
         });
     }
 
+    /// Waits until the node of a machine listens. It need not serve yet.
+    #[track_caller]
+    pub(super) fn await_start(&mut self, number: u16) {
+        let (_, manager) = self.nodes.get_mut(&number).expect("it was started");
+        eventually("the node reports its state", || match manager.status() {
+            Some(status) if status.contains(", applied s") => Ok(()),
+            status => Err(format!("{status:?}")),
+        });
+    }
+
     /// A connection to the node on a machine.
     pub(super) fn connect(&self, number: u16) -> Client {
         Client::connect(address(number, 6379)).expect("the node listens")

@@ -223,6 +223,7 @@ fn nodes_are_added_replaced_and_removed() {
     machines.run(1, reset);
     machines.configure(3, "[peer]\nlisten = \"10.0.0.9:7379\"");
     machines.run(3, "systemctl stop warlockd && systemctl start --no-block warlockd");
+    machines.await_start(3);
     machines.run(1, readdress);
     machines.await_status(1, HEALTHY);
 
