@@ -198,7 +198,10 @@ impl Node for Host {
         let Some((shared, _)) = self.node.get() else { return (Vec::new(), true) };
         let (known, status) = (shared.gateways(clock::now()), shared.status.lock().clone());
         let up = || status.nodes.iter().filter(|node| node.state != State::Down);
-        let addresses = up().filter_map(|node| {
+        let mut nodes: Vec<_> = up().collect();
+        // A page that knows this node by a name would otherwise fail over to the same node.
+        nodes.sort_by_key(|node| node.id == status.local);
+        let addresses = nodes.into_iter().filter_map(|node| {
             let address = (*known.get(&node.id)?)?;
             match address.ip().is_unspecified() {
                 true => Some(format!("{}:{}", host_of(&node.addr, &node.peer)?, address.port())),

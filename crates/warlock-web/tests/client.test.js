@@ -149,6 +149,12 @@ test('the keys of a session end with it, and a wait can be given up', async () =
   await assert.rejects(warlock.get('present'), { code: 'closed' });
 });
 
+test('a gateway lists the others before itself', () =>
+  eventually(async () => {
+    const { gateways } = await (await fetch(`${cluster.gateway(1)}/v1/nodes`)).json();
+    assert.deepEqual(gateways, [...urlsOf(cluster).slice(1), cluster.gateway(1)]);
+  }));
+
 test('a client that learns the gateways outlives the one that it was given', async () => {
   const relay = await Relay.start(cluster.gateway(1));
   const warlock = await client(relay.url, { discover: true });

@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// The gateways of a cluster.
 #[derive(Serialize, ToSchema)]
 struct Nodes<'a> {
-    /// The URLs of those that are up.
+    /// The URLs of those that are up. The one that answers comes last.
     gateways: Vec<String>,
     /// How the keys of the app begin, if the request is one of an app. Otherwise it is empty.
     prefix: &'a str,
