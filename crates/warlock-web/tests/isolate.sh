@@ -12,5 +12,9 @@ ip link add stub type veth peer name stub-end
 ip link set stub master outside
 for link in outside stub stub-end; do ip link set "$link" up; done
 ip route add default via 192.0.2.254
+# Chromium aborts its requests when an address comes into use.
+for _ in {1..100}; do
+    if [[ $(ip address) =~ NO-CARRIER|tentative ]]; then sleep 0.1; fi
+done
 # The shell stays as process 1, which collects orphans.
 WARLOCK_TEST_ISOLATED=1 "$@" || exit

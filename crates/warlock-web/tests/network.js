@@ -45,6 +45,11 @@ export class Network {
   /** A browser on a further machine, which resolves `.local` as Debian does. */
   async device() {
     const machine = await this.machine();
+    // Chromium aborts its requests when an address comes into use.
+    await eventually(async () => {
+      const state = await machine.run('ip', 'address', 'show', 'eth0');
+      assert.ok(state.includes('state UP') && !state.includes('tentative'), state);
+    });
     const [settings, program] = ['avahi', 'chromium'].map((it) => `${machine.home}.${it}`);
     writeFileSync(settings, AVAHI);
     const avahi = machine.start(

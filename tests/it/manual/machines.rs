@@ -172,8 +172,9 @@ impl Machines {
         let programs = warlockd().parent().ok_or("warlockd is in no directory")?.display();
         let inherited = env::var("PATH").unwrap_or_default();
         let mut command = Command::new("sh");
-        command.args(["-c", r#"echo "$1" | script --quiet --return --command "$0" /dev/null"#]);
-        command.args([line, answer]).current_dir(self.home(number));
+        // An echo of the answer could appear anywhere in the output.
+        let terminal = r#"echo "$1" | script --quiet --return --echo never -c "$0" /dev/null"#;
+        command.args(["-c", terminal, line, answer]).current_dir(self.home(number));
         command.env("PATH", format!("{programs}:.:{inherited}")).env("NO_COLOR", "1");
         // The stand-in for the default address.
         command.env("WARLOCK_ADDR", address(number, 6379).to_string());

@@ -92,8 +92,7 @@ fn a_protected_cluster_gets_a_user_and_a_node_with_a_token() {
     let [secure, _] = install.take("Let clients in");
     machines.run(1, secure);
     let password = machines.run(1, "cat app.pass");
-    let password = password.lines().last().expect("the file is not empty").trim();
-    machines.connect(2).ok(&["AUTH", "app", password]);
+    machines.connect(2).ok(&["AUTH", "app", password.trim()]);
 
     let page = Page::read("docs/operating/membership.md");
     let [settings, start] = page.take("Add a node");

@@ -173,10 +173,12 @@ fn an_idle_follower_whose_side_server_is_paused_is_not_ready() {
 fn a_cursor_is_refused_by_every_side_server_but_its_own() {
     let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let [mut own, mut other] = [1, 2].map(|id| cluster.node(id).connect());
-    let fill = "for i = 1, 600 do local m = 'm' .. i; redis.call('SET', m, 'v'); \
-                redis.call('HSET', 'H', m, 'v'); redis.call('SADD', 'S', m); \
-                redis.call('ZADD', 'Z', 1, m) end";
-    own.ok(&["EVAL", fill, "0"]);
+    let fills = [("MSET", "# v"), ("HSET H", "# v"), ("SADD S", "#"), ("ZADD Z", "1 #")];
+    for (command, each) in fills {
+        let elements = (1..=600).map(|number| each.replace('#', &format!("m{number}")));
+        let line = format!("{command} {}", Vec::from_iter(elements).join(" "));
+        own.ok(&Vec::from_iter(line.split(' ')));
+    }
     let mut stale = Vec::new();
     for scan in ["SCAN", "HSCAN H", "SSCAN S", "ZSCAN Z"] {
         let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
