@@ -2,7 +2,7 @@
 // The times that they name are measured by bench.js.
 
 import assert from 'node:assert/strict';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -11,6 +11,7 @@ import { eventually, size } from './harness.js';
 import { Network } from './network.js';
 
 const QUEUE = fileURLToPath(new URL('../examples/queue/dist', import.meta.url));
+const PARTIAL_ANSWER = fileURLToPath(new URL('partial-answer.js', import.meta.url));
 
 let network, servers, browser, pages, names;
 
@@ -121,12 +122,26 @@ describe('one machine', () => {
     assert.equal(page, 'a later version');
   });
 
+  test('a machine joins although the first answer by mDNS has no TXT record', async () => {
+    const [[server], joiner] = [network.machines, await network.machine()];
+    const log = readFileSync(join(server.home, 'warlock/apps/queue/node.log'), 'utf8');
+    const name = /host=(warlock-\w+-n1)/.exec(log)[1];
+    server.unplug();
+    const answer = joiner.start(process.execPath, PARTIAL_ANSWER, name, server.address);
+    await answer.said(/listening/);
+    const joined = joiner.serve(.../^ +warlockd app (.*)$/m.exec(server.output)[1].split(' '));
+    await answer.said(/answered/);
+    server.plug();
+    await joined;
+    assert.equal(await joiner.stop(), 0);
+  });
+
   test('an app that was started elsewhere under the same name is reported', async () => {
     const other = await network.machine();
     other.unplug();
     await other.start(process.env.WARLOCKD, 'app', QUEUE).said(/Ctrl-C stops/);
     other.plug();
-    await network.machines[0].app.said(/198.51.100.2 serves queue.local too/);
+    await network.machines[0].app.said(/198.51.100.3 serves queue.local too/);
   });
 });
 

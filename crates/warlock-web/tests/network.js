@@ -46,10 +46,7 @@ export class Network {
   async device() {
     const machine = await this.machine();
     // Chromium aborts its requests when an address comes into use.
-    await eventually(async () => {
-      const state = await machine.run('ip', 'address', 'show', 'eth0');
-      assert.ok(state.includes('state UP') && !state.includes('tentative'), state);
-    });
+    await eventually(async () => assert.doesNotMatch(await machine.addresses(), /tentative/));
     const [settings, program] = ['avahi', 'chromium'].map((it) => `${machine.home}.${it}`);
     writeFileSync(settings, AVAHI);
     const avahi = machine.start(
@@ -106,6 +103,11 @@ class Machine {
     );
     await this.run('ip', 'address', 'add', `${this.address}/24`, 'dev', 'eth0');
     for (const link of ['lo', 'eth0']) await this.run('ip', 'link', 'set', link, 'up');
+    await eventually(async () => assert.match(await this.addresses(), /state UP/));
+  }
+
+  addresses() {
+    return this.run('ip', 'address', 'show', 'eth0');
   }
 
   run(...words) {

@@ -63,7 +63,7 @@ impl Announcer {
     async fn announce(&mut self) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let peer = self.peer.to_socket_addrs()?.min().filter(|it| !it.ip().is_loopback());
         let peer = peer.ok_or("peer.advertise is no address on a network")?;
-        let (responder, began) = (Responder::start(peer.ip())?, Instant::now());
+        let (mut responder, mut began) = (Responder::start(peer.ip())?, None);
         loop {
             sleep(TICK).await;
             let shared = self.host.node.get().map(|(shared, _)| Arc::clone(shared));
@@ -71,7 +71,8 @@ impl Announcer {
             else {
                 continue;
             };
-            let heard = responder.events.try_iter().filter_map(|event| Record::of_event(&event));
+            let began = *began.get_or_insert_with(Instant::now);
+            let heard = responder.heard().into_iter();
             for (record, _) in
                 heard.filter(|(it, _)| it.cluster == own.cluster && it.node != own.node)
             {

@@ -124,22 +124,24 @@ impl Finder {
     }
 
     /// Refuses to start a second cluster under a name that is in use on this network.
-    pub(super) async fn refuse_namesake(&self, name: &str) -> Result<(), Failure> {
-        if self.responder.is_some() {
-            sleep(LISTENING).await;
+    pub(super) async fn refuse_namesake(&mut self, name: &str) -> Result<(), Failure> {
+        let end = Instant::now() + LISTENING;
+        while self.responder.is_some() && Instant::now() < end {
+            sleep(POLL).await;
+            if let Some((_, other)) = self.heard().find(|(record, _)| record.name == name) {
+                return Err(Failure::from(format!(
+                    "{} serves {name}.local already: run the line that it has printed, or pass \
+                     --name",
+                    other.ip()
+                )));
+            }
         }
-        match self.heard().find(|(record, _)| record.name == name) {
-            None => Ok(()),
-            Some((_, other)) => Err(Failure::from(format!(
-                "{} serves {name}.local already: run the line that it has printed, or pass --name",
-                other.ip()
-            ))),
-        }
+        Ok(())
     }
 
     /// Tells of another cluster with the same name, which has started at the same time or
     /// elsewhere.
-    pub(super) fn warn_of_namesakes(&self, machine: &Machine) {
+    pub(super) fn warn_of_namesakes(&mut self, machine: &Machine) {
         for (Record { name, authority, .. }, other) in self.heard() {
             if name == machine.name() && !authority.is_empty() && !machine.is_invited_by(&authority)
             {
@@ -190,9 +192,8 @@ impl Finder {
         }
     }
 
-    fn heard(&self) -> impl Iterator<Item = (Record, SocketAddr)> {
-        let events = self.responder.iter().flat_map(|it| it.events.try_iter());
-        events.filter_map(|event| Record::of_event(&event))
+    fn heard(&mut self) -> impl Iterator<Item = (Record, SocketAddr)> {
+        self.responder.iter_mut().flat_map(Responder::heard)
     }
 }
 
