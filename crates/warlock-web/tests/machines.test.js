@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, after, before, test } from 'node:test';
+import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { visit } from './browser.js';
 import { eventually, size } from './harness.js';
@@ -127,6 +128,8 @@ describe('one machine', () => {
     const log = readFileSync(join(server.home, 'warlock/apps/queue/node.log'), 'utf8');
     const name = /host=(warlock-\w+-n1)/.exec(log)[1];
     server.unplug();
+    // The announcements that follow its start must be over.
+    await delay(3000);
     const answer = joiner.start(process.execPath, PARTIAL_ANSWER, name, server.address);
     await answer.said(/listening/);
     const joined = joiner.serve(.../^ +warlockd app (.*)$/m.exec(server.output)[1].split(' '));
