@@ -152,6 +152,26 @@ test('whatever mutated update the gateway stores, Yjs can load the document', as
   assert.ok(counts.stored > 0 && counts.refused > 0, JSON.stringify(counts));
 });
 
+test('what yrs reads differently from Yjs is refused, and a subdocument is not', async () => {
+  const [TYPE, XML_HOOK, SUBDOCUMENT, NULL, OBJECT] = [7, 5, 9, 126, 118];
+  const cases = [
+    [false, TYPE, XML_HOOK],
+    [false, SUBDOCUMENT, 1, 103, NULL],
+    [true, SUBDOCUMENT, 1, 103, OBJECT, 0],
+  ];
+  for (const [isValid, kind, ...content] of cases) {
+    // One item in the root type "a", and no deletions.
+    const update = Uint8Array.of(1, 1, 7, 0, kind, 1, 1, 97, ...content, 0);
+    const load = () => Y.applyUpdate(new Y.Doc(), update);
+    (isValid ? assert.doesNotThrow : assert.throws)(load);
+    const socket = await openSocket(cluster.gateway(1), `/v1/yjs/odd:${content}`);
+    socket.send(updateMessage(update));
+    socket.send(Uint8Array.of(102, 1));
+    assert.equal(await socket.next(([type]) => type === 102).then(Boolean, () => false), isValid);
+    socket.close();
+  }
+});
+
 test('a user without write permission can only read', async () => {
   await cluster.ask('ACL SETUSER viewer on >secret ~* +@read +@connection');
   const login = `warlock.basic.${Buffer.from('viewer:secret').toString('base64url')}`;

@@ -3,13 +3,16 @@
 use std::error::Error;
 
 use yrs::block::{
-    BLOCK_GC_REF_NUMBER, BLOCK_SKIP_REF_NUMBER, HAS_ORIGIN, HAS_PARENT_SUB, HAS_RIGHT_ORIGIN,
-    ItemContent,
+    BLOCK_GC_REF_NUMBER, BLOCK_ITEM_DOC_REF_NUMBER, BLOCK_SKIP_REF_NUMBER, HAS_ORIGIN,
+    HAS_PARENT_SUB, HAS_RIGHT_ORIGIN, ItemContent,
 };
 use yrs::encoding::read::Read as _;
+use yrs::types::TypeRef;
 use yrs::updates::decoder::{Decode as _, Decoder as _, DecoderV1};
 use yrs::updates::encoder::Encode as _;
-use yrs::{Doc, ID, IdSet, OffsetKind, Options, ReadTxn as _, StateVector, Transact as _, Update};
+use yrs::{
+    Any, Doc, ID, IdSet, OffsetKind, Options, ReadTxn as _, StateVector, Transact as _, Update,
+};
 
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -96,9 +99,18 @@ fn check_item(decoder: &mut DecoderV1<'_>, id: ID, info: u8) -> Outcome<u32> {
     if references.iter().any(|it| it.client == id.client && it.clock >= id.clock) {
         return Err("an item refers to a later one of its own client".into());
     }
+    if info & KIND == BLOCK_ITEM_DOC_REF_NUMBER {
+        decoder.read_string()?;
+        let has_options = matches!(decoder.read_any()?, Any::Map(_));
+        return if has_options { Ok(1) } else { Err("a subdocument has no options".into()) };
+    }
     match ItemContent::decode(decoder, info)? {
         // Only the first versions of Yjs wrote it, and yrs reads it differently.
         ItemContent::JSON(_) => Err("an item has the obsolete content JSON".into()),
+        // Yjs reads a name after it, and yrs does not.
+        ItemContent::Type(branch) if matches!(branch.type_ref(), TypeRef::XmlHook) => {
+            Err("the type XmlHook is not supported".into())
+        }
         ItemContent::Type(branch) if matches!(branch.type_ref().kind(), 7..) => Err(UNKNOWN.into()),
         _ if info & KIND > KIND_MAX => Err(UNKNOWN.into()),
         ItemContent::Deleted(length) => Ok(length),
