@@ -14,7 +14,8 @@ for link in outside stub stub-end; do ip link set "$link" up; done
 ip route add default via 192.0.2.254
 # Chromium aborts its requests when an address comes into use.
 for _ in {1..100}; do
-    if [[ $(ip address) =~ NO-CARRIER|tentative ]]; then sleep 0.1; fi
+    [[ $(ip address) =~ NO-CARRIER|tentative ]] || break
+    sleep 0.1
 done
 # The shell stays as process 1, which collects orphans.
 WARLOCK_TEST_ISOLATED=1 "$@" || exit

@@ -132,7 +132,7 @@ describe('one machine', () => {
     await delay(3000);
     const answer = joiner.start(process.execPath, PARTIAL_ANSWER, name, server.address);
     await answer.said(/listening/);
-    const joined = joiner.serve(.../^ +warlockd app (.*)$/m.exec(server.output)[1].split(' '));
+    const joined = joiner.serve(...server.invitation);
     await answer.said(/answered/);
     server.plug();
     await joined;

@@ -34,10 +34,9 @@ export class Network {
   async serve(directory, count, ...options) {
     const servers = [await this.machine()];
     await servers[0].serve(directory, ...options);
-    const line = /^ +warlockd app (.*)$/m.exec(servers[0].output)[1].split(' ');
     while (servers.length < count) {
       servers.push(await this.machine());
-      await servers.at(-1).serve(...line, ...options);
+      await servers.at(-1).serve(...servers[0].invitation, ...options);
     }
     return servers;
   }
@@ -127,6 +126,11 @@ class Machine {
 
   get output() {
     return this.app.output;
+  }
+
+  /** The words that it has printed for a further machine. */
+  get invitation() {
+    return /^ +warlockd app (.*)$/m.exec(this.output)[1].split(' ');
   }
 
   /** Runs `warlockd app` until it serves. Without words, it repeats the last command. */
