@@ -61,7 +61,7 @@ spec:
                 matchLabels: { app: warlock }
       containers:
         - name: warlockd
-          image: warlock:0.2.0
+          image: warlock:0.3.0
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

@@ -15,7 +15,7 @@ use crate::keyspace::shared::FIRST_VERSION;
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
-pub const FEATURE_VERSION: u32 = 2;
+pub const FEATURE_VERSION: u32 = 3;
 
 /// The version of Redis that clients and scripts are told. They choose features by it.
 pub const REDIS_VERSION: &str = "7.4.0";
@@ -88,6 +88,16 @@ static EARLIER: &[Differences] = &[
             ("object|idletime", "Get the seconds since the last use; always 0 here"),
         ],
     },
+    // Release 0.2.0.
+    Differences {
+        version: 2,
+        missing_commands: &[],
+        missing_directives: &[],
+        missing_settings: &[],
+        functions: &[],
+        lengths: &[],
+        summaries: &[],
+    },
 ];
 
 /// A feature version.
@@ -96,6 +106,7 @@ pub(crate) struct Version(pub(crate) u32);
 
 impl Version {
     pub(crate) const FIRST: Self = Self(FIRST_VERSION);
+    const SECOND: Self = Self(2);
     pub(crate) const NEWEST: Self = Self(FEATURE_VERSION);
 
     /// The first version that has this command or subcommand.
