@@ -4,6 +4,8 @@
 //! A recording is never rewritten. A release with a new feature version adds one, with
 //! `RECORD_VERSION=N cargo test --package warlock-store --test store replay`.
 
+mod clients;
+
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::{env, fs};
@@ -13,7 +15,7 @@ use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive, FEATURE_VERSION, Transaction};
 use xxhash_rust::xxh3::xxh3_64;
 
-const ADVICE: &str = "keep the released behaviour in src/legacy.rs; see docs/internals/versions.md";
+const ADVICE: &str = "keep the released behaviour in legacy.rs; see docs/internals/versions.md";
 
 /// Executes the command in its arguments and stores what it returned, errors too.
 const STORING: &str =
@@ -21,24 +23,29 @@ const STORING: &str =
 
 #[test]
 fn released_feature_versions_replay_unchanged() {
-    if let Ok(version) = env::var("RECORD_VERSION") {
-        let version = version.parse().unwrap();
-        assert!(!path(version).exists(), "a recording is never rewritten");
-        fs::write(path(version), record(version)).unwrap();
-    }
-    // The newest version has a recording once it is released.
-    for version in (1..=FEATURE_VERSION)
-        .filter(|version| *version < FEATURE_VERSION || path(*version).exists())
-    {
-        let recording = fs::read_to_string(path(version)).unwrap();
+    for (version, recording) in recordings("version", 1, record) {
         for backend in 0..3 {
             replay(version, backend, &recording);
         }
     }
 }
 
-fn path(version: u32) -> PathBuf {
-    PathBuf::from(format!("{}/tests/replay/version-{version}.log", env!("CARGO_MANIFEST_DIR")))
+/// The recordings with this name from version `first` on, including the one that `RECORD_VERSION`
+/// asks for.
+fn recordings(name: &str, first: u32, record: fn(u32) -> String) -> Vec<(u32, String)> {
+    let path = |version: u32| {
+        PathBuf::from(format!("{}/tests/replay/{name}-{version}.log", env!("CARGO_MANIFEST_DIR")))
+    };
+    if let Ok(version) = env::var("RECORD_VERSION") {
+        let version = version.parse().unwrap();
+        assert!(!path(version).exists(), "a recording is never rewritten");
+        fs::write(path(version), record(version)).unwrap();
+    }
+    // The newest version has a recording once it is released.
+    (first..=FEATURE_VERSION)
+        .filter(|version| *version < FEATURE_VERSION || path(*version).exists())
+        .map(|version| (version, fs::read_to_string(path(version)).unwrap()))
+        .collect()
 }
 
 fn replica(version: u32, backend: usize) -> Replica {
