@@ -39,8 +39,9 @@ pub enum Error {
     /// The command was sent, and may have taken effect or may still.
     #[error("outcome unknown: {0}")]
     Unknown(String),
-    /// The server answered with this error, for example `WRONGTYPE ...`. The command had no
-    /// effect. This includes a login or a command that is [denied](Self::is_denied).
+    /// The server answered with this error, for example `WRONGTYPE ...`. The failed command had no
+    /// effect, but a script or transaction that contains it keeps its other writes. This includes a
+    /// login or a command that is [denied](Self::is_denied).
     #[error("{0}")]
     Server(String),
     /// The server answered with bytes that are not the protocol. Whether the command took
@@ -102,14 +103,16 @@ impl ConnectFailure {
 
 impl Error {
     /// Whether the command may have taken effect, or may still. All other errors mean that it
-    /// had no effect and will have none.
+    /// had no effect and will have none, except that a script or transaction that [fails
+    /// midway](Self::Server) keeps its other writes.
     #[must_use]
     pub const fn is_unknown(&self) -> bool {
         matches!(self, Self::Unknown(_) | Self::Protocol(_) | Self::Mismatch(_))
     }
 
     /// Whether the cluster refused the login, or the user lacks a right: the reply is `NOAUTH`,
-    /// `WRONGPASS`, `NOPERM` or `DENIED`. Nothing was executed, and nothing is retried.
+    /// `WRONGPASS`, `NOPERM` or `DENIED`. The denied command was not executed, and is not retried.
+    /// A script that called it keeps its earlier writes.
     #[must_use]
     pub fn is_denied(&self) -> bool {
         matches!(self, Self::Server(text) if is_denial(text))

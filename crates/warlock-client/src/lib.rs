@@ -71,7 +71,8 @@
 //!
 //! | [`Error`] | the command |
 //! |---|---|
-//! | `Connect`, `Refused`, `Server`, `Usage` | was definitely not executed |
+//! | `Connect`, `Refused`, `Usage` | was definitely not executed |
+//! | `Server` | had no effect, but a script or transaction that fails midway keeps its writes |
 //! | `Lost` | has no lasting effect: its lock or its session is gone |
 //! | `Unknown`, `Protocol` | may have been executed, or may still be |
 //! | `Mismatch` | was executed, and its reply is not of the type asked for |

@@ -136,7 +136,7 @@ const DIFFERENT: &[(&str, &str)] = &[
         "Commands about the connection or the node run right after the others. `CLIENT REPLY` is \
          refused, and so is a data command after a login as another user, and `CLIENT KILL` or \
          `CLIENT UNBLOCK` together with a write. See \
-         [Transactions](../concepts/guarantees.md#transactions).",
+         [Transactions](../using/transactions.md).",
     ),
     (
         "fcall",
@@ -251,7 +251,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     (
         "watch",
         "Takes as long as a write, and can fail like one. See \
-         [Transactions](../concepts/guarantees.md#transactions).",
+         [Transactions](../using/transactions.md).",
     ),
     (
         "xadd",

@@ -50,7 +50,9 @@ fn the_lock_and_session_examples_print_what_they_show() {
     let page = concat!(
         include_str!("../../../docs/using/native-locks.md"),
         include_str!("../../../docs/using/sessions.md"),
-        include_str!("../../../docs/using/exactly-once.md")
+        include_str!("../../../docs/using/exactly-once.md"),
+        include_str!("../../../docs/using/locks.md"),
+        include_str!("../../../docs/using/transactions.md")
     );
     let sessions = page.split("```console\n> ").skip(1).filter_map(|it| it.split("```").next());
     let (mut tokens, mut count) = (Vec::<(String, String)>::new(), 0);

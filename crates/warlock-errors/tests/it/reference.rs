@@ -27,6 +27,10 @@ A refusal has the prefix `REFUSED`, or `TRYAGAIN` if the same command may succee
 0.1.0 send no code in brackets. Client errors with a lowercase code arrive with the prefix `ERR`
 and without the code; `warlock-admin` reports it.
 
+Where this page says that a command was not executed or changed nothing, it means that command
+alone. A script or transaction that contains it
+[keeps its other writes](../using/transactions.md#errors-do-not-undo-writes).
+
 This page is generated from `crates/warlock-errors`. To regenerate it, run
 `UPDATE=1 cargo test --package warlock-errors`.
 ";
