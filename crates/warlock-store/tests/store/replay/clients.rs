@@ -130,8 +130,7 @@ fn record(version: u32) -> String {
                 recorder.open_session();
             }
             if round == 600 {
-                let limit = recorder.trio.replicas[0].reader.used_bytes() + 2000;
-                recorder.direct(10, Directive::Limit(&limit.to_le_bytes()));
+                recorder.fill_memory();
             }
             recorder.draw_step();
         }
@@ -187,9 +186,24 @@ impl Recorder {
             self.add(11, &format!("ask SESSION.CLOSE {}", self.session));
         }
         self.session = self.add(11, "ask SESSION.OPEN 4000");
+        self.add(11, &format!("ask SESSION.ONCE {} 1 INCR a:n", self.session));
         let name = format!("a:held{}", self.steps);
         let token = self.add(11, &format!("ask LOCK.ACQUIRE {name} holder PX 3000"));
         self.grant = format!("{name} {token}");
+    }
+
+    /// Writes more than fits under a new limit, and then declares the memory full as a master does.
+    fn fill_memory(&mut self) {
+        let limit = (self.trio.replicas[0].reader.used_bytes() + 50_000).to_le_bytes();
+        self.direct(10, Directive::Limit(&limit));
+        for _ in 0..40 {
+            let key = format!("cache{}", self.steps);
+            self.add(11, &format!("transact SETRANGE {key} 3000 x; PEXPIRE {key} 20000"));
+            if let Some(victims) = self.trio.replicas[0].applier.choose_victims() {
+                self.direct(10, Directive::Evict(&victims));
+            }
+        }
+        self.direct(10, Directive::Limit(&[&limit[..], &[1]].concat()));
     }
 
     fn draw_step(&mut self) {
@@ -211,9 +225,6 @@ impl Recorder {
             _ => format!("ask {}", self.command(COMMANDS)),
         };
         self.add(who, &action);
-        if let Some(victims) = self.trio.replicas[0].applier.choose_victims() {
-            self.direct(10, Directive::Evict(&victims));
-        }
     }
 
     fn disturb(&mut self, node: u16) {
@@ -239,7 +250,7 @@ impl Recorder {
             "$key" => format!("a:k{}", self.draw.below(12)),
             "$object" => format!("{} 1700900000000-000000000000000a", self.fill("$key")),
             "$owner" => format!("o{}", self.steps),
-            "$serial" => (self.steps / 40 + 1).to_string(),
+            "$serial" => (self.draw.below(3) + 1).to_string(),
             "$value" => "v".repeat(200),
             "$session" => self.session.clone(),
             "$grant" => self.grant.clone(),
