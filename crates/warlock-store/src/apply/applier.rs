@@ -180,6 +180,7 @@ impl Applier {
         if std::mem::take(&mut self.has_new_master) {
             clients::doubt_nodes(&mut self.keyspace);
         }
+        offers::revisit_if_late(&mut self.keyspace, last.log_time_us);
         clients::time_out(&mut self.keyspace, &mut self.executor, EXPIRED_PER_BATCH);
         if self.locks.first_due_us.is_some_and(|us| us <= log_time_us) {
             locks::expire(&mut self.keyspace, LOCKS_EXPIRED_PER_BATCH);

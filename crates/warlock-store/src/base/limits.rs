@@ -192,6 +192,14 @@ pub(crate) const WOKEN_ALWAYS: usize = 64 * 1024;
 /// there, or to answer an offer. Whoever waits behind one of them does so meanwhile.
 pub const PRESENCE_PATIENCE_MS: u64 = 2000;
 
+/// Milliseconds of that time after which the node is late: clients that are queued behind its
+/// clients no longer wait for them. A node within a round trip of 250 ms answers sooner.
+pub const PRESENCE_LATE_MS: u64 = 500;
+
+/// Blocked clients of one key whose shares of an offer are added up. Clients behind more than so
+/// many wait for their turn, and do not time out meanwhile.
+pub(crate) const RESERVING_CLIENTS_MAX: usize = 256;
+
 /// The nodes of so many clients at the front of a queue are asked for a sign of life at once.
 pub(crate) const ASKED_AHEAD: usize = 32;
 

@@ -6,6 +6,7 @@ use super::{CommandError, Outcome, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::features::clients::blocked::{BlockMode, Wait};
+use crate::features::clients::reservations;
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::Kind;
 
@@ -18,22 +19,35 @@ impl<'s> Step<'s, '_, '_> {
     ) -> Outcome<Option<Key<'s>>> {
         let kind = if wanted == Wanted::Element { Kind::List } else { Kind::SortedSet };
         for name in names {
-            if matches!(self.block_mode, BlockMode::Retry(key) if key != *name) {
+            if matches!(self.block_mode, BlockMode::Retry(turn) if turn.key != *name) {
                 continue;
             }
             let key = self.scope.key(name);
-            if self.scope.of_kind(key, kind)?.is_some() && !self.is_reserved(key, wanted) {
+            if self.scope.of_kind(key, kind)?.is_some() && self.unreserved(key, wanted) > 0 {
                 return Ok(Some(key));
             }
         }
         Ok(None)
     }
 
-    /// Whether clients whose node has yet to answer are queued at `key` ahead of this client.
-    pub(super) fn is_reserved(&self, key: Key<'_>, wanted: Wanted) -> bool {
-        matches!(self.block_mode, BlockMode::Allowed)
-            && self.scope.state().clients.blocked.has_queue(self.scope.db, key, wanted)
-            && !mutant!(QueueJumped)
+    /// The most elements that this client may take from `key`. The others are reserved for blocked
+    /// clients whose node has yet to answer.
+    pub(super) fn unreserved(&self, key: Key<'_>, wanted: Wanted) -> u64 {
+        match self.block_mode {
+            BlockMode::Never => u64::MAX,
+            BlockMode::Retry(turn) if turn.key == key.bytes => turn.most,
+            BlockMode::Retry(_) => 0,
+            BlockMode::Allowed => {
+                let clients = &self.scope.state().clients;
+                if !clients.blocked.has_queue(self.scope.db, key, wanted) || mutant!(QueueJumped) {
+                    u64::MAX
+                } else if reservations::are_in_force(self.scope.shared) {
+                    reservations::surplus(clients, self.scope.db, key, wanted)
+                } else {
+                    0
+                }
+            }
+        }
     }
 
     /// Blocks the client until any of these keys has an element or a member.

@@ -14,7 +14,7 @@ use super::table::{
     Class, CommandSpec, ConnectionCommand, check, check_version, lookup, wrong_arity,
 };
 use crate::base::limits::DATABASES;
-use crate::features::clients::blocked::{BlockMode, Wait};
+use crate::features::clients::blocked::{BlockMode, Turn, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
 use crate::keyspace::refusals::Context;
@@ -124,11 +124,11 @@ impl Dispatcher for Executor {
         keyspace: &mut Keyspace,
         db: usize,
         request: &Request<'_>,
-        key: &[u8],
+        turn: Turn<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> Retried {
         let Some(spec) = lookup(request.name()) else { return Retried::Waits { recheck_ms: None } };
-        let wait = self.step(keyspace, spec, db, request, BlockMode::Retry(key), reply);
+        let wait = self.step(keyspace, spec, db, request, BlockMode::Retry(turn), reply);
         wait.map_or(Retried::Replied, |wait| Retried::Waits { recheck_ms: wait.recheck_ms })
     }
 

@@ -439,6 +439,7 @@ fn pop_many<'s>(
     let Some(key) = step.first_filled(&names, Wanted::Element)? else {
         return step.wait_at(&names, Wanted::Element, timeout_ms);
     };
+    let count = count.min(step.unreserved(key, Wanted::Element));
     let taken = take(step, key, end, count)?;
     step.reply.array(2);
     step.reply.bulk(key.bytes);

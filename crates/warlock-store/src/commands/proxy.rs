@@ -352,13 +352,15 @@ impl Step<'_, '_, '_> {
         let wanted = if spec.group == "list" { Wanted::Element } else { Wanted::Member };
         let (timeout, keys) = rewrite::places_of_pop(spec, &self.request);
         let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
-        let open: Vec<&[u8]> = match self.block_mode {
-            BlockMode::Retry(key) => names.iter().copied().filter(|name| *name == key).collect(),
-            BlockMode::Never | BlockMode::Allowed => {
-                let is_open = |name: &&[u8]| !self.is_reserved(self.scope.key(name), wanted);
-                names.iter().copied().filter(is_open).collect()
-            }
-        };
+        let unreserved = |name: &[u8]| self.unreserved(self.scope.key(name), wanted);
+        let open: Vec<&[u8]> = names.iter().copied().filter(|name| unreserved(name) > 0).collect();
+        if spec.name.ends_with("mpop")
+            && open.iter().any(|name| unreserved(name) < u64::MAX)
+            && let Some(name) =
+                open.iter().find(|it| integer(&self.ask(&[b"EXISTS", it])) == Some(1))
+        {
+            rewritten.limit_count(unreserved(name));
+        }
         if names.is_empty() || !open.is_empty() {
             rewritten.keep_keys(spec, keys, &open);
             let mut run = self.send(spec, &rewritten);

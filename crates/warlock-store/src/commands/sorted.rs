@@ -406,6 +406,7 @@ fn pop_many<'s>(
     let Some(key) = step.first_filled(&names, Wanted::Member)? else {
         return step.wait_at(&names, Wanted::Member, timeout_ms);
     };
+    let count = count.min(step.unreserved(key, Wanted::Member));
     let taken = take(step, key, extreme, count)?;
     step.reply.array(2);
     step.reply.bulk(key.bytes);

@@ -10,6 +10,7 @@ mod once;
 mod permissions;
 mod redis;
 mod redis_rules;
+mod reservations;
 mod state_kinds;
 mod watches;
 
@@ -44,6 +45,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     watches::check(&make);
     permissions::check(&make);
     once::check(&make);
+    reservations::check(&make);
     if make().1.has_redis() {
         return redis::check(&make);
     }

@@ -17,11 +17,12 @@ pub(crate) mod blocked;
 mod grants;
 pub(crate) mod offers;
 pub(crate) mod queues;
+pub(crate) mod reservations;
 pub(crate) mod subscriptions;
 
 use warlock_resp::{ReplyWriter, mutant};
 
-use self::blocked::{end_wait, leave_queues};
+use self::blocked::{end_wait, extend_wait, leave_queues};
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{CLIENTS, PRESENCE_PATIENCE_MS};
 use crate::keyspace::Keyspace;
@@ -116,7 +117,12 @@ pub(crate) fn time_out(
     for _ in 0..most {
         let first = keyspace.state.clients.blocked.first_deadline();
         let Some((_, client)) = first.filter(|(us, _)| *us <= now_us) else { break };
-        if !queues::recheck(keyspace, dispatcher, client) {
+        if queues::recheck(keyspace, dispatcher, client) {
+            continue;
+        }
+        if reservations::is_beneficiary(keyspace, client) {
+            extend_wait(keyspace, client, queues::HELD_RECHECK_MS);
+        } else {
             end_wait(&mut keyspace.scope(CLIENTS), client, None);
         }
     }

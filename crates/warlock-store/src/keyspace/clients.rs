@@ -26,7 +26,8 @@ use self::offers::Offers;
 use self::topics::{Topic, Topics, decode_user};
 use self::watches::Watches;
 use super::Keyspace;
-use crate::base::limits::{CLIENTS, CROWD};
+use crate::base::deadline::MICROSECONDS;
+use crate::base::limits::{CLIENTS, CROWD, PRESENCE_LATE_MS, PRESENCE_PATIENCE_MS};
 use crate::base::placement::Hasher;
 use crate::log::entry::{Caller, ConnectionId};
 use crate::value::View as _;
@@ -142,6 +143,11 @@ impl Node {
     fn end_us(&self) -> Option<u64> {
         self.patience_end_us.into_iter().chain(self.question.map(|it| it.end_us)).min()
     }
+
+    /// The log time from which it is late unless it answers, in microseconds.
+    pub(crate) fn late_us(&self) -> Option<u64> {
+        Some(self.end_us()? - (PRESENCE_PATIENCE_MS - PRESENCE_LATE_MS) * MICROSECONDS)
+    }
 }
 
 impl Clients {
@@ -221,9 +227,17 @@ impl Clients {
         caller.filter(|_| self.own == Some(self.origin)).map(|caller| caller.connection)
     }
 
+    /// The first log time after `after_us` at which a node becomes late while there are offers.
+    pub(crate) fn next_late_us(&self, after_us: u64) -> Option<u64> {
+        if self.offers.is_empty() {
+            return None;
+        }
+        self.nodes.values().filter_map(Node::late_us).filter(|us| *us > after_us).min()
+    }
+
     /// The log time, in microseconds, at which a wait or the patience with a node ends next.
-    pub(crate) fn next_deadline_us(&self) -> Option<u64> {
-        let nodes = self.nodes.values().filter_map(Node::end_us);
+    pub(crate) fn next_deadline_us(&self, now_us: u64) -> Option<u64> {
+        let nodes = self.nodes.values().filter_map(Node::end_us).chain(self.next_late_us(now_us));
         nodes.chain(self.blocked.first_deadline().map(|(us, _)| us)).min()
     }
 

@@ -125,8 +125,9 @@ fn under_a_new_master_a_client_keeps_its_place_until_its_node_has_answered() {
     let mut trio = waiting(&[(11, "BLPOP q 0"), (21, "BLPOP q 0")]);
     trio.change_master();
     trio.direct(20, Directive::Present);
-    trio.ask(32, "RPUSH q a b c");
+    trio.ask(32, "RPUSH q a b");
     assert_eq!(trio.ask(31, "BLPOP q 0"), "", "others came first");
+    trio.ask(32, "RPUSH q c");
     trio.restore();
     assert_eq!(trio.told(), NOTHING);
     trio.direct(10, Directive::Present);

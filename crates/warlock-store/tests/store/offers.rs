@@ -1,5 +1,7 @@
 //! A blocked client takes something only after a sign of life of its node.
 
+mod reservations;
+
 use warlock_store::Directive;
 use warlock_store::conformance::state_kinds_in;
 use warlock_store::limits::PRESENCE_PATIENCE_MS;
@@ -117,9 +119,9 @@ fn an_answer_covers_only_what_had_arrived() {
 
 #[test]
 fn one_answer_of_each_node_serves_a_whole_queue_in_its_order() {
-    let mut trio = waiting(&[21, 31, 22, 32].map(|who| (who, "BLPOP q 0")));
+    let mut trio = waiting(&[21, 31, 22, 32, 33].map(|who| (who, "BLPOP q 0")));
     trio.ask(11, "RPUSH q a b c d e");
-    assert_eq!(trio.ask(33, "BLPOP q 0"), "", "others came first");
+    assert_eq!(trio.ask(34, "BLPOP q 0"), "", "others came first");
     trio.silent = vec![2, 3];
     assert_eq!(answer(&mut trio), ["21 [q a]", "22 [q c]", "31 [q b]", "32 [q d]", "33 [q e]"]);
 }

@@ -24,7 +24,13 @@ impl Applier {
         let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
         let eviction = self.is_evicting.then_some(clock.log_time_us);
         let feeds = feeds::next_deadline_us(&self.keyspace.state);
-        let deadlines = [key, clients.next_deadline_us(), self.locks.first_due_us, eviction, feeds];
+        let deadlines = [
+            key,
+            clients.next_deadline_us(self.keyspace.state.clock.log_time_us),
+            self.locks.first_due_us,
+            eviction,
+            feeds,
+        ];
         deadlines.into_iter().flatten().min()
     }
 

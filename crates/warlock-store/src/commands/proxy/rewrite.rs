@@ -205,6 +205,15 @@ impl Rewritten<'_> {
         }
     }
 
+    /// Lowers the `COUNT` at the end of `BLMPOP` or `BZMPOP` to `most`.
+    pub(super) fn limit_count(&mut self, most: u64) {
+        let last = self.words.len() - 1;
+        let count = parse_integer(&self.words[last]).ok().and_then(|it| u64::try_from(it).ok());
+        if count.is_some_and(|count| count > most) {
+            self.put(last, most.to_string());
+        }
+    }
+
     /// Where `XADD` has its id, if that is `*`.
     pub(super) fn place_of_chosen_id(&self) -> Option<usize> {
         let mut place = 2;

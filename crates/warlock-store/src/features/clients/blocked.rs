@@ -51,8 +51,23 @@ pub(crate) enum BlockMode<'a> {
     Never,
     /// Yes, at the end of the queues.
     Allowed,
-    /// It is blocked, and has its turn at this key.
-    Retry(&'a [u8]),
+    /// It is blocked, and has its turn.
+    Retry(Turn<'a>),
+}
+
+/// What a blocked client may take when its command is executed again.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Turn<'a> {
+    pub(crate) key: &'a [u8],
+    /// How many elements are not reserved for earlier clients.
+    pub(crate) most: u64,
+}
+
+impl<'a> Turn<'a> {
+    /// The turn of the first client in the queue of `key`.
+    pub(super) const fn first_at(key: &'a [u8]) -> Self {
+        Self { key, most: u64::MAX }
+    }
 }
 
 /// Blocks the client of a command that found nothing, or replies with an error. The command is at
@@ -86,7 +101,7 @@ pub(crate) fn block(
     let deadline_us = keyspace.state.clock.log_time_us.saturating_add(timeout_us);
     let deadline_us = (timeout_ms > 0).then_some(deadline_us);
     let seen = seen.into_iter().map(|id| [id.ms, id.sequence]).collect();
-    let mut waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry };
+    let mut waiter = Waiter { place, deadline_us, db, wanted, keys, group, seen, entry, demand: 0 };
     if let Some(ms) = recheck_ms {
         waiter.recheck_at(after(keyspace, ms), deadline_us.unwrap_or(u64::MAX));
     }
@@ -97,10 +112,21 @@ pub(crate) fn block(
 
 /// Keeps the place of a client whose recheck has found nothing, until the next one in `ms`.
 pub(super) fn postpone(keyspace: &mut Keyspace, client: Client, ms: u64, end_us: u64) {
-    let (next_us, hasher) = (after(keyspace, ms), keyspace.shared.hasher());
+    let next_us = after(keyspace, ms);
+    update(keyspace, client, |waiter| waiter.recheck_at(next_us, end_us));
+}
+
+/// Lets a client whose time is up wait for another `ms`.
+pub(super) fn extend_wait(keyspace: &mut Keyspace, client: Client, ms: u64) {
+    let deadline_us = after(keyspace, ms);
+    update(keyspace, client, |waiter| waiter.deadline_us = Some(deadline_us));
+}
+
+fn update(keyspace: &mut Keyspace, client: Client, change: impl FnOnce(&mut Waiter)) {
+    let hasher = keyspace.shared.hasher();
     let waiter = keyspace.state.clients.blocked.remove(client, hasher).expect("it is blocked");
     let mut waiter = Arc::unwrap_or_clone(waiter);
-    waiter.recheck_at(next_us, end_us);
+    change(&mut waiter);
     seat(&mut keyspace.scope(CLIENTS), client, waiter);
 }
 

@@ -8,7 +8,7 @@
 
 use warlock_resp::mutant;
 
-use super::{patience_end_us, put_node, put_record};
+use super::{patience_end_us, put_node, put_record, reservations};
 use crate::base::limits::CLIENTS;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::offers::{ByGroup, Offer, Subject};
@@ -38,11 +38,34 @@ impl Living {
     }
 }
 
+/// An offer whose key may have changed since.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Earlier {
+    /// It was made before the last step.
+    Stored(Offer),
+    /// The previous client of the queue has just taken its share.
+    Accepted(Offer),
+}
+
 /// The offer of `length` elements to a client of `node`, which continues the `earlier` one.
-pub(super) fn renewed(state: &State, earlier: Option<Offer>, node: u16, length: u64) -> Offer {
-    let slot = state.slot + 1;
-    let mut offer =
-        earlier.map_or(Offer::new(node, length, slot), |it| it.with_length(length, slot));
+pub(super) fn renewed(
+    keyspace: &Keyspace,
+    earlier: Option<Earlier>,
+    node: u16,
+    length: u64,
+) -> Offer {
+    let slot = keyspace.state.slot + 1;
+    let mut offer = match earlier {
+        None => Offer::new(node, length, slot),
+        // Other clients take the surplus. If that counted against the older elements, the answer
+        // of a distant node would never be recent enough.
+        Some(Earlier::Stored(offer)) if reservations::are_in_force(&keyspace.shared) => {
+            offer.with_length(length, slot, u64::MAX)
+        }
+        Some(Earlier::Stored(offer) | Earlier::Accepted(offer)) => {
+            offer.with_length(length, slot, 0)
+        }
+    };
     offer.node = node;
     offer
 }
@@ -73,7 +96,7 @@ pub(super) fn may_grant(scope: &mut Scope<'_>, living: Living, client: Client) -
     if living == Living::All || (!is_in_doubt && living.has(state, client.node)) {
         return !is_in_doubt;
     }
-    let offer = renewed(state, None, client.node, 1);
+    let offer = Offer::new(client.node, 1, state.slot + 1);
     ask(scope, client.node, offer);
     put_offers(scope, subject, ByGroup::from([(Vec::new(), offer)]));
     false
@@ -97,6 +120,22 @@ pub(crate) fn note_alive(keyspace: &mut Keyspace, slot: &[u8]) {
         match subject {
             Subject::Queue { db, key, .. } => clients.blocked.revisit((*db).into(), key.clone()),
             Subject::Claim(client) => clients.blocked.call(Some(*client)),
+        }
+    }
+    // Its clients may also wait behind those of a late node.
+    revisit_if_late(keyspace, 0);
+}
+
+/// Has the queues with offers served again, if a node has become late after `since_us`.
+pub(crate) fn revisit_if_late(Keyspace { shared, state }: &mut Keyspace, since_us: u64) {
+    let clients = &mut state.clients;
+    let is_late = clients.next_late_us(since_us).is_some_and(|us| us <= state.clock.log_time_us);
+    if !is_late || !reservations::are_in_force(shared) {
+        return;
+    }
+    for subject in clients.offers.subjects() {
+        if let Subject::Queue { db, key, .. } = subject {
+            clients.blocked.revisit((*db).into(), key.clone());
         }
     }
 }

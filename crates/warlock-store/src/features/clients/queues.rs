@@ -2,17 +2,20 @@
 //!
 //! Each key has a queue in log order. After a step has changed the key, the queued commands are
 //! executed again in turn while there is data. Clients are thus served first come, first served. A
-//! client whose node has yet to answer [an offer](super::offers) holds up those behind it.
+//! client whose node has yet to answer [an offer](super::offers) holds up those behind it, until
+//! that node is [late](overtaking).
 
-use std::collections::BTreeSet;
+mod overtaking;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
 
-use super::blocked::{leave_queues, postpone};
+use super::blocked::{Turn, leave_queues, postpone};
 use super::grants::serve_called;
-use super::offers::{self, Living};
+use super::offers::{self, Earlier, Living};
 use super::tell;
 use crate::base::limits::{ASKED_AHEAD, CLIENTS};
 use crate::base::placement::Key;
@@ -31,13 +34,13 @@ use crate::value::stream::{Id, Stream};
 
 /// Executes the commands of blocked clients.
 pub(crate) trait Dispatcher {
-    /// Executes a command again, whose turn it is at `key`.
+    /// Executes a command again, whose turn it is.
     fn retry(
         &mut self,
         keyspace: &mut Keyspace,
         db: usize,
         request: &Request<'_>,
-        key: &[u8],
+        turn: Turn<'_>,
         reply: &mut ReplyWriter<'_>,
     ) -> Retried;
 
@@ -57,8 +60,8 @@ pub(crate) enum Retried {
 
 const UNTRIED: Retried = Retried::Waits { recheck_ms: None };
 
-/// When a recheck is repeated that had to wait for a sign of life of the client's node.
-const HELD_RECHECK_MS: u64 = 100;
+/// When a recheck or a timeout is repeated that had to wait for a sign of life of a node.
+pub(super) const HELD_RECHECK_MS: u64 = 100;
 
 /// Has a client whose deadline has come look for idle entries, if it claims those. Returns whether
 /// it has been served or goes on waiting.
@@ -76,8 +79,8 @@ pub(super) fn recheck(
     let is_held = keyspace.state.clients.is_in_doubt(client.node)
         || !waiter.keys.iter().all(|key| has_nothing_new(keyspace, &waiter, hasher.key(key)));
     let mut queues = Queues { keyspace, dispatcher, living: Living::Nobody };
-    let key = hasher.key(&waiter.keys[0]);
-    let retried = if is_held { UNTRIED } else { queues.retry(client, &waiter, key) };
+    let turn = Turn::first_at(&waiter.keys[0]);
+    let retried = if is_held { UNTRIED } else { queues.retry(client, &waiter, turn) };
     let Retried::Waits { recheck_ms } = retried else { return true };
     let goes_on = end_us > keyspace.state.clock.log_time_us;
     if goes_on {
@@ -110,7 +113,9 @@ impl<D: Dispatcher> Queues<'_, D> {
     fn serve_queue(&mut self, db: usize, key: Key<'_>, wanted: Wanted) {
         let mut queued = QueueEntry::front(db, key.hash, wanted);
         let mut groups_served = BTreeSet::new();
-        let mut earlier = self.offers_at(db, key, wanted).cloned().unwrap_or_default();
+        let stored = self.offers_at(db, key, wanted).into_iter().flatten();
+        let mut earlier: BTreeMap<_, _> =
+            stored.map(|(group, offer)| (group.clone(), Earlier::Stored(*offer))).collect();
         let (had_offers, mut open) = (!earlier.is_empty(), ByGroup::new());
         while let Some((next, client)) = self.keyspace.state.clients.blocked.behind(queued)
             && self.may_have(db, key, wanted)
@@ -132,10 +137,13 @@ impl<D: Dispatcher> Queues<'_, D> {
                         == Retried::Replied
                 {
                     let rest = offer.filter(|_| self.can_count(wanted));
-                    earlier.extend(rest.map(|offer| (waiter.group.clone(), offer)));
+                    earlier
+                        .extend(rest.map(|offer| (waiter.group.clone(), Earlier::Accepted(offer))));
                     continue;
                 }
-                if let Some(offer) = offer.filter(|_| is_held) {
+                if let Some(offer) = offer.filter(|_| is_held)
+                    && let Some(offer) = self.overtake(&waiter, queued, key, offer)
+                {
                     self.ask_ahead((queued, client), offer);
                     open.insert(waiter.group.clone(), offer);
                 }
@@ -151,13 +159,14 @@ impl<D: Dispatcher> Queues<'_, D> {
             }
         }
         if had_offers || !open.is_empty() {
-            offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject(db, key, wanted), open);
+            let subject = Subject::queue(db, key.bytes, wanted);
+            offers::put_offers(&mut self.keyspace.scope(CLIENTS), subject, open);
         }
     }
 
     fn offers_at(&self, db: usize, key: Key<'_>, wanted: Wanted) -> Option<&ByGroup> {
         let offers = &self.keyspace.state.clients.offers;
-        if offers.is_empty() { None } else { offers.of(&subject(db, key, wanted)) }
+        if offers.is_empty() { None } else { offers.of(&Subject::queue(db, key.bytes, wanted)) }
     }
 
     /// What `key` has on offer for a client; `None` if its command needs no answer of its node.
@@ -167,7 +176,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         client: Client,
         waiter: &Waiter,
         key: Key<'_>,
-        earlier: Option<Offer>,
+        earlier: Option<Earlier>,
     ) -> Option<Offer> {
         let state = &self.keyspace.state;
         let is_alive = earlier.is_none()
@@ -177,7 +186,7 @@ impl<D: Dispatcher> Queues<'_, D> {
             return None;
         }
         let length = self.takeable(waiter, key).filter(|length| *length > 0)?;
-        Some(offers::renewed(state, earlier, client.node, length))
+        Some(offers::renewed(self.keyspace, earlier, client.node, length))
     }
 
     /// How many elements the command of a client could take away from `key`.
@@ -223,12 +232,12 @@ impl<D: Dispatcher> Queues<'_, D> {
 
     /// The key at which to serve a client whose turn it is at `key`. One step may have filled
     /// several of its keys, and it has listed them by priority.
-    fn preferred<'k>(&self, client: Client, waiter: &'k Waiter, key: Key<'k>) -> Key<'k> {
+    fn preferred<'k>(&self, client: Client, waiter: &'k Waiter, key: Key<'k>) -> Turn<'k> {
         let Waiter { db, wanted, place, .. } = *waiter;
         let may_take = |other: Key<'_>| {
             let earlier =
                 self.offers_at(db.into(), other, wanted).and_then(|it| it.values().next());
-            let offer = self.offer(client, waiter, other, earlier.copied());
+            let offer = self.offer(client, waiter, other, earlier.copied().map(Earlier::Stored));
             offer.is_none_or(|offer| offers::is_answered(&self.keyspace.state, offer))
         };
         let is_its_turn = |other: &Key<'_>| {
@@ -239,10 +248,8 @@ impl<D: Dispatcher> Queues<'_, D> {
                 && may_take(*other)
         };
         let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
-        before
-            .map(|other| self.keyspace.shared.hasher().key(other))
-            .find(is_its_turn)
-            .unwrap_or(key)
+        let better = before.map(|other| self.keyspace.shared.hasher().key(other)).find(is_its_turn);
+        Turn::first_at(better.unwrap_or(key).bytes)
     }
 
     /// Whether a key is of the type that has what is wanted.
@@ -266,7 +273,7 @@ impl<D: Dispatcher> Queues<'_, D> {
     }
 
     /// Executes the command of a blocked client again. A reply ends its wait.
-    fn retry(&mut self, client: Client, waiter: &Waiter, key: Key<'_>) -> Retried {
+    fn retry(&mut self, client: Client, waiter: &Waiter, turn: Turn<'_>) -> Retried {
         let mut spans = RequestSpans::default();
         let Some(Ok((head, request))) = Entries::new(&waiter.entry).next(&mut spans) else {
             return UNTRIED;
@@ -283,7 +290,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         let state = &mut self.keyspace.state;
         (state.author, state.user) = (is_own.then_some(client.connection), head.user);
         let retried =
-            self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, key.bytes, &mut reply);
+            self.dispatcher.retry(self.keyspace, waiter.db.into(), &request, turn, &mut reply);
         (self.keyspace.state.author, self.keyspace.state.user) = (None, User::ANONYMOUS);
         if retried != Retried::Replied {
             return retried;
@@ -316,9 +323,4 @@ fn has_nothing_new(keyspace: &Keyspace, waiter: &Waiter, key: Key<'_>) -> bool {
     }
     let mut seen = waiter.keys.iter().zip(&waiter.seen).filter(|(it, _)| *it == key.bytes);
     seen.all(|(_, &[ms, sequence])| newest <= Some(Id { ms, sequence }))
-}
-
-fn subject(db: usize, key: Key<'_>, wanted: Wanted) -> Subject {
-    let db = u8::try_from(db).expect("clients wait in the databases that they can select");
-    Subject::Queue { db, key: key.bytes.to_vec(), wanted }
 }

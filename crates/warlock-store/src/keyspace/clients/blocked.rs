@@ -5,6 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
+use warlock_resp::RequestSpans;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Client;
@@ -44,6 +45,9 @@ pub(crate) struct Waiter {
     pub(crate) seen: Vec<[u64; 2]>,
     /// The command, as an entry of the log.
     pub(crate) entry: Vec<u8>,
+    /// How many elements it reserves. The index derives this from `entry`.
+    #[wincode(skip(default_val = 0))]
+    pub(crate) demand: u64,
 }
 
 impl Waiter {
@@ -65,6 +69,20 @@ impl Waiter {
     /// What it costs to find, for one change, that it has to go on waiting.
     fn retried(&self) -> u64 {
         if self.wanted >= Wanted::Entry { self.keys.len() as u64 } else { 0 }
+    }
+
+    /// How many elements its command can pop. Readers of streams reserve nothing.
+    fn parse_demand(&self) -> u64 {
+        if self.wanted >= Wanted::Entry {
+            return 0;
+        }
+        let mut spans = RequestSpans::default();
+        let Some(Ok((_, request))) = Entries::new(&self.entry).next(&mut spans) else { return 1 };
+        let pops_many =
+            [b"blmpop", b"bzmpop"].iter().any(|it| request.name().eq_ignore_ascii_case(*it));
+        // These two end with a direction, or with the value of `COUNT`.
+        let last = request.arg(request.len() - 1).filter(|_| pops_many);
+        last.and_then(|word| str::from_utf8(word).ok()?.parse().ok()).unwrap_or(1)
     }
 
     /// How serving it at one key changes another, if it does.
@@ -136,7 +154,8 @@ pub(crate) struct BlockedClients {
 }
 
 impl BlockedClients {
-    pub(crate) fn insert(&mut self, client: Client, waiter: Waiter, hasher: Hasher) {
+    pub(crate) fn insert(&mut self, client: Client, mut waiter: Waiter, hasher: Hasher) {
+        waiter.demand = waiter.parse_demand();
         for entry in waiter.entries(hasher) {
             let [any, consumers] = self.lacked_queues(entry);
             self.keys = [self.keys[0] + any, self.keys[1] + consumers];
@@ -239,6 +258,18 @@ impl BlockedClients {
     /// Whether somebody waits at a key.
     pub(crate) fn has_queue(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
         self.behind(QueueEntry::front(db, key.hash, wanted)).is_some()
+    }
+
+    /// The clients that wait at a key, in their order.
+    pub(crate) fn queue(
+        &self,
+        db: usize,
+        key: Key<'_>,
+        wanted: Wanted,
+    ) -> impl Iterator<Item = (Client, &Waiter)> {
+        let front = QueueEntry::front(db, key.hash, wanted);
+        let back = QueueEntry { place: (u64::MAX, u64::MAX), ..front };
+        self.queues.range(front..=back).map(|(_, client)| (*client, &*self.waiters[client]))
     }
 
     /// Who is next in the same queue.

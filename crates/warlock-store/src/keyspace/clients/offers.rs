@@ -16,6 +16,13 @@ pub(crate) enum Subject {
     Claim(Client),
 }
 
+impl Subject {
+    pub(crate) fn queue(db: usize, key: &[u8], wanted: Wanted) -> Self {
+        let db = u8::try_from(db).expect("clients wait in the databases that they can select");
+        Self::Queue { db, key: key.to_vec(), wanted }
+    }
+}
+
 /// What a queue has for its clients, and when that arrived.
 ///
 /// A time of arrival is the slot that a node must have reached in order to know of it. Elements are
@@ -39,14 +46,21 @@ impl Offer {
         Self { node, length, older: length, older_slot: slot, newest_slot: slot }
     }
 
-    /// The offer once there are `length` elements at `slot`. The older ones leave first.
-    pub(crate) fn with_length(self, length: u64, slot: u64) -> Self {
+    /// The offer once there are `length` elements at `slot`. The older ones leave first, except
+    /// for the `kept` oldest, which leave last.
+    pub(crate) fn with_length(self, length: u64, slot: u64, kept: u64) -> Self {
         let newest_slot = if length > self.length { slot } else { self.newest_slot };
         let older = self.older.saturating_sub(self.length.saturating_sub(length));
+        let older = older.max(kept.min(self.older).min(length));
         match older == 0 || self.older_slot == newest_slot {
             true => Self::new(self.node, length, newest_slot),
             false => Self { length, older, newest_slot, ..self },
         }
+    }
+
+    /// The offer to a client of `node` of the elements behind the first `reserved` ones.
+    pub(crate) fn behind(self, reserved: u64, node: u16) -> Self {
+        Self { node, ..self.with_length(self.length - reserved, self.newest_slot, 0) }
     }
 }
 
