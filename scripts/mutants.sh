@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Builds deliberate mistakes into the code, one at a time, and requires that each is found.
 #
-#   scripts/mutants.sh                       all of them; writes docs/internals/mutants.md
-#   scripts/mutants.sh --random K [--draw N] K of them by chance, or by seed N; writes nothing
-#   scripts/mutants.sh [--seeds N] NAME...   these; writes nothing
+#   scripts/mutants.sh                       all of them
+#   scripts/mutants.sh --random K [--draw N] K of them by chance, or by seed N
+#   scripts/mutants.sh [--seeds N] NAME...   these
 #
 # Exit code 1: one of them survived, by default 10,000 seeds.
 set -o errexit -o nounset -o pipefail

@@ -15,6 +15,7 @@ mod journal;
 mod repeater;
 mod roles;
 mod sharer;
+mod single;
 
 pub use actor::{Actor, Pace, Step};
 pub use contender::{Claim, Effort, Move};
@@ -25,6 +26,7 @@ pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tal
 pub(crate) use repeater::Attempt;
 pub(crate) use repeater::{Answer, Told};
 pub use roles::Role;
+pub(crate) use single::SingleCall;
 
 /// How many keys clients cache.
 pub(crate) const CACHED_KEYS: usize = 3;

@@ -44,12 +44,14 @@
 
 mod actors;
 mod history;
+mod progress;
 mod protocol;
 mod users;
 mod violation;
 
 pub use actors::judge_journal;
 pub use history::*;
+pub(crate) use progress::claimed_in_time;
 pub use protocol::*;
 pub(crate) use users::judge_ledger;
 pub use violation::{Severity, Violation};

@@ -208,7 +208,7 @@ impl World {
     /// In a run with upgrades the first members have the old program.
     const fn first_rules(&self, index: usize) -> FeatureVersion {
         match self.profile.weights.upgrade > 0 && index < self.profile.nodes {
-            true => FeatureVersion::FIRST,
+            true => self.profile.old_version,
             false => upgrade::NEWEST,
         }
     }

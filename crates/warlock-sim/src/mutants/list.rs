@@ -453,6 +453,7 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     stored("blocking", "DeadNodeServed", "a client needs no sign of life of its node", OFFERS),
     stored("blocking", "OldAnswerCounts", "a sign of life counts for later elements", OFFERS),
+    simulated("blocking", "OfferTimesOut", "a client times out while it has an offer"),
     simulated("blocking", "ServedStaysParked", "a served client stays in the queue"),
     simulated("blocking", "LastComeFirstServed", "the newest blocked client is served first"),
     simulated("blocking", "WaitCutShort", "a timeout fires after half of its time"),

@@ -1,4 +1,4 @@
-//! `warlock-mutants`: hunts deliberate mistakes, and writes the table of what caught them.
+//! `warlock-mutants`: hunts deliberate mistakes, and prints what caught them.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a program for a terminal")]
 #![expect(
     clippy::disallowed_types,
@@ -10,18 +10,17 @@ use std::env;
 use std::error::Error;
 use std::num::NonZero;
 use std::panic;
-use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 use std::time::SystemTime;
 
-use warlock_sim::mutants::{Hunt, Hunter, MUTANTS, Mutant, Row, draw, run_range, table};
+use warlock_sim::mutants::{Hunt, Hunter, MUTANTS, Mutant, Row, draw, run_range};
 
 const USAGE: &str =
     "usage: warlock-mutants [--seeds N] [--ranges N] [--random K [--draw N]] [NAME...]
-Runs all mutants and writes docs/internals/mutants.md.
-With --random or names, runs only those and writes nothing.
+Runs all mutants.
+With --random or names, runs only those.
 The same --draw gives the same mutants.";
 
 /// Seeds that a mutant may outlive in one range at most.
@@ -32,9 +31,6 @@ const RANGES: usize = 3;
 
 /// What the median may be: a mutant that is found later is as good as not found.
 const MEDIAN_MAX: u64 = 2_000;
-
-/// Where the table is written.
-const TABLE: &str = "docs/internals/mutants.md";
 
 /// What the command line asks for.
 struct Arguments {
@@ -95,7 +91,6 @@ fn parse(words: &[String]) -> Option<Arguments> {
 /// Hunts; says whether every mutant was caught.
 fn run(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
     let mutants = chosen(arguments)?;
-    let partial = mutants.len() < MUTANTS.len();
     let hunt = Hunt {
         program: env::current_exe()?,
         ranges: if arguments.random.is_some() { 1 } else { arguments.ranges },
@@ -113,10 +108,6 @@ fn run(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
     let soon = |row: &&Row| row.is_caught() && row.median().is_none_or(is_soon);
     let caught = rows.iter().filter(soon).count();
     println!("{caught} of {} mutants caught; {controls} seeds pass without them", rows.len());
-    if !partial && caught == rows.len() {
-        std::fs::write(PathBuf::from(TABLE), table(&rows))?;
-        println!("wrote {TABLE}");
-    }
     Ok(caught == rows.len())
 }
 

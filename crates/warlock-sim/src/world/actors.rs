@@ -9,7 +9,7 @@ use super::World;
 use super::players::Player;
 use super::profile::{FaultProfile, LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
-use crate::actors::{Actor, Journal, Pace, Phase, Role, Step};
+use crate::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, Step};
 use crate::check::Violation;
 use crate::random::Random;
 use crate::users::{Act, Answer, Duty, Ledger, Person, Request};
@@ -33,7 +33,7 @@ pub(super) struct Cast {
     pub(super) has_queues: bool,
     has_messages: bool,
     has_feed: bool,
-    has_locks: bool,
+    pub(super) has_locks: bool,
     has_users: bool,
     pub(super) has_eviction: bool,
     /// A node that lags needs a snapshot, and has it before it gives its clients up.
@@ -161,6 +161,22 @@ impl World {
     /// Has all actors begin.
     pub(super) fn seat_actors(&mut self) {
         (0..self.actors.seats.len()).for_each(|actor| self.follow(actor, Step::Rest));
+    }
+
+    /// Adds a client that makes one call, and returns its seat.
+    pub(super) fn seat_call(&mut self, call: SingleCall) -> usize {
+        let seat = self.actors.seats.len();
+        let actor = Player::Call(Box::new(call));
+        self.actors.seats.push(Seat { actor, line: None, woken_at: u64::MAX });
+        self.follow(seat, Step::Rest);
+        seat
+    }
+
+    pub(super) fn call_at(&self, seat: usize) -> &SingleCall {
+        let Player::Call(call) = &self.actors.seats[seat].actor else {
+            panic!("seat {seat} has no call")
+        };
+        call
     }
 
     /// Something may be due for an actor.

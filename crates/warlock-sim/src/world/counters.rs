@@ -311,6 +311,8 @@ counters! {
     evicted,
     /// Native locks that were granted.
     grants,
+    /// Locks and elements that became free while a stream of clients with time limits waited.
+    contentions,
     /// Commands that were refused because their token or session was over.
     fenced,
     /// Exactly-once calls that were answered only when they were sent again.

@@ -1,6 +1,7 @@
 //! The second phase: all faults end, and the cluster must serve, finish what it began, converge,
 //! and still hold every acknowledged write.
 
+mod contention;
 mod holders;
 
 use warlock_paxos::NodeId;
@@ -59,6 +60,7 @@ impl World {
         self.finish_clients()?;
         self.audit()?;
         self.close_actors(healthy)?;
+        self.contend()?;
         self.converge()?;
         self.follow_priorities()?;
         self.lose_a_holder()

@@ -1,12 +1,13 @@
 //! Lets the world drive [actors](crate::actors) and [people](crate::users) alike.
 
-use crate::actors::{Actor, Journal, Step};
+use crate::actors::{Actor, Journal, SingleCall, Step};
 use crate::users::{Ledger, Person};
 
 /// Who sits at a connection.
 pub(super) enum Player {
     Actor(Box<Actor>),
     Person(Box<Person>),
+    Call(Box<SingleCall>),
 }
 
 impl Player {
@@ -14,6 +15,7 @@ impl Player {
         match self {
             Self::Actor(actor) => actor.step(now, journal),
             Self::Person(person) => person.step(now, journal.phase, ledger),
+            Self::Call(call) => call.step(now),
         }
     }
 
@@ -27,6 +29,7 @@ impl Player {
         match self {
             Self::Actor(actor) => actor.connected(node, now, journal),
             Self::Person(person) => person.connected(node, now, ledger),
+            Self::Call(call) => call.connected(now),
         }
     }
 
@@ -40,6 +43,7 @@ impl Player {
         match self {
             Self::Actor(actor) => actor.receive(bytes, now, journal),
             Self::Person(person) => person.receive(bytes, now, ledger),
+            Self::Call(call) => call.receive(bytes, now),
         }
     }
 
@@ -47,6 +51,7 @@ impl Player {
         match self {
             Self::Actor(actor) => actor.closed(now, journal),
             Self::Person(person) => person.closed(now),
+            Self::Call(call) => call.closed(now),
         }
     }
 
@@ -54,6 +59,7 @@ impl Player {
         match self {
             Self::Actor(actor) => actor.due_ns(),
             Self::Person(person) => person.due_ns(),
+            Self::Call(call) => call.due_ns,
         }
     }
 }

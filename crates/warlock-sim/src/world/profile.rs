@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use warlock_paxos::FeatureVersion;
 use warlock_paxos::limits::PROMISE_BYTES_MAX;
 
 use super::actors::Cast;
@@ -142,6 +143,8 @@ pub(super) struct FaultProfile {
     pub(super) applying: u64,
     /// Each process draws its own limits on replies, and clients make random choices behind reads.
     pub(super) has_local_limits: bool,
+    /// The feature version of the program from which nodes are upgraded.
+    pub(super) old_version: FeatureVersion,
     /// The new program waits for an operator before the feature version rises.
     pub(super) is_upgrade_manual: bool,
     /// Operators give the voters priorities.
@@ -257,6 +260,7 @@ impl FaultProfile {
         (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
         profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
+        profile.old_version = FeatureVersion::new(local.pick(&[1, 2]));
         profile.draw_holders(seed, options);
         profile.draw_regions(seed);
         if Random::new(seed ^ BLACKOUTS).chance(30) {
@@ -385,6 +389,7 @@ impl FaultProfile {
             long_batch: usize::MAX,
             applying: MILLISECOND,
             has_local_limits: false,
+            old_version: FeatureVersion::FIRST,
             is_upgrade_manual: false,
             has_priorities: false,
             promise_bytes_max: PROMISE_BYTES_MAX,

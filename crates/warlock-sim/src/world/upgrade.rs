@@ -1,8 +1,8 @@
-//! Upgrades a cluster node by node, from the first feature version to the newest, and rolls nodes
+//! Upgrades a cluster node by node, from an earlier feature version to the newest, and rolls nodes
 //! back while the upgrade is not final.
 //!
-//! An old program is today's, limited to feature version 1 and message version 1. The version in
-//! force is part of the state, so nodes that disagree about it have different digests.
+//! An old program is today's, limited to the feature and message versions of a release. The version
+//! in force is part of the state, so nodes that disagree about it have different digests.
 
 use warlock_paxos::{FeatureVersion, MESSAGE_VERSION, MESSAGE_VERSION_MIN, Slot, Support};
 
@@ -27,7 +27,7 @@ impl World {
             self.install(index, NEWEST);
         } else if is_open && self.random.chance(200) {
             self.counters.rolled_back += 1;
-            self.install(index, FeatureVersion::FIRST);
+            self.install(index, self.profile.old_version);
         } else if self.profile.is_upgrade_manual
             && self.nodes.iter().all(|it| it.feature_version == NEWEST)
         {
@@ -43,7 +43,7 @@ impl World {
 
     /// The message version that two machines negotiate.
     pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
-        match ends.iter().all(|end| self.nodes[*end].feature_version == NEWEST) {
+        match ends.iter().all(|end| self.nodes[*end].feature_version > FeatureVersion::FIRST) {
             true => MESSAGE_VERSION,
             false => MESSAGE_VERSION_MIN,
         }

@@ -2,7 +2,8 @@
 //!
 //! One may be lost to a pop whose client never learned its fate, as in Redis: one element to each
 //! such pop, and only while the state may still have had that client. Nothing that was pushed after
-//! the end of a node is lost to a client that was blocked there.
+//! the end of a node is lost to a client that was blocked there, unless it has replaced an older
+//! element that was on offer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,7 +47,7 @@ pub(super) fn none_lost(journal: &Journal) -> Result<(), Violation> {
     Ok(())
 }
 
-/// An element that nobody has, and the times between which it left its queue.
+/// An element that nobody has, from when it may have been on offer, and by when it left its queue.
 struct Loss {
     element: DeedId,
     queue: Queue,
@@ -74,9 +75,21 @@ fn lost(journal: &Journal) -> Vec<Loss> {
         let mut behind = taken.range(element..).map(|(id, at_ns)| (journal.deed(*id), *at_ns));
         let next = behind.find(|(it, _)| it.what == push.what && it.asked_ns > push.ended_ns);
         let until_ns = next.map_or(u64::MAX, |(_, at_ns)| at_ns);
-        Some(Loss { element, queue, from_ns: push.asked_ns, until_ns })
+        Some(Loss { element, queue, from_ns: filled_since_ns(journal, &taken, push), until_ns })
     });
     losses.collect()
+}
+
+/// Since when the queue of `push` may have had elements without a break.
+fn filled_since_ns(journal: &Journal, taken: &BTreeMap<DeedId, u64>, push: &Deed) -> u64 {
+    let mut since_ns = push.asked_ns;
+    for (id, taken_ns) in taken.iter().rev() {
+        let other = journal.deed(*id);
+        if other.what == push.what && *taken_ns >= since_ns {
+            since_ns = since_ns.min(other.asked_ns);
+        }
+    }
+    since_ns
 }
 
 fn suspect(journal: &Journal, pop: &Deed) -> Option<Suspect> {
