@@ -54,7 +54,7 @@ pub use cluster::starts::StartRegister;
 pub use cluster::token::{JoinToken, TokenError, TokenFile};
 pub use health::overview::{Overview, PeerFacts};
 pub use host::{Control, Effect, Fatal, Host, HostOptions, TICK};
-pub use snapshot::backup::{Backup, BackupError};
+pub use snapshot::backup::{Backup, BackupError, NewerBackup, VerifiedBackup};
 pub use snapshot::export::{Export, ExportError};
 pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
 pub use snapshot::policy::LogUse;

@@ -33,6 +33,6 @@ pub use identity::{Identity, IdentityError, Notes, PeerBoots};
 pub use layout::{CHARTER_FILE, IDENTITY_FILE, snapshot_name};
 pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
 pub use snapshot::{
-    NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource, SnapshotWriter,
-    Snapshots, open_backup,
+    AnySnapshot, NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource,
+    SnapshotWriter, Snapshots, open_backup,
 };

@@ -1,5 +1,6 @@
 //! The operator's program against a real cluster.
 
+mod newer_backups;
 mod placement;
 mod top;
 

@@ -261,6 +261,9 @@ pub(crate) enum Action {
     /// the command started. A follower provides it if possible. The file is verified before it gets
     /// its name. It contains nothing that would let a node join the cluster.
     ///
+    /// If the cluster writes a newer format than this program reads, only the checksums are
+    /// verified. The backup is saved with a warning, and the exit status is 0.
+    ///
     /// Pipes and devices are written through, and a symbolic link keeps pointing to the file. A
     /// node that makes no progress for 10 seconds is given up.
     ///

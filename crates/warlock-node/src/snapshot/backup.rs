@@ -2,8 +2,8 @@
 
 use warlock_paxos::FeatureVersion;
 use warlock_store::limits::SHARDS;
-use warlock_store::{Audit, Contents, RestoreError};
-use warlock_wal::{SnapshotError, SnapshotMeta, SnapshotReader, SnapshotSource};
+use warlock_store::{Audit, Contents, RestoreError, SNAPSHOT_VERSION};
+use warlock_wal::{AnySnapshot, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotSource};
 
 use crate::util::date::Date;
 
@@ -21,7 +21,10 @@ pub struct Backup {
 impl Backup {
     /// Reads all of it: each checksum, and each record by the code that restores it.
     pub fn read<F: SnapshotSource>(file: F) -> Result<Self, BackupError> {
-        let mut reader = open(file)?;
+        Self::audit(&mut open(file)?)
+    }
+
+    fn audit<F: SnapshotSource>(reader: &mut SnapshotReader<F>) -> Result<Self, BackupError> {
         let meta = reader.meta().clone();
         let audit = Audit::new(SHARDS);
         while let Some(chunk) = reader.next_chunk()? {
@@ -41,15 +44,69 @@ impl Backup {
     }
 }
 
+/// An undamaged backup whose records this program is too old to read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewerBackup {
+    /// Names the version that is too new.
+    pub reason: String,
+    /// Its header, unless the file format itself is newer.
+    pub meta: Option<SnapshotMeta>,
+    /// Length of the file in bytes.
+    pub length: u64,
+}
+
+impl NewerBackup {
+    /// The date up to which it has everything, in UTC, if the header could be read.
+    #[must_use]
+    pub fn date(&self) -> Option<String> {
+        self.meta.as_ref().map(|meta| Date(meta.log_time.date_micros()).to_string())
+    }
+}
+
+/// A backup of any release, verified as far as this program understands it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum VerifiedBackup {
+    /// Every checksum and every record is verified.
+    Records(Backup),
+    /// Every checksum is verified.
+    Checksums(NewerBackup),
+}
+
+impl VerifiedBackup {
+    /// Reads the whole file, once and in order. Never fails with [`BackupError::Newer`].
+    pub fn read<F: SnapshotSource>(file: F) -> Result<Self, BackupError> {
+        let mut reader = match AnySnapshot::open(file, NAME)? {
+            AnySnapshot::Known(reader) => *reader,
+            AnySnapshot::Newer { version, length } => {
+                let reason = format!("format version {version}");
+                return Ok(Self::Checksums(NewerBackup { reason, meta: None, length }));
+            }
+        };
+        match require_supported(reader.meta()).and_then(|()| Backup::audit(&mut reader)) {
+            Err(BackupError::Newer(reason)) => {
+                while reader.next_chunk()?.is_some() {}
+                let meta = Some(reader.meta().clone());
+                Ok(Self::Checksums(NewerBackup { reason, meta, length: reader.length() }))
+            }
+            audited => audited.map(Self::Records),
+        }
+    }
+}
+
 /// Opens a backup, unless it is too new for this program.
 pub(super) fn open<F: SnapshotSource>(file: F) -> Result<SnapshotReader<F>, BackupError> {
     let reader = SnapshotReader::open(file, NAME)?;
+    require_supported(reader.meta())?;
+    Ok(reader)
+}
+
+fn require_supported(meta: &SnapshotMeta) -> Result<(), BackupError> {
     let known = FeatureVersion::new(warlock_store::FEATURE_VERSION);
-    match reader.meta().feature_version {
+    match meta.feature_version {
         version if version > known => {
             Err(BackupError::Newer(format!("{version}, this program supports {known}")))
         }
-        _ => Ok(reader),
+        _ => Ok(()),
     }
 }
 
@@ -87,8 +144,14 @@ impl From<SnapshotError> for BackupError {
 
 impl From<RestoreError> for BackupError {
     fn from(error: RestoreError) -> Self {
-        let is_newer = matches!(error, RestoreError::Version(_));
-        if is_newer { Self::Newer(error.to_string()) } else { Self::Malformed(error.to_string()) }
+        if let RestoreError::Version(version) = error
+            && version > SNAPSHOT_VERSION
+        {
+            return Self::Newer(format!(
+                "snapshot version {version}, this program supports {SNAPSHOT_VERSION}"
+            ));
+        }
+        Self::Malformed(error.to_string())
     }
 }
 

@@ -116,7 +116,8 @@ pub(super) fn encode_header(
 pub(super) enum Header {
     /// With the [end](ClusterKey::ended) and the lineage of the cluster.
     Good(Box<SnapshotMeta>, (ClusterKey, Lineage), Tally),
-    Newer(u32),
+    /// Of this later format version. Only its length and its checksum are understood.
+    Newer(u32, Tally),
     Damaged,
 }
 
@@ -140,9 +141,10 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
     if checksum != block::checksum(header) {
         return Header::Damaged;
     }
+    let tally = Tally::new(header.len() as u64, checksum);
     let version = from.get_u32_le();
     if version > SNAPSHOT_VERSION {
-        return Header::Newer(version);
+        return Header::Newer(version, tally);
     }
     let slot = Slot::new(from.get_u64_le());
     let ballot = Ballot::decode(&mut from);
@@ -159,5 +161,5 @@ pub(super) fn decode_header(header: &[u8]) -> Header {
     let Some(lineage) = Lineage::decode(&mut past) else { return Header::Damaged };
     let membership = membership.to_vec();
     let meta = SnapshotMeta { cluster, node, slot, ballot, log_time, feature_version, membership };
-    Header::Good(Box::new(meta), (ended, lineage), Tally::new(header.len() as u64, checksum))
+    Header::Good(Box::new(meta), (ended, lineage), tally)
 }

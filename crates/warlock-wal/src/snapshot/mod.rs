@@ -19,7 +19,7 @@ use crate::layout::{DAMAGED_SUFFIX, snapshot_name, snapshot_slot};
 use crate::limits::SNAPSHOTS_KEPT;
 
 pub use input::open_backup;
-pub use read::{SnapshotReader, SnapshotSource};
+pub use read::{AnySnapshot, SnapshotReader, SnapshotSource};
 pub use write::{SnapshotReceiver, SnapshotWriter};
 
 /// The metadata of a snapshot.
@@ -55,7 +55,7 @@ impl SnapshotMeta {
         let is_whole = format::header_length(bytes) == Some(bytes.len());
         match is_whole.then(|| format::decode_header(bytes))? {
             format::Header::Good(meta, ..) => Some(*meta),
-            format::Header::Newer(_) | format::Header::Damaged => None,
+            format::Header::Newer(..) | format::Header::Damaged => None,
         }
     }
 }

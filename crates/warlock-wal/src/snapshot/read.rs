@@ -42,17 +42,49 @@ impl<F: DiskFile> SnapshotSource for F {
     }
 }
 
+/// A snapshot that may have a later format version.
+#[derive(Debug)]
+pub enum AnySnapshot<F> {
+    /// This program knows the format, and has read the header.
+    Known(Box<SnapshotReader<F>>),
+    /// The file was read to its end, and all its checksums are right.
+    Newer {
+        /// Its format version.
+        version: u32,
+        /// Its length in bytes.
+        length: u64,
+    },
+}
+
+impl<F: SnapshotSource> AnySnapshot<F> {
+    /// Like [`SnapshotReader::open`], but verifies a later format instead of refusing it.
+    pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
+        let length = file.size().doing("look at", name)?;
+        let mut verifier = Verifier::new(length);
+        let mut read = 0;
+        match read_header(&mut file, name, &mut verifier, &mut read) {
+            Ok(meta) => {
+                let name = name.to_owned();
+                let reader = SnapshotReader { file, name, length, meta, verifier, read };
+                Ok(Self::Known(Box::new(reader)))
+            }
+            Err(error) => {
+                let version = verifier.skip_newer_header().ok_or(error)?;
+                while !verifier.is_finished() {
+                    go_on(&mut file, name, &mut verifier, &mut read)?;
+                }
+                Ok(Self::Newer { version, length })
+            }
+        }
+    }
+}
+
 impl<F: SnapshotSource> SnapshotReader<F> {
     /// Reads and checks the header of a snapshot, which may be in any place; `name` is for errors.
     pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
         let length = file.size().doing("look at", name)?;
         let (mut verifier, mut read) = (Verifier::new(length), 0);
-        let meta = loop {
-            if let Some(meta) = verifier.meta() {
-                break meta.clone();
-            }
-            go_on(&mut file, name, &mut verifier, &mut read)?;
-        };
+        let meta = read_header(&mut file, name, &mut verifier, &mut read)?;
         Ok(Self { file, name: name.to_owned(), length, meta, verifier, read })
     }
 
@@ -100,6 +132,20 @@ impl<F: SnapshotSource> SnapshotReader<F> {
             while self.read < end && self.next_chunk()?.is_some() {}
         }
         Ok(self.file.fill(buffer, offset).doing("read", &self.name)?)
+    }
+}
+
+fn read_header<F: SnapshotSource>(
+    file: &mut F,
+    name: &str,
+    verifier: &mut Verifier,
+    read: &mut u64,
+) -> Result<SnapshotMeta, SnapshotError> {
+    loop {
+        if let Some(meta) = verifier.meta() {
+            return Ok(meta.clone());
+        }
+        go_on(file, name, verifier, read)?;
     }
 }
 

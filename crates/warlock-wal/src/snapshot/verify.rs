@@ -122,13 +122,24 @@ impl Verifier {
         Ok(None)
     }
 
+    /// Continues after a header that was refused as [`Flaw::Newer`], and returns its version. All
+    /// format versions frame their chunks alike, so the remaining checksums can be verified.
+    pub(super) fn skip_newer_header(&mut self) -> Option<u32> {
+        let Next::Header(part) = &self.next else { return None };
+        format::header_length(part).filter(|length| *length == part.len())?;
+        let Header::Newer(version, tally) = format::decode_header(part) else { return None };
+        self.tally = tally;
+        self.next = Next::Head;
+        Some(version)
+    }
+
     fn take_header(&mut self) -> Result<(), Flaw> {
         let Next::Header(part) = &self.next else { return Ok(()) };
         let length = format::header_length(part).ok_or(Flaw::Damaged(0))?;
         if part.len() == length {
             (self.meta, self.owner, self.tally) = match format::decode_header(part) {
                 Header::Good(meta, owner, tally) => (Some(*meta), Some(owner), tally),
-                Header::Newer(version) => return Err(Flaw::Newer(version)),
+                Header::Newer(version, _) => return Err(Flaw::Newer(version)),
                 Header::Damaged => return Err(Flaw::Damaged(0)),
             };
             self.next = Next::Head;

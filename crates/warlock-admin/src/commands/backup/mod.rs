@@ -18,13 +18,13 @@ use serde_json::json;
 use tokio::time::timeout;
 use warlock_client::{Client, Error, Options};
 use warlock_errors::{AdminExit, ErrorCode};
-use warlock_node::{Backup, BackupError};
+use warlock_node::{BackupError, VerifiedBackup};
 use warlock_rdb::write::Dialect;
 use warlock_wal::{FsFile, open_backup};
 
 use self::partial::PartialFile;
 use self::source::Source;
-use self::summary::summary;
+use self::summary::{summary, unverified_records};
 use self::target::{Target, directory_of, unwritten};
 use self::writer::{Conversion, WriteError, Written, on_thread};
 use super::signals::{STOPPING, Signals, ended_by};
@@ -67,7 +67,12 @@ struct Job<'a> {
 
 /// Checks a backup, and shows its contents.
 pub(super) fn verify(file: &Path, output: &Output) -> Result<(), Failure> {
-    let backup = open(file).and_then(Backup::read).map_err(|error| invalid(file, &error))?;
+    let backup =
+        open(file).and_then(VerifiedBackup::read).map_err(|error| invalid(file, &error))?;
+    if let VerifiedBackup::Checksums(newer) = &backup {
+        let message = unverified_records(file, newer);
+        return Err(Failure::new(ErrorCode::BackupTooNew, message));
+    }
     let (object, text) = summary(file, &Written::Backup(backup), None);
     output.show(&object, &text);
     Ok(())
@@ -220,6 +225,13 @@ impl Job<'_> {
     ) -> Result<(), Failure> {
         partial.map_or(Ok(()), |partial| partial.finish(self.order.overwrite))?;
         self.output.progress_end();
+        if let Written::Backup(VerifiedBackup::Checksums(newer)) = written {
+            let message = format!(
+                "{}. The backup is saved. Upgrade warlock-admin to verify it fully.",
+                unverified_records(name, newer)
+            );
+            self.output.remark(&format!("warning: {message}"), &json!({ "warning": message }));
+        }
         let (object, text) = summary(name, written, confirmed);
         match self.target {
             Target::Stream { is_stdout: true, .. } => self.output.remark(text.trim_end(), &object),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use warlock_node::{Backup, Export};
+use warlock_node::{Backup, Export, NewerBackup, VerifiedBackup};
 use warlock_rdb::write::Dialect;
 
 use super::writer::Written;
@@ -25,9 +25,36 @@ struct Facts {
     bytes: u64,
     /// The node that it was copied from.
     node: u16,
+    verified: Verified,
     /// Whether a master confirmed that it has every write that was acknowledged before.
     #[serde(skip_serializing_if = "Option::is_none")]
     confirmed: Option<bool>,
+}
+
+/// What is known of a backup from a newer release. It has the keys of [`Facts`], with null for
+/// what this program cannot read.
+#[derive(Debug, Serialize)]
+struct NewerFacts {
+    file: String,
+    cluster: Option<String>,
+    applied: Option<u64>,
+    log_time_us: Option<u64>,
+    date: Option<String>,
+    keys: (),
+    digest: (),
+    bytes: u64,
+    node: Option<u16>,
+    verified: Verified,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    confirmed: Option<bool>,
+}
+
+/// How far a backup was verified.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Verified {
+    Records,
+    Checksums,
 }
 
 /// The contents of an RDB file. Its JSON form is a public interface.
@@ -60,7 +87,11 @@ struct LeftOut {
 /// The summary of `file`, as JSON and as text.
 pub(super) fn summary(file: &Path, written: &Written, confirmed: Option<bool>) -> (Value, String) {
     let (object, mut text, noun) = match written {
-        Written::Backup(backup) => {
+        Written::Backup(VerifiedBackup::Checksums(backup)) => {
+            let facts = NewerFacts { confirmed, ..NewerFacts::of(file, backup) };
+            (json!(facts), facts.text(), "backup")
+        }
+        Written::Backup(VerifiedBackup::Records(backup)) => {
             let facts = Facts { confirmed, ..Facts::of(file, backup) };
             (json!(facts), facts.text(), "backup")
         }
@@ -76,6 +107,45 @@ pub(super) fn summary(file: &Path, written: &Written, confirmed: Option<bool>) -
         );
     }
     (object, text)
+}
+
+/// Says what could not be verified in a backup from a newer release, and why.
+pub(super) fn unverified_records(file: &Path, backup: &NewerBackup) -> String {
+    format!(
+        "{}: its checksums are right, but its records and its digest were not verified, because a \
+         newer version wrote it: {}",
+        file.display(),
+        backup.reason
+    )
+}
+
+impl NewerFacts {
+    fn of(file: &Path, backup: &NewerBackup) -> Self {
+        let meta = backup.meta.as_ref();
+        Self {
+            file: file.display().to_string(),
+            cluster: meta.map(|meta| meta.cluster.clone()),
+            applied: meta.map(|meta| meta.slot.position().saturating_sub(1)),
+            log_time_us: meta.map(|meta| meta.log_time.micros()),
+            date: backup.date(),
+            keys: (),
+            digest: (),
+            bytes: backup.length,
+            node: meta.map(|meta| meta.node.number()),
+            verified: Verified::Checksums,
+            confirmed: None,
+        }
+    }
+
+    fn text(&self) -> String {
+        let origin = match self {
+            Self { cluster: Some(cluster), applied: Some(applied), date: Some(date), .. } => {
+                format!("cluster {cluster} up to s{applied}, as of {date}")
+            }
+            _ => "a backup in a newer file format".to_owned(),
+        };
+        format!("{}: {origin}\n{} bytes, only checksums verified\n", self.file, self.bytes)
+    }
 }
 
 impl RdbFacts {
@@ -128,6 +198,7 @@ impl Facts {
             digest: format!("{:016x}", backup.contents.checkpoint.digest),
             bytes: backup.length,
             node: backup.meta.node.number(),
+            verified: Verified::Records,
             confirmed: None,
         }
     }

@@ -13,7 +13,7 @@ use flate2::write::GzEncoder;
 use rustix::event::{PollFd, PollFlags, poll};
 use tempfile::SpooledTempFile;
 use tokio::sync::{mpsc, oneshot};
-use warlock_node::{Backup, BackupError, Export, ExportError, ExportOptions};
+use warlock_node::{BackupError, Export, ExportError, ExportOptions, VerifiedBackup};
 use warlock_rdb::write::Dialect;
 use warlock_wal::SnapshotSource;
 
@@ -32,7 +32,7 @@ pub(super) struct Conversion {
 /// What has been written completely.
 #[derive(Debug)]
 pub(super) enum Written {
-    Backup(Backup),
+    Backup(VerifiedBackup),
     Rdb { export: Export, dialect: Dialect, bytes: u64 },
 }
 
@@ -114,7 +114,7 @@ impl Conversion {
 impl Parts {
     fn copy_to(&mut self, file: File) -> Result<Written, WriteError> {
         self.copy = Some(Sink { file, bytes: 0 });
-        let backup = Backup::read(&mut *self).map_err(|error| {
+        let backup = VerifiedBackup::read(&mut *self).map_err(|error| {
             self.failure.take().map_or(WriteError::Invalid(error), WriteError::Output)
         })?;
         let flushed =
