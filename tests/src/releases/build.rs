@@ -1,5 +1,6 @@
 //! Gets the sources of a release from git, and builds its programs.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File};
 use std::path::Path;
@@ -11,6 +12,9 @@ use tempfile::TempDir;
 
 use crate::Programs;
 use crate::programs::{cargo, root, target};
+
+/// File names on one command line.
+const ARGUMENTS_MAX: usize = 1000;
 
 /// The programs of a commit. They are built once and kept in `target/releases/COMMIT/`.
 pub(super) fn programs(commit: &str) -> Programs {
@@ -25,6 +29,8 @@ pub(super) fn programs(commit: &str) -> Programs {
     let directory = cache.join(commit);
     if !directory.exists() {
         let sources = sources(commit);
+        adopt_profiles(sources.path());
+        copy_dependencies(&sources.path().join("target/debug"));
         let mut build = cargo_in(sources.path());
         build.args(["build", "--locked", "--workspace"]);
         let status = build.args(["--bin", "warlockd", "--bin", "warlock-admin"]).status();
@@ -62,14 +68,68 @@ pub(super) fn sources(commit: &str) -> TempDir {
     directory
 }
 
-/// Cargo for the sources of a release. It optimises nothing, so that it compiles fast.
+/// Gives the release the profiles of this workspace, because Cargo reuses a compiled dependency
+/// only under the same profile. The profiles are the last sections of both manifests.
+fn adopt_profiles(sources: &Path) {
+    let split = |workspace: &Path| {
+        let mut rest = fs::read_to_string(workspace.join("Cargo.toml")).expect("it has a manifest");
+        let profiles = rest.split_off(rest.find("\n[profile.").unwrap_or(rest.len()));
+        (rest, profiles)
+    };
+    let (released, _) = split(sources);
+    let (_, profiles) = split(root());
+    fs::write(sources.join("Cargo.toml"), released + &profiles).expect("a file can be written");
+}
+
+/// Copies the third-party crates that this workspace has compiled. Cargo rebuilds those whose
+/// version or features differ in the release.
+///
+/// A shared target directory would save the copy. But its lock would hold up the tests that run
+/// Cargo during the whole build, and crates of the release could be taken for current ones.
+fn copy_dependencies(into: &Path) {
+    let compiled = target();
+    let Ok(lock) = File::open(compiled.join(".cargo-lock")) else { return };
+    retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive)).expect("a file can be locked");
+    let units = file_names(&compiled.join(".fingerprint"));
+    let third_party = units.iter().filter(|unit| !unit.starts_with("warlock"));
+    let hashes: BTreeSet<&str> = third_party.filter_map(|unit| unit_hash(unit)).collect();
+    for folder in [".fingerprint", "build", "deps"] {
+        let mut names = file_names(&compiled.join(folder));
+        names.retain(|name| unit_hash(name).is_some_and(|hash| hashes.contains(hash)));
+        fs::create_dir_all(into.join(folder)).expect("a directory can be made");
+        for names in names.chunks(ARGUMENTS_MAX) {
+            // Cargo compares modification times, which `--archive` keeps.
+            let mut copy = Command::new("cp");
+            copy.current_dir(compiled.join(folder)).args(["--archive", "--reflink=auto"]);
+            let status = copy.args(names).arg(into.join(folder)).status();
+            assert!(status.is_ok_and(|it| it.success()), "cannot copy to {}", into.display());
+        }
+    }
+}
+
+/// The hash in a name such as `libserde-0123456789abcdef.rlib`.
+fn unit_hash(name: &str) -> Option<&str> {
+    name.rsplit_once('-')?.1.split('.').next()
+}
+
+fn file_names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
+
+/// Cargo for the sources of a release. It does not optimise the release's own crates, so that they
+/// compile fast.
 fn cargo_in(sources: &Path) -> Command {
     let mut command = cargo();
+    let crates = sources.join("crates");
+    for name in file_names(&crates) {
+        if crates.join(&name).join("Cargo.toml").exists() {
+            command.arg("--config").arg(format!("profile.dev.package.{name}.opt-level=0"));
+        }
+    }
     command
         .current_dir(sources)
-        .args(["--config", r#"profile.dev.package."*".opt-level=0"#])
         .env("CARGO_TARGET_DIR", sources.join("target"))
-        .env("CARGO_PROFILE_DEV_OPT_LEVEL", "0")
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("CARGO_INCREMENTAL", "0");
     command
