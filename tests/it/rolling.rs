@@ -3,20 +3,26 @@
 
 mod admin;
 mod clients;
+mod contenders;
 mod feature_version;
 mod security;
+mod tls_and_leases;
 mod upgrade;
 
+use std::env;
 use std::process::{Command, Output};
 
 use serde_json::Value as Json;
 use warlock_tests::releases::{MANUAL_UPGRADE, Release};
 use warlock_tests::{Builder, Cluster, Node, Programs, eventually};
 
+/// The feature version that the current programs support.
+const NEWEST: u32 = warlock_store::FEATURE_VERSION;
+
 /// What a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Version {
-    /// The previous release, which supports feature version 1.
+    /// The release that is upgraded.
     Old,
     /// The current programs.
     New,
@@ -27,7 +33,7 @@ enum Version {
 impl Version {
     fn programs(self) -> Programs {
         match self {
-            Self::Old => Release::at("beb6d3f").programs(),
+            Self::Old => old_release().programs(),
             Self::New | Self::Manual => Programs::current(),
         }
     }
@@ -60,6 +66,15 @@ impl Version {
     }
 }
 
+/// The last release, unless `scripts/test-releases --from` has chosen another.
+fn old_release() -> Release {
+    Release::at(env::var("WARLOCK_TEST_RELEASE").as_deref().unwrap_or("e897b023"))
+}
+
+fn old_feature_version() -> u32 {
+    old_release().feature_version().expect("the first release has no rolling upgrade")
+}
+
 /// Three nodes of the old release.
 fn old_cluster(backend: &str) -> Builder {
     Cluster::builder()
@@ -88,13 +103,14 @@ fn start_as(cluster: &mut Cluster, id: u16, version: Version) {
 
 /// The feature version in force, as a node of the current version reports it.
 #[track_caller]
-fn feature_version(node: &Node) -> u64 {
+fn feature_version(node: &Node) -> u32 {
     let status = Version::New.json(node, &["upgrade", "status"]);
-    status["feature_version"].as_u64().unwrap_or_else(|| panic!("no feature_version: {status}"))
+    let version = status["feature_version"].as_u64().and_then(|it| it.try_into().ok());
+    version.unwrap_or_else(|| panic!("no feature_version: {status}"))
 }
 
 #[track_caller]
-fn await_feature_version(cluster: &Cluster, nodes: &[u16], version: u64) {
+fn await_feature_version(cluster: &Cluster, nodes: &[u16], version: u32) {
     for &id in nodes {
         eventually("the feature version is in force", || match feature_version(cluster.node(id)) {
             found if found == version => Ok(()),

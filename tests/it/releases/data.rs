@@ -2,15 +2,16 @@
 
 use std::process::Command;
 
+use warlock_tests::releases::Release;
 use warlock_tests::releases::data::{self, BACKENDS, PARTS};
-use warlock_tests::releases::{Release, state};
-use warlock_tests::{Cluster, Node, Process, eventually, warlockd};
+use warlock_tests::releases::state::Kinds;
+use warlock_tests::{Cluster, Node, Process, Programs, eventually, warlockd};
 
 /// The releases that have recorded directories. Those of the first release need `warlockd migrate`
 /// and have tests of their own.
 fn releases() -> Vec<Release> {
     let mut releases = Release::all();
-    releases.retain(|release| release.commit != "2296fbd");
+    releases.retain(|release| release.feature_version().is_some());
     assert!(!releases.is_empty());
     releases
 }
@@ -19,7 +20,7 @@ fn releases() -> Vec<Release> {
 #[track_caller]
 fn assert_contents(node: &Node, release: &Release, written_on: &str) {
     let expected = release.lines(&format!("data/{written_on}.list"));
-    let found = state::contents(node, &PARTS, written_on);
+    let found = data::contents(node, Kinds::of(release, written_on));
     let missing: Vec<_> = expected.iter().filter(|line| !found.contains(line)).collect();
     let extra: Vec<_> = found.iter().filter(|line| !expected.contains(line)).collect();
     assert!(
@@ -31,7 +32,10 @@ fn assert_contents(node: &Node, release: &Release, written_on: &str) {
 
 /// The recorded state still works: queues move, sessions end, and tokens grow. The clients that
 /// were blocked and subscribed are gone with their process, and take nothing.
-fn assert_usable(node: &Node) {
+fn assert_usable(node: &Node, kinds: Kinds) {
+    if kinds.has_feeds() {
+        assert_feeds_continue(node);
+    }
     let mut client = node.connect();
     for part in PARTS {
         let name = |name: &str| format!("{part}:{name}");
@@ -55,6 +59,12 @@ fn assert_usable(node: &Node) {
     }
     let sessions = client.text(&["SESSION.LIST"]);
     for session in sessions.trim_matches(['[', ']']).split(' ') {
+        if kinds.has_version_2() {
+            let info = client.text(&["SESSION.INFO", session]);
+            let part = PARTS.iter().find(|part| info.contains(*part)).expect("it has a name");
+            let repeated = ["SESSION.ONCE", session, "1", "INCR", &format!("{part}:once")];
+            assert_eq!(client.text(&repeated), "1", "the stored reply");
+        }
         assert_eq!(client.text(&["SESSION.CLOSE", session]), "1");
     }
     for name in PARTS.map(|part| format!("{part}:by-session")) {
@@ -63,9 +73,28 @@ fn assert_usable(node: &Node) {
     }
 }
 
+/// Feeds number their entries on without a gap, and the registry reports the one change that the
+/// release had not reported.
+fn assert_feeds_continue(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        let feed = format!("{part}:feed");
+        let read_newest = ["XREVRANGE", &feed, "+", "-", "COUNT", "1"];
+        let recorded = client.text(&read_newest);
+        let number = recorded.split(['-', ' ']).nth(1).and_then(|it| it.parse::<u64>().ok());
+        let next = number.expect("an entry begins with its ID") + 1;
+        client.ok(&["SET", &format!("{part}:fed:d"), "four"]);
+        let newest = client.text(&read_newest);
+        assert!(newest.contains(&format!("-{next} [key {part}:fed:d event set")), "{newest}");
+    }
+    let changes = node.gateway().get("/registry/updated").assert_status(200).json();
+    assert_eq!(changes["log-laptop"]["status"], "disconnected", "{changes}");
+    assert_eq!(changes.as_object().map(serde_json::Map::len), Some(1), "{changes}");
+}
+
 /// A cluster of one node that serves the recorded directory `name`.
 fn open(release: &Release, name: &str, backend: &str) -> Cluster {
-    let mut cluster = data::cluster(backend).nodes(1).prepare();
+    let mut cluster = data::cluster(release, backend).nodes(1).prepare();
     data::unpack(release, name, data::home(cluster.node(1)));
     cluster.node_mut(1).start();
     cluster.await_ready();
@@ -86,7 +115,12 @@ fn a_released_directory_opens_on_its_back_end() {
         cluster.node_mut(1).start();
         cluster.await_ready();
         assert_contents(cluster.node(1), release, backend);
-        assert_usable(cluster.node(1));
+        let kinds = Kinds::of(release, backend);
+        if kinds.has_version_2() {
+            let expected = release.lines(&format!("data/{backend}-cluster.list"));
+            assert_eq!(data::cluster_contents(cluster.node(1)), expected);
+        }
+        assert_usable(cluster.node(1), kinds);
     }
 }
 
@@ -102,13 +136,42 @@ fn a_released_directory_opens_on_another_back_end() {
 /// Release beb6d3f panics when it starts on this directory.
 #[test]
 fn a_disk_directory_with_field_expiry_opens() {
-    for release in releases() {
-        let cluster = open(&release, "disk-field-expiry", "disk");
+    let cluster = open(&Release::at("beb6d3f"), "disk-field-expiry", "disk");
+    let mut client = cluster.node(1).connect();
+    assert_eq!(client.text(&["HGETALL", "h"]), "[a 1]");
+    let left = client.text(&["HTTL", "h", "FIELDS", "1", "a"]);
+    let left: i64 = left.trim_matches(['[', ']']).parse().expect("a number");
+    assert!((1..=9000).contains(&left), "{left}");
+}
+
+#[test]
+fn released_credentials_and_clients_of_objects_stay_valid() {
+    for release in releases().iter().filter(|it| it.feature_version() >= Some(2)) {
+        let mut cluster = data::cluster(release, "disk").nodes(1).prepare();
+        data::unpack(release, "disk", data::home(cluster.node(1)));
+        let clock = data::return_to_recording(cluster.node_mut(1));
+        cluster.node_mut(1).start();
+        cluster.await_ready();
+        // Each file has the certificate authority, so these connections use TLS.
+        let run = |file: &str, line: &str| {
+            let line = format!("--credentials {file}.credentials {line}");
+            data::admin(&Programs::current(), &clock, cluster.node(1), &line)
+        };
         let mut client = cluster.node(1).connect();
-        assert_eq!(client.text(&["HGETALL", "h"]), "[a 1]");
-        let left = client.text(&["HTTL", "h", "FIELDS", "1", "a"]);
-        let left: i64 = left.trim_matches(['[', ']']).parse().expect("a number");
-        assert!((1..=9000).contains(&left), "{left}");
+        for part in PARTS {
+            assert_eq!(run(part, "exec ACL WHOAMI").trim(), format!("{part}-user"));
+
+            // The release has executed the first two of these operations.
+            let id = client.text(&["GET", &format!("{part}:object:client")]);
+            let counter = format!("{part}:object:counter");
+            let operations = ["INCRBY", "5", "INCRBY", "-2", "INCRBY", "10"];
+            client.ok(&[&["SHARED.APPLY", &counter, &id, "1"], &operations[..]].concat());
+            assert_eq!(client.text(&["GET", &counter]), "13");
+        }
+        // Both need the private key of the newer authority.
+        run("admin", "cert issue admin --out issued.credentials");
+        run("issued", "cert rotate-ca --finish");
+        assert_eq!(run("log", "exec ACL WHOAMI").trim(), "log-user");
     }
 }
 
@@ -118,7 +181,7 @@ fn a_released_backup_is_restored_onto_each_back_end() {
     let pairs =
         [("memory", "disk"), ("ordered", "memory"), ("disk", "ordered"), ("redis", "redis")];
     for (release, (from, to)) in releases().iter().flat_map(|it| pairs.map(|pair| (it, pair))) {
-        let mut cluster = data::cluster(to).nodes(1).prepare();
+        let mut cluster = data::cluster(release, to).nodes(1).prepare();
         let backup = data::unpack(release, from, &cluster.directory().join("released"));
         let mut restore = Command::new(warlockd());
         restore.arg("restore").arg(backup).args(["--copy", "--config"]);
@@ -127,6 +190,6 @@ fn a_released_backup_is_restored_onto_each_back_end() {
         cluster.node_mut(1).start();
         cluster.await_ready();
         assert_contents(cluster.node(1), release, from);
-        assert_usable(cluster.node(1));
+        assert_usable(cluster.node(1), Kinds::of(release, from));
     }
 }

@@ -26,7 +26,7 @@ const FIRST_HIDDEN_TABLE: u8 = 16;
 #[test]
 fn version_1_files_are_written_as_the_release_wrote_them() {
     let release = Release::at("beb6d3f");
-    let mut cluster = data::cluster("memory").nodes(1).prepare();
+    let mut cluster = data::cluster(&release, "memory").nodes(1).prepare();
     let released = cluster.directory().join("released");
     let released_backup = data::unpack(&release, "memory", &released);
     data::unpack(&release, "memory", data::home(cluster.node(1)));
@@ -36,10 +36,11 @@ fn version_1_files_are_written_as_the_release_wrote_them() {
     let node = cluster.node(1);
     // All functions share one record, which must keep its length.
     node.connect().ok(&["FUNCTION", "DELETE", RECORDED]);
-    state::fill(&mut node.connect(), REWRITTEN, "memory");
+    let kinds = state::Kinds::of(&release, "memory");
+    state::fill(node, REWRITTEN, kinds);
     let _attached = state::attach_clients(node, REWRITTEN);
     // Reading the state stores a script, as it did in the release.
-    let _contents = state::contents(node, &[REWRITTEN], "memory");
+    let _contents = state::contents(node, &[REWRITTEN], kinds);
 
     compare_blocks(&released.join("data"), &node.data);
     compare_logs(&released.join("data"), &node.data);

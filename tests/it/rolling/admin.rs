@@ -7,7 +7,7 @@ use warlock_tests::{Cluster, eventually};
 use super::Version::{self, Manual, New, Old};
 use super::restart_as;
 
-/// Three members and a node that can join. With `Manual`, they stay at feature version 1.
+/// Three members and a node that can join. With `Manual`, they stay at the old feature version.
 fn start(nodes: Version) -> Cluster {
     let founders = if nodes == Manual { Old } else { nodes };
     let mut cluster =
@@ -47,7 +47,7 @@ fn operate(admin: Version, nodes: Version) {
 
     let backup = cluster.directory().join("backup").display().to_string();
     if (admin, nodes) == (Old, New) {
-        // It verifies each backup, and cannot verify one of a newer feature version.
+        // Releases before 0.3.0 save no backup of a newer feature version.
         let output = admin.admin(node, &["backup", &backup]);
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));

@@ -9,7 +9,10 @@ use warlock_tests::{Cluster, Node, eventually};
 
 use super::Version::{Manual, New, Old};
 use super::upgrade::{assert_same_state, fillable};
-use super::{await_feature_version, feature_version, old_cluster, restart_as, start_as};
+use super::{
+    NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, restart_as,
+    start_as,
+};
 
 /// Runs `upgrade finish`, which must refuse and name the node that is in the way.
 #[track_caller]
@@ -17,7 +20,7 @@ fn assert_finish_refused(node: &Node, culprit: &str) {
     let output = New.admin(node, &["upgrade", "finish", "--timeout", "5s"]);
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains(culprit), "{output:?}");
-    assert_eq!(feature_version(node), 1);
+    assert_eq!(feature_version(node), old_feature_version());
 }
 
 /// Every file below `directory` with its bytes.
@@ -34,7 +37,7 @@ fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn a_new_cluster_has_version_2_from_its_first_reply() {
+fn a_new_cluster_has_the_newest_version_from_its_first_reply() {
     let mut cluster = Cluster::builder().prepare();
     cluster.nodes.iter_mut().for_each(Node::start);
     for node in &cluster.nodes {
@@ -44,7 +47,7 @@ fn a_new_cluster_has_version_2_from_its_first_reply() {
         });
         // INFO reads the state itself. WARLOCK STATUS shows a copy that may be a moment old.
         let info = node.connect().text(&["INFO"]);
-        assert!(info.contains("warlock_feature_version:2\r"), "{info}");
+        assert!(info.contains(&format!("warlock_feature_version:{NEWEST}\r")), "{info}");
     }
 }
 
@@ -57,13 +60,13 @@ fn a_manual_upgrade_can_be_undone_after_the_last_node() {
             restart_as(&mut cluster, id, version);
         }
         cluster.make_master(2);
-        state::fill(&mut cluster.node(3).connect(), "snapshot", fillable(backend));
+        state::fill(cluster.node(3), "snapshot", fillable(backend));
         for (_, client) in &mut cluster.clients() {
             client.ok(&["SAVE"]);
         }
-        state::fill(&mut cluster.node(1).connect(), "log", fillable(backend));
+        state::fill(cluster.node(1), "log", fillable(backend));
         let contents = assert_same_state(&mut cluster, &["snapshot", "log"], fillable(backend));
-        assert_eq!(feature_version(cluster.node(2)), 1);
+        assert_eq!(feature_version(cluster.node(2)), old_feature_version());
 
         for id in [2, 3, 1] {
             restart_as(&mut cluster, id, Old);
@@ -84,8 +87,11 @@ fn finish_waits_for_every_member() {
     let status = New.json(cluster.node(1), &["upgrade", "status"]);
     let nodes = status["nodes"].as_array().expect("the status lists nodes");
     let supported: Vec<_> = nodes.iter().map(|node| node["feature_version_max"].as_u64()).collect();
-    assert_eq!(supported, [Some(2), Some(2), Some(1)], "{status}");
-    assert_eq!(nodes[2]["version"], "0.1.0", "{status}");
+    let expected = [NEWEST, NEWEST, old_feature_version()].map(|it| Some(u64::from(it)));
+    assert_eq!(supported, expected, "{status}");
+    let version = nodes[2]["version"].as_str().expect("a node has a version");
+    let released = Old.done(cluster.node(3), &["--version"]);
+    assert_eq!(released.split_whitespace().nth(1), Some(version), "{status}");
     assert_finish_refused(cluster.node(1), "n3");
 
     // A silent member may have gone back to the old release.
@@ -96,8 +102,8 @@ fn finish_waits_for_every_member() {
 
     start_as(&mut cluster, 3, Manual);
     New.done(cluster.node(2), &["upgrade", "finish"]);
-    assert_eq!(feature_version(cluster.node(2)), 2);
-    await_feature_version(&cluster, &[1, 3], 2);
+    assert_eq!(feature_version(cluster.node(2)), NEWEST);
+    await_feature_version(&cluster, &[1, 3], NEWEST);
     cluster.await_agreement();
 }
 
@@ -105,11 +111,11 @@ fn finish_waits_for_every_member() {
 fn the_old_release_refuses_an_upgraded_directory_and_leaves_it_unharmed() {
     for backend in ["memory", "disk"] {
         let mut cluster = old_cluster(backend).start();
-        state::fill(&mut cluster.node(1).connect(), "kept", fillable(backend));
+        state::fill(cluster.node(1), "kept", fillable(backend));
         for id in 1..=3 {
             restart_as(&mut cluster, id, New);
         }
-        await_feature_version(&cluster, &[1, 2, 3], 2);
+        await_feature_version(&cluster, &[1, 2, 3], NEWEST);
         let contents = assert_same_state(&mut cluster, &["kept"], fillable(backend));
         // Node 2 has the new version only in its log, node 3 also in a snapshot.
         cluster.node(3).connect().ok(&["SAVE"]);

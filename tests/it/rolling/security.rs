@@ -11,7 +11,7 @@ use warlock_client::{Client, Credentials, Options, Value};
 use warlock_tests::{Cluster, Node, eventually, warlockd};
 
 use super::Version::New;
-use super::{await_feature_version, old_cluster, restart_as};
+use super::{NEWEST, await_feature_version, old_cluster, old_feature_version, restart_as};
 use crate::manual::page::Page;
 
 /// A client that counts, reads its count, and extends a lock. Every call must succeed.
@@ -142,7 +142,7 @@ fn released_cluster() -> Cluster {
 fn upgrade(cluster: &mut Cluster, token: i64) {
     for id in [3, 1, 2] {
         let load = Load::start(cluster.node(id % 3 + 1), Credentials::default(), token);
-        if id == 2 {
+        if id == 2 && old_feature_version() == 1 {
             let refusal = cluster.node(1).connect().call(&["ACL", "SETUSER", "app"]);
             let refusal = format!("{refusal:?}");
             assert!(refusal.contains("n2") && !refusal.contains("n3"), "{refusal}");
@@ -150,7 +150,7 @@ fn upgrade(cluster: &mut Cluster, token: i64) {
         restart_as(cluster, id, New);
         load.finish();
     }
-    await_feature_version(cluster, &[1, 2, 3], 2);
+    await_feature_version(cluster, &[1, 2, 3], NEWEST);
     cluster.node(1).await_log("open to the network");
     assert_eq!(cluster.node(1).metric("warlock_open_to_network"), Ok(1.0));
     assert!(New.done(cluster.node(1), &["status"]).contains("warning: anybody"));
@@ -170,7 +170,7 @@ fn a_released_cluster_is_secured_under_load() {
     let (mut shell, anonymous) = (Shell::new(&cluster), start(Credentials::default()));
 
     let [check] = page.take("Before you begin");
-    assert!(shell.run(check).contains("feature version 2 is in force"));
+    assert!(shell.run(check).contains(&format!("feature version {NEWEST} is in force")));
     let said = shell.run(page.take::<1>("Initialize")[0]);
     let fingerprint = said.lines().find_map(|line| line.strip_prefix("fingerprint: ")).unwrap();
     cluster.nodes.iter().for_each(|node| node.await_log(fingerprint));

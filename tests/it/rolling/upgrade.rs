@@ -1,19 +1,24 @@
 //! A cluster is upgraded node by node, and nodes of both versions catch up from each other.
 
-use warlock_tests::releases::state;
+use warlock_tests::releases::state::{self, Kinds};
 use warlock_tests::{Cluster, Traffic, eventually};
 
 use super::Version::{New, Old};
 use super::clients::{HeldLock, Waiters};
-use super::{await_feature_version, feature_version, old_cluster, restart_as};
+use super::contenders::Contenders;
+use super::{
+    NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, old_release,
+    restart_as, start_as,
+};
 
 /// Writes that are acknowledged between two steps.
 const SOME: u64 = 100;
 
-/// The kind of state that `state::fill` may write. The old release cannot start on `disk` from a
-/// snapshot with field expiry, so that back end gets the state of `redis`, which has none.
-pub(super) fn fillable(backend: &str) -> &str {
-    if backend == "disk" { "redis" } else { backend }
+/// The kinds of state that `state::fill` may write. Release 0.1.0 cannot start on `disk` from a
+/// snapshot with field expiry, so it gets the state of `redis` there, which has none.
+pub(super) fn fillable(backend: &str) -> Kinds {
+    let would_crash = backend == "disk" && old_feature_version() == 1;
+    Kinds::of(&old_release(), if would_crash { "redis" } else { backend })
 }
 
 /// Checks that all nodes have the same digest and show the same state.
@@ -21,12 +26,12 @@ pub(super) fn fillable(backend: &str) -> &str {
 pub(super) fn assert_same_state(
     cluster: &mut Cluster,
     parts: &[&str],
-    backend: &str,
+    kinds: Kinds,
 ) -> Vec<String> {
     cluster.await_agreement();
-    let contents = state::contents(cluster.node(1), parts, backend);
+    let contents = state::contents(cluster.node(1), parts, kinds);
     for node in &cluster.nodes[1..] {
-        assert_eq!(state::contents(node, parts, backend), contents, "n{} and n1", node.id);
+        assert_eq!(state::contents(node, parts, kinds), contents, "n{} and n1", node.id);
     }
     contents
 }
@@ -34,7 +39,7 @@ pub(super) fn assert_same_state(
 fn upgrade_under_load(backend: &str) {
     let mut cluster = old_cluster(backend).start();
     let kind = fillable(backend);
-    state::fill(&mut cluster.node(1).connect(), "before", kind);
+    state::fill(cluster.node(1), "before", kind);
     let lock = HeldLock::acquire(cluster.node(1));
     let traffic = Traffic::start(3, &cluster.addresses());
 
@@ -49,13 +54,17 @@ fn upgrade_under_load(backend: &str) {
         traffic.await_acknowledged(SOME);
         waiters.into_iter().for_each(|waiters| waiters.serve_through(cluster.node(id)));
         cluster.nodes.iter().for_each(|node| lock.assert_held(node));
-        state::fill(&mut cluster.node(id).connect(), &format!("step{step}"), kind);
+        state::fill(cluster.node(id), &format!("step{step}"), kind);
         cluster.node(id).connect().ok(&["SAVE"]);
         if id != 3 {
-            assert_eq!(feature_version(cluster.node(1)), 1, "node 3 runs the old release");
+            assert_eq!(
+                feature_version(cluster.node(1)),
+                old_feature_version(),
+                "node 3 runs the old release"
+            );
         }
     }
-    await_feature_version(&cluster, &[1, 2, 3], 2);
+    await_feature_version(&cluster, &[1, 2, 3], NEWEST);
     traffic.await_acknowledged(SOME);
     traffic.stop().check(&mut cluster.clients());
     lock.hand_over(cluster.node(2));
@@ -73,6 +82,33 @@ fn a_disk_cluster_is_upgraded_under_load_with_a_rollback() {
 }
 
 #[test]
+fn a_redis_cluster_is_upgraded_under_load_with_a_rollback() {
+    upgrade_under_load("redis");
+}
+
+#[test]
+fn redis_cli_clients_contend_for_one_lock_throughout_an_upgrade() {
+    let mut cluster = old_cluster("memory").start();
+    let contenders = Contenders::start(&cluster, &[]);
+    contenders.await_grants(&[1, 2, 3]);
+    for id in 1..=3 {
+        // The clients meet an old master, a missing node, and a new master.
+        cluster.make_master(id);
+        contenders.await_grants(&[1, 2, 3]);
+        let finished = cluster.node_mut(id).terminate();
+        assert_eq!(finished.code, Some(0), "{}", finished.log);
+        contenders.await_grants(&cluster.others(id));
+        start_as(&mut cluster, id, New);
+        cluster.make_master(id);
+        contenders.await_grants(&[1, 2, 3]);
+    }
+    await_feature_version(&cluster, &[1, 2, 3], NEWEST);
+    contenders.await_grants(&[1, 2, 3]);
+    contenders.finish();
+    cluster.await_agreement();
+}
+
+#[test]
 fn each_version_catches_up_by_snapshot_from_the_other() {
     for backend in ["memory", "disk"] {
         for (ahead, behind) in [(New, Old), (Old, New)] {
@@ -84,7 +120,7 @@ fn each_version_catches_up_by_snapshot_from_the_other() {
             }
             cluster.node_mut(3).terminate();
             cluster.await_ready();
-            state::fill(&mut cluster.node(1).connect(), "missed", fillable(backend));
+            state::fill(cluster.node(1), "missed", fillable(backend));
             // Nodes keep up to four times `wal.snapshot_after_bytes` of log for a peer.
             for _ in 0..5 {
                 for (_, client) in &mut cluster.clients() {

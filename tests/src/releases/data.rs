@@ -3,10 +3,13 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 
-use super::{Release, state};
+use super::Release;
+use super::server::elements;
+use super::state::{self, Kinds, web};
 use crate::machine::run_ok;
-use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually};
+use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually, text};
 
 /// The back ends that have a data directory and a backup each.
 pub const BACKENDS: [&str; 4] = ["memory", "ordered", "disk", "redis"];
@@ -17,10 +20,40 @@ pub const PARTS: [&str; 2] = ["snapshot", "log"];
 /// otherwise expire while the record is in use.
 const CLOCK_AHEAD_S: i64 = 70 * 365 * 24 * 60 * 60;
 
+/// What the operator does for each part, from feature version 2 on. The second part leaves the
+/// replacement of the certificate authority unfinished, so that the cluster has two.
+const ADMINISTRATION: [&[&str]; 2] = [
+    &[
+        "secure init --out admin.credentials",
+        "exec CONFIG SET tls-auth-clients-user CN",
+        "cert issue snapshot-user --out snapshot.credentials",
+        "token create --ttl 365d --uses 2",
+        "local-reads add n1",
+    ],
+    &[
+        "secure rotate",
+        "cert rotate-ca",
+        "exec CONFIG SET tls-peers required",
+        "cert issue log-user --out log.credentials",
+        "token create --ttl 300d",
+        "exec WARLOCK PRIORITY 1 7",
+    ],
+];
+
 /// The settings of a cluster that writes or opens a recorded directory.
 #[must_use]
-pub fn cluster(backend: &str) -> Builder {
-    Cluster::builder()
+pub fn cluster(release: &Release, backend: &str) -> Builder {
+    let kinds = Kinds::of(release, backend);
+    let mut builder = Cluster::builder();
+    if kinds.has_version_2() {
+        builder = builder.with_gateway();
+    }
+    if kinds.has_feeds() {
+        builder = builder
+            .set("registry.enabled", "true")
+            .set("registry.expires_max", &web::REGISTRATION_S.to_string());
+    }
+    builder
         .name("released")
         .set("backend.kind", &format!("\"{backend}\""))
         .set("backend.memory_max", "268435456")
@@ -31,7 +64,7 @@ pub fn cluster(backend: &str) -> Builder {
 }
 
 /// Unpacks the archive `data/NAME.tar.gz` of a release. It has the directory `data`, and may have
-/// the file `backup`. Returns the path of the backup.
+/// the file `backup` and the directory `operator`. Returns the path of the backup.
 ///
 /// # Panics
 /// If there is no such archive.
@@ -52,6 +85,56 @@ pub fn home(node: &Node) -> &Path {
     node.data.parent().expect("a data directory has a parent")
 }
 
+/// Describes the state that both a data directory and a backup hold, as in `BACKEND.list`.
+#[must_use]
+pub fn contents(node: &Node, kinds: Kinds) -> Vec<String> {
+    let mut lines = state::contents(node, &PARTS, kinds);
+    if kinds.has_version_2() {
+        lines.extend(PARTS.iter().flat_map(|part| web::contents(node, part, kinds)));
+    }
+    lines
+}
+
+/// Describes the state that a restore drops, as in `BACKEND-cluster.list`.
+#[must_use]
+pub fn cluster_contents(node: &Node) -> Vec<String> {
+    let mut client = node.connect();
+    let describe = |question: &str| {
+        let reply = client.text(&Vec::from_iter(question.split(' ')));
+        format!("{question}: {}", reply.replace('\n', " ").trim_end())
+    };
+    ["WARLOCK CERT CA", "WARLOCK TOKEN LIST", "WARLOCK PRIORITY", "WARLOCK LOCAL-READS LIST"]
+        .map(describe)
+        .into()
+}
+
+/// Sets the clock of a node to the date at which its unpacked directory was recorded. The recorded
+/// certificates are valid only around that date.
+///
+/// # Panics
+/// If the archive had no date.
+pub fn return_to_recording(node: &mut Node) -> WallClock {
+    let date = fs::read_to_string(home(node).join("operator/date")).expect("it has a date");
+    let now = UNIX_EPOCH.elapsed().expect("the clock is set").as_secs().cast_signed();
+    set_clock(node, date.parse::<i64>().expect("the date is a number") - now)
+}
+
+/// Runs a `warlock-admin` that sees `clock`, in the directory `operator` of the node's home.
+/// Returns what it prints.
+///
+/// # Panics
+/// If it fails.
+#[track_caller]
+pub fn admin(programs: &Programs, clock: &WallClock, node: &Node, line: &str) -> String {
+    let wrapper = clock.environment();
+    let mut command = Command::new(&wrapper[0]);
+    command.args(&wrapper[1..]).arg(&programs.admin).args(["--addr", &node.client.to_string()]);
+    let directory = home(node).join("operator");
+    let finished = Process::run(command.args(line.split(' ')).current_dir(directory));
+    assert_eq!(finished.code, Some(0), "{line}: {}", finished.log);
+    finished.log
+}
+
 /// Writes `data/` of a release with its own programs.
 ///
 /// # Panics
@@ -61,7 +144,13 @@ pub fn record(release: &Release) {
     for backend in BACKENDS {
         record_backend(release, &programs, backend);
     }
-    let mut cluster = start(&programs, "disk", 1);
+    if release.feature_version() == Some(1) {
+        record_field_expiry(release);
+    }
+}
+
+fn record_field_expiry(release: &Release) {
+    let (mut cluster, _) = start(release, "disk", 1);
     let mut client = cluster.node(1).connect();
     client.ok(&["HSET", "h", "a", "1"]);
     client.ok(&["HEXPIRE", "h", "9000", "FIELDS", "1", "a"]);
@@ -81,21 +170,36 @@ pub fn record(release: &Release) {
 /// Three nodes begin. Node 3 is removed before the snapshot and node 2 after it, so node 1 opens
 /// its directory alone and contacts no recorded address.
 fn record_backend(release: &Release, programs: &Programs, backend: &str) {
-    let mut cluster = start(programs, backend, 3);
+    let (mut cluster, clock) = start(release, backend, 3);
+    let kinds = Kinds::of(release, backend);
+    let operator = home(cluster.node(1)).join("operator");
+    fs::create_dir(&operator).expect("a directory can be made");
     let mut attached = Vec::new();
-    for (part, removed) in PARTS.into_iter().zip([3, 2]) {
-        admin(programs, cluster.node(1), &["remove", &removed.to_string(), "--yes"]);
+    for ((part, removed), administration) in PARTS.into_iter().zip([3, 2]).zip(ADMINISTRATION) {
+        admin(programs, &clock, cluster.node(1), &format!("remove {removed} --yes"));
         cluster.node_mut(removed).kill();
         cluster.await_ready();
-        let mut client = cluster.node(1).connect();
-        state::fill(&mut client, part, backend);
-        attached.extend(state::attach_clients(cluster.node(1), part));
+        let node = cluster.node(1);
+        if kinds.has_version_2() {
+            web::write_app(&operator.join(part), part);
+            let deploy = format!("app deploy {part} {part} --serve-as {part}.example.org");
+            admin(programs, &clock, node, &deploy);
+            web::fill(node, part, kinds);
+        }
+        state::fill(node, part, kinds);
+        for line in administration.iter().filter(|_| kinds.has_version_2()) {
+            admin(programs, &clock, node, line);
+        }
+        attached.extend(state::attach_clients(node, part));
         if part == PARTS[0] {
-            client.ok(&["SAVE"]);
+            node.connect().ok(&["SAVE"]);
         }
     }
-    let contents = state::contents(cluster.node(1), &PARTS, backend);
-    release.write_list(&format!("data/{backend}.list"), contents);
+    release.write_list(&format!("data/{backend}.list"), contents(cluster.node(1), kinds));
+    if kinds.has_version_2() {
+        let contents = cluster_contents(cluster.node(1));
+        release.write_list(&format!("data/{backend}-cluster.list"), contents);
+    }
 
     // The copy is what a crash leaves. It comes first, because a backup takes a snapshot.
     let staged = cluster.directory().join("staged");
@@ -108,29 +212,34 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
         assert!(entries.is_ok_and(|entries| entries.count() > 0), "the engine has no {files}");
     }
     cluster.await_ready();
-    admin(programs, cluster.node(1), &["backup", &staged.join("backup").to_string_lossy()]);
-    pack(release, backend, &staged, &["data", "backup"]);
+    admin(programs, &clock, cluster.node(1), "backup ../../staged/backup");
+    let date = text(&elements(&cluster.node(1).connect().ok(&["TIME"]))[0]);
+    fs::write(operator.join("date"), date).expect("a file can be written");
+    fs::rename(operator, staged.join("operator")).expect("a directory can be moved");
+    pack(release, backend, &staged, &["data", "backup", "operator"]);
 }
 
-fn start(programs: &Programs, backend: &str, nodes: u16) -> Cluster {
+/// Returns the cluster, and the clock of its first node.
+fn start(release: &Release, backend: &str, nodes: u16) -> (Cluster, WallClock) {
     // The side server runs on the real clock: its allocator does not start under libfaketime.
-    let builder = cluster(backend).set("backend.program", "\"env -u LD_PRELOAD redis-server\"");
-    let mut cluster = builder.nodes(nodes).programs(programs).prepare();
+    let side_server = "\"env -u LD_PRELOAD redis-server\"";
+    let builder = cluster(release, backend).set("backend.program", side_server);
+    let mut cluster = builder.nodes(nodes).programs(&release.programs()).prepare();
+    let mut clocks = Vec::new();
     for node in &mut cluster.nodes {
-        let clock = WallClock::of(node);
-        clock.set(CLOCK_AHEAD_S);
-        node.wrap(clock.environment());
+        clocks.push(set_clock(node, CLOCK_AHEAD_S));
         node.start();
     }
     cluster.await_ready();
     cluster.await_company();
-    cluster
+    (cluster, clocks.swap_remove(0))
 }
 
-fn admin(programs: &Programs, node: &Node, arguments: &[&str]) {
-    let mut command = Command::new(&programs.admin);
-    let finished = Process::run(command.args(["--addr", &node.client.to_string()]).args(arguments));
-    assert_eq!(finished.code, Some(0), "{arguments:?}: {}", finished.log);
+fn set_clock(node: &mut Node, ahead_s: i64) -> WallClock {
+    let clock = WallClock::of(node);
+    clock.set(ahead_s);
+    node.wrap(clock.environment());
+    clock
 }
 
 fn pack(release: &Release, name: &str, directory: &Path, files: &[&str]) {

@@ -51,6 +51,20 @@ impl Release {
         releases
     }
 
+    /// The newest feature version that it supports; `None` for the release that had no versions.
+    ///
+    /// # Panics
+    /// If the commit is no known release.
+    #[must_use]
+    pub fn feature_version(&self) -> Option<u32> {
+        match self.commit.as_str() {
+            "2296fbd" => None,
+            "beb6d3f" => Some(1),
+            "e897b023" => Some(2),
+            commit => panic!("add {commit} to Release::feature_version"),
+        }
+    }
+
     /// The path of one of its records.
     #[must_use]
     pub fn path(&self, name: &str) -> PathBuf {

@@ -1,9 +1,15 @@
 //! Writes every kind of state into a cluster, and describes what a cluster holds.
 
+mod objects;
+mod users;
+pub(super) mod web;
+mod yjs;
+
 use std::collections::BTreeMap;
 
 use warlock_resp::Value;
 
+use super::Release;
 use super::server::{elements, pairs};
 use crate::{Client, Node, eventually, text};
 
@@ -48,15 +54,68 @@ const NATIVE_COMMANDS: &str = "
     HEXPIREAT %:large:hash DATE FIELDS 2 element-7 element-900
     SADD %:popped a b c d e f; SPOP %:popped 3; CONFIG SET maxmemory-policy volatile-ttl";
 
-/// Writes every kind of state that `backend` supports, under names that start with `part`.
+/// Commands of feature version 2, for every back end.
+const VERSION_2_COMMANDS: &str = "
+    SESSION.ONCE ID 1 INCR %:once
+    CONFIG SET maxmemory 200mb maxmemory-samples 7 lfu-log-factor 8 lfu-decay-time 9 hz 20";
+
+/// Commands of feature version 2 that the back end `redis` refuses.
+const VERSION_2_NATIVE_COMMANDS: &str = "
+    FEED.CREATE %:feed PREFIX %:fed: VALUES MAXLEN 3; FEED.CREATE %:aging PREFIX %:fed: MAXAGE LONG
+    FEED.CREATE %:dropped PREFIX %:fed:; XGROUP CREATE %:feed group 0
+    SET %:fed:a one; HSET %:fed:b field two; DEL %:fed:a; SET %:fed:c three; FEED.DROP %:dropped
+    XREADGROUP GROUP group reader COUNT 2 STREAMS %:feed >
+    XNACK %:large:stream group FAIL IDS 1 5-0";
+
+/// What reads the state of feature version 2 that belongs to no part.
+const VERSION_2_QUESTIONS: [&str; 2] = [
+    "CONFIG GET maxmemory maxmemory-samples lfu-log-factor lfu-decay-time hz",
+    "CONFIG GET tls-auth-clients-user tls-clients tls-peers tls-http join-token protected-mode",
+];
+
+/// Selects the kinds of state that are written and described.
+#[derive(Clone, Copy, Debug)]
+pub struct Kinds {
+    /// Includes what the back end `redis` refuses.
+    is_native: bool,
+    has_version_2: bool,
+}
+
+impl Kinds {
+    /// Everything that `release` can store on `backend`.
+    #[must_use]
+    pub fn of(release: &Release, backend: &str) -> Self {
+        Self { is_native: backend != "redis", has_version_2: release.feature_version() >= Some(2) }
+    }
+
+    /// Whether there are users, certificates, apps and Yjs documents.
+    #[must_use]
+    pub const fn has_version_2(self) -> bool {
+        self.has_version_2
+    }
+
+    /// Whether there are feeds, shared objects and the registry.
+    #[must_use]
+    pub const fn has_feeds(self) -> bool {
+        self.has_version_2 && self.is_native
+    }
+}
+
+/// Writes these kinds of state with commands, under names that start with `part`.
 ///
 /// # Panics
 /// If a command fails.
-pub fn fill(client: &mut Client, part: &str, backend: &str) {
-    fill_large(client, part);
+pub fn fill(node: &Node, part: &str, kinds: Kinds) {
+    let mut client = node.connect();
+    fill_large(&mut client, part);
     let session = client.text(&["SESSION.OPEN", LONG_MS, "NAME", part]);
-    let native = if backend == "redis" { "" } else { NATIVE_COMMANDS };
-    for command in [COMMANDS, native].iter().flat_map(|script| script.split([';', '\n'])) {
+    let scripts = [
+        Some(COMMANDS),
+        kinds.is_native.then_some(NATIVE_COMMANDS),
+        kinds.has_version_2.then_some(VERSION_2_COMMANDS),
+        kinds.has_feeds().then_some(VERSION_2_NATIVE_COMMANDS),
+    ];
+    for command in scripts.iter().flatten().flat_map(|script| script.split([';', '\n'])) {
         let word = |word| match word {
             "DATE" => DATE.to_owned(),
             "LONG" => LONG_MS.to_owned(),
@@ -71,6 +130,12 @@ pub fn fill(client: &mut Client, part: &str, backend: &str) {
     let library =
         format!("#!lua name={part}\nredis.register_function('{part}', function() return 7 end)");
     client.ok(&["FUNCTION", "LOAD", &library]);
+    if kinds.has_version_2 {
+        users::fill(node, part);
+    }
+    if kinds.has_feeds() {
+        objects::fill(&mut client, part);
+    }
 }
 
 fn fill_large(client: &mut Client, part: &str) {
@@ -140,7 +205,7 @@ pub fn attach_clients(node: &Node, part: &str) -> Vec<Client> {
 /// # Panics
 /// If the node does not answer.
 #[must_use]
-pub fn contents(node: &Node, parts: &[&str], backend: &str) -> Vec<String> {
+pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
     let mut client = node.connect();
     client.ok(&["HELLO", "3"]);
     let mut lines = BTreeMap::new();
@@ -148,7 +213,7 @@ pub fn contents(node: &Node, parts: &[&str], backend: &str) -> Vec<String> {
         client.ok(&["SELECT", &database.to_string()]);
         for part in parts {
             for key in elements(&client.ok(&["KEYS", &format!("{part}:*")])).iter().map(text) {
-                let description = describe_key(&mut client, &key, backend);
+                let description = describe_key(&mut client, &key, kinds);
                 lines.insert(format!("db{database} {key}"), description);
             }
         }
@@ -165,6 +230,15 @@ pub fn contents(node: &Node, parts: &[&str], backend: &str) -> Vec<String> {
         let script = format!("return redis.sha1hex(\"return '{part}'\")");
         questions.push(format!("EVALSHA {} 0", client.text(&["EVAL", &script, "0"])));
     }
+    if kinds.has_version_2 {
+        questions.extend(VERSION_2_QUESTIONS.map(str::to_owned));
+        lines.insert("ACL LIST".to_owned(), client.text(&["ACL", "LIST"]));
+        lines.extend(parts.iter().flat_map(|part| users::contents(node, part)));
+    }
+    if kinds.has_feeds() {
+        questions.push("FEED.LIST".to_owned());
+        lines.extend(parts.iter().flat_map(|part| objects::contents(&mut client, part)));
+    }
     let sessions = client.ok(&["SESSION.LIST"]);
     questions.extend(elements(&sessions).iter().map(|id| format!("SESSION.INFO {}", text(id))));
     for question in questions {
@@ -174,7 +248,7 @@ pub fn contents(node: &Node, parts: &[&str], backend: &str) -> Vec<String> {
     lines.iter().map(|(name, value)| format!("{name}: {value}")).collect()
 }
 
-fn describe_key(client: &mut Client, key: &str, backend: &str) -> String {
+fn describe_key(client: &mut Client, key: &str, kinds: Kinds) -> String {
     let kind = client.text(&["TYPE", key]);
     let value = match kind.as_str() {
         "string" => client.ok(&["GET", key]),
@@ -190,7 +264,8 @@ fn describe_key(client: &mut Client, key: &str, backend: &str) -> String {
         let number = |reply: Value| text(elements(&reply).first().unwrap_or(&reply)).parse::<i64>();
         let (date, left) = (number(client.ok(date)), number(client.ok(left)));
         // Release 0.1.0 turns the dates of fields, and of keys on `redis`, into times to live.
-        if date == format!("{DATE}000").parse() && backend != "redis" && what == "key" {
+        let keeps_date = kinds.has_version_2 || (kinds.is_native && what == "key");
+        if keeps_date && date == format!("{DATE}000").parse() {
             description.push_str(&format!(", {what} expires at {DATE}"));
         } else if left != Ok(-1) {
             let left = time_to_live(left.expect("a time to live is a number"));
@@ -198,7 +273,7 @@ fn describe_key(client: &mut Client, key: &str, backend: &str) -> String {
         }
     };
     expiry("key", &["PEXPIRETIME", key], &["PTTL", key]);
-    if backend != "redis" {
+    if kinds.is_native {
         let fields = pairs(&value).iter().map(|(field, _)| text(field));
         let sampled = ["a", "b", "c", "element-7", "element-8", "element-900"];
         let fields: Vec<String> = fields.collect();
