@@ -15,4 +15,5 @@ mod peer_links;
 mod power;
 mod proven_death;
 mod repair;
+mod rollback;
 mod slow_links;

@@ -42,10 +42,12 @@ mod storage;
 mod value;
 
 pub use apply::applier::Applier;
+pub use apply::applier::history::Outliner;
 pub use apply::backend::{Backend, new, with_backend};
 pub use apply::compound::{Asking, Compound, CompoundReader};
 pub use apply::fetch::Fetch;
 pub use apply::forecast::{Forecast, Pending};
+pub use apply::outline::{Impact, Outline};
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use base::error::CommandError;
 pub use base::limits;
@@ -63,6 +65,7 @@ pub use commands::table::{
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export};
+pub use features::locks::rewind::LockClaim;
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::counts::{LockChange, LockCounts, Lookups, Removals};
 pub use keyspace::events::live::{LiveChange, Subject};

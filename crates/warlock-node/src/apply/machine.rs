@@ -29,6 +29,7 @@ use self::outboxes::{Outboxes, Recipient};
 use self::recorder::Recorder;
 use crate::api::limits::SEQUENCE_BITS;
 use crate::api::worker::{Answer, Bulletin, Chunk};
+use crate::apply::tracker::{Position, Tracker};
 
 /// Answers to I/O workers, each with the index of its worker.
 type Answers = Vec<(usize, Answer)>;
@@ -145,6 +146,11 @@ impl Machine {
         self.recorder().set_clock(clock);
     }
 
+    /// Sets who is told which entry is being applied.
+    pub fn track_by(&mut self, tracker: Box<dyn Tracker>) {
+        self.executor.tracker = tracker;
+    }
+
     /// Sets whether monitors are shown the commands of the next batch.
     pub(crate) fn monitor(&mut self, is_monitored: bool) {
         self.executor.applier.observe_all(is_monitored);
@@ -175,6 +181,7 @@ impl Machine {
     /// Says whether it has come to the end of the batch.
     fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Answers) -> bool {
         let Decided { slot, batch, tickets, chunks } = decided;
+        self.executor.tracker.begin(*slot, batch);
         if progress.next.is_none() {
             progress.engine_error = self.make_room().err().map(|error| error.to_string());
             self.executor.applier.limit_events(self.outboxes.begin_batch());
@@ -196,17 +203,20 @@ impl Machine {
             let skipped = if index == first { skipped } else { 0 };
             if index >= first
                 && let Some(entry) =
-                    self.apply_commands((proposal, chunk), later, skipped, progress, out)
+                    self.apply_commands((index, proposal, chunk), later, skipped, progress, out)
             {
                 progress.next = Some((index, entry));
+                self.executor.tracker.end();
                 return false;
             }
         }
+        self.executor.tracker.reach(Position::Upkeep);
         self.executor.applier.end_batch();
         if self.chooses_victims {
             progress.victims = self.executor.applier.choose_victims();
         }
         self.hand_over(out);
+        self.executor.tracker.end();
         true
     }
 
@@ -254,7 +264,7 @@ impl Machine {
     /// fuel. `later` are the following proposals, each with whether it is from this node.
     fn apply_commands<'p>(
         &mut self,
-        (proposal, chunk): (&'p Proposal, Option<&Chunk>),
+        (number, proposal, chunk): (usize, &'p Proposal, Option<&Chunk>),
         later: impl Iterator<Item = (Entries<'p>, bool)> + Clone,
         skipped: usize,
         progress: &mut Progress,
@@ -270,9 +280,11 @@ impl Machine {
         self.recorder().begin_proposal(proposal.origin.node, chunk.map(|it| &it.remarks));
         for index in 0_usize.. {
             if index.is_multiple_of(LOOKED_AHEAD) {
+                self.executor.tracker.reach(Position::From(number, index));
                 self.executor.applier.look_ahead(&entries);
             }
             if self.executor.applier.may_send_ahead() && !entries.is_empty() {
+                self.executor.tracker.reach(Position::From(number, index));
                 let rest = (entries.clone(), chunk.is_some());
                 self.executor.applier.send_ahead([rest].into_iter().chain(later.clone()));
             }
@@ -281,6 +293,7 @@ impl Machine {
                 tracing::error!(origin = ?proposal.origin, "{MALFORMED}");
                 break;
             };
+            self.executor.tracker.reach(Position::At(number, index));
             let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
             let is_asked = directive.is_none_or(Directive::is_answered);
             let refusable = Some(&request).filter(|_| directive.is_none() && head.caller.is_none());

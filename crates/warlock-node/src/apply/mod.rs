@@ -9,5 +9,6 @@ pub(crate) mod pauses;
 pub(crate) mod proposer;
 pub(crate) mod runner;
 pub(crate) mod samples;
+pub mod tracker;
 pub(crate) mod uploads;
 pub(crate) mod waits;

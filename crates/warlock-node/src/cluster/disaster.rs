@@ -5,7 +5,6 @@
 //! new id, so it cannot mix with what is left of the old one.
 
 use std::cmp::max_by_key;
-use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use warlock_paxos::{
@@ -19,8 +18,11 @@ use warlock_wal::{
 };
 
 use crate::apply::machine::Machine;
+use crate::apply::tracker::{Tracker, Untracked};
 use crate::cluster::bootstrap::Bootstrap;
+use crate::cluster::dropped::Dropped;
 use crate::cluster::error::RecoveryError;
+use crate::cluster::history::{History, accepted_batches};
 use crate::cluster::proof::incarnation_of;
 use crate::cluster::recovery::state::{next_chunk, read_state};
 use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
@@ -140,18 +142,73 @@ pub struct Survivor<D: Disk> {
     pub lost: u64,
     /// What an operator should know of the log.
     pub notes: Vec<String>,
+    /// The end of the log that the new cluster does not get.
+    pub dropped: Option<Dropped>,
+    /// The time of the last slot, dropped or not.
+    last_time: LogTime,
 }
 
 impl<D: Disk> Survivor<D> {
     /// Reads the data directory on `disk` without changing it. Accepted slots count even if they
     /// are not known to be decided, because clients may have been answered.
     pub fn read(disk: D, options: &RecoveryOptions<'_>) -> Result<Self, RecoveryError> {
+        Self::read_tracked(disk, options, Box::new(Untracked))
+    }
+
+    /// Like [`read`](Self::read), and tells `tracker` which entry is being applied.
+    pub fn read_tracked(
+        disk: D,
+        options: &RecoveryOptions<'_>,
+        tracker: Box<dyn Tracker>,
+    ) -> Result<Self, RecoveryError> {
         let identity = own_identity(&disk, options)?.ok_or(RecoveryError::NoData)?;
         let mut applier = options.with_any_engine();
         let wal_options = WalOptions { salvages: true, ..wal_options(options, Some(&identity)) };
         let own = (wal_options, identity.incarnation());
         let (found, _) = read_state(&disk, options, own, &mut applier)?;
         let recovered = found.recovered();
+        let snapshot = recovered.snapshot.as_ref();
+        let log_time = snapshot.map_or(LogTime::ZERO, |meta| meta.log_time);
+        let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
+        let mut machine = Machine::new(applier, log_time, 0);
+        machine.track_by(tracker);
+        let mut survivor = Self::new(disk, identity, recovered, machine, first)?;
+        let batches = accepted_batches(recovered);
+        survivor.apply(batches.range(first..), recovered.decided, options.feature_version)?;
+        survivor.lost += recovered.decided.position().saturating_sub(survivor.slot.position());
+        survivor.recorded = survivor.slot.max(recovered.decided);
+        Ok(survivor)
+    }
+
+    /// Like [`read_tracked`](Self::read_tracked), but executes nothing from `slot` on. The
+    /// membership is still the newest one, because it says which nodes may be running.
+    pub fn read_before(
+        disk: D,
+        options: &RecoveryOptions<'_>,
+        slot: Slot,
+        tracker: Box<dyn Tracker>,
+    ) -> Result<Self, RecoveryError> {
+        let identity = own_identity(&disk, options)?.ok_or(RecoveryError::NoData)?;
+        let mut applier = options.with_any_engine();
+        let mut history = History::read(&disk, options, &identity, &applier)?;
+        let (first, log_time) = history.load_before(slot, options, &mut applier)?;
+        let mut machine = Machine::new(applier, log_time, 0);
+        machine.track_by(tracker);
+        let mut survivor = Self::new(disk, identity, &history.recovered, machine, first)?;
+        let kept = history.batches.range(first..slot);
+        survivor.apply(kept, history.recovered.decided, options.feature_version)?;
+        survivor.drop_rest(&history);
+        Ok(survivor)
+    }
+
+    /// A survivor whose `machine` has applied the slots below `first`.
+    fn new(
+        disk: D,
+        identity: Identity<D>,
+        recovered: &Recovered,
+        machine: Machine,
+        first: Slot,
+    ) -> Result<Self, RecoveryError> {
         let mut notes: Vec<String> = recovered.notes.iter().map(ToString::to_string).collect();
         let founding = || {
             let record = identity.founding().filter(|_| recovered.recorded() > Slot::FIRST)?;
@@ -161,11 +218,9 @@ impl<D: Disk> Survivor<D> {
         let record =
             recovered.membership.clone().or_else(founding).ok_or(RecoveryError::NoCluster)?;
         let membership = Membership::from_record(record)?;
-        let snapshot = recovered.snapshot.as_ref();
-        let log_time = snapshot.map_or(LogTime::ZERO, |meta| meta.log_time);
-        let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
-        let mut survivor = Self {
-            machine: Machine::new(applier, log_time, 0),
+        Ok(Self {
+            last_time: machine.log_time(),
+            machine,
             node: identity.node(),
             membership,
             slot: first,
@@ -175,50 +230,74 @@ impl<D: Disk> Survivor<D> {
             may_lack_end: recovered.state_lost,
             lost: 0,
             notes,
+            dropped: None,
             identity,
             disk,
-        };
-        survivor.apply(recovered, options.feature_version)?;
-        Ok(survivor)
+        })
     }
 
-    /// Applies what the log has, decided or not. Gaps are as a new master leaves them (P3).
-    fn apply(&mut self, recovered: &Recovered, known: FeatureVersion) -> Result<(), RecoveryError> {
-        let mut batches: BTreeMap<Slot, &Batch> = recovered.batches();
-        for pvalue in &recovered.forgotten {
-            batches.entry(pvalue.slot).or_insert(&pvalue.batch);
-        }
-        for (&slot, &batch) in batches.range(self.slot..) {
-            while self.slot < slot {
-                let (log_time, feature_version) = (self.machine.log_time(), FeatureVersion::FIRST);
-                let stamp = Stamp { log_time, seed: 0, feature_version };
-                self.machine.replay(self.slot, Batch::no_op(stamp));
-                self.slot = self.slot.next();
-                self.lost += 1;
-            }
+    /// Applies the batches, decided or not. Gaps are as a new master leaves them (P3).
+    fn apply<'b>(
+        &mut self,
+        batches: impl Iterator<Item = (&'b Slot, &'b Batch)>,
+        decided: Slot,
+        known: FeatureVersion,
+    ) -> Result<(), RecoveryError> {
+        for (&slot, batch) in batches {
+            self.lost += slot.position() - self.slot.position();
+            self.skip_to(slot);
             let feature_version = batch.stamp().feature_version;
             if feature_version > known {
                 return Err(RecoveryError::Outdated(feature_version, known));
             }
             self.machine.replay(slot, batch.clone());
             self.slot = slot.next();
-            self.undecided += u64::from(slot >= recovered.decided);
+            self.undecided += u64::from(slot >= decided);
         }
-        self.lost += recovered.decided.position().saturating_sub(self.slot.position());
-        self.recorded = self.slot.max(recovered.decided);
+        self.last_time = self.machine.log_time();
         Ok(())
+    }
+
+    /// Fills the slots below `end` with empty batches, in which no time passes.
+    fn skip_to(&mut self, end: Slot) {
+        let log_time = self.machine.log_time();
+        let stamp = Stamp { log_time, seed: 0, feature_version: FeatureVersion::FIRST };
+        while self.slot < end {
+            self.machine.replay(self.slot, Batch::no_op(stamp));
+            self.slot = self.slot.next();
+        }
+    }
+
+    /// Drops the slots that are not applied. Clients may have seen their numbers, and the tokens
+    /// and session ids that they issued, so the new cluster uses none of these again.
+    fn drop_rest(&mut self, history: &History<D>) {
+        let logged = history.batches.range(self.slot..).map(|(_, batch)| batch.stamp().log_time);
+        // A stored state may be ahead of the log, or cover a gap in it.
+        let stored = history.recovered.snapshot.as_ref().filter(|meta| meta.slot > self.slot);
+        let mut stamps = Vec::new();
+        for time in [self.last_time].into_iter().chain(logged).chain(stored.map(|it| it.log_time)) {
+            self.last_time = self.last_time.then(time);
+            stamps.push((self.last_time.micros(), self.last_time.date_micros()));
+        }
+        let kept_date = self.machine.log_time().date_micros();
+        let applier = self.machine.applier();
+        // This comes first, because even an empty batch may grant a lock to a waiter.
+        let token_floor = applier.skip_tokens(&stamps);
+        self.dropped = Some(Dropped::of(history, self.slot, applier, kept_date, token_floor));
+        self.skip_to(history.end());
+        self.recorded = self.slot;
     }
 
     /// The date up to which it has everything, in UTC.
     #[must_use]
     pub fn date(&self) -> String {
-        Date(self.machine.log_time().date_micros()).to_string()
+        Date(self.date_micros()).to_string()
     }
 
     /// The same in microseconds since the Unix epoch.
     #[must_use]
-    pub fn date_micros(&self) -> u64 {
-        self.machine.log_time().date_micros()
+    pub const fn date_micros(&self) -> u64 {
+        self.last_time.date_micros()
     }
 
     /// Its users, policy and public keys.

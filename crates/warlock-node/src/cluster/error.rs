@@ -1,8 +1,9 @@
 //! The errors of opening, restoring and recovering a data directory.
 
-use std::io;
+use std::ops::RangeInclusive;
+use std::{fmt, io};
 
-use warlock_paxos::{FeatureVersion, MalformedMembership};
+use warlock_paxos::{FeatureVersion, MalformedMembership, Slot};
 use warlock_store::RestoreError;
 use warlock_wal::{IdentityError, SnapshotError, WalError};
 
@@ -66,4 +67,33 @@ pub enum RecoveryError {
     /// The node never joined a cluster.
     #[error("this node belongs to no cluster yet, so there is none to recover: start it")]
     NoCluster,
+    /// The state before this slot cannot be computed.
+    #[error(
+        "it does not have the state before {0}, so nothing was changed: {1}. Another node may \
+         reach further; otherwise restore a backup with `warlockd restore`"
+    )]
+    OutOfReach(Slot, Reach),
+}
+
+/// The slots before which a node can compute the state, in ascending ranges.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Reach(pub Vec<RangeInclusive<Slot>>);
+
+impl fmt::Display for Reach {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() {
+            return f.write_str("this node has no state from which its log continues");
+        }
+        f.write_str("with this node's snapshots and log, `recover --before` reaches")?;
+        for (index, range) in self.0.iter().enumerate() {
+            let and = if index == 0 { "" } else { " and" };
+            write!(
+                f,
+                "{and} from slot {} to {}",
+                range.start().position(),
+                range.end().position()
+            )?;
+        }
+        Ok(())
+    }
 }

@@ -4,7 +4,9 @@
 pub(crate) mod bootstrap;
 mod clock_note;
 pub(crate) mod disaster;
+pub(crate) mod dropped;
 pub(crate) mod error;
+pub(crate) mod history;
 pub(crate) mod operator;
 pub(crate) mod proof;
 pub(crate) mod queries;

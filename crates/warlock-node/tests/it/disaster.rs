@@ -31,7 +31,7 @@ fn backup() -> SnapshotReader<FaultyFile> {
 }
 
 /// A directory that was founded with a backup.
-fn restored(disk: FaultyDisk, number: u8) -> Result<FaultyDisk, String> {
+pub(crate) fn restored(disk: FaultyDisk, number: u8) -> Result<FaultyDisk, String> {
     restore(disk.clone(), &options(number), ADDRESS, backup(), Claim::NONE)
         .map(|()| disk)
         .map_err(|error| error.to_string())

@@ -10,6 +10,7 @@ mod operations;
 mod refusals;
 mod reset;
 mod rig;
+mod rollback;
 mod starts;
 mod transfer;
 mod upgrade;

@@ -20,6 +20,7 @@ use self::child::ChildServer;
 use self::error::LinkError;
 pub(crate) use self::error::OpenError;
 use self::link::{Link, Target};
+use crate::process::{fatal_entry, log};
 use crate::settings::{BackendKind, Settings};
 
 /// Exists in the data directory if and only if the node uses the `redis` backend.
@@ -111,6 +112,11 @@ pub(crate) fn open_for_migration(
     open(settings)
 }
 
+/// The working directory of the backing Redis.
+pub(crate) fn path(data_dir: &Path) -> PathBuf {
+    data_dir.join(DIRECTORY)
+}
+
 /// Marks a data directory as using the `redis` backend.
 pub(crate) fn make_directory(data_dir: &Path) -> io::Result<PathBuf> {
     let directory = data_dir.join(DIRECTORY);
@@ -166,8 +172,12 @@ fn watch(redis: &Weak<RedisBackend>) {
 /// Makes the node shut down, and blocks the calling thread until the process exits.
 fn give_up(fault: RedisFault) -> ! {
     let (RedisFault::Lost(reason) | RedisFault::Unfit(reason)) = FAULT.get_or_init(|| fault);
-    FAULTED.notify_one();
-    thread::sleep(SHUTDOWN_TIMEOUT);
+    fatal_entry::report();
+    // An offline command has no node to shut down.
+    if log::is_started() {
+        FAULTED.notify_one();
+        thread::sleep(SHUTDOWN_TIMEOUT);
+    }
     let _ = writeln!(io::stderr(), "warlockd: the backing Redis has failed: {reason}");
     std::process::exit(1)
 }

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Args, CommandFactory, Parser, Subcommand};
 use clap_complete::Shell;
+use warlock_paxos::Slot;
 
 use super::{app, dev};
 use crate::settings::{Key, RETIRED, counterpart, keys};
@@ -33,7 +34,8 @@ Commands (without one, warlockd runs a node):
   app           Serve a web app to the local network until Ctrl-C
   check-config  Check a settings file, or convert a redis.conf
   restore       Start a new cluster of this node from a backup
-  recover       Continue after a majority was permanently lost
+  recover       Continue without a majority, or from before a bad command
+  log           List the commands in the log of a stopped node
   migrate       Convert a data directory of the first release
   reset-admin   Make an administrator, when nobody can log in
   completions   Print the completion script for a shell
@@ -76,6 +78,8 @@ Examples:
   WARLOCK_NODE_ID=2 warlockd --config w.toml   override a setting by a variable
   warlockd restore all.backup --config w.toml  start a cluster from a backup
   warlockd recover --config w.toml             continue without a majority
+  warlockd log --config w.toml                 list the log of a stopped node
+  warlockd recover --config w.toml --before 9  drop slot 9 and all later ones
   warlockd migrate --config w.toml             convert data of the first release
 
 Precedence:
@@ -153,13 +157,23 @@ pub(super) enum Action {
     ///
     /// As in Redis, TTLs keep running: keys that would have expired since the backup are removed.
     Restore(RestoreArguments),
-    /// Continue with this node's data after a majority was permanently lost
+    /// Continue with this node's data without a majority, or from before a bad command
     ///
     /// Run it on the stopped node that has the most data. It shows what the node has and what may
     /// be lost, and asks for confirmation. The node then becomes a new cluster, which the others
     /// join with empty data directories, and the old cluster ends. It refuses while a majority
     /// responds.
+    ///
+    /// With --before, the new cluster gets the state before that slot. This gets past a command at
+    /// which every node fails, and undoes a mistake such as FLUSHALL. Stop all nodes and all lock
+    /// holders first. The old files are kept in the subdirectory pre-recovery-N.
     Recover(RecoverArguments),
+    /// List the commands in the log of a stopped node
+    ///
+    /// Each line has the slot, the time, the user, the command and its keys, and never a value or a
+    /// password. No command is executed. A note on standard error says which slots `recover
+    /// --before` accepts.
+    Log(LogArguments),
     /// Convert a data directory of the first release (0.1.0, commit 2296fbd)
     ///
     /// Stop all nodes, and run this on each to see its log position. Add --yes on the node with the
@@ -219,6 +233,10 @@ pub(super) struct RecoverArguments {
     #[arg(id = "recover_config", long = "config", value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
 
+    /// Drop this slot and all later ones. `warlockd log` lists the slots
+    #[arg(long, value_name = "SLOT", value_parser = parse_slot)]
+    pub(super) before: Option<Slot>,
+
     /// Do not ask for confirmation
     #[arg(long)]
     pub(super) yes: bool,
@@ -230,6 +248,17 @@ pub(super) struct RecoverArguments {
     /// Ignore an unrelated cluster at this address of a member. Can be repeated
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) beside: Vec<String>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct LogArguments {
+    /// Read the settings of the node from this TOML file
+    #[arg(id = "log_config", long = "config", value_name = "FILE")]
+    pub(super) config: Option<PathBuf>,
+
+    /// Print each command as a JSON object on one line
+    #[arg(long)]
+    pub(super) json: bool,
 }
 
 #[derive(Debug, Args)]
@@ -250,6 +279,12 @@ pub(super) struct MigrateArguments {
     /// Migrate even if another node cannot be reached, or this node was removed
     #[arg(long, conflicts_with = "migrate_join")]
     pub(super) force: bool,
+}
+
+/// Accepts `17`, and `s17` as messages show it.
+fn parse_slot(text: &str) -> Result<Slot, &'static str> {
+    let number = text.strip_prefix('s').unwrap_or(text).parse::<NonZeroU64>();
+    number.map(|it| Slot::new(it.get())).map_err(|_| "give a slot that `warlockd log` lists")
 }
 
 /// Suggests the flag that does what an unknown one does in Redis, not one that looks like it.
@@ -283,7 +318,7 @@ pub(super) fn command() -> clap::Command {
     let retired = || RETIRED.iter().map(|path| Arg::new(path).long(path).hide(true));
     let with_settings = |command: clap::Command| {
         let is_dev = command.get_name() == "dev";
-        let is_offline = ["restore", "recover", "migrate"].contains(&command.get_name());
+        let is_offline = ["restore", "recover", "log", "migrate"].contains(&command.get_name());
         let is_shown = |key: &Key| {
             (is_dev && !dev::OWN_SETTINGS.contains(&key.path))
                 || (is_offline && ["data_dir", "cluster.name"].contains(&key.path))

@@ -24,8 +24,8 @@ use self::arguments::{Action, Cli, Flags, command};
 use self::dev::{DevError, DevOptions};
 use self::spelling::Line;
 use crate::gateway::{self, WORKER_FLAG};
-use crate::process::program;
 use crate::process::watcher::{self, WATCH_FLAG};
+use crate::process::{fatal_entry, program};
 
 /// The columns of a terminal whose size is unknown.
 const USUAL_WIDTH: usize = 80;
@@ -49,6 +49,7 @@ impl<E: Display> From<E> for Failure {
 #[must_use]
 pub fn main() -> ExitCode {
     program::restore_name();
+    fatal_entry::report_panics();
     let Err(Failure(exit, message)) = run() else { return ExitCode::SUCCESS };
     complain(&message);
     exit.code().into()
@@ -91,6 +92,7 @@ fn run() -> Result<(), Failure> {
         Some(Action::CheckConfig { file }) => config::check(&file, flags),
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),
+        Some(Action::Log(arguments)) => offline::log(arguments, cli, flags),
         Some(Action::Migrate(arguments)) => offline::migrate(arguments, cli, flags),
         Some(Action::ResetAdmin(arguments)) => offline::reset_admin(arguments, cli, flags),
         Some(Action::Completions { shell }) => print(&manual::completions(command(), shell)),

@@ -1,16 +1,29 @@
-//! The dialogs of `restore`, `recover`, `migrate` and `reset-admin`.
+//! The dialogs of `log`, `restore`, `recover`, `migrate` and `reset-admin`.
 
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 
-use super::arguments::{MigrateArguments, RecoverArguments, ResetAdminArguments, RestoreArguments};
+use super::arguments::{
+    LogArguments, MigrateArguments, RecoverArguments, ResetAdminArguments, RestoreArguments,
+};
 use super::{Cli, Failure, Flags, complain, config, print};
 use crate::cluster::migrate::Migration;
 use crate::cluster::recover::Survey;
-use crate::cluster::restore;
+use crate::cluster::{listing, restore};
 use crate::security;
 
 /// Explains the pause of a few seconds that follows.
 const LOOKING: &str = "looking for running nodes ...";
+
+pub(super) fn log(arguments: LogArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
+    let LogArguments { config, json } = arguments;
+    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    if io::stderr().is_terminal() {
+        complain(&format!("reading {} ...", settings.data_dir.display()));
+    }
+    let notes = listing::list(&settings, json, &mut BufWriter::new(io::stdout().lock()))?;
+    complain(&notes.join("\n"));
+    Ok(())
+}
 
 pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
     let RestoreArguments { file, config, copy, force } = arguments;
@@ -25,10 +38,10 @@ pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Re
 }
 
 pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
-    let RecoverArguments { config, yes, force, beside } = arguments;
+    let RecoverArguments { config, before, yes, force, beside } = arguments;
     let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
     complain(LOOKING);
-    let mut survey = Survey::take(&settings)?;
+    let mut survey = Survey::take(&settings, before, yes)?;
     let _ = write!(io::stderr(), "{survey}");
     survey.check(&beside, force).map_err(|it| format!("nothing was changed: {it}"))?;
     if !yes {
@@ -43,7 +56,7 @@ pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Re
         // Other nodes may have started while the question was open. This releases the directory.
         drop(survey);
         complain(LOOKING);
-        survey = Survey::take(&settings)?;
+        survey = Survey::take(&settings, before, true)?;
         survey.check(&beside, force)?;
     }
     print(survey.recover(&beside)?.as_bytes())

@@ -11,6 +11,7 @@ pub(crate) mod charter;
 pub(crate) mod directory;
 pub(crate) mod join;
 pub(crate) mod keys;
+pub(crate) mod listing;
 pub(crate) mod migrate;
 mod offline;
 pub(crate) mod recover;

@@ -9,6 +9,7 @@ use warlock_paxos::NodeId;
 use warlock_wal::{Claim, ClusterKey, Rivals};
 
 use super::directory::DirectoryError;
+use crate::backend::{lsm, redis};
 use crate::keyring::Keyring;
 use crate::peer::{self, Callers, Chains, Credentials};
 use crate::process::clock;
@@ -114,6 +115,18 @@ pub(super) fn give_to_owner(directory: &Path) {
         if file.file_type().is_ok_and(|kind| kind.is_dir()) && file.file_name() != "lost+found" {
             give_to_owner(&file.path());
         }
+    }
+}
+
+/// Gives the files of the backend in a data directory to their owner when it is dropped. Opening a
+/// backend creates files, even for a command that changes no data.
+#[derive(Debug)]
+pub(super) struct BackendOwnership<'a>(pub(super) &'a Path);
+
+impl Drop for BackendOwnership<'_> {
+    fn drop(&mut self) {
+        give_to_owner(&lsm::path(self.0));
+        give_to_owner(&redis::path(self.0));
     }
 }
 

@@ -1,4 +1,8 @@
-//! `warlockd recover`: starts a new cluster from one node of a cluster that lost its majority.
+//! `warlockd recover`: starts a new cluster from one node of a cluster that lost its majority, or
+//! from the state that the node had before some slot.
+
+mod old_files;
+mod report;
 
 use std::net::IpAddr;
 use std::{fmt, io};
@@ -7,14 +11,16 @@ use warlock_node::{Date, RecoveryOptions, Survivor, incarnation_of};
 use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
 use warlock_wal::{FsDisk, Rivals};
 
+use self::old_files::OldFiles;
 use super::charter::{self, Charter};
 use super::directory::{self, DirectoryError};
 use super::keys::has_lost;
-use super::offline::{self, InDirectory, OfflineError};
+use super::offline::{self, BackendOwnership, InDirectory, OfflineError};
 use crate::keyring::Keyring;
 use crate::peer::HandshakeError;
 use crate::peer::request::probe_member;
 use crate::process::clock;
+use crate::process::fatal_entry::EntryTracker;
 use crate::runtime::local_identity;
 use crate::settings::{Durability, Settings};
 
@@ -81,6 +87,13 @@ pub(crate) enum Objection {
          it is permanently stopped, add --force"
     )]
     MayRun(String),
+    #[error(
+        "{0} still runs, so nothing was changed. Stop all nodes and all lock holders before you \
+         use --before, and keep the service manager from restarting them"
+    )]
+    StillRuns(NodeId),
+    #[error("cannot keep the old files, so nothing was changed: {0}. Check the space in data_dir")]
+    OldFiles(io::Error),
 }
 
 type Error = OfflineError<Objection>;
@@ -101,6 +114,10 @@ pub(crate) struct Survey<'a> {
     expired: (u64, u64),
     /// A running node that knows a later membership than this one, and that membership.
     newer: Option<(NodeId, Membership)>,
+    /// A member of any kind that has dialed this node.
+    caller: Option<NodeId>,
+    old_files: Option<OldFiles>,
+    _ownership: BackendOwnership<'a>,
 }
 
 /// Another voter of the old cluster.
@@ -115,25 +132,54 @@ struct Voter {
 
 impl<'a> Survey<'a> {
     /// Reads the data directory and asks the other members what they have. Changes nothing, and
-    /// fails if the cluster can continue without a recovery.
-    pub(crate) fn take(settings: &'a Settings) -> Result<Self, Error> {
+    /// fails if the cluster can continue without a recovery. With `before`, the slots from there
+    /// on are dropped and no other node may run. Only one that `is_confirmed` may be carried out.
+    pub(crate) fn take(
+        settings: &'a Settings,
+        before: Option<Slot>,
+        is_confirmed: bool,
+    ) -> Result<Self, Error> {
         let path = &settings.data_dir;
         if !path.is_dir() {
             return Err(Error::Refused(Objection::NoDirectory(path.display().to_string())));
         }
         let disk = directory::open(path, Durability::Fsync).in_directory(settings)?;
+        let old_files = (before.is_some() && is_confirmed).then(|| OldFiles::stage(path));
+        let old_files =
+            old_files.transpose().map_err(Objection::OldFiles).map_err(Error::Refused)?;
+        let _ownership = BackendOwnership(path);
         let options = directory::with_backend(settings, &disk).in_directory(settings)?;
-        let mut survivor = Survivor::read(disk, &options).in_directory(settings)?;
+        let tracker = EntryTracker::offline(path);
+        let survivor = match before {
+            Some(slot) => Survivor::read_before(disk, &options, slot, tracker),
+            None => Survivor::read_tracked(disk, &options, tracker),
+        };
+        let mut survivor = survivor.in_directory(settings)?;
         let now = clock::wall().date_micros();
         let expired = (now, survivor.keys_due_at(now));
         let (voters, unknown, unanswered) = Default::default();
-        let mut survey =
-            Self { settings, options, survivor, voters, unknown, unanswered, expired, newer: None };
+        let mut survey = Self {
+            settings,
+            options,
+            survivor,
+            voters,
+            unknown,
+            unanswered,
+            expired,
+            newer: None,
+            caller: None,
+            old_files,
+            _ownership,
+        };
         offline::block_on(survey.ask_others())??;
         let cluster = survey.survivor.identity.key().map(|key| key.id);
         let keys = Keyring::open(path, cluster).in_directory(settings)?.keys();
         let lacks_keys = has_lost(&keys, &survey.survivor.access().trust);
-        survey.refuse_majority(lacks_keys).map_err(Error::Refused)?;
+        let verdict = match before {
+            Some(_) => survey.refuse_running(),
+            None => survey.refuse_majority(lacks_keys),
+        };
+        verdict.map_err(Error::Refused)?;
         Ok(survey)
     }
 
@@ -145,10 +191,24 @@ impl<'a> Survey<'a> {
         let rivals = if beside.is_empty() { Rivals::Anybody } else { Rivals::Former };
         let (address, claim) = (&settings.peer.advertise, offline::claim_against(rivals));
         let is_secured = self.survivor.access().version > 0;
+        assert_eq!(self.old_files.is_some(), self.survivor.dropped.is_some(), "it is confirmed");
+        let kept = self.old_files.take().map(OldFiles::keep).transpose();
+        let kept = kept.map_err(Objection::OldFiles).map_err(Error::Refused)?;
         self.write_charter().in_directory(settings)?;
         self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
         offline::give_to_owner(&settings.data_dir);
-        Ok(offline::next_steps(settings, node) + if is_secured { offline::NEW_TOKENS } else { "" })
+        let mut steps = offline::next_steps(settings, node);
+        if is_secured {
+            steps += offline::NEW_TOKENS;
+        }
+        if let Some(path) = kept {
+            steps += &format!(
+                "The old files are kept in {}. Never start a node with them, and delete them when \
+                 you no longer need them.\n",
+                path.display()
+            );
+        }
+        Ok(steps)
     }
 
     /// The new cluster gets a new secret and no tokens. If the old one ended before it had applied
@@ -199,6 +259,7 @@ impl<'a> Survey<'a> {
             }
         }
         for (node, (from, report)) in offline::await_callers(settings, Some(key)).await?.members {
+            self.caller = Some(node);
             if let Some(voter) = self.voters.iter_mut().find(|it| it.member.node == node) {
                 voter.calls = Some(from);
             }
@@ -257,6 +318,13 @@ impl<'a> Survey<'a> {
         let errors = self.voters.iter().filter_map(|it| it.recorded.as_ref().err());
         let doubtful = errors.chain(&self.unanswered).find(|error| error.may_run());
         doubtful.map(|error| Objection::MayRun(error.to_string()))
+    }
+
+    /// Objects if any other member runs.
+    fn refuse_running(&self) -> Result<(), Objection> {
+        let answering = self.voters.iter().find(|it| it.recorded.is_ok());
+        let running = answering.map(|it| it.member.node).or(self.caller);
+        running.map_or(Ok(()), |node| Err(Objection::StillRuns(node)))
     }
 
     /// Objects if the cluster can continue by itself, which loses nothing.
@@ -332,12 +400,17 @@ impl fmt::Display for Survey<'_> {
                 Err(why) => writeln!(f, "{node} at {address} does not report its data: {why}")?,
             }
         }
+        match &survivor.dropped {
+            Some(dropped) => report::write(dropped, f)?,
+            None => f.write_str(
+                "Data that only the unreachable nodes have is lost if you continue: first try to \
+                 start them with their disks, and make sure that none runs at another address.\n",
+            )?,
+        }
         f.write_str(
-            "Data that only the unreachable nodes have is lost if you continue: first try to start \
-             them with their disks, and make sure that none runs at another address.\nThe old \
-             cluster ends permanently. Never start one of its other nodes again without emptying \
-             its data directory, and keep systemd from doing so after a crash or at the next boot: \
-             together they would continue, and grant each lock a second time.\n",
+            "The old cluster ends permanently. Never start one of its other nodes again without \
+             emptying its data directory, and keep systemd from doing so after a crash or at the \
+             next boot: together they would continue, and grant each lock a second time.\n",
         )
     }
 }

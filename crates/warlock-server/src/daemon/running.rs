@@ -13,7 +13,7 @@ use warlock_node::api::worker::WorkerRequest;
 use warlock_node::assembly::{Embedder, assemble};
 use warlock_node::client::Identity;
 use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader, ToReplica};
-use warlock_paxos::{BootReport, Membership, Span};
+use warlock_paxos::{BootReport, Membership, Slot, Span};
 use warlock_wal::FsDisk;
 
 use super::RunError;
@@ -30,6 +30,7 @@ use crate::gateway::GatewayServer;
 use crate::http::{HttpServer, Omens};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
+use crate::process::fatal_entry::EntryTracker;
 use crate::process::systemd::{Manager, Reporter, StartWatch, announce_readiness};
 use crate::process::{clock, files};
 use crate::resp::{self, FrontHandle};
@@ -114,7 +115,7 @@ impl Running {
         let front = serve(settings, port, gateway.as_ref(), shown, &shared, tls, asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), omens);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
-        let machine = equipped(machine, settings);
+        let machine = equipped(machine, settings, recovery.recorded);
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) = assemble(options, Arc::clone(&shared), machine, roles, timing, now);
@@ -306,8 +307,9 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     Shared { cluster, logins: recovery.logins(), ..Shared::new(recovery.reader.clone(), status) }
 }
 
-/// Gives the state machine what is local to this node.
-fn equipped(mut machine: Machine, settings: &Settings) -> Machine {
+/// Gives the state machine what is local to this node, whose log has the slots below `recorded`.
+fn equipped(mut machine: Machine, settings: &Settings, recorded: Slot) -> Machine {
+    machine.track_by(EntryTracker::of_node(&settings.data_dir, recorded));
     machine.limit_replies(reply_limits(settings));
     machine.time_by(clock::now);
     machine

@@ -44,6 +44,11 @@ pub(crate) fn level() -> LogLevel {
     LEVEL.lock().as_ref().map_or(LogLevel::Info, |it| it.0)
 }
 
+/// Whether this process has a log. Only a node has; other commands write to standard error.
+pub(crate) fn is_started() -> bool {
+    LEVEL.lock().is_some()
+}
+
 /// Changes the level for all threads.
 pub(crate) fn set_level(level: LogLevel) {
     if let Some((current, filter)) = &mut *LEVEL.lock()

@@ -1,6 +1,7 @@
 //! The operating system process: clocks, signals, limits, the log and the service manager.
 
 pub(crate) mod clock;
+pub(crate) mod fatal_entry;
 pub(crate) mod files;
 pub(crate) mod log;
 pub(crate) mod priority;

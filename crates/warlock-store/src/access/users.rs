@@ -172,6 +172,11 @@ impl Users {
         self.iter().find(|it| it.name().as_bytes() == name)
     }
 
+    /// The highest number that was ever given.
+    pub(crate) const fn newest(&self) -> User {
+        self.newest
+    }
+
     /// All users, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = &Account> {
         self.accounts.iter().map(Arc::as_ref)

@@ -1,5 +1,6 @@
 //! The one writer of the state: applies decided batches in the order of their slots.
 
+pub(crate) mod history;
 mod observing;
 mod saving;
 mod status;

@@ -6,6 +6,7 @@ pub(crate) mod backend;
 pub(crate) mod compound;
 pub(crate) mod fetch;
 pub(crate) mod forecast;
+pub(crate) mod outline;
 pub(crate) mod reader;
 mod rights;
 pub(crate) mod transaction;

@@ -35,6 +35,7 @@ mod endings;
 mod indexes;
 mod records;
 mod reprieve;
+pub(crate) mod rewind;
 mod sessions;
 mod sweeps;
 mod users;
@@ -493,8 +494,6 @@ impl<'a> Locks<'_, 'a> {
     /// Numbers keep the lead of a date that was ahead once. If they only counted on from there,
     /// they would say nothing of time, and a restore would give the same ones again.
     fn next_number(&mut self) -> Outcome<u64> {
-        /// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
-        const BELIEVED: u64 = 1 << 52;
         let (mut counters, clock) = (self.counters()?, self.scope.moment.log);
         if clock.date_us() < BELIEVED && !mutant!(TokenForgetsLead) {
             counters.lead_us =
@@ -557,6 +556,9 @@ impl<'a> Locks<'_, 'a> {
         Ok(LockSummary { first_due_us, counts, is_behind, first_end_us, reprieve })
     }
 }
+
+/// A clock that shows the next century is wrong, and must leave numbers of 53 bits.
+const BELIEVED: u64 = 1 << 52;
 
 /// Kinds of items.
 const COUNTERS: u8 = b'C';

@@ -127,6 +127,12 @@ impl<D: Disk> FoundLog<D> {
         &self.recovered
     }
 
+    /// What the disk holds, for a caller that will not write.
+    #[must_use]
+    pub fn into_recovered(self) -> Recovered {
+        self.recovered
+    }
+
     /// Opens the log for writing, or creates one; it can be retried after an error. It removes
     /// incomplete files, so call it before any snapshot is begun.
     pub fn open(self) -> Result<(Wal<D>, Recovered), IoError> {

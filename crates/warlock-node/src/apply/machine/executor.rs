@@ -8,6 +8,7 @@ use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Head, Kind};
 use warlock_store::{Applier, Directive};
 
+use crate::apply::tracker::{Tracker, Untracked, command_names};
 use crate::apply::uploads::{NAME_LENGTH, name_of};
 
 /// The reply to a damaged or forged entry. On all nodes alike it does nothing, and stops none.
@@ -35,11 +36,12 @@ pub(super) struct Executor {
     pub(super) reset: Option<(Vec<u8>, bool)>,
     /// Nodes that have said that they reach the master only by way of others.
     pub(super) relayed: Vec<NodeId>,
+    pub(super) tracker: Box<dyn Tracker>,
 }
 
 impl Executor {
-    pub(super) const fn new(applier: Applier, log_time: LogTime) -> Self {
-        Self { applier, log_time, reset: None, relayed: Vec::new() }
+    pub(super) fn new(applier: Applier, log_time: LogTime) -> Self {
+        Self { applier, log_time, reset: None, relayed: Vec::new(), tracker: Box::new(Untracked) }
     }
 
     pub(super) fn begin_batch(&mut self, slot: Slot, batch: &Batch) {
@@ -127,7 +129,10 @@ impl Executor {
         };
         let mut spans = RequestSpans::default();
         match Entries::new(&whole).next(&mut spans) {
-            Some(Ok((head, request))) => self.applier.apply(head, &request, reply),
+            Some(Ok((head, request))) => {
+                self.tracker.reach_assembled(command_names(head, request));
+                self.applier.apply(head, &request, reply);
+            }
             _ => reply.error(MALFORMED),
         }
     }

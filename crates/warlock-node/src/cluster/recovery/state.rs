@@ -46,7 +46,7 @@ pub(crate) fn read_state<D: Disk>(
 }
 
 /// Describes the state in the engine, if that belongs to this data directory.
-pub(super) fn kept(
+pub(crate) fn kept(
     applier: &Applier,
     incarnation: Incarnation,
 ) -> Result<Option<SnapshotMeta>, RecoveryError> {
@@ -54,7 +54,7 @@ pub(super) fn kept(
     Ok(label.and_then(|label| decode_label(&label, incarnation)))
 }
 
-fn resume(applier: &mut Applier) -> Result<(), RecoveryError> {
+pub(crate) fn resume(applier: &mut Applier) -> Result<(), RecoveryError> {
     let restored =
         applier.engine_state().map_err(|error| RecoveryError::Engine(error.to_string()))?;
     drop(applier.install(restored));
@@ -96,7 +96,7 @@ pub(crate) fn next_chunk(stream: &mut SnapshotStream) -> Result<Option<Bytes>, R
 
 /// Restores a snapshot on all threads of the `crew`. They take turns to read and verify the chunks
 /// in order, and load them in parallel.
-fn restore<D: Disk>(
+pub(crate) fn restore<D: Disk>(
     snapshots: &Snapshots<D>,
     meta: &SnapshotMeta,
     applier: &mut Applier,
@@ -134,7 +134,7 @@ fn restore<D: Disk>(
 
 /// Whether a snapshot is not what was written, and so counts as absent. After any other error the
 /// snapshot may be intact but unusable for this node, which must then not start.
-fn is_damage(error: &RecoveryError) -> bool {
+pub(crate) fn is_damage(error: &RecoveryError) -> bool {
     use RestoreError::{Digest, Incomplete, Malformed};
     matches!(
         error,

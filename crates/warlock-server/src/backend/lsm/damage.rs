@@ -19,7 +19,7 @@ use warlock_errors::{DaemonExit, ErrorCode};
 use warlock_wal::FsDisk;
 
 use super::{EngineError, files, list};
-use crate::process::log;
+use crate::process::{fatal_entry, log};
 
 /// In the data directory: the engine has failed since it was last verified.
 const SUSPECT: &str = "engine-suspect";
@@ -144,6 +144,7 @@ pub(super) fn report(error: &io::Error) -> bool {
 
 /// Ends the process, in one way or the other, after a failed read of the engine at `path`.
 pub(super) fn stop(path: &Path, error: io::Error) -> ! {
+    fatal_entry::report();
     if report(&error) {
         loop {
             thread::park();

@@ -1,0 +1,104 @@
+//! Summarizes the end of a log that a recovery drops.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::ops::{ControlFlow, Range};
+
+use warlock_paxos::Slot;
+use warlock_store::{Applier, Impact, LockClaim};
+use warlock_wal::Disk;
+
+use crate::cluster::history::{History, LoggedCommand};
+
+/// What is lost by founding a cluster from an earlier state.
+#[derive(Debug)]
+pub struct Dropped {
+    /// The dropped slots.
+    pub slots: Range<Slot>,
+    /// How many of them this node cannot read.
+    pub unreadable: u64,
+    /// The date of the state that is kept, in microseconds since the Unix epoch.
+    pub kept_date_micros: u64,
+    /// How often each command that may write occurs, by its name.
+    pub counts: BTreeMap<String, u64>,
+    /// The requests for native locks.
+    pub grants: Excerpt,
+    /// The commands with which lock libraries take a key.
+    pub key_locks: Excerpt,
+    /// The scripts, which may have done either.
+    pub scripts: Excerpt,
+    /// Every change of users and of other security settings.
+    pub security: Vec<LoggedCommand>,
+    /// The holders and waiters in the state that is kept.
+    pub claims: Vec<LockClaim>,
+    /// Every new fencing token and session id is above this number.
+    pub token_floor: u64,
+}
+
+/// The latest commands of one kind.
+#[derive(Debug, Default)]
+pub struct Excerpt {
+    /// At most [`Self::LENGTH`] commands that differ in their keys or owner, oldest first.
+    pub latest: Vec<LoggedCommand>,
+    /// The number of all commands.
+    pub total: u64,
+}
+
+impl Dropped {
+    /// Summarizes the log from `first` on. `applier` has the state before that slot.
+    pub(super) fn of<D: Disk>(
+        history: &History<D>,
+        first: Slot,
+        applier: &mut Applier,
+        kept_date_micros: u64,
+        token_floor: u64,
+    ) -> Self {
+        let end = history.end();
+        let readable = history.batches.range(first..).count() as u64;
+        let mut dropped = Self {
+            slots: first..end,
+            unreadable: end.position() - first.position() - readable,
+            kept_date_micros,
+            counts: BTreeMap::new(),
+            grants: Excerpt::default(),
+            key_locks: Excerpt::default(),
+            scripts: Excerpt::default(),
+            security: Vec::new(),
+            claims: applier.lock_claims(),
+            token_floor,
+        };
+        let ControlFlow::Continue(()) = history.visit(applier.outliner(), |command| {
+            if command.slot >= first && command.outline.impact != Impact::Read {
+                dropped.add(command);
+            }
+            ControlFlow::<Infallible>::Continue(())
+        });
+        dropped
+    }
+
+    fn add(&mut self, command: LoggedCommand) {
+        *self.counts.entry(command.outline.command.clone()).or_default() += 1;
+        match command.outline.impact {
+            Impact::Grant => self.grants.add(command),
+            Impact::KeyLock => self.key_locks.add(command),
+            Impact::Script => self.scripts.add(command),
+            Impact::Security => self.security.push(command),
+            Impact::Write | Impact::Read | Impact::Internal => {}
+        }
+    }
+}
+
+impl Excerpt {
+    /// The most commands in an excerpt.
+    pub const LENGTH: usize = 25;
+
+    fn add(&mut self, command: LoggedCommand) {
+        self.total += 1;
+        let new = &command.outline;
+        self.latest.retain(|it| it.outline.keys != new.keys || it.outline.subjects != new.subjects);
+        if self.latest.len() == Self::LENGTH {
+            self.latest.remove(0);
+        }
+        self.latest.push(command);
+    }
+}

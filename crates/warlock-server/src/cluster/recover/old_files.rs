@@ -1,0 +1,98 @@
+//! Keeps the files of a data directory that `recover --before` replaces, in a subdirectory that is
+//! a complete data directory itself.
+
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::backend::{lsm, redis};
+
+/// The start of the subdirectory's name. A number follows.
+const PREFIX: &str = "pre-recovery-";
+
+/// Files that hold no data.
+const LEFT_OUT: [&str; 2] = ["lock", "reserve"];
+
+/// A file of this many bytes is linked instead of copied. Only logs, snapshots and the tables of an
+/// engine are that long, and a new cluster writes to none of them.
+const LINKED_BYTES_MIN: u64 = 256 * 1024;
+
+/// A copy of the data directory, which is removed again unless it is [kept](Self::keep).
+#[derive(Debug)]
+pub(super) struct OldFiles {
+    data_dir: PathBuf,
+    staged: PathBuf,
+}
+
+impl OldFiles {
+    /// Makes the copy. The directory must be locked, and its engine must not be open: an open
+    /// engine replaces files at any time.
+    pub(super) fn stage(data_dir: &Path) -> io::Result<Self> {
+        let staged = data_dir.join(format!("{PREFIX}incomplete"));
+        if staged.exists() {
+            fs::remove_dir_all(&staged)?;
+        }
+        let files = Self { data_dir: data_dir.to_owned(), staged };
+        copy_files(data_dir, &files.staged)?;
+        if lsm::path(data_dir).exists() {
+            copy_tree(&lsm::path(data_dir), &lsm::path(&files.staged))?;
+        }
+        if redis::path(data_dir).exists() {
+            copy_files(&redis::path(data_dir), &redis::path(&files.staged))?;
+        }
+        sync(&files.staged)?;
+        Ok(files)
+    }
+
+    /// Durably gives the copy a name that no earlier one has, and returns its path.
+    pub(super) fn keep(self) -> io::Result<PathBuf> {
+        let mut paths = (1..=u32::MAX).map(|it| self.data_dir.join(format!("{PREFIX}{it}")));
+        let path = paths.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        fs::rename(&self.staged, &path)?;
+        sync(&self.data_dir)?;
+        Ok(path)
+    }
+}
+
+impl Drop for OldFiles {
+    fn drop(&mut self) {
+        // The next attempt removes what this leaves.
+        let _ = fs::remove_dir_all(&self.staged);
+    }
+}
+
+fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    copy_files(from, to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() && entry.file_name() != "lost+found" {
+            copy_tree(&entry.path(), &to.join(entry.file_name()))?;
+        }
+    }
+    sync(to)
+}
+
+/// Creates the directory `to` with the regular files of `from`.
+fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir(to)?;
+    fs::set_permissions(to, fs::metadata(from)?.permissions())?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let source = entry.path();
+        let is_temporary = source.extension().is_some_and(|it| it == "tmp");
+        let is_left_out = LEFT_OUT.iter().any(|name| entry.file_name() == *name);
+        if is_temporary || is_left_out || !entry.file_type()?.is_file() {
+            continue;
+        }
+        let target = to.join(entry.file_name());
+        if entry.metadata()?.len() < LINKED_BYTES_MIN || fs::hard_link(&source, &target).is_err() {
+            fs::copy(&source, &target)?;
+        }
+        sync(&target)?;
+    }
+    sync(to)
+}
+
+fn sync(path: &Path) -> io::Result<()> {
+    File::open(path)?.sync_all()
+}
