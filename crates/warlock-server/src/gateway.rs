@@ -250,6 +250,10 @@ impl Site for Host {
         self.announced.get().is_some_and(|name| name.eq_ignore_ascii_case(host))
     }
 
+    fn announce_renewal(&self) -> impl Send {
+        self.node.get().map(|(shared, _)| shared.stalls.relay_renewal(clock::now()))
+    }
+
     fn standing(&self, is_tls: bool) -> Standing {
         let Some((shared, _)) = self.node.get() else { return Standing::Starting };
         if is_tls {

@@ -9,6 +9,7 @@ mod keys;
 mod listing;
 mod locks;
 mod nodes;
+mod renewals;
 mod sessions;
 
 use axum::http::header::CONTENT_TYPE;
@@ -20,6 +21,7 @@ use utoipa_axum::router::OpenApiRouter;
 pub use command::Treatment;
 pub(crate) use command::refuse_misplaced_serial;
 pub use description::description;
+pub(crate) use renewals::may_renew;
 
 use crate::auth::Gateway;
 use crate::problem::invalid;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, Bytes};
 use axum::extract::DefaultBodyLimit;
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -23,7 +23,7 @@ use super::refusal::Refusal;
 use super::sites::{Sites, Visitor};
 use super::{Routers, Site, Standing, Wording};
 use crate::link::Peer;
-use crate::routes::refuse_misplaced_serial;
+use crate::routes::{may_renew, refuse_misplaced_serial};
 
 /// The header fields that a page of another origin may read. `*` is for those of applications.
 const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
@@ -131,7 +131,8 @@ impl<S: Site> Front<S> {
             Standing::NeedsTls(setting) => return Err(Refusal::NeedsTls(setting)),
         }
         let (head, incoming) = request.into_parts();
-        let (mut request, mut length) = (Request::from_parts(head, Body::empty()), 0);
+        let mut request = Request::from_parts(head, Body::empty());
+        let mut bytes = Bytes::new();
         if !incoming.is_end_stream() {
             // Hyper undoes only the last coding.
             let mut codings = request.headers().get_all(TRANSFER_ENCODING).iter();
@@ -139,10 +140,15 @@ impl<S: Site> Front<S> {
             if !codings.next().is_none_or(is_chunked) || codings.next().is_some() {
                 return Err(Refusal::Coding);
             }
-            let bytes = body::read(incoming, seat).await?;
+            bytes = body::read(incoming, seat).await?;
             seat.activity().phase = Phase::Running;
-            (length, *request.body_mut()) = (bytes.len(), bytes.into());
             DefaultBodyLimit::disable().apply(&mut request);
+        }
+        let is_renewal = may_renew(request.method(), request.uri().path(), &bytes);
+        let _renewal = is_renewal.then(|| self.site.announce_renewal());
+        let length = bytes.len();
+        if length > 0 {
+            *request.body_mut() = bytes.into();
         }
         request.extensions_mut().insert(peer);
         let Ok(response) = match refuse_misplaced_serial(request.uri(), request.headers()) {

@@ -57,6 +57,9 @@ pub trait Site: Send + Sync + 'static {
     /// Whether the node takes a request now that comes with or without TLS.
     fn standing(&self, is_tls: bool) -> Standing;
 
+    /// Tells the node that a renewal has arrived, and is on its way until the result is dropped.
+    fn announce_renewal(&self) -> impl Send {}
+
     /// The app that has this host name.
     fn app(&self, _host: &str) -> Option<Arc<App>> {
         None

@@ -3,6 +3,7 @@
 //! A request that is read after such a stall may have waited all through it. That decides whether
 //! it is a late duplicate, and whether a renewal has come in time.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -13,9 +14,12 @@ use warlock_paxos::{Instant, Span};
 const GAP_MAX: Span = Span::from_millis(150);
 
 /// After a stall, what has piled up in the network and the sockets is read within this time.
-const SETTLING: Span = Span::from_millis(100);
+pub(crate) const SETTLING: Span = Span::from_millis(100);
 
-/// A worker whose turn lasts longer may leave renewals unread until the next tick.
+/// A worker whose turn lasts longer is behind its clients.
+pub(crate) const SLOW_TURN: Span = Span::from_millis(20);
+
+/// The host reports renewals that may have waited for longer than this.
 const STUCK: Span = Span::from_millis(60);
 
 /// The latest stall of a process or a worker.
@@ -42,14 +46,50 @@ impl LastStall {
     }
 }
 
-/// When the current turn of a worker began, in nanoseconds; zero between turns.
+/// Tells the host since when a renewal may be waiting for one worker.
 #[derive(Debug, Default)]
 #[repr(align(128))]
-pub(crate) struct TurnCell(AtomicU64);
+pub(crate) struct LagCell {
+    since_ns: AtomicU64,
+    /// An idle worker publishes nothing, so `since_ns` expires at this time.
+    until_ns: AtomicU64,
+}
 
-impl TurnCell {
-    pub(crate) fn publish(&self, began: Option<Instant>) {
-        self.0.store(began.map_or(0, Instant::nanos), Ordering::Relaxed);
+impl LagCell {
+    pub(crate) fn begin_turn(&self, since: Instant) {
+        self.since_ns.store(since.nanos(), Ordering::Relaxed);
+        self.until_ns.store(u64::MAX, Ordering::Release);
+    }
+
+    pub(crate) fn end_turn(&self, since: Instant, until: Instant) {
+        self.since_ns.store(since.nanos(), Ordering::Relaxed);
+        self.until_ns.store(until.nanos(), Ordering::Release);
+    }
+
+    fn since(&self, now: Instant) -> Option<Instant> {
+        let is_current = now.nanos() < self.until_ns.load(Ordering::Acquire);
+        is_current.then(|| Instant::from_nanos(self.since_ns.load(Ordering::Relaxed)))
+    }
+}
+
+/// The number of unanswered renewals in the gateway, by their arrival time.
+type RelayedArrivals = Mutex<BTreeMap<Instant, usize>>;
+
+/// A renewal that has reached the gateway. The workers do not see it while the gateway connects and
+/// logs in for its client, which takes several of their turns.
+#[derive(Debug)]
+pub struct RelayedRenewal {
+    all: Arc<RelayedArrivals>,
+    arrived: Instant,
+}
+
+impl Drop for RelayedRenewal {
+    fn drop(&mut self) {
+        let mut all = self.all.lock();
+        match all.get_mut(&self.arrived) {
+            Some(count) if *count > 1 => *count -= 1,
+            Some(_) | None => _ = all.remove(&self.arrived),
+        }
     }
 }
 
@@ -58,25 +98,37 @@ impl TurnCell {
 pub struct Stalls {
     /// The last tick of the host, and the last pause of the process.
     process: Mutex<(Option<Instant>, LastStall)>,
-    workers: Mutex<Vec<Arc<TurnCell>>>,
+    workers: Mutex<Vec<Arc<LagCell>>>,
+    relayed: Arc<RelayedArrivals>,
 }
 
 impl Stalls {
-    pub(crate) fn add_worker(&self) -> Arc<TurnCell> {
+    pub(crate) fn add_worker(&self) -> Arc<LagCell> {
         let cell = Arc::default();
         self.workers.lock().push(Arc::clone(&cell));
         cell
     }
 
-    /// Records a tick of the host. Returns since when sockets are unread, if that is long.
+    /// Records that the gateway has received a renewal. Keep the result until it is answered.
+    #[must_use]
+    pub fn relay_renewal(&self, arrived: Instant) -> RelayedRenewal {
+        *self.relayed.lock().entry(arrived).or_default() += 1;
+        RelayedRenewal { all: Arc::clone(&self.relayed), arrived }
+    }
+
+    /// Records a tick of the host. Returns since when renewals may be waiting, if that is long.
     pub(crate) fn note_tick(&self, now: Instant) -> Option<Instant> {
         let paused = {
             let (tick, pause) = &mut *self.process.lock();
             tick.replace(now).filter(|last| pause.note_gap(*last, now))
         };
-        let workers = self.workers.lock();
-        let turns = workers.iter().map(|it| it.0.load(Ordering::Relaxed)).filter(|it| *it > 0);
-        turns.map(Instant::from_nanos).filter(|began| now.since(*began) > STUCK).chain(paused).min()
+        let oldest = self.workers.lock().iter().filter_map(|worker| worker.since(now)).min();
+        let behind = oldest.filter(|since| now.since(*since) > SLOW_TURN);
+        // While the workers keep up, a renewal in the gateway can only wait for a throttled login,
+        // which must not prolong any lease, or for the log, which knows its own delays.
+        let relayed = behind.and_then(|_| self.relayed.lock().keys().next().copied());
+        let waiting = behind.into_iter().chain(relayed);
+        waiting.filter(|since| now.since(*since) > STUCK).chain(paused).min()
     }
 
     /// The last pause of the process. A worker may wake from it before the host.
@@ -112,9 +164,23 @@ mod tests {
     fn host_notices_a_worker_that_is_stuck_in_its_turn() {
         let stalls = Stalls::default();
         let worker = stalls.add_worker();
-        worker.publish(Some(at(90)));
+        worker.begin_turn(at(90));
         assert_eq!([stalls.note_tick(at(100)), stalls.note_tick(at(200))], [None, Some(at(90))]);
-        worker.publish(None);
+        worker.end_turn(at(90), at(250));
         assert_eq!(stalls.note_tick(at(300)), None);
+    }
+
+    #[test]
+    fn a_renewal_in_the_gateway_counts_only_while_a_worker_is_behind() {
+        let stalls = Stalls::default();
+        let worker = stalls.add_worker();
+        let first = stalls.relay_renewal(at(10));
+        let second = stalls.relay_renewal(at(10));
+        assert_eq!(stalls.note_tick(at(100)), None);
+        worker.begin_turn(at(150));
+        drop(first);
+        assert_eq!(stalls.note_tick(at(200)), Some(at(10)));
+        drop(second);
+        assert_eq!(stalls.note_tick(at(300)), Some(at(150)));
     }
 }

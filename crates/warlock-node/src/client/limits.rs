@@ -201,6 +201,16 @@ pub const SCRIPTS_FOLLOWING: u8 = 64;
 /// How long slow commands may run in one turn. Each other connection then runs at least one.
 pub const TURN_MAX: Span = Span::from_millis(5);
 
+/// Slow turns for which a renewal delays the end of leases while it waits behind requests of its
+/// own connection. Without a limit, one endless pipeline would keep every lease alive.
+pub const RENEWAL_HELD_TURNS: usize = 8;
+
+/// Waiting requests of one connection that are searched for a renewal after a slow turn.
+pub const RENEWAL_SEARCH_REQUESTS: usize = 32;
+
+/// Bytes of those requests.
+pub const RENEWAL_SEARCH_LENGTH: usize = 16 * 1024;
+
 /// How long one command that lists many keys runs before the other connections are served.
 pub const LISTING_SLICE: Span = Span::from_millis(1);
 

@@ -160,6 +160,11 @@ impl Socket {
         self.leaves_at.is_some_and(|at| now < at)
     }
 
+    /// Whether a renewal has been read, and waits behind other requests of the connection.
+    pub(super) fn holds_renewal(&self, spans: &mut RequestSpans) -> bool {
+        self.connection.holds_renewal(&self.deferred, spans)
+    }
+
     /// Whether a blocked client has hung up, even with input unread. It must not be served.
     pub(super) const fn is_deserted(&self) -> bool {
         self.hung_up && self.connection.is_parked()

@@ -32,6 +32,9 @@ use crate::tls::Certificates;
 
 const WAKE: Token = Token(usize::MAX);
 
+/// The initial room for the events of one poll.
+const EVENTS_MIN: usize = 1024;
+
 /// How often connections are checked for being idle, stalled or without an answer.
 const SWEEP: Span = Span::from_millis(500);
 
@@ -99,8 +102,13 @@ impl Worker {
 
     /// Serves connections until the front end stops. `all` are the queues of all workers.
     pub(super) fn run(mut self, all: &[Arc<AnswerQueue>]) {
-        let mut events = Events::with_capacity(1024);
+        let mut events = Events::with_capacity(EVENTS_MIN);
         loop {
+            // A turn must see every ready socket, or a request could wait for any number of turns.
+            let sources = self.sockets.places().len() + 1;
+            if events.capacity() < sources {
+                events = Events::with_capacity(sources.next_power_of_two());
+            }
             self.await_events(&mut events);
             self.note_events(&events);
             // Whatever it was woken for is looked at now.
@@ -161,7 +169,7 @@ impl Worker {
         let mut gathered = 0;
         for _ in 0..GATHERINGS_MAX {
             let leaving = self.turn.leaving();
-            if leaving <= mem::replace(&mut gathered, leaving) {
+            if leaving <= mem::replace(&mut gathered, leaving) || self.turn.is_slow() {
                 return;
             }
             thread::yield_now();
@@ -384,7 +392,13 @@ impl Worker {
 
     /// Sends what this turn has gathered to the host.
     fn send(&mut self) {
-        if self.turn.leaving() > 0 {
+        if self.turn.is_slow() {
+            self.turn.note_held_renewals(self.sockets.places().filter_map(|place| {
+                let socket = self.sockets.get(place)?;
+                socket.holds_renewal(&mut self.spans).then(|| socket.connection.id())
+            }));
+        }
+        if self.turn.leaving() > 0 || self.turn.held_until().is_some() {
             self.plan_sweep();
         }
         self.send_reads();

@@ -2,8 +2,11 @@
 //! reads them.
 
 use warlock_paxos::{Instant, Span};
+use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
+use warlock_store::CommandSpec;
 
 use crate::api::stalls::LastStall;
+use crate::client::limits::{RENEWAL_SEARCH_LENGTH, RENEWAL_SEARCH_REQUESTS};
 
 /// The last bytes of a client that has hung up count as at most so old.
 const ABANDONED_MAX: Span = Span::from_millis(30_000);
@@ -48,4 +51,27 @@ impl Arrivals {
         let stalled = stalls.into_iter().filter_map(|stall| stall.start(self.before, read));
         stalled.chain(abandoned).fold(read, Instant::min)
     }
+}
+
+/// Whether one of the first requests in `input` may renew a lease.
+pub(super) fn has_renewal(input: &[u8], spans: &mut RequestSpans) -> bool {
+    let mut rest = &input[..input.len().min(RENEWAL_SEARCH_LENGTH)];
+    let mut parser = RequestParser::new(RequestLimits::CEILING);
+    let may_renew = |spec: &CommandSpec| spec.concerns_locks() && !spec.has_flag("readonly");
+    for _ in 0..RENEWAL_SEARCH_REQUESTS {
+        match parser.parse(rest, spans) {
+            Ok(Progress::Complete { consumed }) => {
+                let name = spans.request(rest).name();
+                if name.eq_ignore_ascii_case(b"EXEC")
+                    || warlock_store::lookup(name).is_some_and(may_renew)
+                {
+                    return true;
+                }
+                rest = &rest[consumed..];
+            }
+            Ok(Progress::Empty { consumed }) => rest = &rest[consumed..],
+            Ok(Progress::Incomplete) | Err(_) => break,
+        }
+    }
+    false
 }

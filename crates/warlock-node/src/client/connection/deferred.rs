@@ -46,6 +46,11 @@ impl Deferred {
         self.bytes.len() - self.start
     }
 
+    /// All requests, in RESP.
+    pub(super) fn encoded(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
     /// Whether all deferred commands are reads of the store.
     pub(super) fn only_reads(&self) -> bool {
         self.others == 0

@@ -160,7 +160,7 @@ impl Pipeline {
     /// Takes the reply to a connection command, which begins at `start` of the output.
     pub(super) fn take_element(&mut self, start: usize, turn: &mut Turn) {
         let element = self.output.buffer().split_off(start);
-        turn.time_slice.note_work(false, element.len());
+        turn.time_slice.note_work(self.id, false, element.len());
         self.execution.iter_mut().for_each(|execution| execution.add(&element, turn));
     }
 
@@ -183,7 +183,8 @@ impl Pipeline {
                 return true;
             };
             execution.pass_on(item.place);
-            self.is_interrupted = has_run && turn.time_slice.is_spent(turn.now, &turn.front);
+            self.is_interrupted =
+                has_run && turn.time_slice.is_spent(self.id, turn.now, &turn.front);
             if self.is_interrupted || !self.carry_out(&item, turn) {
                 self.execution.as_mut().expect(EXECUTING).agenda.put_back(item);
                 break;

@@ -31,6 +31,7 @@ use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
 pub use self::answers::Connections;
+use self::arrivals::has_renewal;
 use self::closing::Fault;
 use self::pipeline::Pipeline;
 use super::front::registry::{Client, Mark, Usage};
@@ -193,6 +194,17 @@ impl Connection {
     #[inline]
     pub fn take_errand(&mut self) -> Option<Errand> {
         self.pipeline.take_errand()
+    }
+
+    /// Whether a renewal waits behind other requests of this connection, and not by the client's
+    /// own choice. `unreceived` has been read from the socket, but not passed on yet.
+    #[must_use]
+    pub fn holds_renewal(&self, unreceived: &[u8], spans: &mut RequestSpans) -> bool {
+        let Pipeline { deferred, wait, .. } = &self.pipeline;
+        let deferred = deferred.as_ref().map_or(&[][..], |deferred| deferred.encoded());
+        !wait.is_waiting()
+            && !wait.is_paused()
+            && [deferred, &self.input, unreceived].into_iter().any(|it| has_renewal(it, spans))
     }
 
     /// Checks whether the client reads its replies. Call it periodically.
@@ -378,7 +390,8 @@ impl Connection {
         self.pipeline.follow_users(turn);
         self.follow_authentication(turn);
         while start < input.len() {
-            let must_yield = || commands > 0 && turn.time_slice.is_spent(turn.now, &turn.front);
+            let must_yield =
+                || commands > 0 && turn.time_slice.is_spent(self.id(), turn.now, &turn.front);
             if self.pipeline.is_stalled(turn) || must_yield() {
                 self.stalled = true;
                 break;

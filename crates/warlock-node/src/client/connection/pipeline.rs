@@ -99,7 +99,7 @@ impl Pipeline {
         let mut spans = mem::take(&mut turn.deferred_spans);
         self.is_interrupted = false;
         while let Some(request) = deferred.first(&mut spans) {
-            let must_yield = || turn.time_slice.is_spent(turn.now, &turn.front);
+            let must_yield = || turn.time_slice.is_spent(self.id, turn.now, &turn.front);
             if self.is_output_full(turn) || (deferred.len() < all && must_yield()) {
                 self.is_interrupted = true;
                 break;
@@ -161,7 +161,7 @@ impl Pipeline {
         }
         let reply = &self.output.buffer()[start..];
         turn.memory.note_reply(reply.len());
-        turn.time_slice.note_work(is_heavy, reply.len());
+        turn.time_slice.note_work(self.id, is_heavy, reply.len());
         let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
         let name = spec.name_of(&request);
         if !is_queued {

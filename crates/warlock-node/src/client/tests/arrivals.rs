@@ -1,6 +1,7 @@
 //! What the log is told of the time at which a request has reached the node.
 
 use super::*;
+use crate::client::limits::{RENEWAL_SEARCH_LENGTH, RENEWAL_SEARCH_REQUESTS};
 
 const MILLISECOND: u64 = 1_000_000;
 const ACQUIRE: &str = "LOCK.ACQUIRE a me PX 9\r\n";
@@ -59,4 +60,38 @@ fn the_request_of_a_client_that_has_hung_up_may_be_as_old_as_the_previous_read()
     let mut desk = Desk::with_log_clock();
     desk.connection.note_hang_up();
     assert_eq!(desk.receive_at(5000, ACQUIRE), Some(1000));
+}
+
+#[test]
+fn a_renewal_leaves_with_the_turn_in_which_others_were_slow() {
+    for bytes in ["PING\r\nSESSION.RENEW 1\r\n", "MULTI\r\nSESSION.RENEW 1\r\nEXEC\r\n"] {
+        let mut desk = Desk::new();
+        desk.turn.time_slice.note_work(ConnectionId(2), true, 0);
+        desk.clock.set(1000 * MILLISECOND);
+        desk.receive(bytes);
+        assert!(matches!(desk.finish(), [WorkerRequest::Write(_)]), "{bytes}");
+    }
+}
+
+#[test]
+fn a_renewal_is_found_behind_the_requests_of_its_own_connection() {
+    const RENEW: &str = "SESSION.RENEW 1\r\n";
+    let behind_pings = |count| "PING\r\n".repeat(count) + RENEW;
+    let ending_at = |end: usize| {
+        format!("ECHO {}\r\n{RENEW}", "x".repeat(end - RENEW.len() - "ECHO \r\n".len()))
+    };
+    for (waiting, is_found) in [
+        ("LOCK.EXTEND a 1 9\r\n".to_owned(), true),
+        ("EVAL return 0\r\n".to_owned(), true),
+        ("EVAL_RO return 0\r\nKEYS *\r\n".to_owned(), false),
+        (behind_pings(RENEWAL_SEARCH_REQUESTS - 1), true),
+        (behind_pings(RENEWAL_SEARCH_REQUESTS), false),
+        (ending_at(RENEWAL_SEARCH_LENGTH), true),
+        (ending_at(RENEWAL_SEARCH_LENGTH + 1), false),
+    ] {
+        let mut desk = Desk::with_lease_until(u64::MAX);
+        desk.clock.set(1000 * MILLISECOND);
+        desk.receive(format!("SINTERCARD 1 s\r\n{waiting}"));
+        assert_eq!(desk.connection.holds_renewal(&[], &mut desk.spans), is_found, "{waiting}");
+    }
 }

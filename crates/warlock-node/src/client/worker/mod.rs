@@ -5,6 +5,7 @@ pub(super) mod batcher;
 mod compounds;
 pub(super) mod conditions;
 mod held_lines;
+mod lag;
 mod memory_budget;
 pub(super) mod polling;
 mod queries;
@@ -25,6 +26,7 @@ use self::batcher::Batcher;
 use self::compounds::Compounds;
 use self::conditions::Conditions;
 use self::held_lines::HeldLines;
+use self::lag::Lag;
 use self::memory_budget::MemoryBudget;
 use self::polling::Awaited;
 use self::read_indexes::ReadIndexes;
@@ -37,7 +39,7 @@ use super::front::orders::WorkerOrders;
 use super::front::stats::Stats;
 use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
-use crate::api::stalls::{LastStall, TurnCell};
+use crate::api::stalls::{LastStall, SLOW_TURN};
 use crate::api::statistics::times_all;
 use crate::api::worker::{ConnectionId, WorkerRequest};
 use crate::util::throttle::LogThrottle;
@@ -73,7 +75,7 @@ pub struct Turn {
     pub(super) stall: LastStall,
     /// The queries whose directives are in the log, in order.
     unblocks: VecDeque<Option<QueryId>>,
-    cell: Arc<TurnCell>,
+    pub(super) lag: Lag,
     /// The cache of [`Self::log_time_us`].
     log_time_us: Option<u64>,
 }
@@ -100,7 +102,7 @@ impl Turn {
             oversized: LogThrottle::default(),
             stall: LastStall::default(),
             unblocks: VecDeque::new(),
-            cell: shared.stalls.add_worker(),
+            lag: Lag::new(shared.stalls.add_worker(), front.now()),
             log_time_us: None,
             front,
             shared,
@@ -110,7 +112,7 @@ impl Turn {
     /// Starts a turn.
     pub fn begin(&mut self) {
         self.now = self.front.now();
-        self.cell.publish(Some(self.now));
+        self.lag.begin_turn(self.now);
         self.log_time_us = None;
         self.time_slice = TimeSlice::default();
         self.batcher.shares.begin_turn(self.now, self.shared.pace.distance());
@@ -122,7 +124,9 @@ impl Turn {
     /// need one. `cover` assigns the waiting reads of a connection to that request, and returns
     /// whether it has any.
     pub fn finish(&mut self, cover: impl FnMut(ConnectionId, u64) -> bool) {
-        if self.leaving() > 0 {
+        let ended = self.front.now();
+        // A chunk that is held back after a slow turn might wait through another one.
+        if self.leaving() > 0 || ended.since(self.now) > SLOW_TURN {
             self.batcher.flush(self.now);
         }
         self.read_indexes.note_turn(self.now);
@@ -130,8 +134,20 @@ impl Turn {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket, needs });
         }
         self.publish_stats();
-        self.stall.note_gap(self.now, self.front.now());
-        self.cell.publish(None);
+        self.stall.note_gap(self.now, ended);
+        self.lag.end_turn(self.now, ended);
+    }
+
+    /// Records the connections that [hold a renewal back](super::Connection::holds_renewal). Call
+    /// it before a [slow](Self::is_slow) turn is finished.
+    pub fn note_held_renewals(&mut self, connections: impl Iterator<Item = ConnectionId>) {
+        self.lag.note_held(connections);
+    }
+
+    /// Whether this turn has lasted so long that other requests have had to wait.
+    #[must_use]
+    pub fn is_slow(&self) -> bool {
+        self.front.now().since(self.now) > SLOW_TURN
     }
 
     /// Adds what this worker has counted to the totals of the node.

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use warlock_paxos::{Instant, Span};
 
+use crate::api::worker::ConnectionId;
 use crate::client::front::Front;
 use crate::client::limits::{HEAVY_REPLY, TURN_MAX};
 
@@ -13,8 +14,8 @@ use crate::client::limits::{HEAVY_REPLY, TURN_MAX};
 pub(crate) struct TimeSlice {
     /// The slow log needs every command timed.
     times_all: bool,
-    /// A command of this turn may have been slow.
-    is_heavy: bool,
+    /// The last connection that has run a possibly slow command in this turn.
+    heavy: Option<ConnectionId>,
     /// When the last timed command ended; saves the next reading of the clock.
     ended: Cell<Option<Instant>>,
     /// How long the command that is about to end has run in earlier turns.
@@ -44,13 +45,16 @@ impl TimeSlice {
     }
 
     /// Records a command that ran and wrote a reply of `length` bytes.
-    pub(crate) const fn note_work(&mut self, is_heavy: bool, length: usize) {
-        self.is_heavy |= is_heavy || length >= HEAVY_REPLY;
+    pub(crate) const fn note_work(&mut self, by: ConnectionId, is_heavy: bool, length: usize) {
+        if is_heavy || length >= HEAVY_REPLY {
+            self.heavy = Some(by);
+        }
     }
 
-    /// Whether the turn that began at `began` has lasted too long.
-    pub(crate) fn is_spent(&self, began: Instant, front: &Front) -> bool {
+    /// Whether a connection must yield in the turn that began at `began`. One with only light
+    /// commands goes on, or each of them would wait for another turn of slow ones.
+    pub(crate) fn is_spent(&self, by: ConnectionId, began: Instant, front: &Front) -> bool {
         let now = || self.ended.take().unwrap_or_else(|| front.now());
-        self.is_heavy && now().since(began) > TURN_MAX
+        self.heavy == Some(by) && now().since(began) > TURN_MAX
     }
 }

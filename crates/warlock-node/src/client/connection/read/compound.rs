@@ -107,7 +107,7 @@ impl Pipeline {
         let outlook = permit.as_ref().and_then(Permit::outlook);
         let outcome = turn.compounds.read(compound, (&asking, outlook), peer, reply);
         // Each may use its whole budget, so a pipeline of them has to yield to other clients.
-        turn.time_slice.note_work(true, 0);
+        turn.time_slice.note_work(self.id, true, 0);
         let is_leased = permit.as_ref().is_some_and(Permit::is_leased);
         if outcome == ReadOutcome::NeedsLog {
             return match permit.and_then(|permit| permit.obstacle()) {
