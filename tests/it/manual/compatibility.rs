@@ -194,8 +194,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("psync", "Rejected, because Warlock sends no stream of writes to replicas."),
     (
         "readonly",
-        "Reads can be stale by up to one lease (`consensus.lease_ms`). After `READONLY ANY`, their \
-         staleness is unbounded.",
+        "Reads can be stale by up to one lease (`consensus.lease_ms`), unless the node has been \
+         the master during the connection. After `READONLY ANY`, their staleness is unbounded.",
     ),
     ("readwrite", "Ends `READONLY`, even outside cluster mode."),
     ("replconf", "Only chooses what `SYNC` sends."),

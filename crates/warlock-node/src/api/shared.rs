@@ -93,6 +93,29 @@ impl LeaseLength {
     }
 }
 
+/// Until when this node was the master.
+#[derive(Debug, Default)]
+pub struct Mastership {
+    /// Zero if it never was, and `u64::MAX` while it is.
+    end_ns: AtomicU64,
+}
+
+impl Mastership {
+    /// Records whether the node is the master from `now` on. Only the host calls it.
+    pub(crate) fn publish(&self, now: Instant, is_master: bool) {
+        if is_master {
+            self.end_ns.store(u64::MAX, Ordering::Release);
+        } else if self.end_ns.load(Ordering::Relaxed) == u64::MAX {
+            self.end_ns.store(now.nanos(), Ordering::Release);
+        }
+    }
+
+    /// Whether the node has been the master at any time after `start`.
+    pub(crate) fn held_after(&self, start: Instant) -> bool {
+        self.end_ns.load(Ordering::Acquire) > start.nanos()
+    }
+}
+
 /// How fresh the state of this node is known to be.
 #[derive(Debug, Default)]
 pub struct Freshness {
@@ -177,6 +200,8 @@ pub struct Shared {
     pub read_lease: LeaseCell,
     /// How fresh local reads without a lease are known to be.
     pub freshness: Freshness,
+    /// Decides which connections get stale reads after `READONLY`.
+    pub mastership: Mastership,
     /// Estimate of the log time.
     pub log_clock: LogClockCell,
     /// How far writes have to go.
@@ -290,6 +315,7 @@ impl Shared {
             lease: LeaseCell::default(),
             read_lease: LeaseCell::default(),
             freshness: Freshness::default(),
+            mastership: Mastership::default(),
             log_clock: LogClockCell::default(),
             pace: PaceCell::default(),
             stalls: Stalls::default(),

@@ -72,7 +72,7 @@ impl Connection {
         client.assign(turn.batcher.worker(), id);
         let login = Login::new(Origin::default(), turn.shared.store.access(), turn.now);
         let authenticated = login.is_let_in();
-        let pipeline = Pipeline::new(id, client, login, turn.now);
+        let pipeline = Pipeline::new(id, client, login, turn);
         Self {
             pipeline,
             parser: RequestParser::new(turn.front.limits.request(authenticated)),

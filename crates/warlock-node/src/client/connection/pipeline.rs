@@ -64,7 +64,11 @@ pub(crate) struct Pipeline {
 }
 
 impl Pipeline {
-    pub(super) fn new(id: ConnectionId, client: Arc<Client>, login: Login, now: Instant) -> Self {
+    pub(super) fn new(id: ConnectionId, client: Arc<Client>, login: Login, turn: &Turn) -> Self {
+        let now = turn.now;
+        // The connection may have waited through a slow turn or a pause of the process.
+        let paused = turn.shared.stalls.pause(now).start(None, now);
+        let connected = paused.unwrap_or(now).min(turn.lag.polled());
         Self {
             id,
             state: ConnectionState::new(client, login),
@@ -72,7 +76,7 @@ impl Pipeline {
             arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
             deferred: None,
-            read_grant: ReadGrant::default(),
+            read_grant: ReadGrant::new(connected),
             scripts_following: 0,
             listing: None,
             running: None,

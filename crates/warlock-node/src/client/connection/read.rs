@@ -165,8 +165,9 @@ impl Pipeline {
     #[cold]
     fn await_pending(&mut self, obstacle: Obstacle, turn: &mut Turn) -> Step {
         turn.stats.count_waited(self.read_grant.is_idle());
+        let level = self.read_grant.level_in_force(self.state.reads, &turn.shared);
         // Only a ticket for every write lets later reads that accept some staleness pass.
-        let obstacle = Some(obstacle).filter(|_| self.state.reads == ReadLevel::Linearizable);
+        let obstacle = Some(obstacle).filter(|_| level == ReadLevel::Linearizable);
         if self.read_grant.want(obstacle) {
             turn.read_indexes.want(self.id, obstacle.map(|it| Slot::new(it.awaited)));
         }

@@ -1,6 +1,6 @@
 //! The right of a connection to read local state (L3).
 
-use warlock_paxos::mutant;
+use warlock_paxos::{Instant, mutant};
 use warlock_store::Outlook;
 
 use super::deferred::Deferred;
@@ -66,26 +66,52 @@ pub(super) struct Obstacle {
 }
 
 /// Tracks the read index that the first deferred requests of a connection wait for.
-#[derive(Debug, Default)]
-pub(super) struct ReadGrant(Stage);
+#[derive(Debug)]
+pub(super) struct ReadGrant {
+    stage: Stage,
+    /// The earliest time at which the client may have connected.
+    connected: Instant,
+}
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    #[default]
     Idle,
     /// The connection waits for the worker to request a ticket: one for the obstacle of its first
     /// request, or else one that covers every write.
     Wanted(Option<Obstacle>),
     /// The ticket was requested when `covered` deferred requests preceded the first write.
-    Asked { ticket: u64, covered: usize, obstacle: Option<Obstacle> },
+    Asked {
+        ticket: u64,
+        covered: usize,
+        obstacle: Option<Obstacle>,
+    },
     /// The ticket was answered for the first `covered` deferred requests.
-    Answered { covered: usize, allowed: bool },
+    Answered {
+        covered: usize,
+        allowed: bool,
+    },
     /// The obstacle of the first request is gone. No batch from `horizon` on had been revealed when
     /// the request arrived.
-    Resumed { horizon: u64 },
+    Resumed {
+        horizon: u64,
+    },
 }
 
 impl ReadGrant {
+    pub(super) const fn new(connected: Instant) -> Self {
+        Self { stage: Stage::Idle, connected }
+    }
+
+    /// The level that applies to a connection that has asked for `level`.
+    ///
+    /// A master of Redis ignores `READONLY`, so some cluster clients send it on every connection.
+    /// A client that may take this node for the master has not asked for stale reads.
+    pub(super) fn level_in_force(&self, level: ReadLevel, shared: &Shared) -> ReadLevel {
+        let is_ignored =
+            level == ReadLevel::Bounded && shared.mastership.held_after(self.connected);
+        if is_ignored { ReadLevel::Linearizable } else { level }
+    }
+
     /// The only place that lets a read see local state.
     #[inline]
     pub(super) fn permit<'a>(
@@ -94,14 +120,14 @@ impl ReadGrant {
         front: &Front,
         shared: &'a Shared,
     ) -> Option<Permit<'a>> {
-        let may_be_stale = || match level {
+        let may_be_stale = || match self.level_in_force(level, shared) {
             ReadLevel::Linearizable => false,
             ReadLevel::Bounded => {
                 shared.freshness.within(shared.lease.length.in_force(), || front.now())
             }
             ReadLevel::Any => true,
         };
-        let (basis, outlook) = match self.0 {
+        let (basis, outlook) = match self.stage {
             Stage::Idle if shared.lease.held(|| front.now()).is_some() => {
                 (Basis::MasterLease, None)
             }
@@ -121,18 +147,18 @@ impl ReadGrant {
 
     /// Starts waiting for a ticket. Returns false if the connection already does.
     pub(super) const fn want(&mut self, obstacle: Option<Obstacle>) -> bool {
-        let is_new = matches!(self.0, Stage::Idle | Stage::Resumed { .. });
+        let is_new = matches!(self.stage, Stage::Idle | Stage::Resumed { .. });
         if is_new {
-            self.0 = Stage::Wanted(obstacle);
+            self.stage = Stage::Wanted(obstacle);
         }
         is_new
     }
 
     /// Wants a ticket that covers every write instead of one obstacle. Returns whether that is new.
     pub(super) const fn widen(&mut self) -> bool {
-        let is_narrow = matches!(self.0, Stage::Wanted(Some(_)));
+        let is_narrow = matches!(self.stage, Stage::Wanted(Some(_)));
         if is_narrow {
-            self.0 = Stage::Wanted(None);
+            self.stage = Stage::Wanted(None);
         }
         is_narrow
     }
@@ -140,12 +166,12 @@ impl ReadGrant {
     /// Assigns the deferred reads to `ticket`, which is about to be requested. Returns whether any
     /// were waiting for one.
     pub(super) fn cover(&mut self, ticket: u64, deferred: Option<&Deferred>) -> bool {
-        let Stage::Wanted(obstacle) = self.0 else { return false };
+        let Stage::Wanted(obstacle) = self.stage else { return false };
         let deferred =
             deferred.filter(|it| it.len() > 0).expect("a ticket is wanted for a request");
         // The first request may be a write that was allowed when it was deferred, and no longer is.
         let covered = if obstacle.is_some() { 1 } else { deferred.before_barrier().max(1) };
-        self.0 = Stage::Asked { ticket, covered, obstacle };
+        self.stage = Stage::Asked { ticket, covered, obstacle };
         true
     }
 
@@ -157,13 +183,13 @@ impl ReadGrant {
         next_slot: u64,
         later: Option<&Deferred>,
     ) -> bool {
-        let Stage::Asked { ticket: asked, covered, obstacle } = self.0 else { return false };
+        let Stage::Asked { ticket: asked, covered, obstacle } = self.stage else { return false };
         if asked == ticket {
             // While the obstacle stays, only a master allows a read, and it vouches for all writes.
             let horizon = obstacle.filter(|it| it.awaited <= next_slot).and_then(|it| it.horizon);
             let absorbed = later.filter(|_| mutant!(LaterReadsAbsorbed));
             let covered = absorbed.map_or(covered, Deferred::before_barrier);
-            self.0 = match horizon {
+            self.stage = match horizon {
                 Some(horizon) if allowed => Stage::Resumed { horizon },
                 Some(_) | None => Stage::Answered { covered, allowed },
             };
@@ -173,7 +199,7 @@ impl ReadGrant {
 
     /// Records that one of the covered requests has run.
     pub(super) const fn spend(&mut self) {
-        match &mut self.0 {
+        match &mut self.stage {
             Stage::Asked { covered: 0 | 1, .. }
             | Stage::Answered { covered: 0 | 1, .. }
             | Stage::Wanted(Some(_))
@@ -185,14 +211,14 @@ impl ReadGrant {
 
     /// Forgets the ticket, so that the next read needs a proof of its own.
     pub(super) const fn revoke(&mut self) {
-        self.0 = Stage::Idle;
+        self.stage = Stage::Idle;
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.0 == Stage::Idle
+        self.stage == Stage::Idle
     }
 
     pub(super) const fn is_answered(&self) -> bool {
-        matches!(self.0, Stage::Answered { .. })
+        matches!(self.stage, Stage::Answered { .. })
     }
 }

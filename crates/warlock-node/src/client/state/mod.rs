@@ -168,7 +168,8 @@ impl ConnectionState {
 pub(crate) enum ReadLevel {
     /// Not at all: a read sees every write that was acknowledged before it arrived.
     Linearizable,
-    /// Up to the length of the lease in force (`READONLY`).
+    /// Up to the length of the lease in force (`READONLY`), unless the node has been the master
+    /// during the connection.
     Bounded,
     /// As stale as this node's state is (`READONLY ANY`).
     Any,

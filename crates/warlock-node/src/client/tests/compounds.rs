@@ -164,3 +164,34 @@ fn monitors_and_the_slow_log_get_the_commands_inside() {
     assert_eq!(counts[0], 1, "{slow}");
     assert!(counts[1] >= 2 && counts[2] == 0, "{slow}");
 }
+
+#[test]
+fn plain_readonly_allows_no_stale_read_once_the_node_has_been_master_during_the_connection() {
+    const CONNECTED: u64 = 100;
+    let read_only = |command: &str, term: [u64; 2]| {
+        let mut desk = Desk::new();
+        desk.clock.set(CONNECTED);
+        desk.turn.begin();
+        let client = Arc::clone(&desk.connection.pipeline.state.client);
+        desk.connection = Connection::new(ConnectionId(1), client, &desk.turn);
+        assert_eq!(desk.ask(command), "+OK\r\n");
+        desk.clock.set(300);
+        for (nanos, is_master) in [(term[0], true), (term[1], false), (300, false)] {
+            desk.turn.shared.mastership.publish(Instant::from_nanos(nanos), is_master);
+        }
+        desk.turn.shared.freshness.note(Instant::from_nanos(300));
+        desk
+    };
+    for (command, term, may_be_stale) in [
+        ("READONLY", [10, CONNECTED - 1], true),
+        ("READONLY", [10, 200], false),
+        ("READONLY", [CONNECTED + 1, 200], false),
+        ("READONLY ANY", [10, 200], true),
+    ] {
+        for read in ["GET k", "DBSIZE", "MULTI\r\nGET k\r\nEXEC", "EVAL_RO return 0"] {
+            let mut desk = read_only(command, term);
+            desk.ask(read);
+            assert_eq!(desk.finish().is_empty(), may_be_stale, "{command} {term:?} {read}");
+        }
+    }
+}
