@@ -74,6 +74,7 @@ pub use keyspace::pending::Outlook;
 pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
 pub use keyspace::shared::Checkpoint;
+pub use keyspace::shared::memory_use::{FeedUse, MemoryUse};
 pub use keyspace::state::Replaced;
 pub use keyspace::usage::Sampler;
 pub use log::directive::Directive;

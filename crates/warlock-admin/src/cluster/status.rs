@@ -22,11 +22,35 @@ pub(crate) struct Status {
     /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lease: Option<Lease>,
+    /// Releases before 0.3.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) memory: Option<Memory>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
+}
+
+/// What takes the memory of the state.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Memory {
+    pub(crate) used_bytes: u64,
+    pub(crate) max_bytes: Option<u64>,
+    pub(crate) keys_bytes: u64,
+    pub(crate) feeds_bytes: u64,
+    pub(crate) object_history_bytes: u64,
+    pub(crate) locks_bytes: u64,
+    pub(crate) other_bytes: u64,
+    pub(crate) largest_feeds: Vec<Feed>,
+}
+
+/// The memory of the entries of one feed.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Feed {
+    pub(crate) db: u8,
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
 }
 
 /// The length of the master lease on a node.

@@ -13,10 +13,10 @@ use super::placement;
 use super::upgrade::Progress;
 use crate::cluster::health::Health;
 use crate::cluster::query::describe;
-use crate::cluster::status::{Membership, Node, Status, Trouble};
+use crate::cluster::status::{Feed, Membership, Memory, Node, Status, Trouble};
 use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, known, render};
+use crate::output::{Output, bytes, counted, known, render};
 
 /// The round trip in milliseconds from which `status` mentions distances.
 const DISTANT_MS: u64 = 10;
@@ -52,6 +52,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     let mut text = format!("{verdict}\ncluster {cluster}, view v{view}{master}\n\n");
     text.push_str(&render(&table));
     text.push_str(&placement::summary(status));
+    text.extend(status.memory.as_ref().map(memory_summary));
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
@@ -151,6 +152,26 @@ fn notes(nodes: &[Node]) -> impl Iterator<Item = String> {
         let clock = node.clock_ahead_ms.and_then(clock_error).map(|it| format!("n{id} {it}"));
         [disk, memory, snapshot, clock].into_iter().flatten()
     })
+}
+
+/// A paragraph about what takes the memory.
+fn memory_summary(memory: &Memory) -> String {
+    let limit = memory.max_bytes.map(|most| format!(" of {}", bytes(most))).unwrap_or_default();
+    let parts = [
+        ("feeds", memory.feeds_bytes),
+        ("history of shared objects", memory.object_history_bytes),
+        ("locks and sessions", memory.locks_bytes),
+        ("other", memory.other_bytes),
+    ];
+    let parts = parts.into_iter().filter(|(_, size)| *size > 0);
+    let mut text =
+        format!("\nmemory {}{limit}: keys {}", bytes(memory.used_bytes), bytes(memory.keys_bytes));
+    text.extend(parts.map(|(name, size)| format!(", {name} {}", bytes(size))));
+    text.push('\n');
+    text.extend(memory.largest_feeds.iter().map(|Feed { db, name, bytes: size }| {
+        format!("  feed '{}' in database {db}: {}\n", name.escape_debug(), bytes(*size))
+    }));
+    text
 }
 
 /// A line about the distances of the node that was asked, unless all peers are on its LAN.

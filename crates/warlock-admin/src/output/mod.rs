@@ -175,3 +175,13 @@ pub(crate) fn counted(count: u64, noun: &str) -> String {
 pub(crate) fn failures(count: u64) -> String {
     if count == 0 { "no failure".to_owned() } else { counted(count, "failure") }
 }
+
+/// A size with a binary unit, such as `1.5 MiB`.
+pub(crate) fn bytes(bytes: u64) -> String {
+    let (size, unit) = match bytes.max(1).ilog2() / 10 {
+        0 | 1 => (1 << 10, "KiB"),
+        2 => (1 << 20, "MiB"),
+        _ => (1 << 30, "GiB"),
+    };
+    format!("{:.1} {unit}", bytes as f64 / f64::from(size))
+}

@@ -1,6 +1,7 @@
 //! The one writer of the state: applies decided batches in the order of their slots.
 
 pub(crate) mod history;
+mod memory;
 mod observing;
 mod saving;
 mod status;
@@ -24,9 +25,8 @@ use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
 use crate::features::eviction::chooser::Chooser;
-use crate::features::eviction::victims;
 use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{audit, eviction, feeds, parts, pins, settings, watches};
+use crate::features::{audit, feeds, parts, pins, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -317,6 +317,7 @@ impl Applier {
     #[inline]
     fn serve_after_entry(&mut self) {
         self.serve_blocked(Living::Proposer(self.keyspace.state.clients.origin()));
+        self.free_memory_after_entry();
     }
 
     #[inline]
@@ -368,7 +369,7 @@ impl Applier {
             (Directive::Evict(named), _) => {
                 self.chooser.note_applied(named);
                 let own = mutant!(VictimsOfNode).then(|| Chooser::default().choose(keyspace, true));
-                victims::evict_named(keyspace, own.flatten().as_deref().unwrap_or(named));
+                self.evict_named(own.flatten().as_deref().unwrap_or(named));
             }
             _ => reply.error("ERR the directive was damaged on its way into the log"),
         }
@@ -437,11 +438,9 @@ impl Applier {
 
     /// Ends the batch: from here on its slot counts as applied.
     pub fn end_batch(&mut self) {
-        let Batch { slot, seed, commands, used_bytes } =
-            self.batch.expect("P5: a batch ends that began");
+        let batch = self.batch.expect("P5: a batch ends that began");
         let is_unpinning = pins::continue_pass(&mut self.keyspace);
-        self.is_evicting =
-            eviction::evict(&mut self.keyspace, seed, commands, used_bytes) || is_unpinning;
+        self.is_evicting = self.free_memory(batch) || is_unpinning;
         self.serve_blocked(Living::Nobody);
         if !self.keyspace.state.clients.watches.is_empty() {
             watches::end_batch(&mut self.keyspace.scope(CLIENTS));
@@ -451,7 +450,7 @@ impl Applier {
         self.sizing.step(&self.keyspace.shared);
         self.batch = None;
         self.address.clear();
-        self.next_slot = slot.checked_add(1).expect("fewer than 2^64 slots");
+        self.next_slot = batch.slot.checked_add(1).expect("fewer than 2^64 slots");
         self.publish_counts();
         self.keyspace.shared.publish_mean_deadlines(&self.keyspace.state);
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
@@ -464,7 +463,7 @@ impl Applier {
 
     fn publish_counts(&self) {
         let Keyspace { shared, state } = &self.keyspace;
-        shared.publish_counts(state.clients.client_counts(), self.locks.counts);
+        shared.publish_counts(state, self.locks.counts);
     }
 
     fn scope(&mut self, db: usize) -> Scope<'_> {

@@ -22,6 +22,7 @@ use crate::keyspace::prefetch;
 use crate::keyspace::room::Need;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
+use crate::keyspace::shared::memory_use::MemoryUse;
 use crate::keyspace::shared::{Checkpoint, Shared};
 use crate::keyspace::usage::{self, Sampler};
 use crate::log::entry::{Entries, Kind, User};
@@ -573,8 +574,20 @@ impl Reader {
     /// what that has last said of itself.
     #[must_use]
     pub fn used_bytes(&self) -> u64 {
-        let beside = self.shared.redis.as_ref().map_or(0, |redis| redis.usage.lock().used_bytes);
-        self.shared.used_bytes() + beside
+        self.shared.used_bytes() + self.redis_bytes()
+    }
+
+    /// The parts of [`used_bytes`](Self::used_bytes) after the last batch. A backing Redis counts
+    /// as keys.
+    #[must_use]
+    pub fn memory_use(&self) -> MemoryUse {
+        let mut memory = self.shared.memory_use();
+        memory.keys += self.redis_bytes();
+        memory
+    }
+
+    fn redis_bytes(&self) -> u64 {
+        self.shared.redis.as_ref().map_or(0, |redis| redis.usage.lock().used_bytes)
     }
 }
 

@@ -355,6 +355,15 @@ pub const FEED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The entries of all feeds take at most one part in so many of the memory limit.
 pub(crate) const FEEDS_SHARE: u64 = 4;
 
+/// History leaves one part in so many of the memory that the data does not need.
+pub(crate) const HISTORY_HEADROOM_SHARE: u64 = 4;
+
+/// A full cache evicts keys for history of up to one part in so many of the memory limit.
+pub(crate) const CACHE_HISTORY_SHARE: u64 = 64;
+
+/// Bytes of entries that a feed keeps however full the memory is.
+pub(crate) const FEED_BYTES_LEAST: u64 = 512;
+
 /// Bytes of the longest string that an entry of a feed holds.
 pub const FEED_VALUE_MAX: usize = 64 * 1024;
 

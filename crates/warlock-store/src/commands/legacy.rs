@@ -233,6 +233,11 @@ impl Version {
         self.0 > FIRST_VERSION
     }
 
+    /// Whether the histories of feeds and shared objects shrink when the data needs their memory.
+    pub(crate) const fn drops_history_for_data(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
     /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
     pub(crate) const fn dump_formats(self) -> Formats {
         if self.0 > FIRST_VERSION { Formats::Redis8 } else { Formats::Redis7 }

@@ -5,6 +5,7 @@ pub(crate) mod clients;
 pub(crate) mod eviction;
 pub(crate) mod export;
 pub(crate) mod feeds;
+pub(crate) mod history;
 pub(crate) mod locks;
 pub(crate) mod objects;
 pub(crate) mod parts;

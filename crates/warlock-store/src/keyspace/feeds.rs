@@ -39,6 +39,8 @@ pub(crate) struct Feeds {
     pub(crate) index: Option<Arc<FeedIndex>>,
     /// No feed needs trimming before this date. It may be too early, and is no part of the state.
     pub(crate) due_ms: u64,
+    /// While keys are evicted, no feed grows beyond so many bytes: more keys would go for it.
+    pub(crate) growth_bytes_max: Option<u64>,
     /// Room to put an entry together.
     pub(crate) entry: Vec<u8>,
 }

@@ -1,6 +1,8 @@
 //! The part of the state that the applier shares with readers. A command publishes its counters
 //! before it releases its locks.
 
+pub(crate) mod memory_use;
+
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -8,6 +10,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 
+use self::memory_use::MemoryUse;
 use crate::access::{Access, AuditRecord, Placement};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
@@ -73,7 +76,7 @@ pub(crate) struct Shared {
     order: AtomicU64,
     pub(crate) settings: RwLock<Settings>,
     pub(crate) security: Security,
-    counts: RwLock<(ClientCounts, LockCounts)>,
+    counts: RwLock<Counts>,
     /// What has expired or was evicted since the start; no part of the state.
     pub(crate) removals: RemovalCounters,
     /// Random choices that readers made; no part of the state.
@@ -87,6 +90,14 @@ pub(crate) struct Shared {
     pub(crate) usage: Usage,
     /// Made when the first batch is pending; no part of the state.
     pub(crate) pending: OnceLock<Marks>,
+}
+
+/// The statistics that are published once per batch.
+#[derive(Debug, Default)]
+struct Counts {
+    clients: ClientCounts,
+    locks: LockCounts,
+    memory: MemoryUse,
 }
 
 #[derive(Debug)]
@@ -317,15 +328,22 @@ impl Shared {
     }
 
     pub(crate) fn client_counts(&self) -> ClientCounts {
-        self.counts.read().0
+        self.counts.read().clients
     }
 
     pub(crate) fn lock_counts(&self) -> LockCounts {
-        self.counts.read().1
+        self.counts.read().locks
     }
 
-    pub(crate) fn publish_counts(&self, clients: ClientCounts, locks: LockCounts) {
-        *self.counts.write() = (clients, locks);
+    pub(crate) fn memory_use(&self) -> MemoryUse {
+        self.counts.read().memory.clone()
+    }
+
+    pub(crate) fn publish_counts(&self, state: &State, locks: LockCounts) {
+        let mut counts = self.counts.write();
+        counts.clients = state.clients.client_counts();
+        counts.locks = locks;
+        counts.memory.update(state);
     }
 
     /// Lets readers know that the log clock has come this far, before anything is done then.

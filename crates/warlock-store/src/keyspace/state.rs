@@ -8,7 +8,7 @@ use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
 use super::counts::{LockTally, LockTallyMark};
 use super::events::Events;
-use super::feeds::{FeedIndex, Feeds};
+use super::feeds::{Feed, FeedIndex, Feeds};
 use super::image::{Image, Past};
 use super::refusals::Context;
 use super::room::{Need, Shortage};
@@ -162,6 +162,17 @@ impl State {
         let name = self.access.users.acting(self.user).map_or("", Account::name);
         self.events.deny(name, denial, context);
         denial.reply(name)
+    }
+
+    /// The memory of the entries of `feed`, whose name has this hash.
+    pub(crate) fn feed_bytes(&self, feed: &Feed, hash: u64) -> u64 {
+        self.stats.databases[self.order.table(feed.db.into())].histories.bytes_of_feed(hash)
+    }
+
+    /// The same for each feed, in the order of their index.
+    pub(crate) fn feed_sizes(&self) -> impl Iterator<Item = u64> {
+        let feeds = self.feeds.index.iter().flat_map(|index| index.all());
+        feeds.map(|(feed, hash)| self.feed_bytes(feed, hash))
     }
 
     /// Whether the data takes as much memory as it may.

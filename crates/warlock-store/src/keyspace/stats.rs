@@ -1,7 +1,10 @@
 //! Statistics that are maintained incrementally: key counts, memory use, digests and deadlines.
 
+pub(crate) mod histories;
+
 use std::collections::BTreeSet;
 
+use self::histories::{Histories, history_bytes};
 use crate::base::deadline::{Clock, Deadline, Volatile};
 use crate::base::limits::{SHORT_VALUE, TABLES};
 use crate::base::placement::Hasher;
@@ -30,7 +33,8 @@ pub(crate) struct DatabaseStats {
     /// Of each hash with fields that expire, the deadline of the first one by each clock.
     fields: Deadlines,
     /// What the items of this database take in memory.
-    used_bytes: u64,
+    pub(crate) used_bytes: u64,
+    pub(crate) histories: Histories,
 }
 
 /// Deadline and hash of each volatile key. [`Table::find_hash`] finds keys that share both.
@@ -81,6 +85,11 @@ impl Deadlines {
         sets.flat_map(|set| set.range((deadline, 0)..=(deadline, u64::MAX))).next().map(|it| it.1)
     }
 
+    /// The hashes of all keys.
+    pub(crate) fn hashes(&self) -> impl Iterator<Item = u64> {
+        self.sets.as_flattened().iter().flatten().map(|(_, hash)| *hash)
+    }
+
     /// Those of keys that are not pinned, for each of the two clocks.
     pub(crate) const fn unpinned(&self) -> &[BTreeSet<(Deadline, u64)>; 2] {
         &self.sets[0]
@@ -128,6 +137,8 @@ impl FromIterator<Volatile> for Deadlines {
 pub(crate) struct Contribution {
     pub(crate) digest: u64,
     pub(crate) bytes: u64,
+    /// The part of `bytes` that is history.
+    history_bytes: u64,
     is_long: bool,
     is_pinned: bool,
     deadline: Option<Deadline>,
@@ -140,6 +151,7 @@ impl Contribution {
         Self {
             digest: item.digest(db),
             bytes: item.footprint(),
+            history_bytes: history_bytes(item, db),
             is_long: item.is_long(),
             is_pinned: item.is_pinned(),
             deadline: item.deadline(),
@@ -164,7 +176,16 @@ impl DatabaseStats {
         let Sum { keys, long, digest, bytes: used_bytes, deadlines, fields } = sum;
         let volatile = deadlines.len() as u64;
         let (deadlines, fields) = (deadlines.into_iter().collect(), fields.into_iter().collect());
-        Self { keys, volatile, long, digest, deadlines, fields, used_bytes }
+        Self {
+            keys,
+            volatile,
+            long,
+            digest,
+            deadlines,
+            fields,
+            used_bytes,
+            histories: Histories::default(),
+        }
     }
 
     /// How many keys and long ones there are, the sum of their digests, and what they take.
@@ -193,6 +214,9 @@ impl KeyspaceStats {
         db_stats.digest = db_stats.digest.wrapping_add(share.digest);
         db_stats.used_bytes += share.bytes;
         self.used_bytes += share.bytes;
+        if share.history_bytes > 0 {
+            db_stats.histories.add((share.deadline, hash), share.history_bytes);
+        }
         if let Some(deadline) = share.deadline {
             db_stats.volatile += 1;
             db_stats.deadlines.insert((deadline, hash, share.is_pinned));
@@ -217,6 +241,9 @@ impl KeyspaceStats {
         db_stats.digest = db_stats.digest.wrapping_sub(share.digest);
         db_stats.used_bytes -= share.bytes;
         self.used_bytes -= share.bytes;
+        if share.history_bytes > 0 {
+            db_stats.histories.remove((share.deadline, hash), share.history_bytes);
+        }
         if let Some(deadline) = share.deadline {
             db_stats.volatile -= 1;
             let is_so = |item: &Item| {
@@ -244,6 +271,11 @@ impl KeyspaceStats {
     pub(crate) fn digest(&self) -> u64 {
         let digests = self.databases.iter().map(|db_stats| db_stats.digest);
         digests.fold(0, u64::wrapping_add)
+    }
+
+    /// The part of `used_bytes` that is history.
+    pub(crate) fn history_bytes(&self) -> u64 {
+        self.databases.iter().map(|db_stats| db_stats.histories.bytes()).sum()
     }
 
     pub(crate) fn keys(&self) -> u64 {

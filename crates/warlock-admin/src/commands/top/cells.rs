@@ -94,15 +94,6 @@ pub(super) fn span(millis: u64) -> String {
     }
 }
 
-pub(super) fn bytes(bytes: u64) -> String {
-    let (size, unit) = match bytes.max(1).ilog2() / 10 {
-        0 | 1 => (1 << 10, "KiB"),
-        2 => (1 << 20, "MiB"),
-        _ => (1 << 30, "GiB"),
-    };
-    format!("{:.1} {unit}", bytes as f64 / f64::from(size))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

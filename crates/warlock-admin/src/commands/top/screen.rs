@@ -10,11 +10,12 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, StatefulWidget, TableState, Widget, Wrap};
 use warlock_node::api::statistics::history::Percentiles;
 
-use super::cells::{bytes, micros, plain, rate, span, table};
+use super::cells::{micros, plain, rate, span, table};
 use super::model::{Lock, NodeRow, Request, Sample};
 use super::poll::LOCKS_MAX;
 use super::selection::{Order, Selection};
 use crate::cluster::health::Health;
+use crate::output::bytes;
 use crate::output::counted;
 
 /// Rows of commands and of events on a small screen. A screen with fewer than `SHORT` has none.

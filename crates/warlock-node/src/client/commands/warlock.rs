@@ -1,6 +1,7 @@
 //! `WARLOCK`: inspects and changes the cluster. `warlock-admin` is built on it.
 
 mod cert;
+mod memory;
 mod observing;
 mod placement;
 mod secure;
@@ -12,6 +13,7 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use warlock_resp::decimal;
 
+use self::memory::MemoryStatus;
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
@@ -116,14 +118,16 @@ fn status(call: &mut Call<'_>) -> Outcome {
     // The rest may be a tick old, but a new cluster must never show an old version.
     let feature_version = call.node.shared.store.feature_version();
     let status = Status { feature_version, ..Status::clone(&call.node.status()) };
-    json(&Warned { status, warnings: call.node.shared.warnings() }, call)
+    let memory = MemoryStatus::of(call.node.shared, call.connection.login.account());
+    json(&StatusReply { status, memory, warnings: call.node.shared.warnings() }, call)
 }
 
 /// The reply to `WARLOCK STATUS`.
 #[derive(Serialize)]
-struct Warned {
+struct StatusReply {
     #[serde(flatten)]
     status: Status,
+    memory: MemoryStatus,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'static str>,
 }

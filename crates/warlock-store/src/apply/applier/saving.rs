@@ -8,7 +8,7 @@ use warlock_resp::mutant;
 use super::Applier;
 use crate::apply::admin;
 use crate::features::locks::{LockSummary, count_lines};
-use crate::features::{eviction, feeds, settings};
+use crate::features::{eviction, feeds, history, settings};
 use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
@@ -83,6 +83,7 @@ impl Applier {
         settings::load(&mut self.keyspace, &exists);
         admin::load(&mut self.keyspace);
         feeds::load(&mut self.keyspace);
+        history::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
         count_lines(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);

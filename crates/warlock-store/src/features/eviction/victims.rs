@@ -23,16 +23,16 @@ pub(crate) type Place = (usize, u64);
 
 /// How large a cache is kept.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Marks {
+pub(crate) struct Marks {
     /// From here on the master names victims. It is below the limit, as they take a round to come.
     pub(super) high: u64,
     /// They are evicted down to here, so that not every batch needs a directive.
-    pub(super) low: u64,
+    pub(crate) low: u64,
 }
 
 impl Marks {
     /// `None` unless there is a limit, and the policy goes by use.
-    pub(super) fn of(state: &State) -> Option<Self> {
+    pub(crate) fn of(state: &State) -> Option<Self> {
         let most = state.memory_max.filter(|_| state.settings.eviction.is_by_use())?;
         let high = most - (most / LEAD_SHARE).min(LEAD_BYTES_MAX);
         Some(Self { high, low: high - (most / ROUND_SHARE).min(ROUND_BYTES_MAX) })

@@ -30,6 +30,12 @@ impl Item {
         self.trees().get(HEAD).is_some_and(has_mark) && self.encoding() == Encoding::Stream
     }
 
+    /// The memory of its entries if it is a feed, and otherwise 0.
+    #[inline]
+    pub(crate) fn feed_bytes(&self) -> u64 {
+        if self.is_feed() { self.trees()[ENTRIES].footprint() } else { 0 }
+    }
+
     /// The prefix, if it is a feed.
     pub(crate) fn feed_prefix(&self) -> Option<&[u8]> {
         self.is_feed().then(|| read_head(&self.trees()[HEAD]).1)
@@ -90,6 +96,16 @@ impl<'a> History<'a> {
     pub(crate) fn trim(&mut self, bounds: Bounds, kept_ms: u64) {
         self.change(|entries, head| {
             remove_first(entries, overdue(entries, bounds, kept_ms), head);
+        });
+    }
+
+    /// Removes the oldest entries until the rest takes at most `bytes`, even if none is left.
+    pub(crate) fn shrink(&mut self, bytes: u64) {
+        self.change(|entries, head| {
+            while entries.footprint() > bytes {
+                let count = excess(entries, Bounds { entries: u64::MAX, bytes });
+                remove_first(entries, count.max(1), head);
+            }
         });
     }
 

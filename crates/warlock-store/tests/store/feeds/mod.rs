@@ -1,6 +1,7 @@
 //! Feeds have every change once and in order, stay bounded, and are alike on all replicas.
 
 mod drawn;
+mod memory;
 
 use warlock_store::Directive;
 use warlock_store::limits::{

@@ -16,6 +16,7 @@ use crate::keyspace::events::Notification;
 use crate::keyspace::events::live::Subject;
 use crate::keyspace::feeds::{Feed, FeedIndex};
 use crate::keyspace::scope::Scope;
+use crate::keyspace::stats::histories::history_bytes;
 use crate::value::Kind;
 use crate::value::View;
 use crate::value::item::Item;
@@ -72,7 +73,11 @@ impl Scope<'_> {
     ) {
         let (hasher, date_ms, state) = (self.hasher, self.date_ms(), self.state_mut());
         let (mut entry, mut digits) = (mem::take(&mut state.feeds.entry), itoa::Buffer::new());
-        let (slot, bounds) = (digits.format(state.slot), index.bounds(feed, state.memory_max));
+        let slot = digits.format(state.slot);
+        let mut bounds = index.bounds(feed, state.memory_max);
+        if let Some(most) = state.feeds.growth_bytes_max {
+            bounds.bytes = bounds.bytes.min(most.max(state.feed_bytes(feed, hash)));
+        }
         {
             let item = valued.and_then(|key| self.parts(key.hash).0.find(hasher, key));
             let text = item.as_deref().filter(|it| it.kind() == Kind::String).map(Text::of_item);
@@ -108,6 +113,11 @@ impl Scope<'_> {
         first.map_or(u64::MAX, |id| feed.due_ms(id.ms))
     }
 
+    /// Removes the oldest entries of the feed `key` until the rest takes at most `bytes`.
+    pub(crate) fn shrink_feed(&mut self, key: Key<'_>, bytes: u64) {
+        self.change_feed(key, TRIMMED, |mut history| history.shrink(bytes));
+    }
+
     /// Makes `key`, which is absent, a feed without entries. Other feeds are not told.
     pub(crate) fn put_feed(&mut self, key: Key<'_>, prefix: &[u8], id: Id) {
         let change = self.change(key, |_| Some(Item::feed(key.bytes, prefix, id)));
@@ -118,6 +128,25 @@ impl Scope<'_> {
     pub(crate) fn remove_feed(&mut self, key: Key<'_>) {
         self.take(key);
         self.announce_to_clients(key, Change::OTHER, Notification::DELETED);
+    }
+
+    /// Adds the histories with this key hash, due or not, to the statistics of a restored table.
+    pub(crate) fn count_histories(&mut self, hash: u64) {
+        let hasher = self.hasher;
+        let db = self.table;
+        let (table, state) = self.parts(hash);
+        let mut counted: Vec<Vec<u8>> = Vec::new();
+        loop {
+            let is_new = |item: &Item| counted.iter().all(|key| key != item.key());
+            let name = table.find_hash(hasher, hash, &is_new).map(|item| item.key().to_vec());
+            let Some(name) = name else { return };
+            if let Some(item) = table.find(hasher, Key { bytes: &name, hash })
+                && let bytes @ 1.. = history_bytes(&item, db)
+            {
+                state.stats.databases[db].histories.add((item.deadline(), hash), bytes);
+            }
+            counted.push(name);
+        }
     }
 
     /// Puts these feeds into force.

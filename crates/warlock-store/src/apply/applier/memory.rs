@@ -1,0 +1,58 @@
+//! Keeps the state within its memory limit: history goes first, and then keys are evicted.
+
+use super::{Applier, Batch};
+use crate::base::limits::EVICTED_PER_BATCH;
+use crate::commands::legacy::Version;
+use crate::features::eviction::{self, victims};
+use crate::features::history;
+use crate::keyspace::Keyspace;
+use crate::keyspace::settings::Policy;
+
+impl Applier {
+    /// Frees memory at the end of a batch. Returns whether the next batch must go on.
+    pub(super) fn free_memory(&mut self, batch: Batch) -> bool {
+        let Batch { seed, commands, used_bytes, .. } = batch;
+        let evict = |keyspace: &mut Keyspace| eviction::evict(keyspace, seed, commands, used_bytes);
+        if !self.drops_history() {
+            return evict(&mut self.keyspace);
+        }
+        let keyspace = &mut self.keyspace;
+        let reserve = history::cache_reserve(&keyspace.state);
+        let objects_max = commands.saturating_add(EVICTED_PER_BATCH);
+        if history::make_room(keyspace, reserve, objects_max) {
+            return true;
+        }
+        if history::while_evicting(keyspace, evict) {
+            return true;
+        }
+        // A cache that has nothing left to evict gives up its reserve too.
+        keyspace.state.is_full() && history::make_room(keyspace, 0, objects_max)
+    }
+
+    /// Frees memory within a batch, whose later locks and scripts a full state would refuse.
+    #[inline]
+    pub(super) fn free_memory_after_entry(&mut self) {
+        let state = &self.keyspace.state;
+        if state.is_full() && state.settings.eviction == Policy::None && self.drops_history() {
+            history::make_room(&mut self.keyspace, 0, OBJECTS_PER_ENTRY);
+        }
+    }
+
+    /// Evicts the victims that the master has named, as far as dropping history is not enough.
+    pub(super) fn evict_named(&mut self, named: &[u8]) {
+        if !self.drops_history() {
+            return victims::evict_named(&mut self.keyspace, named);
+        }
+        let reserve = history::cache_reserve(&self.keyspace.state);
+        if !history::make_room(&mut self.keyspace, reserve, EVICTED_PER_BATCH) {
+            history::while_evicting(&mut self.keyspace, |it| victims::evict_named(it, named));
+        }
+    }
+
+    fn drops_history(&self) -> bool {
+        Version(self.keyspace.shared.version()).drops_history_for_data()
+    }
+}
+
+/// Histories of shared objects that are dropped after one entry.
+const OBJECTS_PER_ENTRY: u64 = 64;
