@@ -17,3 +17,4 @@ mod proven_death;
 mod repair;
 mod rollback;
 mod slow_links;
+mod slow_reads;

@@ -1,7 +1,8 @@
 //! More data than the nodes have memory for.
 
+use serde_json::Value as Json;
 use warlock_resp::Value;
-use warlock_tests::{Cluster, Fate, eventually};
+use warlock_tests::{Cluster, Fate, done, eventually};
 
 const MEMORY_MAX: u64 = 4_000_000;
 
@@ -48,4 +49,29 @@ fn what_grows_is_refused_and_the_rest_goes_on() {
     }
     eventually("there is memory again", || client.fate(&["SET", "upload:2", &value]).done());
     cluster.await_agreement();
+}
+
+#[test]
+fn a_feed_gives_way_to_data_and_status_shows_both() {
+    let builder = Cluster::builder().nodes(1);
+    let cluster = builder.set("backend.memory_max", &MEMORY_MAX.to_string()).start();
+    let node = cluster.node(1);
+    let mut client = node.connect();
+    client.ok(&["FEED.CREATE", "carts\x1b", "PREFIX", "cart:", "VALUES"]);
+    let value = "x".repeat(30_000);
+    for number in 0..110 {
+        client.ok(&["SET", &format!("cart:{number}"), &value]);
+    }
+    client.ok(&["LOCK.ACQUIRE", "report", "me", "PX", "600000"]);
+
+    let status: Json = serde_json::from_str(&done(node, &["--json", "status"])).unwrap();
+    let bytes = |part: &str| status["memory"][format!("{part}_bytes")].as_u64().unwrap();
+    let parts = ["keys", "feeds", "object_history", "locks", "other"].map(bytes);
+    assert_eq!(parts.iter().sum::<u64>(), bytes("used"));
+    assert_eq!(bytes("max"), MEMORY_MAX);
+    assert!(bytes("keys") > 3_300_000 && bytes("feeds") > 0 && bytes("locks") > 0, "{status}");
+    assert_eq!(status["memory"]["largest_feeds"][0]["bytes"], bytes("feeds"));
+    let text = done(node, &["status"]);
+    assert!(text.contains(" of 3.8 MiB: keys 3."), "{text}");
+    assert!(text.contains(r"feed 'carts\u{1b}' in database 0"), "{text}");
 }

@@ -1,13 +1,14 @@
 //! Recognizes the requests that renew a lease, before their client is logged in.
 
-use axum::http::Method;
+use axum::http::{Method, Uri};
 
 /// Bytes at the start of a body that are searched for the name of a command.
 const SEARCHED_LENGTH: usize = 4096;
 
 /// Whether a request may renew a session or extend a lock. A false positive is harmless, because a
 /// TTL is a lower bound.
-pub(crate) fn may_renew(method: &Method, path: &str, body: &[u8]) -> bool {
+pub(crate) fn may_renew(method: &Method, uri: &Uri, body: &[u8]) -> bool {
+    let path = uri.path();
     let start = &body[..body.len().min(SEARCHED_LENGTH)];
     let names = |command: &str| {
         start.windows(command.len()).any(|word| word.eq_ignore_ascii_case(command.as_bytes()))
@@ -15,8 +16,13 @@ pub(crate) fn may_renew(method: &Method, path: &str, body: &[u8]) -> bool {
     match *method {
         Method::PUT => path.starts_with("/v1/sessions/"),
         Method::PATCH => path.starts_with("/v1/locks/"),
+        // A holder may renew by repeating its request. A waiter would delay expiry for its wait.
+        Method::POST if path.starts_with("/v1/locks/") => {
+            !names("\"wait\"") && !uri.query().is_some_and(|query| query.contains("wait="))
+        }
         Method::POST if path == "/v1/command" => {
             ["SESSION.RENEW", "LOCK.EXTEND", "EVALSHA\"", "FCALL\""].into_iter().any(names)
+                || (names("LOCK.ACQUIRE") && !names("BLOCK"))
         }
         _ => false,
     }
@@ -35,9 +41,15 @@ mod tests {
             (Method::POST, "/v1/command", r#"["FCALL", "renew", 0]"#, true),
             (Method::POST, "/v1/command", r#"["FCALL_RO", "count", 0]"#, false),
             (Method::POST, "/v1/locks/job", r#"{"wait": "1h"}"#, false),
+            (Method::POST, "/v1/locks/job?wait=1h", "", false),
+            (Method::POST, "/v1/locks/job?owner=me", "", true),
             (Method::GET, "/v1/sessions/7", "", false),
         ] {
-            assert_eq!(may_renew(&method, path, body.as_bytes()), expected, "{path} {body}");
+            assert_eq!(
+                may_renew(&method, &Uri::from_static(path), body.as_bytes()),
+                expected,
+                "{path} {body}"
+            );
         }
     }
 }

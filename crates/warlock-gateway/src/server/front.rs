@@ -144,7 +144,7 @@ impl<S: Site> Front<S> {
             seat.activity().phase = Phase::Running;
             DefaultBodyLimit::disable().apply(&mut request);
         }
-        let is_renewal = may_renew(request.method(), request.uri().path(), &bytes);
+        let is_renewal = may_renew(request.method(), request.uri(), &bytes);
         let _renewal = is_renewal.then(|| self.site.announce_renewal());
         let length = bytes.len();
         if length > 0 {

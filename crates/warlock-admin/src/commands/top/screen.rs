@@ -15,8 +15,7 @@ use super::model::{Lock, NodeRow, Request, Sample};
 use super::poll::LOCKS_MAX;
 use super::selection::{Order, Selection};
 use crate::cluster::health::Health;
-use crate::output::bytes;
-use crate::output::counted;
+use crate::output::{bytes, counted};
 
 /// Rows of commands and of events on a small screen. A screen with fewer than `SHORT` has none.
 const BOTTOM_ROWS: u16 = 4;

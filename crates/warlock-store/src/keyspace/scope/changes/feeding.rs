@@ -138,14 +138,12 @@ impl Scope<'_> {
         let mut counted: Vec<Vec<u8>> = Vec::new();
         loop {
             let is_new = |item: &Item| counted.iter().all(|key| key != item.key());
-            let name = table.find_hash(hasher, hash, &is_new).map(|item| item.key().to_vec());
-            let Some(name) = name else { return };
-            if let Some(item) = table.find(hasher, Key { bytes: &name, hash })
-                && let bytes @ 1.. = history_bytes(&item, db)
-            {
+            let Some(item) = table.find_hash(hasher, hash, &is_new) else { return };
+            let bytes = history_bytes(&item, db);
+            if bytes > 0 {
                 state.stats.databases[db].histories.add((item.deadline(), hash), bytes);
             }
-            counted.push(name);
+            counted.push(item.key().to_vec());
         }
     }
 
