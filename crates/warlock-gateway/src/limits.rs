@@ -46,6 +46,9 @@ pub const CREDENTIAL_BYTES_MAX: usize = 8 * KIB;
 /// How long a password waits for its verdict.
 pub const LOGIN_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// How many times it waits that long while the node is behind all its clients.
+pub(crate) const LOGIN_WAITS_MAX: usize = 6;
+
 /// Passwords of one address that the node judges at a time: for one name, and for all names.
 pub(crate) const LOGINS_PER_NAME_MAX: usize = 8;
 pub(crate) const LOGINS_PER_ADDRESS_MAX: usize = 64;

@@ -194,6 +194,10 @@ impl Node for Host {
         relay.connect(peer.address, peer.is_tls, certificate, app_user)
     }
 
+    fn is_behind(&self) -> bool {
+        self.node.get().is_some_and(|(shared, _)| shared.stalls.is_behind(clock::now()))
+    }
+
     fn gateways(&self, peer: &Peer) -> (Vec<String>, bool) {
         let Some((shared, _)) = self.node.get() else { return (Vec::new(), true) };
         let (known, status) = (shared.gateways(clock::now()), shared.status.lock().clone());

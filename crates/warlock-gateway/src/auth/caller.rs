@@ -1,5 +1,6 @@
 //! The user of a request, and its way to the node.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::{fmt, future};
 
@@ -13,7 +14,7 @@ use warlock_errors::HttpError;
 use super::gateway::Gateway;
 use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
-use crate::limits::{LOGIN_WAIT_MAX, STREAMS_MAX};
+use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX, STREAMS_MAX};
 use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
 use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::Problem;
@@ -231,11 +232,18 @@ pub(super) async fn verify(
         let _turn = gateway.0.gates.pass(peer.address.ip().to_canonical(), name).await;
         gateway.0.links.verify(&Identity::new(peer, Arc::clone(login)), peer).await
     };
-    timeout(LOGIN_WAIT_MAX, verdict).await.unwrap_or_else(|_| {
-        let detail = "the login got no verdict in time; those of an address that has often failed \
-                      wait for each other";
-        Err(Problem::new(HttpError::TooManyLogins, detail))
-    })
+    let mut verdict = pin!(verdict);
+    for _ in 0..LOGIN_WAITS_MAX {
+        match timeout(LOGIN_WAIT_MAX, &mut verdict).await {
+            Ok(verdict) => return verdict,
+            // The login may be waiting for slow commands of other clients, and not for a throttle.
+            Err(_) if gateway.0.links.node().is_behind() => {}
+            Err(_) => break,
+        }
+    }
+    let detail = "the login got no verdict in time; those of an address that has often failed \
+                  wait for each other";
+    Err(Problem::new(HttpError::TooManyLogins, detail))
 }
 
 /// The same login, valid only while it stands for `user`.

@@ -31,6 +31,11 @@ pub trait Node: Send + Sync + 'static {
     /// The node is stopping, or has no file or room for another client.
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream>;
 
+    /// Whether slow commands of other clients are delaying requests.
+    fn is_behind(&self) -> bool {
+        false
+    }
+
     /// Where a client at `peer` reaches the gateways of the members, each as `HOST:PORT`, and
     /// whether all members that are up have said so.
     fn gateways(&self, _peer: &Peer) -> (Vec<String>, bool) {

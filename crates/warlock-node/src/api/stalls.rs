@@ -122,13 +122,22 @@ impl Stalls {
             let (tick, pause) = &mut *self.process.lock();
             tick.replace(now).filter(|last| pause.note_gap(*last, now))
         };
-        let oldest = self.workers.lock().iter().filter_map(|worker| worker.since(now)).min();
-        let behind = oldest.filter(|since| now.since(*since) > SLOW_TURN);
+        let behind = self.lag_start(now).filter(|since| now.since(*since) > SLOW_TURN);
         // While the workers keep up, a renewal in the gateway can only wait for a throttled login,
         // which must not prolong any lease, or for the log, which knows its own delays.
         let relayed = behind.and_then(|_| self.relayed.lock().keys().next().copied());
         let waiting = behind.into_iter().chain(relayed);
         waiting.filter(|since| now.since(*since) > STUCK).chain(paused).min()
+    }
+
+    /// Whether the requests of some worker are waiting for long.
+    #[must_use]
+    pub fn is_behind(&self, now: Instant) -> bool {
+        self.lag_start(now).is_some_and(|since| now.since(since) > GAP_MAX)
+    }
+
+    fn lag_start(&self, now: Instant) -> Option<Instant> {
+        self.workers.lock().iter().filter_map(|worker| worker.since(now)).min()
     }
 
     /// The last pause of the process. A worker may wake from it before the host.
