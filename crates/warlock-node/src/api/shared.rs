@@ -95,7 +95,7 @@ impl LeaseLength {
 
 /// Until when this node was the master.
 #[derive(Debug, Default)]
-pub struct Mastership {
+pub(crate) struct Mastership {
     /// Zero if it never was, and `u64::MAX` while it is.
     end_ns: AtomicU64,
 }
@@ -120,6 +120,8 @@ impl Mastership {
 #[derive(Debug, Default)]
 pub struct Freshness {
     confirmed: AtomicU64,
+    /// A connection that has overlapped with it does not settle for a recent state.
+    pub(crate) mastership: Mastership,
 }
 
 impl Freshness {
@@ -200,8 +202,6 @@ pub struct Shared {
     pub read_lease: LeaseCell,
     /// How fresh local reads without a lease are known to be.
     pub freshness: Freshness,
-    /// Decides which connections get stale reads after `READONLY`.
-    pub mastership: Mastership,
     /// Estimate of the log time.
     pub log_clock: LogClockCell,
     /// How far writes have to go.
@@ -315,7 +315,6 @@ impl Shared {
             lease: LeaseCell::default(),
             read_lease: LeaseCell::default(),
             freshness: Freshness::default(),
-            mastership: Mastership::default(),
             log_clock: LogClockCell::default(),
             pace: PaceCell::default(),
             stalls: Stalls::default(),

@@ -178,7 +178,10 @@ impl Host {
         self.replication.note_held([]);
         self.liveness.note_new_master();
         self.overview.note_master(master);
-        self.shared.mastership.publish(now, master.is_some_and(|it| it.node == self.node));
+        self.shared
+            .freshness
+            .mastership
+            .publish(now, master.is_some_and(|it| it.node == self.node));
         self.publish_status(now);
         if let Some(notice) = self.succession.notice(master.is_none()) {
             self.notify(notice, out);

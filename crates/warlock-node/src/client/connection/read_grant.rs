@@ -108,7 +108,7 @@ impl ReadGrant {
     /// A client that may take this node for the master has not asked for stale reads.
     pub(super) fn level_in_force(&self, level: ReadLevel, shared: &Shared) -> ReadLevel {
         let is_ignored =
-            level == ReadLevel::Bounded && shared.mastership.held_after(self.connected);
+            level == ReadLevel::Bounded && shared.freshness.mastership.held_after(self.connected);
         if is_ignored { ReadLevel::Linearizable } else { level }
     }
 

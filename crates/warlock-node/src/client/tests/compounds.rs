@@ -177,7 +177,7 @@ fn plain_readonly_allows_no_stale_read_once_the_node_has_been_master_during_the_
         assert_eq!(desk.ask(command), "+OK\r\n");
         desk.clock.set(300);
         for (nanos, is_master) in [(term[0], true), (term[1], false), (300, false)] {
-            desk.turn.shared.mastership.publish(Instant::from_nanos(nanos), is_master);
+            desk.turn.shared.freshness.mastership.publish(Instant::from_nanos(nanos), is_master);
         }
         desk.turn.shared.freshness.note(Instant::from_nanos(300));
         desk
