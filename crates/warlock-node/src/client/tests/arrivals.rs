@@ -64,7 +64,7 @@ fn the_request_of_a_client_that_has_hung_up_may_be_as_old_as_the_previous_read()
 
 #[test]
 fn a_renewal_leaves_with_the_turn_in_which_others_were_slow() {
-    for bytes in ["PING\r\nSESSION.RENEW 1\r\n", "MULTI\r\nSESSION.RENEW 1\r\nEXEC\r\n"] {
+    for bytes in ["PING\r\nSESSION.RENEW 1\r\n", "PING\r\nPING\r\nLOCK.EXTEND a 1 9\r\n"] {
         let mut desk = Desk::new();
         desk.turn.time_slice.note_work(ConnectionId(2), true, 0);
         desk.clock.set(1000 * MILLISECOND);
@@ -82,6 +82,7 @@ fn a_renewal_is_found_behind_the_requests_of_its_own_connection() {
     };
     for (waiting, is_found) in [
         ("LOCK.EXTEND a 1 9\r\n".to_owned(), true),
+        (format!("MULTI\r\n{RENEW}EXEC\r\n"), true),
         ("EVAL return 0\r\n".to_owned(), true),
         ("EVAL_RO return 0\r\nKEYS *\r\n".to_owned(), false),
         (behind_pings(RENEWAL_SEARCH_REQUESTS - 1), true),

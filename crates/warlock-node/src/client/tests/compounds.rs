@@ -169,7 +169,8 @@ fn monitors_and_the_slow_log_get_the_commands_inside() {
 fn plain_readonly_allows_no_stale_read_once_the_node_has_been_master_during_the_connection() {
     const CONNECTED: u64 = 100;
     let read_only = |command: &str, term: [u64; 2]| {
-        let mut desk = Desk::new();
+        let mut desk = master();
+        desk.follow(Some(2));
         desk.clock.set(CONNECTED);
         desk.turn.begin();
         let client = Arc::clone(&desk.connection.pipeline.state.client);
@@ -188,7 +189,7 @@ fn plain_readonly_allows_no_stale_read_once_the_node_has_been_master_during_the_
         ("READONLY", [CONNECTED + 1, 200], false),
         ("READONLY ANY", [10, 200], true),
     ] {
-        for read in ["GET k", "DBSIZE", "MULTI\r\nGET k\r\nEXEC", "EVAL_RO return 0"] {
+        for read in ["GET k", TRANSACTION, GET] {
             let mut desk = read_only(command, term);
             desk.ask(read);
             assert_eq!(desk.finish().is_empty(), may_be_stale, "{command} {term:?} {read}");
