@@ -367,7 +367,7 @@ pub(crate) fn options(number: u8) -> RecoveryOptions<'static> {
         seed: seed(number),
         entropy: 1,
         grant: Timing::DEFAULT.grant(),
-        feature_version: FeatureVersion::new(2),
+        feature_version: FeatureVersion::new(warlock_store::FEATURE_VERSION),
         boot: 0,
         syncs: true,
         crew: |work| work(),

@@ -11,7 +11,7 @@ const PEER: Downloader = Downloader::Peer(NodeId::new(2));
 
 const SHARDS: usize = 16;
 
-const RULES: FeatureVersion = FeatureVersion::new(2);
+const RULES: FeatureVersion = FeatureVersion::new(warlock_store::FEATURE_VERSION);
 
 fn filled(keys: u32) -> Replica {
     let mut replica = Replica::new(warlock_store::new(SHARDS));

@@ -14,10 +14,8 @@ fn a_program_that_is_too_old_for_its_data_says_so() {
     let disk = rig.disk.restart(Outcome::Kept);
     let mut old = Rig::start_with(disk, &old_options(), 1);
     let Some(Fatal::Outdated(reason)) = old.fatal.take() else { panic!("it guesses") };
-    assert!(
-        reason.contains("feature version 2") && reason.contains("upgrade this node"),
-        "{reason}"
-    );
+    let needed = format!("feature version {}", warlock_store::FEATURE_VERSION);
+    assert!(reason.contains(&needed) && reason.contains("upgrade this node"), "{reason}");
     let disk = old.disk.restart(Outcome::Kept);
     let mut rig = Rig::start(disk, 7, 1);
     rig.expect("GET k\r\n", "$1\r\nv\r\n");
