@@ -197,6 +197,11 @@ class Crate:
         """Uses the methods and constants of an `impl` block, or the trait that it implements."""
         if block["blanket_impl"] or block["is_negative"]:
             return
+        # A public type also lists its conversions into types that are not exported.
+        target = block["for"].get("resolved_path")
+        is_own = target and self.document["paths"][str(target["id"])]["crate_id"] == 0
+        if is_own and target["id"] not in self.paths:
+            return
         self.self_type = self.type(block["for"])
         if block["trait"]:
             if block["trait"]["path"].split("::")[-1] not in UNPROMISED_TRAITS:

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use warlock_tests::releases::{Release, names, replies, rust};
+use warlock_tests::releases::{Release, http, names, replies, rust};
 use warlock_tests::{Process, Programs, warlockd};
 
 /// Fails with everything that a release has lost, by name.
@@ -51,6 +51,25 @@ fn a_changed_reply_is_reported_by_name() {
         r#"reply TIME: RESP3 was ["*",":"], is ["*","$","$"]"#,
     ];
     assert_eq!(differences, expected);
+}
+
+#[test]
+fn every_released_http_response_is_the_same() {
+    assert_nothing_lost(|release| match release.commit.as_str() {
+        // These have no gateway.
+        "2296fbd" | "beb6d3f" => Vec::new(),
+        _ => http::replay(&Programs::current(), &release.lines("http.list")),
+    });
+}
+
+#[test]
+fn a_changed_http_response_is_reported_by_name() {
+    let recorded = ["GET /v1/keys/a", "  status 200", "  $.code is string", "  $.status is string"];
+    let lost = http::replay(&Programs::current(), &recorded.map(str::to_owned));
+    assert_eq!(
+        lost,
+        ["http GET /v1/keys/a: status 200", "http GET /v1/keys/a: $.status is string"]
+    );
 }
 
 #[test]

@@ -10,6 +10,7 @@ usage: warlock-releases ACTION COMMIT
 
   build               build the programs of the release, and print their directory
   record-interfaces   write names.list, replies.list and warlock.toml
+  record-http         write http.list
   record-rust         write rust.list
   record-data         write data directories, backups and their contents to data/";
 
@@ -23,6 +24,7 @@ fn main() -> ExitCode {
             println!("{}", directory.display());
         }
         ["record-interfaces", commit] => Release::at(commit).record_interfaces(),
+        ["record-http", commit] => Release::at(commit).record_http(),
         ["record-rust", commit] => Release::at(commit).record_rust(),
         ["record-data", commit] => data::record(&Release::at(commit)),
         _ => {

@@ -5,6 +5,7 @@
 mod build;
 mod command_line;
 pub mod data;
+pub mod http;
 pub mod names;
 pub mod replies;
 pub mod rust;
@@ -101,13 +102,26 @@ impl Release {
         let sources = build::sources(&self.commit);
         // A name that appears only at some moments is not part of the list.
         let [first, second] = [(); 2].map(|()| names::collect(&programs, sources.path(), &[]));
-        self.write_list("names.list", first.intersection(&second));
+        let lasting = first.intersection(&second).filter(|name| !names::is_momentary(name));
+        self.write_list("names.list", lasting);
         let replies = replies::record(&programs);
         let differences = replies::replay(&programs, &replies);
         assert!(differences.is_empty(), "mark these with ~ in the conversation: {differences:#?}");
         self.write_list("replies.list", &replies);
         fs::copy(sources.path().join("config/warlock.toml"), self.path("warlock.toml"))
             .expect("the settings file can be copied");
+    }
+
+    /// Writes the responses of the gateway.
+    ///
+    /// # Panics
+    /// If the programs of the release do not reproduce what was recorded.
+    pub fn record_http(&self) {
+        let programs = self.programs();
+        let responses = http::record(&programs);
+        let differences = http::replay(&programs, &responses);
+        assert!(differences.is_empty(), "these vary, so change their requests: {differences:#?}");
+        self.write_list("http.list", &responses);
     }
 
     /// Writes the list of Rust interfaces.

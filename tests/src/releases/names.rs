@@ -19,6 +19,7 @@ pub fn collect(programs: &Programs, tree: &Path, earlier: &[String]) -> BTreeSet
     let mut names = BTreeSet::new();
     command_line::collect(programs, tree, earlier, &mut names);
     server::collect(programs, &sources::routes(tree), &mut names);
+    server::collect_security(programs, &mut names);
     sources::collect(tree, &mut names);
     names
 }
@@ -50,6 +51,18 @@ fn has_wider_arity(name: &str, current: &BTreeSet<String>) -> bool {
     let Some((command, arity)) = name.split_once(" arity ") else { return false };
     let least = arity.parse::<i64>().map_or(0, i64::abs);
     (1..=least).any(|words| current.contains(&format!("{command} arity -{words}")))
+}
+
+/// Whether a JSON member exists only after recent activity, so that a test cannot rely on it.
+pub(super) fn is_momentary(name: &str) -> bool {
+    const LATENCIES: [&str; 4] = ["read", "write", "sync", "lock_wait"];
+    const REPORTS: [&str; 5] =
+        ["OVERVIEW: $.problems[]", ".reports.2", ".reports.3", ".round_trip_ms.", ".examples[]"];
+    let is_within = |member: &&str| {
+        name.contains(&format!(".{member}.")) || name.ends_with(&format!(".{member} is object"))
+    };
+    name.starts_with("json ")
+        && (LATENCIES.iter().any(is_within) || REPORTS.iter().any(|part| name.contains(part)))
 }
 
 /// Adds the path of every key in `json`, with the type of its value.

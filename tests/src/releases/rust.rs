@@ -30,6 +30,11 @@ pub(super) fn record(sources: &Path) -> Vec<String> {
     command.env("RUSTC_BOOTSTRAP", CRATES.join(","));
     command.env("RUSTDOCFLAGS", "-Z unstable-options --output-format json");
     command.args(["doc", "--locked", "--no-deps", "--lib"]);
+    // The client of release 0.2.0 does not compile on its own without this feature.
+    let manifest = fs::read_to_string(sources.join("crates/warlock-client/Cargo.toml"));
+    if manifest.is_ok_and(|text| text.contains("percent-encoding")) {
+        command.args(["--features", "percent-encoding/alloc"]);
+    }
     for name in CRATES {
         command.args(["--package", &name.replace('_', "-")]);
     }

@@ -33,6 +33,19 @@ const CALLS: &[(u16, i32, &str)] = &[
     (2, 0, "backup all.backup"),
     (2, 1, "backup all.backup"),
     (2, 0, "verify all.backup"),
+    (1, 0, "export all.rdb"),
+    (1, 0, "upgrade status"),
+    (1, 0, "upgrade finish"),
+    (1, 0, "lease"),
+    (1, 0, "feeds"),
+    (1, 0, "watch app: --after 0 --count 1 --timeout 10s"),
+    (1, 0, "top --once"),
+    (1, 0, "priority n1 100"),
+    (1, 0, "priority"),
+    (1, 0, "priority n1 0"),
+    (1, 0, "local-reads add n3"),
+    (1, 0, "local-reads list"),
+    (1, 0, "local-reads remove n3"),
     (2, 1, "import empty.rdb"),
     (2, 0, "import empty.rdb --replace"),
     (1, 1, "remove n7"),
@@ -53,6 +66,23 @@ const CALLS_WITHOUT_QUORUM: &[(u16, i32, &str)] = &[
     (1, 4, "wait-ready --timeout 1s"),
     (1, 7, "status"),
     (1, 7, "check"),
+];
+
+/// Calls that change users and certificates. They get a cluster of their own, with one node.
+const CALLS_FOR_SECURITY: &[(u16, i32, &str)] = &[
+    (1, 0, "app deploy poll site"),
+    (1, 0, "app list"),
+    (1, 0, "app remove poll"),
+    (1, 0, "secure init --out admin.credentials"),
+    (1, 0, "--credentials admin.credentials secure status"),
+    (1, 0, "--credentials admin.credentials cert ca"),
+    (1, 0, "--credentials admin.credentials cert issue admin"),
+    (1, 0, "--credentials admin.credentials token create"),
+    (1, 0, "--credentials admin.credentials token list"),
+    (1, 0, "--credentials admin.credentials secure rotate"),
+    (1, 0, "--credentials admin.credentials audit"),
+    (1, 0, "--credentials admin.credentials secure enforce"),
+    (1, 0, "--credentials admin.credentials cert rotate-ca"),
 ];
 
 /// How long a call is repeated while the cluster refuses it. Right after a membership change, the
@@ -76,6 +106,11 @@ pub(super) fn collect(
         if status.contains("lease_ms_left") { Ok(()) } else { Err(status) }
     });
     add_state(&mut client);
+    // Rates are reported after the first second. A release without a history refuses the command.
+    eventually("the master has measured its rates", || {
+        let history = text(&client.call(&["WARLOCK", "HISTORY"]).expect("the node answers"));
+        if history.contains("[]") { Err(history) } else { Ok(()) }
+    });
     client.ok(&["HELLO", "3"]);
     add_commands(&mut client, names);
     for id in [1, 2] {
@@ -110,6 +145,16 @@ pub(super) fn collect(
     names.extend(code.map(|code| format!("exit warlockd after SIGTERM: {code}")));
 }
 
+/// Adds the results of [`CALLS_FOR_SECURITY`].
+pub(super) fn collect_security(programs: &Programs, names: &mut BTreeSet<String>) {
+    let cluster = Cluster::builder().nodes(1).programs(programs).start();
+    let site = cluster.directory().join("site");
+    std::fs::create_dir(&site)
+        .and_then(|()| std::fs::write(site.join("index.html"), "poll"))
+        .expect("a file is written");
+    add_calls(programs, &cluster, CALLS_FOR_SECURITY, "", names);
+}
+
 /// Gives the cluster something to report. A release that has no locks refuses those commands.
 fn add_state(client: &mut Client) {
     client.ok(&["SET", "key", "value", "EX", "3600"]);
@@ -117,6 +162,8 @@ fn add_state(client: &mut Client) {
     let session = call(&["SESSION.OPEN", "3600000", "NAME", "session"]);
     call(&["LOCK.ACQUIRE", "held", "holder", "PX", "3600000", "SESSION", &session]);
     call(&["LOCK.ACQUIRE", "held", "waiter", "PX", "3600000", "QUEUE", "0"]);
+    call(&["FEED.CREATE", "changes", "PREFIX", "app:", "VALUES"]);
+    call(&["SET", "app:mode", "on"]);
 }
 
 fn add_commands(client: &mut Client, names: &mut BTreeSet<String>) {
@@ -178,8 +225,9 @@ fn add_fields(node: &Node, names: &mut BTreeSet<String>) {
     for part in ask("CLIENT INFO").split(' ').filter_map(|part| part.split_once('=')) {
         names.insert(format!("field CLIENT INFO: {}", part.0));
     }
-    for command in ["WARLOCK STATUS", "WARLOCK MEMBERS", "WARLOCK MEMBERSHIP"] {
-        let json = serde_json::from_str(&ask(command)).unwrap_or(Json::Null);
+    for subcommand in ["STATUS", "MEMBERS", "MEMBERSHIP", "OVERVIEW", "HISTORY"] {
+        let command = format!("WARLOCK {subcommand}");
+        let json = serde_json::from_str(&ask(&command)).unwrap_or(Json::Null);
         add_json(&format!("json {command}: $"), &json, names);
     }
 }

@@ -11,9 +11,9 @@ const TEST_CODE: [&str; 6] =
     ["tests", "tests.rs", "conformance", "conformance.rs", "mutants.rs", "testing.rs"];
 
 /// Words in capitals that begin texts which are not replies.
-const NOT_ERRORS: [&str; 4] = ["HTTP", "POSIX", "REPLICAOF", "RESP"];
+const NOT_ERRORS: [&str; 7] = ["HOME", "HTTP", "PEM", "POSIX", "REPLICAOF", "RESP", "TLS"];
 
-/// Adds error prefixes and environment variables. `names` must have the commands already.
+/// Adds error prefixes, error codes and environment variables. `names` must have the commands.
 pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
     for line in code(tree, &["node", "resp", "server", "store"]) {
         for literal in line.split('"').skip(1).step_by(2) {
@@ -29,6 +29,10 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
                 names.insert(format!("error {word}"));
             }
         }
+    }
+    // A row of the catalogue of errors has the form `Variant = "code" => "remedy"`.
+    for line in code(tree, &["errors"]).iter().filter(|line| line.contains("\" =>")) {
+        names.extend(line.split('"').nth(1).map(|code| format!("error-code {code}")));
     }
     for line in code(tree, &CRATES) {
         for call in ["env::var(\"", "env::var_os(\"", ".env(\"", "password_in(\""] {
