@@ -9,6 +9,7 @@
 #   scripts/web.sh --fix           lets prettier rewrite the sources, and then the same
 #   scripts/web.sh --build [NAME]  only builds the package, and all examples or one
 #   scripts/web.sh --pack DIR      writes an archive for `npm install` into DIR
+#   scripts/web.sh --record COMMIT records a release: see docs/internals/releases.md
 #   scripts/web.sh --bench [NAME]  runs the benchmarks, or one of objects, apps and traffic
 #   scripts/web.sh --bench-rooms   what `scripts/bench rooms [--quick]` runs
 #
@@ -37,6 +38,7 @@ lint() { # --check or --write
     tool prettier --log-level warn "$1" src examples tests ./eslint.config.js '!**/dist'
     tool eslint .
     tool tsc
+    tool tsc --project tests/releases
     scripts/wasm.sh --clippy
 }
 
@@ -62,6 +64,16 @@ run_tests() {
     isolated node --test --test-concurrency=1 --test-reporter=spec $PACKAGE/tests/${1:-*}.test.js
 }
 
+record() { # commit
+    SOURCES=$(mktemp --directory)
+    trap 'rm --recursive --force "$SOURCES"' EXIT
+    git archive "$1:$PACKAGE" | tar --extract --directory "$SOURCES"
+    ln --symbolic "$PWD/$PACKAGE/node_modules" "$SOURCES/"
+    npm run --silent --prefix "$SOURCES" build
+    export WARLOCKD=${WARLOCK_RELEASES:-${CARGO_TARGET_DIR:-target}/releases}/$1/warlockd
+    isolated node $PACKAGE/tests/releases/record.js "$1" "$SOURCES"
+}
+
 pack() { # directory
     local name
     name=$(cd $PACKAGE && npm pack --silent --pack-destination "$1") || return
@@ -77,6 +89,7 @@ case "${1:-}:$#" in
     --fix:1) build; lint --write ;;
     --build:[12]) build "${@:2}" ;;
     --pack:2) pack "$(cd "$CALLER" && mkdir --parents "$2" && realpath "$2")" ;;
+    --record:2) record "$2" ;;
     --bench-rooms:[12])
         build chat
         build_warlockd release --release

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { promisify } from 'node:util';
 import WebSocket from 'ws';
-import { eventually } from '../../../tests/src/cluster.mjs';
+import { eventually, PATIENCE_MS } from '../../../tests/src/cluster.mjs';
 
 export * from '../../../tests/src/cluster.mjs';
 
@@ -49,8 +49,23 @@ export async function killMaster(cluster) {
   return master;
 }
 
+/**
+ * Fails with `what` if the promise does not settle in time.
+ * @template T
+ * @param {string} what
+ * @param {Promise<T>} promise
+ * @returns {Promise<T>}
+ */
+export function inTime(what, promise) {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error(`timed out: ${what}`)), PATIENCE_MS);
+    promise.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
 /** Passes connections on to a gateway, until it is cut. */
 export class Relay {
+  url = '';
   isCut = false;
   /** While it is set, responses are dropped and their connection is ended. */
   losesResponses = false;
@@ -82,9 +97,15 @@ export class Relay {
   }
 }
 
-/** A WebSocket that keeps what it gets. `login` is `user:password`. */
-export async function openSocket(gateway, path, { login, ...options } = {}) {
-  const socket = new WebSocket(gateway.replace('http', 'ws') + path, { auth: login, ...options });
+/**
+ * A WebSocket that keeps what it gets. `login` is `user:password`.
+ * @param {string} gateway
+ * @param {string} path
+ * @param {{ login?: string, protocols?: string[], origin?: string }} [settings]
+ */
+export async function openSocket(gateway, path, { login, protocols, ...options } = {}) {
+  const url = gateway.replace('http', 'ws') + path;
+  const socket = new WebSocket(url, protocols, { auth: login, ...options });
   const got = [];
   socket.on('message', (data, isBinary) => got.push(isBinary ? data : JSON.parse(data)));
   const closed = once(socket, 'close').then(([code, reason]) => `${code} ${reason}`, String);

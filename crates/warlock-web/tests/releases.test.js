@@ -1,0 +1,40 @@
+// @ts-check
+// Pages that were written against a release keep working: see docs/internals/releases.md.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { listExports } from './releases/exports.js';
+import { changedMessages } from './releases/messages.js';
+import { readList, releases, withoutExceptions } from './releases/records.js';
+import { resumeFromStorage } from './releases/storage.js';
+
+const PACKAGE = fileURLToPath(new URL('..', import.meta.url));
+
+assert.notDeepEqual(releases(), []);
+
+for (const commit of releases()) {
+  test(`the package has every export of ${commit}`, async () => {
+    const current = await listExports(PACKAGE);
+    const lost = readList(`${commit}/web-exports.list`).filter((fact) => !current.includes(fact));
+    assert.deepEqual(withoutExceptions(commit, lost), []);
+  });
+
+  test(`the gateway sends the WebSocket messages of ${commit}`, async () => {
+    const changed = await changedMessages(readList(`${commit}/websockets.list`));
+    assert.deepEqual(withoutExceptions(commit, changed), []);
+  });
+
+  test(`changes that ${commit} left in a browser are shown and saved`, async () => {
+    const expected = { guests: ['ana', 'eve'], total: 15 };
+    const found = await resumeFromStorage(PACKAGE, readList(`${commit}/web-storage.list`));
+    assert.deepEqual(found, { offline: expected, saved: expected });
+  });
+}
+
+test('a changed WebSocket message is reported with its step', async () => {
+  const recorded = ['open /v1/signal\t{}', 'send {"type":"ping"}', 'receive pong\t{"gone":1}'];
+  assert.deepEqual(await changedMessages(recorded), [
+    'websocket step 3, receive pong: was {"gone":1}, is {"type":"pong"}',
+  ]);
+});
