@@ -93,7 +93,7 @@ fn perform_once(
     let mut is_performed = false;
     let outcome = admit_once(scope, executor, parts).and_then(|commands| {
         let serial = Serial::decode(serial).ok_or(DAMAGED)?;
-        let call = Call { serial, commands: &commands, is_transaction: true };
+        let call = Call { serial, commands: &commands, is_transaction: true, is_read: false };
         call.answer(scope, executor, reply, |scope, executor, reply| {
             is_performed = true;
             perform(scope, executor, (request, parts), reply);

@@ -105,7 +105,8 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         request: Request<'s>,
         reply: &'s mut ReplyWriter<'r>,
     ) -> Self {
-        let reply_max = scope.shared.reply_max().max(if scope.is_kept { once::ROOM } else { 0 });
+        let least = if scope.is_kept { once::READ_LIMIT_MIN } else { 0 };
+        let reply_max = scope.shared.reply_max().max(least);
         let reads = Budget::of(scope.shared.work_max());
         let (is_read, block_mode) = (false, BlockMode::Never);
         Self { scope, executor, request, reply, reply_max, reads, is_read, block_mode, wait: None }
@@ -182,12 +183,10 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         }
         self.scope.judges_feeds = spec.may_name_keys();
         let function = Version(self.scope.shared.version()).function(spec);
-        if self.scope.lookups.is_on {
-            self.count_lookups(spec)?;
-        }
+        self.scope.tally(|tally| spec.count_before(&self.request, tally));
         self.scope.begin_uses(self.is_read);
         let outcome = function.expect("the log has commands on data")(self);
-        self.scope.lookups.count_next(0);
+        self.scope.tally(|tally| spec.count_after(&self.request, &outcome, tally));
         outcome
     }
 
@@ -325,7 +324,7 @@ pub(crate) fn look<'s>(
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<Lookups, Retry> {
-    scope.lookups.is_on = true;
+    scope.lookups.switch(true);
     let mut step = Step::new(&mut scope, None, *request, reply);
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {

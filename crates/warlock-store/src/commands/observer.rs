@@ -92,6 +92,11 @@ impl Observation {
         }
     }
 
+    /// Whether the observer is told the hits and misses of the current entry.
+    pub(crate) const fn counts_lookups(&self) -> bool {
+        self.observer.is_some() && self.client.is_some()
+    }
+
     pub(crate) fn take_back(&mut self) {
         if let Some(observer) = &mut self.observer {
             observer.take_back();
@@ -120,7 +125,7 @@ impl<'s> Step<'s, '_, '_> {
         let (is_sent_ahead, place) = (!executor.pipeline.is_empty(), (self.scope.db, context));
         let observation = &mut executor.observation;
         let begun = observation.begin((spec, self.request), place, is_sent_ahead, self.reply)?;
-        self.scope.lookups.is_on = observation.client.is_some();
+        self.scope.lookups.switch(observation.client.is_some());
         Some(begun)
     }
 

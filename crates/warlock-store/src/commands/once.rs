@@ -28,7 +28,11 @@ pub(crate) const COMMANDS: &[CommandSpec] =
 
 /// The room for a kept reply on any node. No string is left out before the reply is too long to be
 /// kept, so all replicas agree on whether it is.
-pub(crate) const ROOM: usize = 2 * KEPT_REPLY_LENGTH;
+const ROOM: usize = 2 * KEPT_REPLY_LENGTH;
+
+/// The least limit for the reply to a read that is kept. Unlike the room, a limit also counts the
+/// header of the last string. With this margin, no node cuts a read that fits the room.
+pub(super) const READ_LIMIT_MIN: usize = ROOM + 32;
 
 impl Serial {
     /// Reads the session and the serial of a request for `SESSION.ONCE`.
@@ -73,7 +77,8 @@ fn once(step: &mut Step<'_, '_, '_>) -> Outcome {
     if matches!(last.class_of(&words), Class::Connection(_)) {
         return refuse(CommandSpec::NOT_ONCE);
     }
-    let call = Call { serial, commands: &commands, is_transaction: false };
+    let is_read = last.class == Class::Read;
+    let call = Call { serial, commands: &commands, is_transaction: false, is_read };
     call.answer(step.scope, executor, step.reply, |scope, executor, reply| {
         // The node lets every call pass when it is full, because a repeat must get its reply.
         let state = scope.state();
@@ -114,6 +119,8 @@ pub(crate) struct Call<'c> {
     /// Each with its database.
     pub(crate) commands: &'c [(usize, Request<'c>)],
     pub(crate) is_transaction: bool,
+    /// It is a single read, which may be guarded.
+    pub(crate) is_read: bool,
 }
 
 impl Call<'_> {
@@ -135,17 +142,23 @@ impl Call<'_> {
         (scope.is_kept, executor.scripts.has_written) = (true, false);
         execute(scope, executor, &mut aside);
         scope.is_kept = false;
+        let is_beyond_room = aside.longest() > ROOM;
         let is_short = aside.longest() <= KEPT_REPLY_LENGTH;
         #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
         let is_lost = aside.is_out_of_bounds();
         // A transaction that fails as a whole is taken back.
         let may_be_refused = self.is_transaction || !executor.scripts.has_written;
-        let is_used = !(executor.scripts.is_deferred() || (may_be_refused && is_refusal(&bytes)));
+        let is_refused = may_be_refused && is_refusal(&bytes);
+        // Only the client's node continues a read beyond the room. What it finds there, such as a
+        // forbidden feed, must not decide whether the serial is used.
+        let is_refused_here = is_refused && self.is_read && is_beyond_room;
+        let is_used = !executor.scripts.is_deferred() && (!is_refused || is_refused_here);
         if is_short && scope.shared.redis.is_some() {
             bytes = protocols::with_own_digits(&bytes);
         }
         match is_lost {
             true => reply.error(LOST_REPLY),
+            false if is_refused_here => reply.error(REPLY_DROPPED),
             false => protocols::write(&bytes, self, reply),
         }
         let reply = if is_short { bytes } else { Vec::new() };

@@ -37,6 +37,7 @@ use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::sight::Sight;
+use crate::storage::redis::delimiters::MALFORMED_REPLY;
 use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
@@ -96,7 +97,7 @@ pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer
                             pexpire pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
     match gist(answer) {
         _ if spec.is_of_module() => true,
-        b"-" => false,
+        b"-" => answer == MALFORMED_REPLY,
         b"_" => matches!(spec.name, "set" | "getset") && spec.returns_value(request),
         b":0\r\n" => !COUNTING.split(' ').any(|name| name == spec.name),
         _ => true,
@@ -380,7 +381,9 @@ impl Step<'_, '_, '_> {
             reason = "without a caller, all replicas have this writer"
         )]
         let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
-        Run::of_one(self.scope, (spec, &self.request), rewritten, protocol)
+        let is_new = !matches!(self.block_mode, BlockMode::Retry(_));
+        let is_counted = is_new && self.executor().observation.counts_lookups();
+        Run::of_one(self.scope, (spec, &self.request), rewritten, (protocol, is_counted))
     }
 
     fn take(&mut self, spec: &CommandSpec, run: &mut Run) -> Outcome {

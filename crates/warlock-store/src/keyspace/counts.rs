@@ -30,13 +30,22 @@ impl Lookups {
 #[derive(Debug, Default)]
 pub(crate) struct LookupCounter {
     /// The step is that of a client of this node.
-    pub(crate) is_on: bool,
+    is_on: bool,
     /// How many of the next lookups count.
     left: Cell<usize>,
     counted: Cell<Lookups>,
 }
 
 impl LookupCounter {
+    pub(crate) const fn switch(&mut self, is_on: bool) {
+        self.is_on = is_on;
+    }
+
+    /// Commands cannot ask this, because the answer differs between replicas.
+    pub(super) const fn is_on(&self) -> bool {
+        self.is_on
+    }
+
     /// Counts so many of the next lookups.
     pub(crate) fn count_next(&self, lookups: usize) {
         self.left.set(lookups);

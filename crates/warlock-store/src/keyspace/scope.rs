@@ -10,6 +10,7 @@
 mod changes;
 pub(crate) mod compound;
 mod guard;
+pub(crate) mod statistics;
 mod uses;
 
 use std::borrow::Cow;

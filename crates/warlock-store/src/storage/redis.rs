@@ -6,6 +6,7 @@
 //! stay in this store.
 
 pub(crate) mod cursors;
+pub(crate) mod delimiters;
 pub(crate) mod exchange;
 
 use std::fmt::{self, Debug};
@@ -17,7 +18,7 @@ use parking_lot::{ArcMutexGuard, Mutex, MutexGuard, RawMutex};
 use warlock_resp::{Frames, Protocol};
 
 use self::cursors::CursorTag;
-use self::exchange::{Answers, Exchange, Line, field};
+use self::exchange::{Answers, Exchange, Line, encode, field, unexpected};
 use crate::base::limits::DATABASES;
 
 /// A connection with a backing Redis that speaks RESP2, has 17 databases, and saves or evicts
@@ -28,6 +29,21 @@ pub trait RedisConnection: Debug + Send {
     /// # Errors
     /// The connection is of no use any more.
     fn ask(&mut self, requests: &[u8], count: usize) -> io::Result<Vec<u8>>;
+
+    /// Sends `count` requests, and reads until `is_complete` holds for all bytes received so far.
+    /// Those need not be valid replies. The default is for a server that replies once to each
+    /// request.
+    ///
+    /// # Errors
+    /// The connection is of no use any more, or `is_complete` has failed.
+    fn ask_until(
+        &mut self,
+        requests: &[u8],
+        count: usize,
+        _is_complete: &mut dyn FnMut(&[u8]) -> io::Result<bool>,
+    ) -> io::Result<Vec<u8>> {
+        self.ask(requests, count)
+    }
 
     /// The data as it is when this returns, in the RDB format.
     ///
@@ -83,14 +99,24 @@ pub(crate) struct Usage {
 }
 
 impl BackingRedis {
-    pub(crate) fn new(
-        server: Box<dyn RedisConnection>,
-        cursor_tag: CursorTag,
+    pub(crate) fn open(
+        mut server: Box<dyn RedisConnection>,
         give_up: fn(RedisFault) -> !,
-    ) -> Self {
-        let (line, gate) = (Mutex::new(Line::new(server)), Arc::default());
-        let (tasks, usage, inspections) = (Mutex::default(), Mutex::default(), AtomicU64::new(0));
-        Self { gate, line, tasks, usage, cursor_tag, inspections, give_up }
+    ) -> io::Result<Self> {
+        let mut request = Vec::new();
+        encode(&["INFO server"], &mut request);
+        let info = server.ask(&request, 1)?;
+        let run_id = info.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"run_id:"));
+        let run_id = run_id.ok_or_else(|| unexpected(&info))?;
+        Ok(Self {
+            gate: Arc::default(),
+            line: Mutex::new(Line::new(server, run_id)),
+            tasks: Mutex::default(),
+            usage: Mutex::default(),
+            cursor_tag: CursorTag::of(run_id),
+            inspections: AtomicU64::new(0),
+            give_up,
+        })
     }
 
     /// A number that identifies the [inspection](Self::inspect) under way, if there is one.

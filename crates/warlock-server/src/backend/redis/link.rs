@@ -181,6 +181,15 @@ impl RedisConnection for Link {
         self.socket.ask(requests, count)
     }
 
+    fn ask_until(
+        &mut self,
+        requests: &[u8],
+        count: usize,
+        is_complete: &mut dyn FnMut(&[u8]) -> io::Result<bool>,
+    ) -> io::Result<Vec<u8>> {
+        self.socket.ask_until(requests, count, is_complete)
+    }
+
     fn save(&mut self) -> io::Result<Box<dyn Read + Send>> {
         let (mut socket, _) = self.target.connect()?;
         socket.call(&["REPLCONF", "capa", "eof", "rdb-only", "1"])?;
@@ -262,9 +271,22 @@ impl Socket {
     }
 
     fn ask(&mut self, requests: &[u8], count: usize) -> io::Result<Vec<u8>> {
+        let mut frames = Frames::new(count);
+        self.ask_until(requests, count, &mut |replies| {
+            Ok(frames.end(replies).map_err(io::Error::other)?.is_some())
+        })
+    }
+
+    fn ask_until(
+        &mut self,
+        requests: &[u8],
+        count: usize,
+        is_complete: &mut dyn FnMut(&[u8]) -> io::Result<bool>,
+    ) -> io::Result<Vec<u8>> {
         self.write_all(requests)?;
-        let (mut frames, mut replies, mut filled) = (Frames::new(count), Vec::new(), 0);
-        while frames.end(&replies[..filled]).map_err(io::Error::other)?.is_none() {
+        let mut replies = Vec::new();
+        let mut filled = 0;
+        while !is_complete(&replies[..filled])? {
             if filled == replies.len() {
                 replies.resize(2 * filled + 4096 + 16 * count, 0);
             }

@@ -9,7 +9,6 @@ use warlock_resp::{Frames, Request};
 use super::known::is_random;
 use crate::commands::CommandError;
 use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
-use crate::storage::redis::cursors::CursorTag;
 use crate::storage::redis::exchange::{encode, integer, unexpected};
 use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
 
@@ -30,8 +29,7 @@ impl RedisBackend {
         give_up: fn(RedisFault) -> !,
     ) -> io::Result<Self> {
         let catalog = Catalog::ask(&mut *server)?;
-        let cursor_tag = CursorTag::ask(&mut *server)?;
-        Ok(Self { catalog, redis: Arc::new(BackingRedis::new(server, cursor_tag, give_up)) })
+        Ok(Self { catalog, redis: Arc::new(BackingRedis::open(server, give_up)?) })
     }
 
     /// `redis`, and `+` with the name of each module. It is the same on all nodes of a cluster.
@@ -53,6 +51,8 @@ pub(crate) struct Catalog {
     name: &'static str,
     /// The version of each module, by its name.
     pub(crate) loaded: BTreeMap<String, i64>,
+    /// A module may react to the change of one key by changing others.
+    pub(crate) may_have_triggers: bool,
     /// Why a command of the table is refused, by its place there.
     refusals: Vec<Option<&'static str>>,
     /// The commands of its modules, by their names in lower case.
@@ -95,7 +95,8 @@ impl Catalog {
         let loaded: BTreeMap<String, i64> = loaded.collect();
         let name = loaded.keys().fold("redis".to_owned(), |all, name| format!("{all}+{name}"));
         let refusals = COMMANDS.iter().map(refusal).collect();
-        Ok(Self { name: name.leak(), loaded, refusals, modules })
+        let may_have_triggers = loaded.keys().any(|name| !WITHOUT_TRIGGERS.contains(&&name[..]));
+        Ok(Self { name: name.leak(), loaded, may_have_triggers, refusals, modules })
     }
 
     /// The command called `name`, in any case.
@@ -176,6 +177,9 @@ fn text(reply: &[u8]) -> String {
     let text = reply.strip_prefix(b"+").unwrap_or_else(|| Frames::body(reply));
     String::from_utf8_lossy(text.trim_ascii_end()).into_owned()
 }
+
+/// Modules that change keys only in their own commands.
+const WITHOUT_TRIGGERS: [&str; 4] = ["bf", "ReJSON", "search", "vectorset"];
 
 /// Places in what `COMMAND` says of one.
 const FLAGS: usize = 2;

@@ -75,10 +75,9 @@ impl Run {
         scope: &mut Scope<'_>,
         command: (&CommandSpec, &Request<'_>),
         rewritten: &Rewritten<'_>,
-        protocol: Protocol,
+        (protocol, is_own): (Protocol, bool),
     ) -> Self {
         let mut run = Self::default();
-        let is_own = scope.lookups.is_on;
         run.add(scope, command, rewritten, (protocol, is_own));
         run.send(scope)
     }

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use warlock_resp::Request;
 
 use super::{COMMANDS, Class, CommandSpec, KeySpec, Place};
-use crate::base::error::Outcome;
-use crate::commands::Step;
+use crate::base::error::{CommandError, Outcome};
+use crate::keyspace::scope::statistics::Tally;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Counted {
@@ -75,26 +75,43 @@ impl CommandSpec {
             }
         }
     }
-}
 
-impl Step<'_, '_, '_> {
-    /// Has the scope count the keys of the command that is about to run. The frequent commands are
-    /// counted as they look their keys up; the keys of the others are looked up here once more.
+    /// Begins to count the keys of a command that is about to run. The frequent reads are counted
+    /// as they look their keys up. The keys of a write are counted now, before it changes them.
     #[inline]
-    pub(crate) fn count_lookups(&mut self, spec: &CommandSpec) -> Outcome {
-        match spec.counted(&self.request) {
+    pub(crate) fn count_before(&self, request: &Request<'_>, tally: Tally<'_, '_>) {
+        match self.counted(request) {
             Counted::Nothing => {}
-            Counted::First => self.scope.lookups.count_next(1),
-            Counted::Arguments => self.scope.lookups.count_next(self.request.len() - 1),
+            Counted::First => tally.count_next(1),
+            Counted::Arguments => tally.count_next(request.len() - 1),
             Counted::Named | Counted::NamedTwice | Counted::Returned | Counted::Sources => {
-                // That is no use of the keys: `OBJECT IDLETIME` would always find them new.
-                self.scope.count_uses(false);
-                for key in spec.keys_counted_as_read(&self.request) {
-                    self.scope.lookups.count_next(1);
-                    self.scope.get(self.scope.key(key))?;
+                if self.class != Class::Read {
+                    self.count_keys(request, tally);
                 }
             }
         }
-        Ok(())
+    }
+
+    /// Ends the count. The keys of the other reads are counted now, so that the read itself is the
+    /// one that fetches them from a disk, within its limits.
+    #[inline]
+    pub(crate) fn count_after(
+        &self,
+        request: &Request<'_>,
+        outcome: &Outcome,
+        tally: Tally<'_, '_>,
+    ) {
+        use CommandError::{Contended, Long, Undecided};
+        tally.count_next(0);
+        if self.class == Class::Read
+            && !matches!(self.counted(request), Counted::First | Counted::Arguments)
+            && !matches!(outcome, Err(Contended(_) | Long | Undecided))
+        {
+            self.count_keys(request, tally);
+        }
+    }
+
+    fn count_keys(&self, request: &Request<'_>, tally: Tally<'_, '_>) {
+        self.keys_counted_as_read(request).into_iter().for_each(|key| tally.count_key(key));
     }
 }

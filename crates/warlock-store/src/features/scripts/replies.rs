@@ -3,14 +3,70 @@
 use warlock_lua::{DEPTH_MAX, DIGITS_FUEL, Fault, Id, OBJECT_BYTES, Value, Vm, number};
 use warlock_resp::{Protocol, ReplyWriter, decimal};
 
-/// Consumes one reply, written by a command of this store or by a backing Redis.
+/// Consumes one reply, written by a command of this store or by a backing Redis. A module may nest
+/// its reply to any depth, so this does not recurse.
 pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
+    let mut open: Vec<(Aggregate, usize)> = Vec::new();
+    loop {
+        let value = match open.pop_if(|(_, missing)| *missing == 0) {
+            Some((aggregate, _)) => aggregate.finish(vm)?,
+            None => match read_token(vm, rest)? {
+                Token::Value(value) => value,
+                Token::Header(aggregate, elements) => {
+                    open.push((aggregate, elements));
+                    continue;
+                }
+            },
+        };
+        let Some((aggregate, missing)) = open.last_mut() else { return Ok(value) };
+        aggregate.add(vm, value)?;
+        *missing -= 1;
+    }
+}
+
+enum Token {
+    Value(Value),
+    /// The start of an aggregate, and the number of values in it.
+    Header(Aggregate, usize),
+}
+
+/// An aggregate whose elements are being read.
+enum Aggregate {
+    Array(Vec<Value>),
+    Set(Id),
+    /// Its table, and the key whose value comes next.
+    Map(Id, Option<Value>),
+}
+
+impl Aggregate {
+    fn add(&mut self, vm: &mut Vm<'_>, value: Value) -> Result<(), Fault> {
+        match self {
+            Self::Array(elements) => elements.push(value),
+            Self::Set(table) => vm.set_raw(*table, value, Value::True)?,
+            Self::Map(table, next) => match next.take() {
+                Some(key) => vm.set_raw(*table, key, value)?,
+                None => *next = Some(value),
+            },
+        }
+        Ok(())
+    }
+
+    fn finish(self, vm: &mut Vm<'_>) -> Result<Value, Fault> {
+        Ok(match self {
+            Self::Array(elements) => Value::Table(vm.heap.new_table(elements)?),
+            Self::Set(table) => vm.new_wrapper("set", Value::Table(table))?,
+            Self::Map(table, _) => vm.new_wrapper("map", Value::Table(table))?,
+        })
+    }
+}
+
+fn read_token(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Token, Fault> {
     vm.heap.spend(8)?;
     let end = rest.windows(2).position(|pair| pair == b"\r\n");
     let line = take(rest, end.expect("a reply is whole"));
     let (kind, text) = (line[0], &line[1..]);
     let integer = decimal::parse(text);
-    Ok(match (kind, integer.and_then(|integer| usize::try_from(integer).ok())) {
+    let value = match (kind, integer.and_then(|integer| usize::try_from(integer).ok())) {
         (b'+', _) => vm.new_record("ok", text)?,
         (b'-', _) => vm.new_record("err", text)?,
         (b'(', _) => vm.new_record("big_number", text)?,
@@ -25,20 +81,17 @@ pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
         (b'_', _) => Value::Nil,
         (_, None) => Value::False,
         (b'$' | b'=', Some(length)) => vm.heap.new_string(take(rest, length))?,
-        (b'%' | b'~', Some(length)) => {
+        (b'!', Some(length)) => vm.new_record("err", take(rest, length))?,
+        (b'%', Some(pairs)) => {
             let table = vm.heap.new_table(Vec::new())?;
-            for _ in 0..length {
-                let key = read(vm, rest)?;
-                let value = if kind == b'%' { read(vm, rest)? } else { Value::True };
-                vm.set_raw(table, key, value)?;
-            }
-            vm.new_wrapper(if kind == b'%' { "map" } else { "set" }, Value::Table(table))?
+            return Ok(Token::Header(Aggregate::Map(table, None), 2 * pairs));
         }
-        (_, Some(length)) => {
-            let elements = (0..length).map(|_| read(vm, rest)).collect::<Result<_, _>>()?;
-            Value::Table(vm.heap.new_table(elements)?)
+        (b'~', Some(length)) => {
+            return Ok(Token::Header(Aggregate::Set(vm.heap.new_table(Vec::new())?), length));
         }
-    })
+        (_, Some(length)) => return Ok(Token::Header(Aggregate::Array(Vec::new()), length)),
+    };
+    Ok(Token::Value(value))
 }
 
 /// So many bytes, and the end of the line behind them.

@@ -2,12 +2,7 @@
 //! a loop that continued on another process would miss keys. Clients therefore get cursors with a
 //! tag of the process. They never reach the state: scripts cannot scan.
 
-use std::io;
-
 use xxhash_rust::xxh3::xxh3_64;
-
-use super::RedisConnection;
-use super::exchange::{encode, unexpected};
 
 /// Bits for the cursor of the server, which is less than the number of buckets of a hash table.
 const PLACE_BITS: u32 = 35;
@@ -19,15 +14,7 @@ const TAGS: u64 = (1 << (53 - PLACE_BITS)) - 1;
 pub(crate) struct CursorTag(u64);
 
 impl CursorTag {
-    pub(crate) fn ask(server: &mut dyn RedisConnection) -> io::Result<Self> {
-        let mut request = Vec::new();
-        encode(&["INFO server"], &mut request);
-        let info = server.ask(&request, 1)?;
-        let run = info.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"run_id:"));
-        run.map(Self::of).ok_or_else(|| unexpected(&info))
-    }
-
-    fn of(run: &[u8]) -> Self {
+    pub(super) fn of(run: &[u8]) -> Self {
         Self((1 + xxh3_64(run) % TAGS) << PLACE_BITS)
     }
 

@@ -3,8 +3,8 @@
 //! ```text
 //! MULTI
 //! SELECT 16, GET warlock:applied, INFO persistence      as the last exchange has left them?
-//! the commands, with SELECT and HELLO as they need
-//! SELECT 16, SET warlock:applied slot, INFO persistence
+//! the commands, with SELECT, HELLO and delimiters as they need
+//! SELECT 16, SET warlock:applied slot, INFO persistence, the final delimiter
 //! EXEC
 //! ```
 //!
@@ -14,23 +14,35 @@
 use std::io::{self, Read};
 use std::ops::Range;
 
+use smallvec::SmallVec;
 use warlock_resp::{Frames, Protocol, decimal, encode_request};
 
 use super::RedisConnection;
+use super::delimiters::{Delimiter, MALFORMED_REPLY, has_one_reply, reply_in};
 use crate::base::limits::DATABASES;
 
 /// Commands for the backing Redis.
 #[derive(Debug, Default)]
 pub(crate) struct Exchange {
     bytes: Vec<u8>,
-    /// Where each request ends in them, `SELECT` and `HELLO` included.
-    ends: Vec<usize>,
+    /// All requests, including `SELECT`, `HELLO` and delimiters.
+    requests: Vec<Part>,
     /// Which of these each command is.
     places: Vec<usize>,
     db: Option<usize>,
     protocol: Protocol,
     /// The slot that it belongs to, if it may change something.
     pub(crate) slot: Option<u64>,
+}
+
+/// One request of an exchange.
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Part {
+    /// A request with one reply, and its place in the bytes of the exchange.
+    Simple(Range<usize>),
+    /// A request that stands between two delimiters.
+    Delimited(Range<usize>),
+    Delimiter,
 }
 
 impl Exchange {
@@ -42,11 +54,19 @@ impl Exchange {
         words: impl ExactSizeIterator<Item = &'w [u8]>,
     ) -> usize {
         if self.db.replace(db) != Some(db) {
-            self.add([b"SELECT", db.to_string().as_bytes()].into_iter());
+            self.add(Part::Simple, &[b"SELECT", db.to_string().as_bytes()]);
         }
         self.speak(protocol);
-        self.places.push(self.ends.len());
-        self.add(words);
+        let words: SmallVec<[&[u8]; 8]> = words.collect();
+        if has_one_reply(&words) {
+            self.places.push(self.requests.len());
+            self.add(Part::Simple, &words);
+        } else {
+            self.delimit();
+            self.places.push(self.requests.len());
+            self.add(Part::Delimited, &words);
+            self.delimit();
+        }
         self.places.len() - 1
     }
 
@@ -72,29 +92,75 @@ impl Exchange {
     fn speak(&mut self, protocol: Protocol) {
         if std::mem::replace(&mut self.protocol, protocol) != protocol {
             let version: &[u8] = if protocol == Protocol::Resp2 { b"2" } else { b"3" };
-            self.add([b"HELLO", version].into_iter());
+            self.add(Part::Simple, &[b"HELLO", version]);
         }
     }
 
-    fn add<'w>(&mut self, words: impl ExactSizeIterator<Item = &'w [u8]>) {
-        encode_request(words, &mut self.bytes);
-        self.ends.push(self.bytes.len());
+    fn add(&mut self, part: fn(Range<usize>) -> Part, words: &[&[u8]]) {
+        let start = self.bytes.len();
+        encode_request(words.iter().copied(), &mut self.bytes);
+        self.requests.push(part(start..self.bytes.len()));
+    }
+
+    fn delimit(&mut self) {
+        if self.requests.last() != Some(&Part::Delimiter) {
+            self.requests.push(Part::Delimiter);
+        }
+    }
+
+    /// The number of requests before `EXEC`, from `MULTI` to the final delimiter.
+    const fn queued(&self) -> usize {
+        1 + AROUND + self.requests.len() + AROUND + 1
     }
 
     /// All of it as it is sent, with a `PING` for each request that was refused.
-    fn encode(&self, refused: &[Refusal]) -> Vec<u8> {
-        let mut out = Vec::with_capacity(self.bytes.len() + 256);
+    fn encode(&self, refused: &[Refusal], [inner, last]: &[Delimiter; 2]) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.bytes.len() + 512);
         encode(&["MULTI", SELECT_OWN, GET_SLOT, COUNT_CHANGES], &mut out);
-        let mut sent = 0;
-        for Refusal { place, .. } in refused {
-            out.extend_from_slice(&self.bytes[sent..self.ends[place - 1]]);
-            encode(&["PING"], &mut out);
-            sent = self.ends[*place];
+        let mut refused = refused.iter().map(|refusal| refusal.place).peekable();
+        for (place, part) in self.requests.iter().enumerate() {
+            match part {
+                _ if refused.next_if_eq(&place).is_some() => encode(&["PING"], &mut out),
+                Part::Simple(span) | Part::Delimited(span) => {
+                    out.extend_from_slice(&self.bytes[span.clone()]);
+                }
+                Part::Delimiter => out.extend_from_slice(&inner.request),
+            }
         }
-        out.extend_from_slice(&self.bytes[sent..]);
         let set = self.slot.map(|slot| format!("SET warlock:applied {slot}"));
-        encode(&[SELECT_OWN, set.as_deref().unwrap_or("PING"), COUNT_CHANGES, "EXEC"], &mut out);
+        encode(&[SELECT_OWN, set.as_deref().unwrap_or("PING"), COUNT_CHANGES], &mut out);
+        out.extend_from_slice(&last.request);
+        encode(&["EXEC"], &mut out);
         out
+    }
+
+    /// Where each request of the transaction has its reply, if that of `EXEC` begins at `start`.
+    /// The span is empty for a request without a valid reply. `None` if the output does not match
+    /// the requests.
+    fn locate_replies(
+        &self,
+        bytes: &[u8],
+        start: usize,
+        [inner, last]: &[Delimiter; 2],
+    ) -> Option<Vec<Range<usize>>> {
+        let around = [const { Part::Simple(0..0) }; AROUND];
+        let mut rest = Frames::body(&bytes[start..]);
+        let mut spans = Vec::with_capacity(self.queued());
+        for part in around.iter().chain(&self.requests).chain(&around) {
+            let length = match part {
+                Part::Simple(_) => Frames::split(rest).next()?.len(),
+                Part::Delimited(_) => inner.find(rest)?,
+                Part::Delimiter => rest.starts_with(&inner.echo).then_some(inner.echo.len())?,
+            };
+            let reply = match part {
+                Part::Delimited(_) => reply_in(&rest[..length]).unwrap_or_default(),
+                Part::Simple(_) | Part::Delimiter => 0..length,
+            };
+            let offset = bytes.len() - rest.len();
+            spans.push(offset + reply.start..offset + reply.end);
+            rest = &rest[length..];
+        }
+        (rest == last.echo).then_some(spans)
     }
 }
 
@@ -107,7 +173,8 @@ pub(crate) struct Answers {
 
 impl Answers {
     pub(crate) fn get(&self, index: usize) -> &[u8] {
-        &self.bytes[self.spans[index].clone()]
+        let reply = &self.bytes[self.spans[index].clone()];
+        if reply.is_empty() { MALFORMED_REPLY } else { reply }
     }
 
     /// The answer to [`Exchange::push_count`].
@@ -133,11 +200,14 @@ pub(super) struct Line {
     /// The applied slot and the count of changes as the last exchange has left them; `None` if the
     /// data was just replaced.
     left: Option<[Option<u64>; 2]>,
+    /// The delimiter between requests, and the final one.
+    delimiters: [Delimiter; 2],
 }
 
 impl Line {
-    pub(super) const fn new(server: Box<dyn RedisConnection>) -> Self {
-        Self { server, left: None }
+    pub(super) fn new(server: Box<dyn RedisConnection>, run_id: &[u8]) -> Self {
+        let delimiters = [1, 2].map(|number| Delimiter::new(run_id, number));
+        Self { server, left: None, delimiters }
     }
 
     pub(super) fn empty(&mut self) -> io::Result<()> {
@@ -166,27 +236,19 @@ impl Line {
 
     pub(super) fn transact(&mut self, mut exchange: Exchange) -> io::Result<Answers> {
         exchange.speak(Protocol::Resp2);
-        let queued = 1 + AROUND + exchange.ends.len() + AROUND;
-        let mut bytes = self.server.ask(&exchange.encode(&[]), queued + 1)?;
+        let queued = exchange.queued();
+        let mut bytes = self.send(&exchange, &[])?;
         // One command that is refused at once keeps all from being executed.
         let (refused, mut start) = refusals(&bytes, queued, &exchange.places)?;
         if !refused.is_empty() {
-            bytes = self.server.ask(&exchange.encode(&refused), queued + 1)?;
+            bytes = self.send(&exchange, &refused)?;
             start = refusals(&bytes, queued, &[])?.1;
         }
-        let results = Frames::body(&bytes[start..]);
-        let mut end = bytes.len() - results.len();
-        let mut spans: Vec<Range<usize>> = Vec::with_capacity(queued);
-        for result in Frames::split(results) {
-            spans.push(end..end + result.len());
-            end += result.len();
-        }
-        if spans.len() != queued - 1 {
-            return Err(unexpected(&bytes[start..]));
-        }
+        let spans = exchange.locate_replies(&bytes, start, &self.delimiters);
+        let mut spans = spans.ok_or_else(|| unexpected(&bytes[start..]))?;
         let number = |index: usize, name| field(Frames::body(&bytes[spans[index].clone()]), name);
         let found = [number(1, ""), number(2, CHANGES)];
-        let left = [exchange.slot.or(found[0]), number(queued - 2, CHANGES)];
+        let left = [exchange.slot.or(found[0]), number(spans.len() - 1, CHANGES)];
         self.compare(found, left)?;
         for Refusal { place, error } in refused {
             spans[AROUND + place] = bytes.len()..bytes.len() + error.len();
@@ -194,6 +256,15 @@ impl Line {
         }
         let spans = exchange.places.iter().map(|place| spans[AROUND + place].clone()).collect();
         Ok(Answers { bytes, spans })
+    }
+
+    /// Sends the transaction, and returns all that the server writes in response.
+    fn send(&mut self, exchange: &Exchange, refused: &[Refusal]) -> io::Result<Vec<u8>> {
+        let requests = exchange.encode(refused, &self.delimiters);
+        let [_, last] = &self.delimiters;
+        let mut queued = Frames::new(exchange.queued());
+        let mut is_complete = |output: &[u8]| last.ends(&mut queued, output);
+        self.server.ask_until(&requests, exchange.queued() + 1, &mut is_complete)
     }
 
     fn compare(&mut self, found: [Option<u64>; 2], left: [Option<u64>; 2]) -> io::Result<()> {
