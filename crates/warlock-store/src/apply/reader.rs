@@ -112,8 +112,8 @@ impl Reader {
     /// Has `outlook` judge a read by its words alone. That is needed before a
     /// [listing](Self::listing), and before a backing Redis [answers](Self::proxy).
     pub fn judge_words(&self, spec: &CommandSpec, request: Request<'_>, outlook: &Outlook<'_>) {
-        spec.note_reach(outlook);
-        if spec.name == "sort_ro" {
+        spec.note_unseen_reach(outlook);
+        if self.commands.0.as_ref().is_some_and(|redis| redis.catalog.may_have_triggers) {
             outlook.depend_on_every_key();
         }
         spec.visit_keys(request, |key, _| outlook.depend_on_unseen(self.hash(key)));

@@ -42,6 +42,8 @@ pub(crate) enum Area {
     Data,
     /// Some key, whichever it is.
     SomeKey,
+    /// Some session, whichever it is.
+    SomeSession,
     /// The scripts and functions.
     Scripts,
     /// The keys that end with a session.
@@ -103,8 +105,10 @@ impl Marks {
         for place in name.places() {
             raise(&self.names[place], mark);
         }
-        if matches!(name, Name::Key(_)) {
-            self.raise_area(Area::SomeKey, mark);
+        match name {
+            Name::Key(_) => self.raise_area(Area::SomeKey, mark),
+            Name::Session(_) => self.raise_area(Area::SomeSession, mark),
+            Name::Lock(_) => {}
         }
     }
 

@@ -103,7 +103,7 @@ impl<'a> Footprint<'a> {
         }
         match words.get(1) {
             _ if spec.class == Class::Read || spec.group == "pubsub" => {}
-            Some(key) if spec.has_one_key() && spec.group != "feed" => self.key(key),
+            Some(key) if spec.is_confined_to_keys() && spec.has_one_key() => self.key(key),
             Some(_) | None => {
                 self.all_data();
                 self.area(Area::Scripts);
@@ -146,8 +146,8 @@ impl<'a> Footprint<'a> {
             "pubsub" => {}
             "lock" => self.lock_command(spec, request),
             "scripting" => self.script(spec, request),
-            "feed" => self.all_data(),
-            _ => self.write(spec, request),
+            _ if spec.is_confined_to_keys() => self.write(spec, request),
+            _ => self.all_data(),
         }
     }
 

@@ -4,9 +4,22 @@
 use warlock_resp::Request;
 
 use super::{CommandSpec, KeySpec, Place};
-use crate::keyspace::pending::Outlook;
+use crate::keyspace::pending::{Area, Outlook};
 
 impl CommandSpec {
+    /// Whether it is known to change no other keys than those it declares, and to read nothing but
+    /// keys. That holds for the built-in data types. A module may access any key.
+    #[inline]
+    #[rustfmt::skip]
+    pub(crate) fn is_confined_to_keys(&self) -> bool {
+        let is_built_in = matches!(
+            self.group,
+            "string" | "bitmap" | "generic" | "geo" | "hash" | "hyperloglog" | "list" | "set"
+                | "shared" | "sorted-set" | "stream"
+        );
+        (is_built_in || self.name == "memory") && self.may_name_keys()
+    }
+
     /// Calls `visit` with each word that may be a key, and with whether the command may change it.
     /// Returns whether the command has keys at all.
     pub(crate) fn visit_keys(
@@ -46,12 +59,26 @@ impl CommandSpec {
     /// Notes what this read depends on apart from the keys, locks and sessions that it looks up.
     pub(crate) fn note_reach(&self, outlook: &Outlook<'_>) {
         match self.name {
-            _ if self.may_name_keys() => {}
+            _ if self.is_confined_to_keys() => {}
             "lock.check" | "lock.info" | "lock.queue" => {}
             "dbsize" | "keys" | "scan" | "randomkey" | "key.prefix" | "key.range" => {
                 outlook.depend_on_every_key();
             }
             _ => outlook.depend_on_all(),
+        }
+    }
+
+    /// Notes what this read depends on apart from the keys that it names, if its lookups cannot be
+    /// followed.
+    pub(crate) fn note_unseen_reach(&self, outlook: &Outlook<'_>) {
+        match self.name {
+            "sort_ro" => outlook.depend_on_every_key(),
+            // The key of a session has the deadline of that session.
+            "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
+                outlook.depend_on_area(Area::SomeSession);
+            }
+            _ if self.group == "lock" => outlook.depend_on_all(),
+            _ => self.note_reach(outlook),
         }
     }
 }
