@@ -8,6 +8,7 @@ mod dumps;
 mod eviction;
 mod expiry;
 mod feeds;
+mod generated;
 mod locks;
 mod lua;
 mod messages;

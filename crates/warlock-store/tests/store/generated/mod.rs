@@ -1,0 +1,8 @@
+//! Tests that are generated from the command table, and send each command in every wrapper.
+
+mod backing;
+mod forecasts;
+mod node;
+mod odd_replies;
+mod twins;
+mod workload;
