@@ -1,24 +1,40 @@
 //! The procedures of `docs/operating/rollback.md`, on every backend.
 
-use std::thread;
+use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
-use warlock_tests::{Cluster, Node, Programs, eventually};
+use warlock_tests::{Client, Cluster, Node, Programs, eventually};
 
-/// Runs `procedure` on a cluster of each backend. They mostly wait, so they run together.
-fn on_every_backend(nodes: u16, procedure: fn(Cluster)) {
+/// Runs `procedure` for each backend, with a node that bootstraps a cluster and one that joins it.
+/// A recovery mostly waits for other nodes, so the four clusters run at the same time.
+fn on_every_backend(procedure: fn(&mut Node, &mut Node)) {
+    let builder = Cluster::builder().nodes(8).set("client.workers", "1");
+    let mut machines = builder.set("wal.segment_bytes", "1048576").prepare();
+    let (pairs, _) = machines.nodes.as_chunks_mut();
     thread::scope(|scope| {
-        for kind in ["memory", "ordered", "disk", "redis"] {
-            let builder = Cluster::builder()
-                .nodes(nodes)
-                .set("client.workers", "1")
-                .set("backend.kind", &format!("{kind:?}"))
-                .set("wal.segment_bytes", "1048576");
-            let cluster = builder.prepare();
+        for ([node, peer], kind) in pairs.iter_mut().zip(["memory", "ordered", "disk", "redis"]) {
+            let settings = fs::read_to_string(&node.settings).expect("the settings are there");
+            let (common, _) = settings.split_once("[cluster.initial_members]").expect("a founder");
+            fs::write(&node.settings, format!("{common}start = \"bootstrap\"\n"))
+                .expect("a file can be written");
+            peer.become_newcomer(peer.id, &node.peer.to_string());
+            let environment = [("WARLOCK_BACKEND_KIND", kind), ("RUST_BACKTRACE", "0")];
+            node.install(&Programs::current(), &environment);
+            peer.install(&Programs::current(), &environment);
             let thread = thread::Builder::new().name(kind.to_owned());
-            thread.spawn_scoped(scope, move || procedure(cluster)).expect("a thread starts");
+            thread.spawn_scoped(scope, move || procedure(node, peer)).expect("a thread starts");
         }
     });
+}
+
+/// Starts the node, and returns a connection once it serves.
+#[track_caller]
+fn start(node: &mut Node) -> Client {
+    node.start();
+    eventually("the node serves", || {
+        let mut client = node.try_connect().map_err(|error| error.to_string())?;
+        client.fate(&["DBSIZE"]).done().map(|_| client)
+    })
 }
 
 /// The output of a command that ends with `code`.
@@ -51,10 +67,9 @@ fn token(node: &Node, owner: &str) -> u64 {
 
 #[test]
 fn a_mistaken_flushall_is_undone() {
-    on_every_backend(2, |mut cluster| {
-        cluster.nodes.iter_mut().for_each(Node::start);
-        cluster.await_ready();
-        let mut client = cluster.node(1).connect();
+    on_every_backend(|node, peer| {
+        let mut client = start(node);
+        start(peer);
         client.ok(&["SET", "page\x1b", "secret"]);
         client.ok(&["SAVE"]);
         client.ok(&["ACL", "SETUSER", "alice", "on", ">secret", "~*", "+@all"]);
@@ -62,51 +77,43 @@ fn a_mistaken_flushall_is_undone() {
         client.ok(&["INCR", "counter"]);
         client.ok(&["FLUSHALL"]);
         client.ok(&["ACL", "SETUSER", "bob", "on", ">secret"]);
-        let dropped = token(cluster.node(1), "web1");
+        let dropped = token(node, "web1");
         client.ok(&["SAVE"]);
-        assert_says(&run(cluster.node(1), &["log"], 1), &["stop the node first"]);
-        cluster.node_mut(1).terminate();
+        assert_says(&run(node, &["log"], 1), &["stop the node first"]);
+        node.terminate();
 
-        let node = cluster.node(1);
         let listing = run(node, &["log", "--json"], 0);
         assert_eq!(find(&listing, "INCR")["keys"], json!(["counter"]));
         let mistake = find(&listing, "FLUSHALL");
         assert_eq!(mistake["user"], "alice");
         let slot = mistake["slot"].to_string();
         let recover = ["recover", "--before", &slot, "--yes"];
-        assert_says(&run(node, &recover, 1), &["n2 still runs"]);
-        cluster.node_mut(2).kill();
-        let report = run(cluster.node(1), &recover, 0);
+        assert_says(&run(node, &recover, 1), &["still runs"]);
+        peer.kill();
+        let report = run(node, &recover, 0);
         assert_says(&report, &["1 FLUSHALL", "LOCK.ACQUIRE job (for web1", "SETUSER (for bob"]);
-        assert_says(&run(cluster.node(1), &recover, 1), &["reaches from slot"]);
+        assert_says(&run(node, &recover, 1), &["reaches from slot"]);
 
-        cluster.node_mut(1).start();
-        cluster.node(2).become_newcomer(2, &cluster.node(1).peer.to_string());
-        cluster.node_mut(2).start();
-        cluster.await_ready();
-        let mut client = cluster.node(2).connect();
+        start(node);
+        peer.become_newcomer(peer.id, &node.peer.to_string());
+        let mut client = start(peer);
         assert_eq!(client.text(&["GET", "page\x1b"]), "secret");
         assert_eq!(client.text(&["GET", "counter"]), "1");
         assert_eq!(client.text(&["ACL", "DELUSER", "alice", "bob"]), "1");
-        assert!(token(cluster.node(2), "web2") > dropped);
-        cluster.await_agreement();
-        let old = cluster.node(1).data.join("pre-recovery-1");
+        assert!(token(peer, "web2") > dropped);
+
+        let old = node.data.join("pre-recovery-1");
         let old = old.to_str().expect("a path in UTF-8");
-        assert_eq!(run(cluster.node(1), &["log", "--json", "--data_dir", old], 0), listing);
+        assert_eq!(run(node, &["log", "--json", "--data_dir", old], 0), listing);
     });
 }
 
 /// The command needs more memory than the node, or its backing Redis, may allocate.
 #[test]
 fn a_command_that_stops_every_start_is_named_and_dropped() {
-    on_every_backend(1, |mut cluster| {
-        let node = cluster.node_mut(1);
-        node.install(&Programs::current(), &[("RUST_BACKTRACE", "0")]);
+    on_every_backend(|node, _| {
         node.wrap(["prlimit", "--core=0", "--data=75000000"].map(str::to_owned).into());
-        node.start();
-        cluster.await_ready();
-        let node = cluster.node_mut(1);
-        let mut client = node.connect();
+        let mut client = start(node);
         client.ok(&["SET", "page\x1b", "secret"]);
         let fatal = match node.data.join("side").exists() {
             true => ["SETRANGE", "large", "134000000", "secret"],
@@ -131,9 +138,9 @@ fn a_command_that_stops_every_start_is_named_and_dropped() {
         assert_says(&attempts[1], &named);
 
         assert_says(&run(node, &["recover", "--before", &slot, "--yes"], 0), &[fatal[0]]);
-        node.start();
-        cluster.await_ready();
-        let mut client = cluster.node(1).connect();
+        // The threads that read from an engine do not fit into the limit.
+        node.wrap(Vec::new());
+        let mut client = start(node);
         assert_eq!(client.text(&["GET", "page\x1b"]), "secret");
         assert_eq!(client.text(&["DBSIZE"]), "1");
     });
