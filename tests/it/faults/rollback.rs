@@ -92,7 +92,7 @@ fn a_mistaken_flushall_is_undone() {
         peer.kill();
         let report = run(node, &recover, 0);
         assert_says(&report, &["1 FLUSHALL", "LOCK.ACQUIRE job (for web1", "SETUSER (for bob"]);
-        assert_says(&run(node, &recover, 1), &["reaches from slot"]);
+        assert_says(&run(node, &recover, 1), &["reaches from slot", "already rolled back"]);
 
         start(node);
         peer.become_newcomer(peer.id, &node.peer.to_string());
@@ -103,6 +103,7 @@ fn a_mistaken_flushall_is_undone() {
         assert!(token(peer, "web2") > dropped);
 
         let old = node.data.join("pre-recovery-1");
+        assert_says(&std::fs::read_to_string(old.join("report.txt")).unwrap(), &["1 FLUSHALL"]);
         let old = old.to_str().expect("a path in UTF-8");
         assert_eq!(run(node, &["log", "--json", "--data_dir", old], 0), listing);
     });

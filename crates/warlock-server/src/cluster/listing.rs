@@ -114,8 +114,29 @@ pub(super) struct Word<'a>(pub(super) &'a [u8]);
 
 impl fmt::Display for Word<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let is_plain = |byte: &u8| byte.is_ascii_graphic() && !b"\"'\\()".contains(byte);
-        let quote = if !self.0.is_empty() && self.0.iter().all(is_plain) { "" } else { "\"" };
-        write!(f, "{quote}{}{quote}", self.0.escape_ascii())
+        let mut text = String::new();
+        for chunk in self.0.utf8_chunks() {
+            for letter in chunk.valid().chars() {
+                match u8::try_from(letter).ok().filter(u8::is_ascii) {
+                    Some(byte) => text.extend(byte.escape_ascii().map(char::from)),
+                    None => text.extend(letter.escape_debug()),
+                }
+            }
+            text.extend(chunk.invalid().escape_ascii().map(char::from));
+        }
+        let quote = if text.is_empty() || text.contains([' ', '\\', '(', ')']) { "\"" } else { "" };
+        write!(f, "{quote}{text}{quote}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Word;
+
+    #[test]
+    fn letters_of_any_script_stay_and_controls_are_escaped() {
+        assert_eq!(Word("caf\u{e9}".as_bytes()).to_string(), "caf\u{e9}");
+        assert_eq!(Word("a\u{9b}\u{202e}".as_bytes()).to_string(), r#""a\u{9b}\u{202e}""#);
+        assert_eq!(Word(b"a \x1b\xff").to_string(), r#""a \x1b\xff""#);
     }
 }

@@ -7,7 +7,7 @@ mod report;
 use std::net::IpAddr;
 use std::{fmt, io};
 
-use warlock_node::{Date, RecoveryOptions, Survivor, incarnation_of};
+use warlock_node::{Date, RecoveryError, RecoveryOptions, Survivor, incarnation_of};
 use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
 use warlock_wal::{FsDisk, Rivals};
 
@@ -92,6 +92,12 @@ pub(crate) enum Objection {
          use --before, and keep the service manager from restarting them"
     )]
     StillRuns(NodeId),
+    #[error(
+        "this node does not have the state before {0}, so nothing was changed: {1}. It was already \
+         rolled back, and its earlier files are in {2}. Do not recover another node of the former \
+         cluster. To choose another slot, see docs/operating/rollback.md"
+    )]
+    RolledBack(Slot, String, String),
     #[error("cannot keep the old files, so nothing was changed: {0}. Check the space in data_dir")]
     OldFiles(io::Error),
 }
@@ -154,6 +160,12 @@ impl<'a> Survey<'a> {
             Some(slot) => Survivor::read_before(disk, &options, slot, tracker),
             None => Survivor::read_tracked(disk, &options, tracker),
         };
+        if let Err(RecoveryError::OutOfReach(slot, reach)) = &survivor
+            && let Some(kept) = old_files::latest(path)
+        {
+            let kept = kept.display().to_string();
+            return Err(Error::Refused(Objection::RolledBack(*slot, reach.to_string(), kept)));
+        }
         let mut survivor = survivor.in_directory(settings)?;
         let now = clock::wall().date_micros();
         let expired = (now, survivor.keys_due_at(now));
@@ -192,7 +204,7 @@ impl<'a> Survey<'a> {
         let (address, claim) = (&settings.peer.advertise, offline::claim_against(rivals));
         let is_secured = self.survivor.access().version > 0;
         assert_eq!(self.old_files.is_some(), self.survivor.dropped.is_some(), "it is confirmed");
-        let kept = self.old_files.take().map(OldFiles::keep).transpose();
+        let kept = self.old_files.take().map(|files| files.keep(&self.to_string())).transpose();
         let kept = kept.map_err(Objection::OldFiles).map_err(Error::Refused)?;
         self.write_charter().in_directory(settings)?;
         self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
@@ -204,8 +216,9 @@ impl<'a> Survey<'a> {
         if let Some(path) = kept {
             steps += &format!(
                 "The old files are kept in {}. Never start a node with them, and delete them when \
-                 you no longer need them.\n",
-                path.display()
+                 you no longer need them. The report above is in {} there.\n",
+                path.display(),
+                old_files::REPORT
             );
         }
         Ok(steps)

@@ -10,8 +10,11 @@ use crate::backend::{lsm, redis};
 /// The start of the subdirectory's name. A number follows.
 const PREFIX: &str = "pre-recovery-";
 
+/// The file in it that says what the recovery has dropped.
+pub(super) const REPORT: &str = "report.txt";
+
 /// Files that hold no data.
-const LEFT_OUT: [&str; 2] = ["lock", "reserve"];
+const LEFT_OUT: [&str; 3] = ["lock", "reserve", REPORT];
 
 /// A file of this many bytes is linked instead of copied. Only logs, snapshots and the tables of an
 /// engine are that long, and a new cluster writes to none of them.
@@ -45,7 +48,8 @@ impl OldFiles {
     }
 
     /// Durably gives the copy a name that no earlier one has, and returns its path.
-    pub(super) fn keep(self) -> io::Result<PathBuf> {
+    pub(super) fn keep(self, report: &str) -> io::Result<PathBuf> {
+        fs::write(self.staged.join(REPORT), report)?;
         let mut paths = (1..=u32::MAX).map(|it| self.data_dir.join(format!("{PREFIX}{it}")));
         let path = paths.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
         fs::rename(&self.staged, &path)?;
@@ -59,6 +63,13 @@ impl Drop for OldFiles {
         // The next attempt removes what this leaves.
         let _ = fs::remove_dir_all(&self.staged);
     }
+}
+
+/// The files that the latest `recover --before` has kept in this directory.
+pub(super) fn latest(data_dir: &Path) -> Option<PathBuf> {
+    let names = fs::read_dir(data_dir).ok()?.flatten().map(|entry| entry.file_name());
+    let numbers = names.filter_map(|it| it.to_str()?.strip_prefix(PREFIX)?.parse::<u32>().ok());
+    Some(data_dir.join(format!("{PREFIX}{}", numbers.max()?)))
 }
 
 fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
