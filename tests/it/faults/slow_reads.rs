@@ -33,10 +33,10 @@ fn readers(node: &Node) -> [Vec<Client>; 2] {
 fn read_in_waves(mut clients: Vec<Client>, waves: &Sender<()>) {
     while waves.send(()).is_ok() {
         for client in &mut clients {
-            client.send(READ).unwrap();
+            client.send(READ).expect("the read is sent");
         }
         for client in &mut clients {
-            client.receive().unwrap();
+            client.receive().expect("a reply comes");
         }
     }
 }

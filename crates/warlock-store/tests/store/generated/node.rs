@@ -68,9 +68,9 @@ impl Log for Node {
                 for fuel in [self.trial_fuel, None] {
                     let reply = &mut ReplyWriter::new(&mut out, protocol);
                     if self.has_client {
-                        reply.bound(self.room)
+                        reply.bound(self.room);
                     } else {
-                        reply.limit(0)
+                        reply.limit(0);
                     }
                     let Some(mut fuel) = fuel else {
                         applier.apply(head, &request, reply);

@@ -34,7 +34,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         {
             queued = next;
             let state = &self.keyspace.state;
-            let waiter = Arc::clone(state.clients.blocked.waiter(client).expect("it is queued"));
+            let waiter = Arc::clone(state.clients.blocked.waiter(client)?);
             if waiter.group != first.group || self.is_late(client.node) {
                 reserved = reserved.saturating_add(waiter.demand);
                 passed += 1;
