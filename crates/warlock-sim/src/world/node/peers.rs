@@ -195,8 +195,10 @@ impl World {
         }
         assembly::observe_message(&mut self.embedded(to), from, &message);
         let Some(process) = &mut self.nodes[to].process else { return };
+        // Dropping a message for a scaled backlog is a fault, and ends with the other faults.
+        let scale = if self.is_calm { 1 } else { BACKLOG_SCALE };
         let backlog = match message.is_content() {
-            true => (process.unwritten() + process.node.unapplied_bytes()) * BACKLOG_SCALE,
+            true => (process.unwritten() + process.node.unapplied_bytes()) * scale,
             false => 0,
         };
         match assembly::screen_message(&message, feature_version, backlog) {
