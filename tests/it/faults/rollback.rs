@@ -103,7 +103,7 @@ fn a_mistaken_flushall_is_undone() {
         assert!(token(peer, "web2") > dropped);
 
         let old = node.data.join("pre-recovery-1");
-        assert_says(&std::fs::read_to_string(old.join("report.txt")).unwrap(), &["1 FLUSHALL"]);
+        assert_says(&fs::read_to_string(old.join("report.txt")).unwrap(), &["1 FLUSHALL"]);
         let old = old.to_str().expect("a path in UTF-8");
         assert_eq!(run(node, &["log", "--json", "--data_dir", old], 0), listing);
     });
