@@ -223,7 +223,7 @@ impl World {
             disk: FaultyDisk::new(self.random.bits()),
             start: 0,
             process: None,
-            wrong: None,
+            memory_error: node::MemoryError::default(),
             scheduler: Scheduler::default(),
             is_starting: false,
             lost: None,

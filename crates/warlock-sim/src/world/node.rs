@@ -30,6 +30,15 @@ use front::Front;
 use log::LogOp;
 use timing::{DiskLatency, Scheduler};
 
+/// An injected memory error.
+#[derive(Debug, Default)]
+pub(super) struct MemoryError {
+    /// The first slot at which it makes the state differ from the log.
+    pub(super) slot: Option<Slot>,
+    /// The process has started from a snapshot that contains the error.
+    pub(super) is_on_disk: bool,
+}
+
 /// A simulated machine. It outlives its processes.
 pub(super) struct SimNode {
     pub(super) id: NodeId,
@@ -39,8 +48,7 @@ pub(super) struct SimNode {
     pub(super) disk: FaultyDisk,
     /// Counts starts and ends of processes, so that events of an earlier process are dropped.
     pub(super) start: u32,
-    /// The first slot at which an injected memory error makes the state differ from the log.
-    pub(super) wrong: Option<Slot>,
+    pub(super) memory_error: MemoryError,
     pub(super) process: Option<Box<Process>>,
     pub(super) scheduler: Scheduler,
     /// A start event is queued.

@@ -219,7 +219,7 @@ impl World {
         let Some(process) = &node.process else { return };
         let (Some(ballot), since) = process.master else { return };
         // A node whose state is wrong gives none to those that need one.
-        let is_wrong = self.nodes.iter().any(|node| node.wrong.is_some());
+        let is_wrong = self.nodes.iter().any(|node| node.memory_error.slot.is_some());
         // One that forgot its promises gets everything from peers, which may have only snapshots.
         let is_fed = process.node.acceptor.has_lost_state();
         let counts = !node.is_replaced && self.is_member(index) && !is_wrong && !is_fed;
@@ -325,7 +325,7 @@ impl World {
     /// A node has replaced its state by a snapshot of a peer.
     fn observe_installed(&mut self, index: NodeIndex, slot: Slot) {
         self.counters.snapshots_installed += 1;
-        self.nodes[index].wrong = None;
+        self.nodes[index].memory_error.slot = None;
         let node = &self.nodes[index];
         let Some(process) = &node.process else { return };
         let (id, digest) = (node.id, process.shared.store.digest());

@@ -539,7 +539,7 @@ impl World {
         let Some(since) = self.view_known_without(node) else { return false };
         let ahead = views.since(since).map(Membership::record).chain(views.open());
         !self.is_lost_for_ever(node)
-            && self.nodes.iter().all(|sim_node| sim_node.wrong.is_none())
+            && self.nodes.iter().all(|sim_node| sim_node.memory_error.slot.is_none())
             && ahead.into_iter().all(|record| self.is_tolerable(record, Some(node)))
     }
 

@@ -14,7 +14,7 @@ use warlock_paxos::{Batch, Fault, Incarnation, Notice, Origin, Proposal, Slot};
 use warlock_store::entry;
 
 use super::super::World;
-use super::super::node::SimNode;
+use super::super::node::{MemoryError, SimNode};
 use super::super::profile::{MILLISECOND, SECOND};
 use super::super::queue::NodeIndex;
 use crate::check::Violation;
@@ -33,8 +33,9 @@ impl World {
         let serving = self.serving().filter(|_| self.random.chance(500));
         let index = serving.unwrap_or(index);
         let is_alone = self.checks.views.newest().everyone().len() < 2;
-        let is_hurt =
-            |node: &SimNode| node.wrong.is_some() || node.lost.is_some() || node.is_replaced;
+        let is_hurt = |node: &SimNode| {
+            node.memory_error.slot.is_some() || node.lost.is_some() || node.is_replaced
+        };
         let is_second = self.nodes.iter().any(is_hurt);
         if self.nodes[index].process.is_none() || is_alone || is_second || !self.is_member(index) {
             return;
@@ -46,14 +47,14 @@ impl World {
         self.counters.memory_flip += 1;
         self.counters.memory_flip_master += u64::from(serving.is_some());
         let next = self.nodes[index].process.as_ref().map(|process| process.node.replica.applied());
-        self.nodes[index].wrong = next;
+        self.nodes[index].memory_error = MemoryError { slot: next, is_on_disk: false };
         self.trace_node(index, || String::from("has a flipped bit in its memory"));
     }
 
     /// What the state machine of a node is given for a notice.
     pub(in super::super) fn corrupted(&self, index: NodeIndex, notice: Notice) -> Notice {
         let Notice::Apply { slot, batch, tickets } = notice else { return notice };
-        if self.nodes[index].wrong != Some(slot) {
+        if self.nodes[index].memory_error.slot != Some(slot) {
             return Notice::Apply { slot, batch, tickets };
         }
         let (id, incarnation) = (self.nodes[index].id, Incarnation::new(u128::MAX));
@@ -69,18 +70,22 @@ impl World {
     pub(in super::super) fn is_wrong(&self, index: NodeIndex) -> bool {
         let node = &self.nodes[index];
         let applied = node.process.as_ref().map(|process| process.node.replica.applied());
-        node.wrong.is_some_and(|wrong| applied.is_some_and(|applied| wrong < applied))
+        node.memory_error.slot.is_some_and(|wrong| applied.is_some_and(|applied| wrong < applied))
     }
 
     /// Whether what a node would write into a snapshot is wrong, and two nodes may be left to say
     /// so, or all others would need that snapshot to say anything.
+    ///
+    /// A withheld snapshot never ends, so the node cannot reset until it restarts. If its disk is
+    /// wrong already, only a reset helps, and no snapshot is withheld.
     pub(in super::super) fn spares_snapshot(&self, index: NodeIndex) -> bool {
         let applied =
             |node: &SimNode| node.process.as_ref().map(|process| process.node.replica.applied());
         let own = applied(&self.nodes[index]);
         // The node itself is one of them.
         let level = self.nodes.iter().filter(|node| applied(node) >= own).count();
-        self.is_wrong(index) && (self.may_be_few() || level < 3)
+        let is_only_in_memory = self.is_wrong(index) && !self.nodes[index].memory_error.is_on_disk;
+        is_only_in_memory && (self.may_be_few() || level < 3)
     }
 
     const fn may_be_few(&self) -> bool {
@@ -91,7 +96,8 @@ impl World {
     /// be in memory after that is gone.
     pub(in super::super) fn remembers_only(&mut self, index: NodeIndex, slot: Slot) {
         let node = &mut self.nodes[index];
-        node.wrong = node.wrong.filter(|&wrong| wrong < slot);
+        node.memory_error.slot = node.memory_error.slot.filter(|&wrong| wrong < slot);
+        node.memory_error.is_on_disk = node.memory_error.slot.is_some();
     }
 
     /// A node thinks that its state is wrong, or may be. Until it is settled whose is, any node may
@@ -120,12 +126,15 @@ impl World {
     pub(in super::super) fn right_memories(&mut self) -> Result<(), Violation> {
         for index in 0..self.nodes.len() {
             let is_to_come = self.nodes[index].process.is_some() && !self.is_wrong(index);
-            self.nodes[index].wrong = self.nodes[index].wrong.filter(|_| !is_to_come);
+            self.nodes[index].memory_error.slot =
+                self.nodes[index].memory_error.slot.filter(|_| !is_to_come);
         }
         let is_alone = |world: &Self| world.checks.views.newest().voters().len() < 2;
         let find = |world: &Self| {
             let mut indices = 0..world.nodes.len();
-            indices.find(|&index| world.nodes[index].wrong.is_some() && world.is_member(index))
+            indices.find(|&index| {
+                world.nodes[index].memory_error.slot.is_some() && world.is_member(index)
+            })
         };
         if find(self).is_some() && !is_alone(self) {
             self.run_until(self.time + WRONG_MAX, |world| find(world).is_none())?;

@@ -46,7 +46,7 @@ impl World {
     /// Cuts the power of all, unless the state of one is wrong: its snapshot may be all that is
     /// left of a slot, and then all would have to believe it.
     pub(super) fn lose_power_everywhere(&mut self, _index: NodeIndex) {
-        if self.nodes.iter().any(|node| node.wrong.is_some()) {
+        if self.nodes.iter().any(|node| node.memory_error.slot.is_some()) {
             return;
         }
         for index in 0..self.nodes.len() {

@@ -103,7 +103,7 @@ impl Embedder for Embedded<'_> {
 
     fn send_chunk(&mut self, to: NodeId, chunk: SnapshotChunk) {
         // An injected memory error must not spread to a peer.
-        if self.world.nodes[self.index].wrong.is_none_or(|wrong| wrong >= chunk.slot) {
+        if self.world.nodes[self.index].memory_error.slot.is_none_or(|wrong| wrong >= chunk.slot) {
             self.world.send(self.index, to, &Message::SnapshotChunk(chunk));
         }
     }
