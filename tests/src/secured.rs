@@ -22,7 +22,9 @@ impl Secured {
     /// # Panics
     /// If a step fails.
     #[must_use]
-    pub fn new(cluster: Cluster) -> Self {
+    pub fn new(mut cluster: Cluster) -> Self {
+        // `secure init` refuses while a member seems down, as one does right after its restart.
+        cluster.await_company();
         let path = |name: &str| cluster.directory().join(name).display().to_string();
         let (credentials, ca) = (path("admin.credentials"), path("ca.pem"));
         crate::done(cluster.node(1), &["secure", "init", "--out", &credentials]);
