@@ -1,0 +1,22 @@
+name: CI
+on:
+  push:
+    branches: [main]
+  pull_request:
+permissions:
+  contents: read
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: rust:1.95-bookworm
+      # Tests make networks and mounts, and leave orphans that somebody must reap.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/toolchain
+      - run: .ci/run
