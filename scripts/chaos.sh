@@ -14,7 +14,7 @@ target="${CARGO_TARGET_DIR:-target}"
 # The daemon as it ships. The runner must unwind to clean up, which release builds do not.
 build() {
     cargo build --quiet --locked --release --package warlock-server --package warlock-admin &&
-        cargo build --quiet --locked --package warlock-tests --bin warlock-chaos
+        cargo build --quiet --locked --workspace --profile test --bin warlock-chaos
 }
 if ! build; then
     echo "chaos: cannot be built" >&2

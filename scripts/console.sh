@@ -4,6 +4,7 @@
 #
 #   scripts/console.sh                prettier, eslint, tsc, and the browser tests
 #   scripts/console.sh --lint         without the browser tests
+#   scripts/console.sh --test         only the browser tests
 #   scripts/console.sh --fix          lets prettier rewrite the sources, and then the same
 #   scripts/console.sh --shots DIR    saves a screenshot of every page, light, dark and narrow
 #   scripts/console.sh --bench        measures page loads, and writes beside 20 open consoles
@@ -25,19 +26,24 @@ lint() { # --check or --write
     $TOOLS/tsc --project $TESTS
 }
 
+run_tests() {
+    build_warlockd debug --workspace --bins --profile test
+    node --test --test-concurrency=1 --test-reporter=spec $TESTS/*.test.js
+}
+
 npm_install $TESTS
 case "${1:-}:$#" in
-    :0)
-        lint --check
-        build_warlockd debug --workspace --bins
-        node --test --test-concurrency=1 --test-reporter=spec $TESTS/*.test.js
-        ;;
+    :0) lint --check; run_tests ;;
+    --test:1) run_tests ;;
     --lint:1) lint --check ;;
     --fix:1) lint --write ;;
-    --shots:2) build_warlockd debug --workspace --bins && node $TESTS/shots.js "$2" ;;
+    --shots:2)
+        build_warlockd debug --workspace --bins --profile test
+        node $TESTS/shots.js "$2"
+        ;;
     --bench:1) build_warlockd release --release && node $TESTS/bench.js ;;
     *)
-        echo "usage: scripts/console.sh [--lint | --fix | --shots DIR | --bench]" >&2
+        echo "usage: scripts/console.sh [--lint | --test | --fix | --shots DIR | --bench]" >&2
         exit 2
         ;;
 esac

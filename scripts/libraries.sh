@@ -3,7 +3,7 @@
 # them below target/clients, and Debian packages if they are missing. The lock tests need root.
 #
 #   scripts/libraries.sh                   all of them
-#   scripts/libraries.sh --half            a representative half: what scripts/test-deep runs
+#   scripts/libraries.sh --half            a representative half
 #   scripts/libraries.sh celery lock-test  these; --list shows the names
 #   scripts/libraries.sh --programs DIR    warlockd and warlock-admin are there, not in target/debug
 set -o errexit -o nounset -o pipefail

@@ -5,7 +5,7 @@
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-cargo build --quiet --locked --workspace --bins --tests
+cargo build --quiet --locked --workspace --bins --profile test
 programs=$(realpath "${CARGO_TARGET_DIR:-target}/debug")
 command=$(sed --quiet '/- >-/,/^          ports:/{/>-\|ports:/!p}' config/kubernetes.yaml |
     tr --squeeze-repeats '\n ' ' ')

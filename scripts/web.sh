@@ -52,7 +52,7 @@ isolated() { # command...
 }
 
 run_tests() {
-    build_warlockd debug --workspace --bins
+    build_warlockd debug --workspace --bins --profile test
     # A new project with the packed archive, and the same tools as the package.
     PROJECT=$(mktemp --directory)
     trap 'rm --recursive --force "$PROJECT"' EXIT

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::link::{Access, Link};
 use crate::reply::{ReplyKind, reply_text, scan_reply};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// One connection that waits for its replies.
 #[derive(Debug)]
@@ -81,56 +81,4 @@ fn encode(arguments: &[&[u8]]) -> Vec<u8> {
         output.extend_from_slice(b"\r\n");
     }
     output
-}
-
-/// The body of `http://address{path}`. HTTP/1.0, so that the body ends with the connection.
-pub fn http_get(address: SocketAddr, path: &str) -> Result<String> {
-    let timeout = Duration::from_secs(10);
-    let mut stream = TcpStream::connect_timeout(&address, timeout)
-        .context(format_args!("cannot connect to http://{address}"))?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n").as_bytes())?;
-    let mut response = Vec::new();
-    stream.read_to_end(&mut response)?;
-    let text = String::from_utf8_lossy(&response);
-    let Some((head, body)) = text.split_once("\r\n\r\n") else {
-        return Err(Error::new(format!("http://{address}{path}: no complete answer")));
-    };
-    let status = head.lines().next().unwrap_or_default();
-    if !status.contains(" 200 ") {
-        return Err(Error::new(format!("http://{address}{path}: {status}")));
-    }
-    Ok(body.to_owned())
-}
-
-/// Sum of all samples of the metric `name` in a Prometheus text, whatever their labels.
-pub fn metric_sum(text: &str, name: &str) -> Result<f64> {
-    let mut sum = None;
-    for line in text.lines() {
-        let Some(rest) = line.strip_prefix(name) else {
-            continue;
-        };
-        if !rest.starts_with(['{', ' ']) {
-            continue;
-        }
-        let sample = rest.rsplit_once('}').map_or(rest, |(_, sample)| sample);
-        let number = sample.split_whitespace().next().unwrap_or_default();
-        let value: f64 = number.parse().context(format_args!("metric line {line:?}"))?;
-        *sum.get_or_insert(0.0) += value;
-    }
-    sum.ok_or_else(|| Error::new(format!("no metric {name}")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn samples_of_one_metric_are_added_up_and_others_left_alone() {
-        let text = "# HELP a_total x\n# TYPE a_total counter\na_total{f=\"} 7\"} 2\n\
-                    a_total{f=\"h\"} 3 1700000000\na_total_more 9\nb 1.5\n";
-        assert_eq!(metric_sum(text, "a_total").unwrap().to_bits(), 5.0_f64.to_bits());
-        assert_eq!(metric_sum(text, "b").unwrap().to_bits(), 1.5_f64.to_bits());
-        assert!(metric_sum(text, "c").is_err());
-    }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use mio::{Events, Interest, Poll, Token};
 
 use crate::reply::{ReplyKind, reply_text, scan_reply};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// Connections, numbered from 0.
 #[derive(Debug)]

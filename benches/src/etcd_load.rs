@@ -17,7 +17,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::task::{JoinSet, LocalSet};
 
 use crate::workload::{Budget, Load, OperationSource, Outcome, Recorder, Stop, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// Connections to one etcd member, with a workload for it.
 pub struct EtcdLoad {

@@ -8,7 +8,7 @@ use crate::closed_loop::{Answer, ClosedLoop, Protocol};
 use crate::link::Access;
 use crate::system::System;
 use crate::workload::{Load, OperationSource, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// Makes the method and target, and the body, of the request for a key.
 pub type Template = fn(key: &str) -> (String, String);

@@ -6,8 +6,6 @@
 //! starts the servers, [`pairs`] alternates between two of them, and `cases` holds one module for
 //! each figure of the report. `docs/internals/benchmarks.md` explains them.
 
-mod error;
-
 pub mod cases;
 pub mod client;
 pub mod closed_loop;
@@ -16,8 +14,8 @@ pub mod environment;
 pub mod etcd_load;
 pub mod http_load;
 pub mod link;
+pub mod machine;
 pub mod pairs;
-pub mod process;
 pub mod reply;
 pub mod report;
 pub mod resp;
@@ -26,4 +24,4 @@ pub mod system;
 pub mod trace;
 pub mod workload;
 
-pub use error::{Context, Error, Result};
+pub use warlock_support::{Context, Error, Result};

@@ -8,7 +8,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use crate::{Result, error::Context as _};
+use crate::{Context as _, Result};
 
 /// What every connection of a client does before its first request. The default is nothing.
 #[derive(Clone, Debug, Default)]

@@ -6,12 +6,13 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use warlock_support::process::cpu_time;
 
-use crate::process::{MachineCpu, cpu_time};
+use crate::machine::MachineCpu;
 use crate::report::Spread;
 use crate::system::System;
 use crate::workload::{Load, Outcome, Stop, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// How long and how often.
 #[derive(Clone, Copy, Debug)]

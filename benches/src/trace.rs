@@ -10,9 +10,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
+use warlock_support::process::OwnedProcess;
 
-use crate::process::OwnedProcess;
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// A trace of all threads of one process, from attaching to [`Trace::finish`].
 #[derive(Debug)]

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use warlock_paxos::SplitMix64;
 
-use crate::{Result, error::Context as _};
+use crate::{Context as _, Result};
 
 /// Bytes in every key: a prefix of 4 and 12 decimal digits.
 pub const KEY_LENGTH: usize = 16;

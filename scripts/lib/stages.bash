@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The stages and the summary of scripts/test and scripts/test-deep.
+# The stages and the summary of the test scripts and scripts/lint.
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 export RUST_BACKTRACE=1 WARLOCK_TEST_CLIENTS=$target/clients
@@ -11,6 +11,23 @@ clean() {
     rm --recursive --force "$notes"
 }
 trap clean EXIT
+
+require_root() { # name of the script
+    if ((EUID != 0)); then
+        echo "$1: needs root for networks, mounts and chroots; scripts/test does not" >&2
+        exit 2
+    fi
+    export WARLOCK_TEST_STRICT=1
+}
+
+# Names the servers that scripts/setup has installed, unless others are named.
+use_newer_servers() {
+    local pair variable program
+    for pair in REDIS7:redis7/bin/redis REDIS8:redis8/bin/redis VALKEY:valkey/bin/valkey; do
+        variable=${pair%:*}_SERVER program=$target/servers/${pair#*:}-server
+        if [[ -z ${!variable:-} && -x $program ]]; then export "$variable=$program"; fi
+    done
+}
 
 # Runs a stage. A failure does not stop the script, so that one run shows every failure.
 stage() { # name, command...
@@ -24,7 +41,7 @@ stage() { # name, command...
         tee --append "$notes/results"
 }
 
-# Runs stages beside the others, at a lower priority. `finish` prints their output.
+# Runs stages beside the others, at this priority. `finish` prints their output.
 in_background() { # nice value, command...
     local log=$notes/background-${#background_jobs[@]}
     # The job gets a process group, so that it can be ended with this script.

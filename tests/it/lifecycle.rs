@@ -23,6 +23,7 @@ use std::time::{Duration, Instant};
 
 use warlock_store::conformance::{Draw, state_kinds, state_kinds_in};
 use warlock_store::limits::SHARDS;
+use warlock_support::needs;
 use warlock_tests::eventually;
 use warlock_wal::{FsFile, SnapshotReader};
 
@@ -49,6 +50,7 @@ fn all_state_survives_every_step_on_disk() {
 
 #[test]
 fn all_state_survives_every_step_on_redis() {
+    needs!("redis-server");
     run_seeds("redis");
 }
 

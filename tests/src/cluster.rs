@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 
 use tempfile::TempDir;
+use warlock_support::relay::Relay;
 
 use crate::client::Client;
 use crate::machine::Machine;
@@ -147,9 +148,12 @@ impl Builder {
             })
             .collect();
         let founders = self.founders.unwrap_or(self.nodes);
-        let mut members = String::new();
+        let (mut members, mut relays) = (String::new(), Vec::new());
         for node in nodes.iter().filter(|node| node.id <= founders) {
-            let peer = self.delay.map_or(node.peer, |delay| crate::relay::relay(node.peer, delay));
+            let relay =
+                self.delay.map(|delay| Relay::start(node.peer, delay).expect("a port is free"));
+            let peer = relay.as_ref().map_or(node.peer, |relay| relay.address);
+            relays.extend(relay);
             writeln!(members, "{} = \"{peer}\"", node.id)
                 .expect("writing to a string does not fail");
         }
@@ -169,7 +173,7 @@ impl Builder {
             };
             node.write_settings(&name, &start, &listen);
         }
-        Cluster { nodes, network, directory: Some(directory), _machine: machine }
+        Cluster { nodes, network, directory: Some(directory), _relays: relays, _machine: machine }
     }
 }
 
@@ -181,6 +185,7 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     network: Option<Arc<Network>>,
     directory: Option<TempDir>,
+    _relays: Vec<Relay>,
     _machine: Machine,
 }
 

@@ -1,30 +1,19 @@
 //! `warlockd dev`: a cluster as a developer starts it.
 
-use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
-use std::process::{self, Command};
+use std::path::PathBuf;
+use std::process::Command;
 use std::thread;
 
-use rustix::process::{Pid, Signal, kill_process, test_kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
+use warlock_support::dev::Ready;
+use warlock_support::ports::{Reserved, reserve_base_port};
+use warlock_support::process::{ProcessIdentity, send_signal};
 
 use crate::machine::Machine;
 use crate::process::{Finished, Process, read, tail};
 use crate::programs::warlockd;
 use crate::wait::eventually;
-
-/// What the ready line says.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ready {
-    /// Where clients connect, node 1 first.
-    pub clients: Vec<SocketAddr>,
-    /// Where metrics are, node 1 first.
-    pub http: Vec<SocketAddr>,
-    /// Process ids, node 1 first.
-    pub pids: Vec<i32>,
-    /// The directory of all data.
-    pub data: PathBuf,
-}
 
 /// A running `warlockd dev`. It and all its children are gone when it is dropped.
 #[derive(Debug)]
@@ -37,6 +26,7 @@ pub struct DevCluster {
     output: PathBuf,
     log: PathBuf,
     _directory: TempDir,
+    _ports: Reserved,
     _machine: Machine,
 }
 
@@ -52,7 +42,8 @@ impl DevCluster {
         let directory = TempDir::with_prefix("warlock-dev-").expect("a directory can be made");
         let output = directory.path().join("output");
         let log = directory.path().join("log");
-        let base_port = free_base_port();
+        let ports = reserve_base_port().expect("this machine has free ports");
+        let base_port = ports.number;
         let mut command = Command::new(warlockd());
         command.arg("dev").args(["--base-port", &base_port.to_string()]).args(arguments);
         // A killed cluster cannot delete its data, which takes a gigabyte.
@@ -66,7 +57,16 @@ impl DevCluster {
         });
         let ready = Ready::parse(&line).unwrap_or_else(|problem| panic!("{problem}: {line:?}"));
         let process = Some(process);
-        Self { ready, base_port, process, output, log, _directory: directory, _machine: machine }
+        Self {
+            ready,
+            base_port,
+            process,
+            output,
+            log,
+            _directory: directory,
+            _ports: ports,
+            _machine: machine,
+        }
     }
 
     /// Everything on its standard output so far.
@@ -104,7 +104,7 @@ impl DevCluster {
 
     /// The nodes of the ready line whose process still exists.
     #[must_use]
-    pub fn survivors(&self) -> Vec<i32> {
+    pub fn survivors(&self) -> Vec<u32> {
         self.ready.pids.iter().copied().filter(|pid| exists(*pid)).collect()
     }
 }
@@ -123,100 +123,11 @@ impl Drop for DevCluster {
     }
 }
 
-impl Ready {
-    /// Reads the one line that `warlockd dev` prints when it is ready.
-    ///
-    /// # Errors
-    /// What differs from the documented form.
-    pub fn parse(line: &str) -> Result<Self, String> {
-        let mut words = line.split(' ');
-        let mut field = |name: &str| {
-            let word = words.next().ok_or_else(|| format!("{name} is missing"))?;
-            word.strip_prefix(name)
-                .and_then(|rest| rest.strip_prefix('='))
-                .map(str::to_owned)
-                .ok_or_else(|| format!("{name}= is expected, not {word:?}"))
-        };
-        let line_without_word = line.strip_prefix("ready ").ok_or("it starts with `ready `")?;
-        let _ready = field("ready").err();
-        let nodes: usize = number(&field("nodes")?)?;
-        let clients = list(&field("clients")?)?;
-        let http = list(&field("http")?)?;
-        let pids = list(&field("pids")?)?;
-        // A path may hold blanks, hence the rest of the line.
-        let (_, data) = line_without_word.split_once(" data=").ok_or("data= is missing")?;
-        for count in [clients.len(), http.len(), pids.len()] {
-            if count != nodes {
-                return Err(format!("nodes={nodes}, but a list has {count}"));
-            }
-        }
-        Ok(Self { clients, http, pids, data: PathBuf::from(data) })
-    }
+fn exists(pid: u32) -> bool {
+    ProcessIdentity::of(pid).is_ok_and(ProcessIdentity::is_running)
 }
 
-fn number<T: std::str::FromStr>(text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{text:?} cannot be read"))
-}
-
-fn list<T: std::str::FromStr>(text: &str) -> Result<Vec<T>, String> {
-    text.split(',').map(number).collect()
-}
-
-fn exists(pid: i32) -> bool {
-    let pid = Pid::from_raw(pid).expect("process ids are positive");
-    let zombie = || {
-        let stat = read(Path::new(&format!("/proc/{}/stat", pid.as_raw_nonzero())));
-        stat.rsplit(')').next().is_some_and(|rest| rest.trim_start().starts_with('Z'))
-    };
-    test_kill_process(pid).is_ok() && !zombie()
-}
-
-fn signal(pid: i32, signal: Signal) {
-    let pid = Pid::from_raw(pid).expect("process ids are positive");
+fn signal(pid: u32, signal: Signal) {
     // It may have ended in this moment.
-    let _ = kill_process(pid, signal);
-}
-
-/// A base port whose ports nobody uses.
-fn free_base_port() -> u16 {
-    const NODES_MAX: u16 = 7;
-    // Below the range from which connections take their ports.
-    let first = 10_000 + u16::try_from(process::id() % 45).expect("below 45") * 400;
-    let candidates = (0..45).map(|step| 10_000 + (first - 10_000 + step * 400) % 18_000);
-    let free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let all_free = |base: &u16| {
-        (0..NODES_MAX).all(|node| [0, 100, 200, 300].iter().all(|kind| free(base + kind + node)))
-    };
-    candidates.into_iter().find(all_free).expect("this machine has free ports")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Ready;
-
-    const LINE: &str = "ready nodes=2 clients=127.0.0.1:7001,127.0.0.1:7002 \
-                        http=127.0.0.1:7201,127.0.0.1:7202 pids=101,102 data=DIR/with blank";
-
-    #[test]
-    fn the_documented_line_is_read() {
-        let ready = Ready::parse(LINE).unwrap();
-        assert_eq!(ready.clients.len(), 2);
-        assert_eq!(ready.http[1].port(), 7202);
-        assert_eq!(ready.pids, [101, 102]);
-        assert_eq!(ready.data.to_str(), Some("DIR/with blank"));
-    }
-
-    #[test]
-    fn other_lines_are_refused() {
-        for (from, to) in [
-            ("ready ", "Ready "),
-            ("nodes=2", "nodes=3"),
-            (" http", "  http"),
-            ("pids=101,102", "pids=101"),
-            ("clients=", "client="),
-            (" data=", " dir="),
-        ] {
-            assert!(Ready::parse(&LINE.replace(from, to)).is_err(), "{from} -> {to}");
-        }
-    }
+    let _ = send_signal(pid, signal);
 }

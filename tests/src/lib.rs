@@ -6,8 +6,8 @@
 //! to them what the world does (kills, pauses, cuts cables, fills disks), and asks over the public
 //! protocol what became of it. Tests wait for conditions with [`eventually`] and never for time.
 //!
-//! A test owns the machine while it owns a [`Cluster`] or a [`DevCluster`]: clusters that run at
-//! the same time would wait for each other's processors, and elections depend on those.
+//! A process runs one [`Cluster`] or [`DevCluster`] at a time. The test scripts give each test a
+//! process of its own, and run several at once.
 
 mod audience;
 mod backups;
@@ -17,7 +17,6 @@ mod cluster;
 mod dev;
 mod gateway;
 mod history;
-mod http;
 mod machine;
 mod manager;
 mod node;
@@ -25,7 +24,6 @@ mod operator;
 mod process;
 mod programs;
 mod redis;
-mod relay;
 pub mod releases;
 mod secured;
 mod wait;
@@ -34,10 +32,9 @@ pub use audience::Audience;
 pub use backups::compare_backups;
 pub use client::{Client, Fate, Lost, text};
 pub use cluster::{Builder, Cluster};
-pub use dev::{DevCluster, Ready};
+pub use dev::DevCluster;
 pub use gateway::{Event, Events, Http, Response};
 pub use history::{Ledger, Register, Traffic};
-pub use http::{Page, get};
 pub use machine::disk::{Disk, Stalled};
 pub use machine::hold::HeldThread;
 pub use machine::network::Network;
@@ -50,6 +47,5 @@ pub use operator::{done, operate, refused};
 pub use process::{Finished, Process};
 pub use programs::{Programs, admin, clients_directory, use_programs, warlockd};
 pub use redis::Redis;
-pub use relay::relay;
 pub use secured::Secured;
-pub use wait::{PATIENCE, eventually, within};
+pub use wait::{PATIENCE, eventually, let_time_pass, within};

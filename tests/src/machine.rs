@@ -7,30 +7,33 @@ pub(crate) mod volume;
 pub(crate) mod wall_clock;
 
 use std::ffi::OsStr;
-use std::fs::File;
 use std::process::{Command, Output};
+use std::sync::{Condvar, Mutex};
 
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::retry_on_intr;
+use warlock_support::Root;
 
-use crate::programs::target;
+static IS_RESERVED: Mutex<bool> = Mutex::new(false);
+static RELEASED: Condvar = Condvar::new();
 
-/// The right to run a cluster, among all tests of all processes. Given back when dropped.
+/// The right to use the addresses and names that are derived from the id of this process. Given
+/// back when dropped.
 #[derive(Debug)]
-pub struct Machine {
-    _lock: File,
-}
+pub struct Machine(());
 
 impl Machine {
-    /// Waits until no other test runs a cluster, except for those of another `WARLOCK_TEST_LANE`.
+    /// Waits until no other test of this process runs a cluster.
     #[must_use]
     pub fn reserve() -> Self {
-        let lane = std::env::var("WARLOCK_TEST_LANE").unwrap_or_default();
-        let path = target().join(format!("warlock-tests{lane}.lock"));
-        let lock = File::create(&path).expect("the directory of the profile can be written");
-        retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))
-            .expect("a local file can be locked");
-        Self { _lock: lock }
+        let is_reserved = IS_RESERVED.lock().expect("no holder panics");
+        *RELEASED.wait_while(is_reserved, |it| *it).expect("no holder panics") = true;
+        Self(())
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        *IS_RESERVED.lock().expect("no holder panics") = false;
+        RELEASED.notify_one();
     }
 }
 
@@ -66,8 +69,5 @@ pub fn run_ok<S: AsRef<OsStr>>(program: &str, arguments: &[S]) -> String {
 
 /// Stops the test unless it may change networks and mounts.
 pub(crate) fn require_root(what: &str) {
-    assert!(
-        rustix::process::geteuid().is_root(),
-        "{what} needs root: run the tests as root, as the build server does"
-    );
+    assert!(Root.is_met(), "{what} needs root; a test declares that with needs!(Root)");
 }

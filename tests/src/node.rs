@@ -13,10 +13,10 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::http::{self, Page};
 
 use crate::client::{Client, text};
 use crate::gateway::Http;
-use crate::http::{self, Page};
 use crate::machine::network::Network;
 use crate::machine::run;
 use crate::process::{Finished, Process, read, tail};

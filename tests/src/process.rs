@@ -3,20 +3,19 @@
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::path::Path;
+use std::process::{Command, ExitStatus};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::NamedTempFile;
+pub(crate) use warlock_support::process::tail;
+use warlock_support::process::{OwnedProcess, send_signal};
 
 use crate::wait::eventually;
 
 /// A running child. Killed when dropped.
 #[derive(Debug)]
-pub struct Process {
-    child: Child,
-    log: PathBuf,
-}
+pub struct Process(OwnedProcess);
 
 /// How a child ended.
 #[derive(Clone, Debug)]
@@ -44,13 +43,12 @@ impl Process {
     #[must_use]
     pub fn start_with_output(command: &mut Command, output: &Path, log: &Path) -> Self {
         let open = |path| File::options().create(true).append(true).open(path);
-        let child = without_settings(command)
-            .stdin(Stdio::null())
+        without_settings(command)
             .stdout(open(output).expect("a file can be made"))
-            .stderr(open(log).expect("a file can be made"))
-            .spawn()
-            .unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
-        Self { child, log: log.to_owned() }
+            .stderr(open(log).expect("a file can be made"));
+        let name = format!("{command:?}");
+        let child = OwnedProcess::spawn_with_output(command, &name, log);
+        Self(child.unwrap_or_else(|error| panic!("{error}")))
     }
 
     /// Runs `command` to its end.
@@ -67,15 +65,13 @@ impl Process {
     /// The process id.
     #[must_use]
     pub fn id(&self) -> u32 {
-        self.child.id()
+        self.0.pid()
     }
 
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) {
-        let id = i32::try_from(self.child.id()).expect("process ids fit 22 bits");
-        let id = Pid::from_raw(id).expect("a child has an id");
         // A child that has ended is not reaped yet, so the id is nobody else's.
-        kill_process(id, signal).expect("a child can be signalled");
+        send_signal(self.id(), signal).expect("a child can be signalled");
     }
 
     /// Whether it has not ended.
@@ -90,7 +86,7 @@ impl Process {
     #[track_caller]
     pub fn finish(mut self) -> Finished {
         let status = eventually("the process ends", || {
-            self.status().ok_or_else(|| format!("it runs; its log: {}", tail(&self.log)))
+            self.status().ok_or_else(|| format!("it runs; its log: {}", tail(self.0.log())))
         });
         Finished { code: status.code(), log: self.log_text() }
     }
@@ -98,28 +94,22 @@ impl Process {
     /// Everything that it wrote so far, and those before it with the same log.
     #[must_use]
     pub fn log_text(&self) -> String {
-        read(&self.log)
+        read(self.0.log())
     }
 
     /// Ends it at once and waits for that.
     pub fn kill(mut self) {
-        self.end();
+        self.0.kill();
     }
 
     fn status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("a child can be waited for")
-    }
-
-    fn end(&mut self) {
-        // Both fail only if it ended before.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.0.status().expect("a child can be waited for")
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.end();
+        self.0.kill();
     }
 }
 
@@ -141,12 +131,4 @@ pub(crate) fn read(path: &Path) -> String {
         Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
         Err(error) => panic!("{}: {error}", path.display()),
     }
-}
-
-/// The last lines of a log.
-pub(crate) fn tail(path: &Path) -> String {
-    const LINES: usize = 40;
-    let text = read(path);
-    let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(LINES)..].join("\n")
 }

@@ -1,11 +1,13 @@
 //! Where the programs are that tests run, and building them if they are missing or old.
 
-use std::env;
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
-use std::time::SystemTime;
+use std::sync::{Once, OnceLock};
+use std::{env, fs};
+
+/// Names the file in which a test script has saved the messages of its build. Tests then build
+/// nothing, and so never wait for the lock that another cargo holds.
+const BUILD_REPORT: &str = "WARLOCK_TEST_BUILD";
 
 /// Where the programs are instead, if they are not those of this build.
 static ELSEWHERE: OnceLock<PathBuf> = OnceLock::new();
@@ -90,39 +92,13 @@ fn built(name: &str) -> PathBuf {
     if let Some(directory) = ELSEWHERE.get() {
         return directory.join(name);
     }
-    let program = target().join(name);
-    // A program that a change does not concern stays as old as it is when cargo looks at it.
-    let looked = target().join("warlock-tests.built");
-    let age = |path: &Path| path.metadata().and_then(|metadata| metadata.modified()).ok();
-    let known = age(&program).map(|built| age(&looked).map_or(built, |looked| looked.max(built)));
-    let newest = newest_source();
-    if known.is_none_or(|known| newest > known) {
-        build();
-        File::create(&looked)
-            .and_then(|file| file.set_modified(newest))
-            .expect("the directory of the profile can be written");
+    static BUILT: Once = Once::new();
+    if env::var_os(BUILD_REPORT).is_none() {
+        BUILT.call_once(build);
     }
+    let program = target().join(name);
     assert!(program.is_file(), "cargo built no {}", program.display());
     program
-}
-
-/// The time of the last change of anything that programs are made of.
-fn newest_source() -> SystemTime {
-    let mut newest = SystemTime::UNIX_EPOCH;
-    let mut paths = vec![root().join("crates"), root().join("Cargo.lock")];
-    while let Some(path) = paths.pop() {
-        let metadata = path.metadata().expect("a listed file exists");
-        if metadata.is_file() {
-            newest = newest.max(metadata.modified().expect("files have times"));
-            continue;
-        }
-        let skipped = ["target", "tests", "benches", "warlock-web"];
-        if !skipped.iter().any(|name| path.ends_with(name)) {
-            let entries = fs::read_dir(&path).expect("a listed directory can be read");
-            paths.extend(entries.map(|entry| entry.expect("an entry can be read").path()));
-        }
-    }
-    newest
 }
 
 fn build() {
@@ -130,12 +106,24 @@ fn build() {
     assert!(status.success(), "the programs cannot be built");
 }
 
+/// Cargo's JSON messages about everything that the integration tests are made of.
+pub(crate) fn build_report() -> Vec<u8> {
+    if let Some(path) = env::var_os(BUILD_REPORT) {
+        return fs::read(path).expect("the test script has written the report");
+    }
+    // These targets are built already, since the running test is one of them.
+    let mut build = build_command(&["--test", "it"]);
+    let output = build.arg("--message-format=json").output().expect("cargo can be started");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
 /// Builds these targets of the whole workspace, because a part of it may resolve to other features
 /// of libraries, which would be built all over again.
-pub(crate) fn build_command(targets: &[&str]) -> Command {
+fn build_command(targets: &[&str]) -> Command {
     let target = target();
     let directory = target.file_name().and_then(|name| name.to_str()).expect("target/PROFILE");
-    let profile = if directory == "debug" { "dev" } else { directory };
+    let profile = if directory == "debug" { "test" } else { directory };
     let mut command = cargo();
     command
         .args(["build", "--quiet", "--workspace", "--profile", profile])

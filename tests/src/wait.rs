@@ -3,14 +3,11 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+pub(crate) use warlock_support::wait::poll;
+
 /// Default deadline of a condition. Far longer than anything takes on a slow machine: it decides
 /// only how soon a failure is reported.
 pub const PATIENCE: Duration = Duration::from_secs(40);
-
-/// Pause before the second look at a condition.
-const PAUSE_MIN: Duration = Duration::from_millis(1);
-/// Longest pause between two looks.
-const PAUSE_MAX: Duration = Duration::from_millis(25);
 
 /// Looks at a condition until it holds, and returns what it gave.
 ///
@@ -34,21 +31,10 @@ pub fn within<T>(limit: Duration, what: &str, probe: impl FnMut() -> Result<T, S
     }
 }
 
-/// As [`within`], for those who go on when the condition does not hold: what was seen last.
-pub(crate) fn poll<T>(
-    limit: Duration,
-    mut probe: impl FnMut() -> Result<T, String>,
-) -> Result<T, String> {
-    let began = Instant::now();
-    let mut pause = PAUSE_MIN;
-    loop {
-        match probe() {
-            Ok(value) => return Ok(value),
-            Err(seen) if began.elapsed() >= limit => return Err(seen),
-            Err(_) => thread::park_timeout(pause),
-        }
-        pause = (pause * 2).min(PAUSE_MAX);
-    }
+/// Lets time pass until `deadline`. Only for a test in which the length of time is the input, such
+/// as a pause that outlasts a lease. The first argument tells the reader why.
+pub fn let_time_pass(_reason: &str, deadline: Instant) {
+    thread::sleep(deadline.saturating_duration_since(Instant::now()));
 }
 
 #[cfg(test)]

@@ -9,10 +9,10 @@ use std::time::Duration;
 use clap::{Parser, ValueEnum};
 use warlock_benches::etcd_load::EtcdLoad;
 use warlock_benches::link::{Access, trusting};
-use warlock_benches::process::cpu_time;
 use warlock_benches::resp::RespLoad;
 use warlock_benches::workload::{KeyOrder, Load, Stop, Workload};
 use warlock_benches::{Context as _, Result};
+use warlock_support::process::cpu_time;
 
 /// Puts a closed loop of reads and writes on a server and prints throughput, latency and
 /// processor time.

@@ -12,7 +12,7 @@ use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::workload::{Stop, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// Counts allocations per `SET` and per `GET` with clusters of `program` below `root`.
 pub fn measure(root: &Path, program: &Path, operations: u64) -> Result<Vec<Bar>> {

@@ -2,7 +2,6 @@
 //! same link, latencies with and without a read lease, and the loss of a region.
 
 mod regions;
-mod relay;
 mod streams;
 
 use std::path::Path;
@@ -10,14 +9,16 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use warlock_support::wait::wait_for;
 
 use self::regions::{PATIENCE, Region, Regions};
-use self::relay::ONE_WAY;
 use self::streams::joined;
 use crate::client::Client;
-use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::{Context as _, Error, Result};
+
+/// The time from one region to another.
+const ONE_WAY: Duration = Duration::from_millis(40);
 
 const SYSTEMS: &str = "Warlock, 3 nodes, fsync, 80 ms apart";
 

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::Context as _;
 use crate::client::Client;
-use crate::error::Context as _;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;

@@ -8,10 +8,10 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
+use warlock_support::wait::wait_for;
 
 use crate::client::Client;
 use crate::link::Access;
-use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
 use crate::system::warlock::Warlock;

@@ -3,9 +3,10 @@
 use std::thread;
 use std::time::Duration;
 
+use warlock_support::process::{cpu_time, resident_bytes};
+
 use crate::Result;
 use crate::pairs::{Plan, compare};
-use crate::process::{cpu_time, resident_bytes};
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;

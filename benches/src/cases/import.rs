@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
 use serde_json::Value as Json;
+use warlock_support::process::{OwnedProcess, tail};
 
 use crate::client::Client;
-use crate::process::{OwnedProcess, tail};
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;
@@ -36,7 +36,7 @@ pub fn imported(admin: &Path, warlock: &Warlock, redis: &Redis, keys: u64) -> Re
     let mut import = OwnedProcess::spawn(&mut command, "warlock-admin", &log)?;
     let (mut writes, mut longest_us) = ([0; 2], 0.0_f64);
     while !fs::read_to_string(&log)?.contains("\"level\"") {
-        if import.has_ended()? || began.elapsed() > PATIENCE {
+        if import.status()?.is_some() || began.elapsed() > PATIENCE {
             return Err(Error::new(format!("the import does not get level: {}", tail(&log))));
         }
         let outcomes = [loads[0].run(Stop::After(SLICE))?, loads[1].run(Stop::After(SLICE))?];

@@ -4,12 +4,13 @@ use std::iter::repeat_n;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use warlock_support::process::cpu_time;
+
 use super::contests::Contest;
 use super::listeners::{in_turns, microseconds, ratio};
 use crate::client::Client;
 use crate::crowd::Crowd;
 use crate::pairs::Plan;
-use crate::process::cpu_time;
 use crate::reply::reply_text;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;

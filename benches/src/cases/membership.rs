@@ -7,10 +7,10 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use serde::Deserialize;
+use warlock_support::wait::wait_for;
 
+use crate::Context as _;
 use crate::client::Client;
-use crate::error::Context as _;
-use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
 use crate::system::warlock::Warlock;

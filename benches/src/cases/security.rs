@@ -4,18 +4,19 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use warlock_support::wait::wait_for;
+
 use super::contests::Contest;
 use super::failover::{self, Departure};
 use crate::client::Client;
 use crate::link::{Access, trusting};
 use crate::pairs::Plan;
-use crate::process::wait_for;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;
 use crate::system::warlock::Warlock;
 use crate::workload::Workload;
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// A user with key patterns on `secured`, against no login on `open`.
 pub fn users(secured: &mut Warlock, open: &Warlock, plan: Plan) -> Result<Vec<Bar>> {

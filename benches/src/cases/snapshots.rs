@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
 use rustix::process::Signal;
+use warlock_support::ports::is_listening;
+use warlock_support::process::resident_bytes;
+use warlock_support::wait::wait_for;
 
 use crate::client::Client;
-use crate::process::{is_listening, resident_bytes, wait_for};
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;

@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
+use warlock_support::wait::wait_for;
+
 use super::contests::Contest;
 use crate::Result;
 use crate::client::Client;
 use crate::pairs::Plan;
-use crate::process::wait_for;
 use crate::report::{Bar, Floor, Runs, Unit};
 use crate::system::System as _;
 use crate::system::redis::Redis;

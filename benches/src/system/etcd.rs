@@ -6,10 +6,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use tempfile::TempDir;
+use warlock_support::ports::free_address;
+use warlock_support::process::OwnedProcess;
+use warlock_support::wait::wait_for;
 
 use super::{System, data_directory, utf8};
 use crate::etcd_load::{EtcdLoad, MemberStatus, member_status};
-use crate::process::{OwnedProcess, free_address, wait_for};
 use crate::workload::{Load, Workload};
 use crate::{Error, Result};
 

@@ -10,7 +10,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use crate::workload::{Load, Outcome, Stop, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// A running system that takes load.
 pub trait System {

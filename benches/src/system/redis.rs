@@ -7,14 +7,15 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
+use warlock_support::ports::{free_address, is_listening};
+use warlock_support::process::{OwnedProcess, version_line};
 
 use super::{System, data_directory, utf8};
 use crate::client::Client;
 use crate::link::{Access, trusting};
-use crate::process::{OwnedProcess, free_address, is_listening, version_line};
 use crate::resp::RespLoad;
 use crate::workload::{Load, Workload};
-use crate::{Result, error::Context as _};
+use crate::{Context as _, Result};
 
 /// The server and its data.
 #[derive(Debug)]

@@ -14,17 +14,18 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde::Deserialize;
 use tempfile::TempDir;
+use warlock_support::dev::Ready;
+use warlock_support::http::{http_get, metric_sum};
+use warlock_support::ports::{Reserved, is_listening, reserve_base_port};
+use warlock_support::process::{OwnedProcess, ProcessIdentity, send_signal, version_line};
+use warlock_support::wait::wait_for;
 
 use super::{System, data_directory};
-use crate::client::{Client, http_get, metric_sum};
+use crate::client::Client;
 use crate::link::Access;
-use crate::process::{
-    OwnedProcess, ProcessIdentity, free_base_port, is_listening, send_signal, version_line,
-    wait_for,
-};
 use crate::resp::RespLoad;
 use crate::workload::{Load, Workload};
-use crate::{Error, Result, error::Context as _};
+use crate::{Context as _, Error, Result};
 
 /// How to start a cluster.
 #[derive(Clone, Debug)]
@@ -61,6 +62,8 @@ pub struct Warlock {
     /// The index of the node that takes the load instead of the master.
     follower: Option<usize>,
     directory: TempDir,
+    /// Those of the initial members, and of each node that has joined.
+    ports: Vec<Reserved>,
 }
 
 /// One node of the cluster.
@@ -89,7 +92,7 @@ impl Node {
     pub fn is_running(&mut self) -> Result<bool> {
         // A restarted node is a child of this process and stays a zombie until it is reaped.
         if let Some(restarted) = &mut self.restarted
-            && restarted.has_ended()?
+            && restarted.status()?.is_some()
         {
             return Ok(false);
         }
@@ -111,14 +114,14 @@ impl Warlock {
     /// Starts three nodes with their data below `root` and waits for the ready line.
     pub fn start(root: &Path, options: &WarlockOptions) -> Result<Self> {
         let directory = data_directory(root, "warlock")?;
-        let base_port = free_base_port(NODES)?;
+        let ports = reserve_base_port()?;
         let mut words: Vec<OsString> = options.wrapper.iter().map(OsString::from).collect();
         words.push(options.program.clone().into());
         let mut command = Command::new(words.remove(0));
         command
             .args(words)
             .args(["dev", "--nodes", &NODES.to_string()])
-            .args(["--base-port", &base_port.to_string(), "--data-dir"])
+            .args(["--base-port", &ports.number.to_string(), "--data-dir"])
             .arg(directory.path().join("data"))
             .envs(options.environment.iter().map(|(name, value)| (name, value)));
         let log = directory.path().join("dev.log");
@@ -134,7 +137,9 @@ impl Warlock {
         let version = version.rsplit(' ').next().unwrap_or_default();
         let description = format!("Warlock {version}, {} nodes, fsync", nodes.len());
         let access = Access::default();
-        let cluster = Self { supervisor, nodes, description, access, follower: None, directory };
+        let ports = vec![ports];
+        let cluster =
+            Self { supervisor, nodes, description, access, follower: None, directory, ports };
         cluster.wait_healthy(options.patience)?;
         Ok(cluster)
     }
@@ -243,7 +248,9 @@ impl Warlock {
         let member = ClusterStatus::ask(self.nodes[master].client)?;
         let peer = member.nodes.iter().find(|node| node.id == master + 1);
         let peer = peer.ok_or_else(|| Error::new("the master is no member"))?.peer.clone();
-        let port = free_base_port(1)?;
+        let ports = reserve_base_port()?;
+        let port = ports.number;
+        self.ports.push(ports);
         let [client, listen, http] = [0, 100, 200].map(|lane| format!("127.0.0.1:{}", port + lane));
         let log = self.directory.path().join(format!("joined-{id}.log"));
         let data = self.directory.path().join(format!("joined-{id}"));
@@ -449,31 +456,12 @@ fn watch_for_ready(output: ChildStdout) -> mpsc::Receiver<String> {
 }
 
 fn parse_ready(line: &str) -> Result<Vec<Node>> {
-    let (clients, https) = (addresses(line, "clients")?, addresses(line, "http")?);
-    let pids: Vec<u32> = list(line, "pids")?
-        .map(|pid| pid.parse().context(format_args!("pids in {line:?}")))
-        .collect::<Result<_>>()?;
-    if clients.len() != pids.len() || https.len() != pids.len() || pids.is_empty() {
-        return Err(Error::new(format!("the lists differ in length: {line:?}")));
-    }
+    let Ready { clients, http, pids, .. } = Ready::parse(line).context(line)?;
     let node = |((client, http), pid)| {
         let (process, launch) = (ProcessIdentity::of(pid)?, Launch::of(pid)?);
         Ok(Node { client, http, process, launch, restarted: None })
     };
-    clients.into_iter().zip(https).zip(pids).map(node).collect()
-}
-
-fn addresses(line: &str, name: &str) -> Result<Vec<SocketAddr>> {
-    list(line, name)?
-        .map(|address| address.parse().context(format_args!("{name} in {line:?}")))
-        .collect()
-}
-
-fn list<'a>(line: &'a str, name: &str) -> Result<std::str::Split<'a, char>> {
-    line.split(' ')
-        .find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
-        .map(|list| list.split(','))
-        .ok_or_else(|| Error::new(format!("no {name}= in {line:?}")))
+    clients.into_iter().zip(http).zip(pids).map(node).collect()
 }
 
 const NODES: u16 = 3;
@@ -501,7 +489,7 @@ mod tests {
     #[test]
     fn a_ready_line_with_lists_of_different_length_is_refused() {
         let line = "ready nodes=1 clients=127.0.0.1:1 http=127.0.0.1:2 pids=1,2 data=x";
-        assert!(parse_ready(line).unwrap_err().to_string().contains("differ in length"));
+        assert!(parse_ready(line).unwrap_err().to_string().contains("a list has 2"));
         assert!(parse_ready("ready nodes=1").unwrap_err().to_string().contains("clients="));
     }
 

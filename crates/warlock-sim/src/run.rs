@@ -117,7 +117,7 @@ fn message_of(panic: &(dyn Any + Send)) -> String {
 mod tests {
     use super::*;
 
-    /// A batch of 1,000 seeds, as in `scripts/test-deep`, also requires that no fault is idle.
+    /// A batch of 1,000 seeds, as in `scripts/test-full`, also requires that no fault is idle.
     #[test]
     fn some_seeds_pass() {
         for seed in 401..431 {

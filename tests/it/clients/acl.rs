@@ -10,6 +10,7 @@ use warlock_node::client::command_table;
 use warlock_store::CommandSpec;
 use warlock_store::access::CATEGORIES;
 use warlock_store::conformance::Draw;
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Redis, text};
 
 /// Commands that are tried after each change.
@@ -41,6 +42,7 @@ const WRONG: &[&str] = &[
 
 #[test]
 fn random_rules_are_shown_and_judged_as_by_redis() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().prepare();
     let file = cluster.directory().join("users.acl");
     fs::write(&file, "").unwrap();

@@ -1,6 +1,7 @@
 //! Clients that wait and listen while nodes fail.
 
 use warlock_resp::Value;
+use warlock_support::{Root, needs};
 use warlock_tests::{Client, Cluster, Node, eventually, text};
 
 use super::conversations::await_parked;
@@ -142,6 +143,7 @@ fn a_node_without_a_majority_leaves_nobody_waiting() {
 
 #[test]
 fn a_node_that_reaches_the_master_by_way_of_another_keeps_its_clients() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().with_network().start();
     let (master, follower) = (cluster.master(), cluster.follower());
     drop(subscribed(cluster.node(follower)));

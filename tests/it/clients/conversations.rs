@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use warlock_resp::Value;
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Redis, eventually, text};
 
 const POPS: &str = "
@@ -63,6 +64,7 @@ const OWN_CHANGES: &str = "
 
 #[test]
 fn clients_that_wait_and_listen_are_told_what_redis_tells() {
+    needs!("redis-server");
     let cluster = Cluster::builder().set("client.workers", "2").start();
     let redis = Redis::start(&cluster, &[]);
     let nodes = [1, 2, 3].map(|id| cluster.node(id).client);

@@ -1,9 +1,11 @@
 //! A cache keeps what is read, on whichever node, and whoever is master.
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, eventually, run_ok, text};
 
 #[test]
 fn a_new_master_keeps_what_was_read_on_the_old_one_and_on_a_follower() {
+    needs!("redis-cli");
     let mut cluster = Cluster::builder().set("backend.memory_max", "2000000").start();
     let master = cluster.master();
     let (reader, other) = (master % 3 + 1, (master + 1) % 3 + 1);

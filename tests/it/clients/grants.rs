@@ -7,6 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use warlock_resp::Value;
+use warlock_support::{Root, needs};
 use warlock_tests::{Client, Cluster, Fate, eventually, text};
 
 /// Grants of a run, unless `WARLOCK_GRANTS` says how many.
@@ -38,6 +39,7 @@ impl Drop for Ending<'_> {
 
 #[test]
 fn no_token_goes_back_and_no_lock_has_two_holders() {
+    needs!(Root, "ip");
     let wanted = env::var("WARLOCK_GRANTS").map_or(GRANTS, |it| it.parse().unwrap());
     let mut cluster = Cluster::builder().with_network().start();
     let (nodes, score) = (&cluster.addresses(), &Score::default());

@@ -6,6 +6,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, clients_directory, run_ok};
 
 /// Runs `redis-cli` with these arguments and this standard input.
@@ -31,6 +32,7 @@ fn says(node: &Node, arguments: &[&str], expected: &str) {
 
 #[test]
 fn redis_cli_notices_no_difference() {
+    needs!("redis-cli");
     let mut cluster = Cluster::start();
     let follower = cluster.follower();
     for node in [cluster.node(follower), cluster.node(1), cluster.node(3)] {
@@ -53,6 +55,7 @@ fn redis_cli_notices_no_difference() {
 
 #[test]
 fn redis_cli_loads_a_pipe_of_commands() {
+    needs!("redis-cli");
     const COUNT: usize = 5000;
     let mut cluster = Cluster::start();
     let follower = cluster.follower();
@@ -69,6 +72,7 @@ fn redis_cli_loads_a_pipe_of_commands() {
 
 #[test]
 fn redis_benchmark_runs_its_tests() {
+    needs!("redis-benchmark");
     let mut cluster = Cluster::start();
     for id in [cluster.master(), cluster.follower()] {
         let node = cluster.node(id);
@@ -108,6 +112,7 @@ fn script(cluster: &Cluster, interpreter: &Path, name: &str) {
 
 #[test]
 fn redis_py_connects_sets_gets_and_pipelines() {
+    needs!(clients_directory().join("python"));
     let cluster = Cluster::start();
     let python = clients_directory().join("python/bin/python");
     script(&cluster, &python, "redis_py.py");
@@ -115,12 +120,14 @@ fn redis_py_connects_sets_gets_and_pipelines() {
 
 #[test]
 fn ioredis_connects_sets_gets_and_pipelines() {
+    needs!("node", clients_directory().join("node_modules"));
     let cluster = Cluster::start();
     script(&cluster, Path::new("node"), "ioredis.js");
 }
 
 #[test]
 fn node_redis_connects_sets_gets_and_pipelines() {
+    needs!("node", clients_directory().join("node_modules"));
     let cluster = Cluster::start();
     script(&cluster, Path::new("node"), "node_redis.js");
 }

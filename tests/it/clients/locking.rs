@@ -10,6 +10,7 @@ use tokio::runtime::Builder;
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use warlock_client::{Client, Command, Error, Loss, Options};
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, PATIENCE, Process, admin, done, eventually, operate, run_ok};
 
 /// Long enough for a change of master on a slow machine.
@@ -126,6 +127,7 @@ fn session_leaves_a_master_that_hangs() {
 /// The node goes on answering its clients, and has no news for them.
 #[test]
 fn waiter_is_granted_although_its_node_is_cut_off() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().with_network().start();
     let (master, follower) = (cluster.master(), cluster.follower());
     let (near, far) = (client(&cluster, master), client(&cluster, follower));
@@ -145,6 +147,7 @@ fn waiter_is_granted_although_its_node_is_cut_off() {
 
 #[test]
 fn an_operator_who_names_all_nodes_is_not_misled_by_one_that_is_cut_off() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().with_network().start();
     let cut = cluster.follower();
     cluster.node(cut).connect().ok(&["LOCK.ACQUIRE", "job", "me", "PX", "600000"]);

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Secured, clients_directory, run_ok};
 
 /// A secured cluster with the user that the manual gives an application.
@@ -47,6 +48,12 @@ const LOGIN: &str = "--no-auth-warning --user app --pass secret";
 
 #[test]
 fn clients_log_in_over_tls_directly_and_through_sentinels() {
+    needs!(
+        "node",
+        "redis-cli",
+        clients_directory().join("python"),
+        clients_directory().join("node_modules")
+    );
     let (secured, follower) = secured("own");
     let certificate = secured.cluster.directory().join("app.pem").display().to_string();
     fs::write(&certificate, secured.done(&["cert", "issue", "app"])).unwrap();
@@ -63,6 +70,12 @@ fn clients_log_in_over_tls_directly_and_through_sentinels() {
 
 #[test]
 fn cluster_clients_are_redirected_over_tls() {
+    needs!(
+        "node",
+        "redis-cli",
+        clients_directory().join("python"),
+        clients_directory().join("node_modules")
+    );
     let (secured, follower) = secured("cluster");
     libraries(&secured, follower, &["cluster"], "");
     let cli = |words: &str| redis_cli(&secured, follower, &format!("{LOGIN} {words}"));

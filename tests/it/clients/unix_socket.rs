@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, admin};
 
 /// An RDB file with one key, for `printf`.
@@ -9,6 +10,7 @@ const DUMP: &str = r"REDIS0004\000\004name\005value\377";
 
 #[test]
 fn the_socket_serves_the_tools_and_outlives_neither_a_crash_nor_a_stop() {
+    needs!("redis-cli");
     let mut cluster = Cluster::builder().nodes(1).prepare();
     let path = cluster.node(1).data.join("w.sock");
     let flags = ["--client.unix_socket", path.to_str().unwrap()];

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, HeldThread, eventually, text};
 
 const MIB: u64 = 1024 * 1024;
@@ -179,6 +180,7 @@ fn a_node_a_bit_behind_is_told_from_the_log_on_disk() {
 
 #[test]
 fn a_node_that_cannot_catch_up_does_not_gather_the_log_in_memory() {
+    needs!(Root, "python3");
     let mut cluster = Cluster::start();
     let (behind, master) = (cluster.follower(), cluster.master());
     cluster.node_mut(behind).kill();

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use warlock_support::{Root, needs};
+use warlock_tests::WallClock;
 use warlock_tests::chaos::{self, Kind, Options, Verdict};
 
 /// Where a run keeps what it found.
@@ -13,6 +15,7 @@ fn folder(name: &str) -> PathBuf {
 
 #[test]
 fn a_minute_of_chaos_finds_nothing() {
+    needs!(Root, "ip", "mkfs.ext4", "nft", WallClock::library());
     let options = Options { rate: 4000, ..Options::new(1, folder("minute")) };
     match chaos::run(&options, &AtomicBool::new(false)) {
         Verdict::Held(figures) => println!("{figures}"),
@@ -26,6 +29,7 @@ fn a_minute_of_chaos_finds_nothing() {
 
 #[test]
 fn chaos_finds_what_nodes_lose_that_do_not_sync() {
+    needs!(Root, "ip", "mkfs.ext4", WallClock::library());
     let options = Options {
         duration: Duration::from_secs(20),
         rate: 2000,

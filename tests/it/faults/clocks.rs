@@ -1,5 +1,6 @@
 //! Wall clocks that are years off: what a date means, and what becomes of keys.
 
+use warlock_support::{Root, needs};
 use warlock_tests::{Builder, Client, Cluster, Disk, WallClock, done, eventually, run_ok, text};
 
 const TEN_YEARS: i64 = 3652 * 86_400;
@@ -44,6 +45,7 @@ fn expect_dates_to_hold(client: &mut Client) {
 
 #[test]
 fn one_wrong_wall_clock_costs_nothing_after_a_power_failure() {
+    needs!(WallClock::library());
     for wrong in [TEN_YEARS, -TEN_YEARS, -today()] {
         let (mut cluster, clocks) = with_clocks(Cluster::builder());
         start(&mut cluster);
@@ -70,6 +72,7 @@ fn one_wrong_wall_clock_costs_nothing_after_a_power_failure() {
 
 #[test]
 fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
+    needs!(Root, "mkfs.ext4", WallClock::library());
     let disk = Disk::new(256 * 1024 * 1024);
     let builder = Cluster::builder().data(3, disk.path().join("data"));
     let (mut cluster, clocks) = with_clocks(builder);
@@ -94,12 +97,14 @@ fn a_lock_lasts_while_a_node_runs_whose_disk_hangs() {
 /// The outage is no longer than each clock says that counts from what it showed itself.
 #[test]
 fn a_clock_that_is_set_right_during_an_outage_does_not_make_it_longer() {
+    needs!(WallClock::library());
     set_right_during_an_outage(1);
 }
 
 /// The third clock was right all the time, but its node has not seen the lock taken.
 #[test]
 fn a_node_that_missed_the_end_of_one_outage_does_not_count_it_to_the_next() {
+    needs!(WallClock::library());
     set_right_during_an_outage(2);
 }
 
@@ -126,6 +131,7 @@ fn set_right_during_an_outage(wrong: usize) {
 /// One during maintenance, the others in a power failure.
 #[test]
 fn clocks_that_are_set_one_after_the_other_end_nothing() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     start(&mut cluster);
     cluster.node_mut(3).kill();
@@ -143,6 +149,7 @@ fn clocks_that_are_set_one_after_the_other_end_nothing() {
 /// As at a boot, where programs start before the clock is synchronised.
 #[test]
 fn clocks_that_are_set_right_before_there_is_a_master_end_nothing() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     clocks.iter().for_each(|clock| clock.set(-7200));
     start(&mut cluster);
@@ -159,6 +166,7 @@ fn clocks_that_are_set_right_before_there_is_a_master_end_nothing() {
 /// The date comes with each batch, and so on every disk that has the lock.
 #[test]
 fn an_outage_counts_for_nothing_that_was_taken_after_it() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     start(&mut cluster);
     cluster.nodes.iter_mut().for_each(warlock_tests::Node::kill);
@@ -207,6 +215,7 @@ fn start_others(cluster: &mut Cluster) {
 
 #[test]
 fn the_date_comes_back_when_the_wall_clocks_are_set_right() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     clocks.iter().for_each(|clock| clock.set(TEN_YEARS));
     start(&mut cluster);
@@ -225,6 +234,7 @@ fn the_date_comes_back_when_the_wall_clocks_are_set_right() {
 
 #[test]
 fn the_restore_of_a_backup_from_the_future_warns_of_its_tokens() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder());
     clocks.iter().for_each(|clock| clock.set(TEN_YEARS));
     start(&mut cluster);
@@ -239,6 +249,7 @@ fn the_restore_of_a_backup_from_the_future_warns_of_its_tokens() {
 
 #[test]
 fn a_clock_without_a_battery_is_waited_for() {
+    needs!(WallClock::library());
     let (mut cluster, clocks) = with_clocks(Cluster::builder().nodes(1));
     start(&mut cluster);
     let mut client = cluster.node(1).connect();

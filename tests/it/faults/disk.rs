@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use warlock_resp::Value;
+use warlock_support::{Root, needs};
 use warlock_tests::{
     Cluster, Disk, Fate, HeldThread, Traffic, Volume, done, eventually, operate, within,
 };
@@ -22,6 +23,7 @@ const SEGMENT_BYTES: u64 = 8 * MIB;
 
 #[test]
 fn one_full_disk_stops_nobody() {
+    needs!(Root, "mkfs.ext4");
     let disk = Disk::new(DISK_BYTES);
     let mut cluster = Cluster::builder()
         .data(1, disk.path().join("data"))
@@ -45,6 +47,7 @@ fn one_full_disk_stops_nobody() {
 
 #[test]
 fn full_disks_refuse_writes_and_serve_the_rest() {
+    needs!(Root, "mkfs.ext4");
     let disk = Disk::new(DISK_BYTES);
     let mut builder = Cluster::builder().set("wal.segment_bytes", &SEGMENT_BYTES.to_string());
     for node in 1..=3 {
@@ -75,6 +78,7 @@ fn full_disks_refuse_writes_and_serve_the_rest() {
 /// Each node has a disk that its own data fills, and the space of a snapshot or two decides.
 #[test]
 fn deletes_make_room_on_full_disks_of_all_nodes() {
+    needs!(Root);
     let disks: Vec<Volume> = (0..3).map(|_| Volume::new(60 * MIB)).collect();
     let mut builder = Cluster::builder()
         .set("wal.segment_bytes", &MIB.to_string())
@@ -138,6 +142,7 @@ const ELSEWHERE: [&str; 6] = [
 
 #[test]
 fn a_node_whose_disk_is_full_at_start_says_so() {
+    needs!(Root);
     let volume = Volume::new(64 * 1024);
     let mut cluster = Cluster::builder().data(1, volume.path().join("data")).prepare();
     let finished = cluster.node_mut(1).start_and_fail();
@@ -149,6 +154,7 @@ fn a_node_whose_disk_is_full_at_start_says_so() {
 
 #[test]
 fn a_data_directory_that_cannot_be_written_is_named() {
+    needs!(Root);
     let volume = Volume::new(MIB);
     volume.make_read_only();
     let mut cluster = Cluster::builder().data(1, volume.path().join("data")).prepare();
@@ -278,6 +284,7 @@ fn every_node_says_that_a_directory_set_back_is_refused() {
 
 #[test]
 fn files_that_were_removed_make_room_on_a_full_disk() {
+    needs!(Root);
     const LARGE: u64 = 20 * MIB;
     let volume = Volume::new(24 * MIB);
     let disk = FsDisk::open(&volume.path().join("data")).unwrap().freeing_slowly();
@@ -295,6 +302,7 @@ fn files_that_were_removed_make_room_on_a_full_disk() {
 /// A node in good order needs no reads, so its disk could fail unnoticed until the next start.
 #[test]
 fn a_disk_that_answers_no_reads_is_named() {
+    needs!(Root, "python3");
     let cluster = Cluster::start();
     // What reads for others hangs, as behind a disk that does not answer.
     let held = HeldThread::hold(cluster.node(2).thread("transfers"));

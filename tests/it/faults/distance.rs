@@ -3,7 +3,8 @@
 use std::process::Command;
 use std::time::Duration;
 
-use warlock_tests::{Cluster, admin, done, relay};
+use warlock_support::relay::Relay;
+use warlock_tests::{Cluster, admin, done};
 
 #[test]
 fn a_far_follower_serves_reads_and_the_lock_of_a_far_tool() {
@@ -16,7 +17,8 @@ fn a_far_follower_serves_reads_and_the_lock_of_a_far_tool() {
     assert!(done(node, &["status"]).contains("round trips from"));
 
     // The greeting alone takes longer than the tool waits before it tries another node.
-    let address = relay(node.client, Duration::from_millis(270)).to_string();
+    let relay = Relay::start(node.client, Duration::from_millis(270)).unwrap();
+    let address = relay.address.to_string();
     let words = ["--addr", &address, "--timeout", "60s", "lock", "job", "--", "echo", "ran"];
     let output = Command::new(admin()).args(words).output().unwrap();
     assert_eq!(output.stdout, b"ran\n", "{output:?}");

@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
-use warlock_tests::{Client, Cluster, Fate, Network, Node, Register, Traffic, eventually};
+use warlock_support::{Root, needs};
+use warlock_tests::{
+    Client, Cluster, Fate, Network, Node, Register, Traffic, eventually, let_time_pass,
+};
 
 /// Writes that show that a cluster works.
 const SOME: u64 = 200;
@@ -68,6 +71,7 @@ fn a_node_is_cut_off(cluster: &mut Cluster, cut: u16) {
 
 #[test]
 fn a_master_cut_off_refuses_everything_and_catches_up_when_healed() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let master = cluster.master();
     a_node_is_cut_off(&mut cluster, master);
@@ -75,6 +79,7 @@ fn a_master_cut_off_refuses_everything_and_catches_up_when_healed() {
 
 #[test]
 fn a_follower_cut_off_refuses_everything_and_catches_up_when_healed() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let follower = cluster.follower();
     a_node_is_cut_off(&mut cluster, follower);
@@ -82,6 +87,7 @@ fn a_follower_cut_off_refuses_everything_and_catches_up_when_healed() {
 
 #[test]
 fn no_node_serves_while_all_are_apart() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let register = Register::new("register");
     assert!(matches!(register.raise(&mut cluster.node(1).connect()), Fate::Done(_)));
@@ -131,6 +137,7 @@ fn a_master_is_half_connected(mute: fn(&Network, u16, u16), unmute: fn(&Network,
 
 #[test]
 fn a_master_that_is_not_heard_any_more_steps_down() {
+    needs!(Root, "ip");
     a_master_is_half_connected(
         |network, master, other| network.mute(master, other),
         |network, master, other| network.unmute(master, other),
@@ -139,6 +146,7 @@ fn a_master_that_is_not_heard_any_more_steps_down() {
 
 #[test]
 fn a_master_that_hears_nobody_any_more_steps_down() {
+    needs!(Root, "ip");
     a_master_is_half_connected(
         |network, master, other| network.mute(other, master),
         |network, master, other| network.unmute(other, master),
@@ -146,27 +154,23 @@ fn a_master_that_hears_nobody_any_more_steps_down() {
 }
 
 /// Takes and releases locks, reads and counts on a node that reaches the master over another one.
+/// `a_detour_costs_one_hop_each_way` in the simulator counts the messages that each step takes.
 fn clients_take_a_detour(node: &Node) {
     let register = Register::new("detour");
     let mut client = node.connect();
     eventually("a write takes the detour", || register.raise(&mut client).done());
-    let mut waits = Vec::new();
     for _ in 0..50 {
-        let begin = Instant::now();
         assert_eq!(client.text(&["SET", "lock", "mine", "NX", "PX", "30000"]), "OK");
         assert_eq!(client.fate(&["SET", "lock", "other", "NX"]), Fate::Done(Value::Null));
         assert!(matches!(register.raise(&mut client), Fate::Done(_)));
         assert!(matches!(register.read(&mut client), Fate::Done(_)));
         assert_eq!(client.text(&["DEL", "lock"]), "1");
-        waits.push(begin.elapsed());
     }
-    waits.sort();
-    // Nothing waits for a heartbeat.
-    assert!(waits[25] < Duration::from_millis(100), "{waits:?}");
 }
 
 #[test]
 fn a_broken_cable_between_two_nodes_stops_nobody_who_sees_a_quorum() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let master = cluster.master();
     let others = cluster.others(master);
@@ -195,18 +199,17 @@ fn a_broken_cable_between_two_nodes_stops_nobody_who_sees_a_quorum() {
 
 #[test]
 fn a_follower_that_the_master_does_not_hear_serves_its_clients() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let master = cluster.master();
     let others = cluster.others(master);
     let (mute, middle) = (others[0], others[1]);
     cluster.network().mute(mute, master);
     let traffic = Traffic::start(3, &[cluster.node(middle).client]);
-    // So much that the master would take it for a node that gets no further.
-    let begin = Instant::now();
-    eventually("several seconds have passed", || {
-        traffic.await_acknowledged(SOME);
-        if begin.elapsed() > Duration::from_secs(6) { Ok(()) } else { Err("not yet".to_owned()) }
-    });
+    traffic.await_acknowledged(SOME);
+    let reason = "the master would take it for a node that gets no further";
+    let_time_pass(reason, Instant::now() + Duration::from_secs(6));
+    traffic.await_acknowledged(SOME);
     clients_take_a_detour(cluster.node(mute));
     cluster.network().unmute(mute, master);
     cluster.await_ready();
@@ -215,6 +218,7 @@ fn a_follower_that_the_master_does_not_hear_serves_its_clients() {
 
 #[test]
 fn a_client_of_a_cut_off_node_is_answered_before_its_patience_ends() {
+    needs!(Root, "ip");
     let mut cluster = cluster();
     let follower = cluster.follower();
     cluster.network().cut(follower);
@@ -234,6 +238,7 @@ fn a_client_of_a_cut_off_node_is_answered_before_its_patience_ends() {
 
 #[test]
 fn a_master_that_long_packets_do_not_reach_gives_way() {
+    needs!(Root, "ip", "tc");
     let mut cluster = cluster();
     let master = cluster.master();
     let others = cluster.others(master);

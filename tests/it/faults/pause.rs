@@ -4,13 +4,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
-use warlock_tests::{Client, Cluster, Fate, Register, Traffic, done, eventually};
+use warlock_support::{Root, needs};
+use warlock_tests::{Client, Cluster, Fate, Register, Traffic, done, eventually, let_time_pass};
 
 /// Length of the lease that the clusters of these tests have, by default.
 const LEASE: Duration = Duration::from_millis(500);
 
 #[test]
 fn a_paused_master_answers_nothing_stale_when_it_runs_on() {
+    needs!(Root);
     let mut cluster = Cluster::start();
     let register = Register::new("register");
     for _ in 0..3 {
@@ -33,9 +35,7 @@ fn a_paused_master_answers_nothing_stale_when_it_runs_on() {
         }
         // Requests that lie in the socket of the paused process since after those writes.
         let late = ask_twice(&mut waiting, &register);
-        eventually("three leases have passed", || {
-            if began.elapsed() > 3 * LEASE { Ok(()) } else { Err("not yet".to_owned()) }
-        });
+        let_time_pass("the pause outlasts three leases", began + 3 * LEASE);
         // The worst case: requests are read before anything else of the process can notice the
         // time.
         let node = cluster.node_mut(old);
@@ -108,10 +108,7 @@ fn pauses_of_any_length_lose_nothing_and_show_nothing_stale() {
             // Asked now, answered when the process runs on; meanwhile others may write.
             scope.spawn(|| register.read(&mut reader));
             scope.spawn(|| register.raise(&mut writer));
-            eventually("the pause is long enough", || {
-                let over = began.elapsed() > LEASE * tenths / 10;
-                if over { Ok(()) } else { Err("not yet".to_owned()) }
-            });
+            let_time_pass("the pause has its length", began + LEASE * tenths / 10);
             cluster.node_mut(master).resume();
         });
         for (_, mut client) in cluster.clients() {

@@ -1,5 +1,6 @@
 //! Disks that lose what was not synced, and disks that stall.
 
+use warlock_support::{Root, needs};
 use warlock_tests::{Builder, Cluster, Disk, Fate, Traffic, eventually};
 
 const MIB: u64 = 1024 * 1024;
@@ -21,6 +22,7 @@ fn on(disks: &[Disk]) -> Builder {
 
 #[test]
 fn a_power_failure_of_all_nodes_loses_nothing_acknowledged() {
+    needs!(Root, "mkfs.ext4");
     let disks = disks();
     let mut cluster = on(&disks).start();
     let traffic = Traffic::start(4, &cluster.addresses());
@@ -45,6 +47,7 @@ fn a_power_failure_of_all_nodes_loses_nothing_acknowledged() {
 
 #[test]
 fn a_power_failure_in_the_middle_of_snapshots_loses_nothing_acknowledged() {
+    needs!(Root, "mkfs.ext4");
     let disks = disks();
     let mut cluster = on(&disks).set("wal.snapshot_after_bytes", &MIB.to_string()).start();
     let traffic = Traffic::start(2, &cluster.addresses());
@@ -76,6 +79,7 @@ fn a_power_failure_in_the_middle_of_snapshots_loses_nothing_acknowledged() {
 
 #[test]
 fn a_master_whose_disk_stalls_hands_over_and_comes_back() {
+    needs!(Root, "mkfs.ext4");
     let disks = disks();
     let mut cluster = on(&disks).start();
     let traffic = Traffic::start(4, &cluster.addresses());
@@ -100,6 +104,7 @@ fn a_master_whose_disk_stalls_hands_over_and_comes_back() {
 
 #[test]
 fn a_follower_whose_disk_stalls_holds_nobody_up() {
+    needs!(Root, "mkfs.ext4");
     let disks = disks();
     let mut cluster = on(&disks).start();
     let master = cluster.master();
@@ -121,6 +126,7 @@ fn a_follower_whose_disk_stalls_holds_nobody_up() {
 
 #[test]
 fn a_follower_votes_for_nothing_that_its_disk_has_not_taken() {
+    needs!(Root, "mkfs.ext4");
     let disks = disks();
     let mut cluster = on(&disks).start();
     let master = cluster.master();

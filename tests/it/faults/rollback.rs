@@ -3,6 +3,7 @@
 use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Node, Programs, eventually};
 
 /// Runs `procedure` for each backend, with a node that bootstraps a cluster and one that joins it.
@@ -67,6 +68,7 @@ fn token(node: &Node, owner: &str) -> u64 {
 
 #[test]
 fn a_mistaken_flushall_is_undone() {
+    needs!("redis-server");
     on_every_backend(|node, peer| {
         let mut client = start(node);
         start(peer);
@@ -112,6 +114,7 @@ fn a_mistaken_flushall_is_undone() {
 /// The command needs more memory than the node, or its backing Redis, may allocate.
 #[test]
 fn a_command_that_stops_every_start_is_named_and_dropped() {
+    needs!("redis-server");
     on_every_backend(|node, _| {
         node.wrap(["prlimit", "--core=0", "--data=75000000"].map(str::to_owned).into());
         let mut client = start(node);

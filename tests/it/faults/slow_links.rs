@@ -1,5 +1,6 @@
 //! Long commands on slow links: nobody loses the master for them, and nobody waits behind them.
 
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, Fate, Traffic};
 
 /// Bytes of a value that takes each link of 100 Mbit/s longer than a lease.
@@ -40,10 +41,12 @@ fn a_long_value_disturbs_nobody(slow: &[u16], rate: &str, through_master: bool) 
 
 #[test]
 fn a_long_value_on_links_of_100_mbit_disturbs_nobody() {
+    needs!(Root, "ip", "tc");
     a_long_value_disturbs_nobody(&[1, 2, 3], "100mbit", true);
 }
 
 #[test]
 fn a_long_value_of_a_follower_on_links_of_10_mbit_disturbs_nobody() {
+    needs!(Root, "ip", "tc");
     a_long_value_disturbs_nobody(&[1, 2, 3], "10mbit", false);
 }

@@ -6,6 +6,7 @@ use std::{env, fs};
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
+use warlock_support::needs;
 use warlock_tests::{Cluster, clients_directory};
 
 const PAGE: &str = "docs/reference/http.md";
@@ -56,6 +57,7 @@ fn the_reference_lists_the_described_routes() {
 
 #[test]
 fn schemathesis_finds_no_response_that_is_not_described() {
+    needs!(clients_directory().join("schemathesis"));
     let cluster =
         Cluster::builder().nodes(1).with_gateway().set("registry.enabled", "true").start();
     let node = cluster.node(1);

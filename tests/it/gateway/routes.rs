@@ -5,6 +5,7 @@ mod keys;
 mod locks;
 
 use serde_json::{Value as Json, json};
+use warlock_support::needs;
 use warlock_tests::{Cluster, Http, Node, Response};
 
 fn check_all(backend: &str) {
@@ -47,6 +48,7 @@ fn on_disk() {
 
 #[test]
 fn on_redis() {
+    needs!("redis-server");
     check_all("redis");
 }
 

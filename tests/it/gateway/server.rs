@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::process::Command;
 
 use tempfile::TempDir;
+use warlock_support::{Root, needs};
 use warlock_tests::{Builder, Cluster, Http, Machine, Process, Secured, eventually, warlockd};
 
 const KEY: &str = "/v1/keys/k";
@@ -113,6 +114,7 @@ fn the_clusters_certificates_and_tls_policy_apply() {
 
 #[test]
 fn protected_mode_goes_by_the_address_of_the_http_client() {
+    needs!(Root, "ip");
     let mut cluster = one_node().with_network().set("security.protected", "\"on\"").prepare();
     let (client, outer) = (cluster.node(1).client, cluster.node(1).gateway_address());
     let everywhere = |address: SocketAddr| format!("0.0.0.0:{}", address.port());

@@ -1,6 +1,7 @@
 //! `WARLOCK WATCH`, and its changes as server-sent events.
 
 use serde_json::{Value as Json, json};
+use warlock_support::needs;
 use warlock_tests::{Cluster, Events, Http, text};
 
 fn watch(http: Http, pattern: &str) -> Events {
@@ -17,6 +18,7 @@ fn next(events: &mut Events) -> Option<Json> {
 
 #[test]
 fn a_watcher_gets_the_changes_of_all_nodes_in_order_on_every_backend() {
+    needs!("redis-server");
     for backend in ["memory", "ordered", "disk", "redis"] {
         let mut cluster = Cluster::builder().set("backend.kind", &format!("\"{backend}\"")).start();
         let (follower, master) = (cluster.follower(), cluster.master());

@@ -7,6 +7,7 @@ use std::{env, fs};
 use warlock_node::client::command_table;
 use warlock_resp::Value;
 use warlock_store::CommandSpec;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Redis};
 
 const PAGE: &str = "docs/reference/compatibility.md";
@@ -281,6 +282,7 @@ const DIFFERENT: &[(&str, &str)] = &[
 
 #[test]
 fn the_list_of_commands_is_true() {
+    needs!("redis-server");
     let cluster = Cluster::builder().prepare();
     let docs = Redis::start(&cluster, &[]).client.ok(&["COMMAND", "DOCS"]);
     let written = render(&known(&docs));

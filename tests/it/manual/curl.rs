@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{DevCluster, Process, eventually, run_ok};
 
 use super::page::Page;
@@ -11,6 +12,7 @@ const GATEWAY_DISTANCE: u16 = 300;
 
 #[test]
 fn keys_locks_and_commands_work_through_a_kill_of_the_master() {
+    needs!("curl", "jq");
     let cluster = DevCluster::start(&[]);
     run(&Page::read("docs/using/http.md"), &cluster);
     await_one_kill(&cluster);
@@ -18,6 +20,7 @@ fn keys_locks_and_commands_work_through_a_kill_of_the_master() {
 
 #[test]
 fn a_hyperty_is_registered_and_found_through_a_kill_of_the_master() {
+    needs!("curl", "jq");
     let cluster = DevCluster::start(&["--registry.enabled", "true"]);
     run(&Page::read("docs/using/registry.md"), &cluster);
     await_one_kill(&cluster);
@@ -25,6 +28,7 @@ fn a_hyperty_is_registered_and_found_through_a_kill_of_the_master() {
 
 #[test]
 fn a_feed_is_followed_through_a_kill_of_the_master() {
+    needs!("curl", "jq");
     let cluster = DevCluster::start(&[]);
     run(&Page::read("docs/using/http-feeds.md"), &cluster);
     await_one_kill(&cluster);
@@ -32,6 +36,7 @@ fn a_feed_is_followed_through_a_kill_of_the_master() {
 
 #[test]
 fn passwords_tokens_and_tickets_log_in() {
+    needs!("curl", "jq");
     run(&Page::read("docs/using/http-logins.md"), &DevCluster::start(&["--nodes", "1"]));
 }
 

@@ -2,12 +2,14 @@
 
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Process};
 
 /// Each example goes through `redis-cli` to another node. An ID on the page stands for the one that
 /// was really given, which has the same second number. Slots may differ.
 #[test]
 fn the_feed_examples_print_what_they_show() {
+    needs!("redis-cli");
     let cluster = Cluster::start();
     let page = include_str!("../../../docs/using/feeds.md");
     let examples = page.split("```console\n").skip(1).filter_map(|it| it.split("```").next());

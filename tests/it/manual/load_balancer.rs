@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use serde_json::json;
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, Http, Process, Secured, eventually, run_ok};
 
 use super::page::Page;
@@ -17,6 +18,7 @@ const USER: &str = "/hyperty/user/user%3A%2F%2Fexample.org%2Fana";
 
 #[test]
 fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
+    needs!(Root, "curl", "haproxy", "ip", "keepalived");
     run_ok("haproxy", &["-v"]);
     run_ok("keepalived", &["--version"]);
     let page = Page::read("docs/operating/load-balancer.md");

@@ -3,6 +3,7 @@
 use std::env;
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, DevCluster, Process, run_ok, warlockd};
 
 use super::page::Page;
@@ -17,6 +18,7 @@ redis-cli() {
 
 #[test]
 fn the_first_session_of_the_readme_prints_what_it_shows() {
+    needs!("redis-cli");
     run_ok("redis-cli", &["--version"]);
     let cluster = DevCluster::start(&[]);
     let (mut script, mut shown) = (PRELUDE.to_owned(), String::new());
@@ -46,6 +48,7 @@ fn the_first_session_of_the_readme_prints_what_it_shows() {
 /// that was really granted, and ages and times to live may differ.
 #[test]
 fn the_lock_and_session_examples_print_what_they_show() {
+    needs!("redis-cli");
     let cluster = Cluster::start();
     let page = concat!(
         include_str!("../../../docs/using/native-locks.md"),

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 use std::{env, fs, thread};
 
+use warlock_support::{Root, needs};
 use warlock_tests::{Client, Cluster, HeldThread, Node, Traffic, eventually, text};
 
 const MIB: u64 = 1024 * 1024;
@@ -94,6 +95,7 @@ fn a_node_that_was_down_gets_the_data_of_an_engine() {
 
 #[test]
 fn a_node_that_applies_too_slowly_does_not_gather_the_log_in_memory() {
+    needs!(Root, "python3");
     let mut cluster = Cluster::start();
     let slow = cluster.follower();
     cluster.node_mut(slow).terminate();
@@ -238,6 +240,7 @@ fn nodes_of_the_kind_disk_are_killed_at_any_moment() {
 
 #[test]
 fn nodes_of_the_kind_redis_are_killed_at_any_moment() {
+    needs!("redis-server");
     kill_at_random("redis");
 }
 

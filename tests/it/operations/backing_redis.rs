@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use rustix::process::Signal;
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Process, Redis, Traffic, done, eventually, text};
 
 const MODULE: &str = "/usr/lib/redis/modules/redisearch.so";
@@ -88,6 +89,7 @@ fn expect(client: &mut Client, transcript: &[(&str, &str)]) {
 
 #[test]
 fn whatever_is_done_to_a_side_server_is_noticed_and_loses_nothing() {
+    needs!("redis-server");
     let mut rig = Rig::start(&[]);
     let mut client = rig.cluster.node(1).connect();
     expect(&mut client, &[("SET lock mine PX 3600000", "OK"), ("WARLOCK SNAPSHOT", "")]);
@@ -124,6 +126,7 @@ fn whatever_is_done_to_a_side_server_is_noticed_and_loses_nothing() {
 
 #[test]
 fn a_node_has_recovered_only_when_its_side_server_is_filled() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let mut client = cluster.node(1).connect();
     (0..300).for_each(|_| _ = client.ok(&["INCR", "n"]));
@@ -138,6 +141,7 @@ fn a_node_has_recovered_only_when_its_side_server_is_filled() {
 
 #[test]
 fn a_master_whose_side_server_is_paused_gives_way() {
+    needs!("redis-server");
     let mut rig = Rig::start(&[]);
     let master = rig.cluster.master();
     let mut reader = rig.cluster.node(master).connect();
@@ -157,6 +161,7 @@ fn a_master_whose_side_server_is_paused_gives_way() {
 
 #[test]
 fn an_idle_follower_whose_side_server_is_paused_is_not_ready() {
+    needs!("redis-server");
     let mut rig = Rig::start(&[]);
     let follower = rig.cluster.follower();
     for (signal, is_stopped) in [(Signal::STOP, true), (Signal::CONT, false)] {
@@ -171,6 +176,7 @@ fn an_idle_follower_whose_side_server_is_paused_is_not_ready() {
 
 #[test]
 fn a_cursor_is_refused_by_every_side_server_but_its_own() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let [mut own, mut other] = [1, 2].map(|id| cluster.node(id).connect());
     let fills = [("MSET", "# v"), ("HSET H", "# v"), ("SADD S", "#"), ("ZADD Z", "1 #")];
@@ -206,6 +212,7 @@ fn a_cursor_is_refused_by_every_side_server_but_its_own() {
 
 #[test]
 fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
+    needs!("redis-server", std::path::PathBuf::from(MODULE));
     let mut rig = Rig::start(&["--loadmodule", MODULE]);
     let (away, master) = (rig.cluster.follower(), rig.cluster.master());
     rig.cluster.node_mut(away).kill();
@@ -246,6 +253,7 @@ fn a_module_is_replicated_and_comes_to_a_node_that_was_down() {
 
 #[test]
 fn clients_wait_watch_and_lock_as_with_any_back_end() {
+    needs!("redis-server");
     let cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let [mut first, mut second, mut other] = [1, 2, 3].map(|id| cluster.node(id).connect());
     let await_parked = |count: usize| {
@@ -297,6 +305,7 @@ fn clients_wait_watch_and_lock_as_with_any_back_end() {
 
 #[test]
 fn a_node_empties_no_server_of_others_and_changes_to_no_other_kind() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").prepare();
     let mut redis = Redis::start(&cluster, &["--databases", "17"]);
     redis.run("SET precious data");
@@ -317,6 +326,7 @@ fn a_node_empties_no_server_of_others_and_changes_to_no_other_kind() {
 
 #[test]
 fn a_backup_and_the_last_node_begin_a_cluster_anew() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let path = cluster.directory().join("backup");
     let file = path.to_str().unwrap();

@@ -41,7 +41,7 @@ fn the_ready_line_says_where_everything_is() {
     assert!(data.is_dir());
     let finished = dev.interrupt();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
-    assert_eq!(dev.survivors(), Vec::<i32>::new());
+    assert_eq!(dev.survivors(), Vec::<u32>::new());
     assert!(!data.exists(), "temporary data is gone");
 }
 
@@ -69,7 +69,7 @@ fn a_killed_node_is_reported_and_stays_dead_while_the_cluster_goes_on() {
     assert!(!dev.output().contains("restarted"));
     assert_eq!(dev.survivors().len(), 2);
     assert_eq!(dev.interrupt().code, Some(0));
-    assert_eq!(dev.survivors(), Vec::<i32>::new());
+    assert_eq!(dev.survivors(), Vec::<u32>::new());
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_killed_node_is_restarted_when_asked_for() {
     let pid = eventually("the node is restarted", || {
         let output = dev.output();
         let line = output.lines().find_map(|line| {
-            line.strip_prefix("node 2 pid ")?.strip_suffix(" restarted")?.parse::<i32>().ok()
+            line.strip_prefix("node 2 pid ")?.strip_suffix(" restarted")?.parse::<u32>().ok()
         });
         line.ok_or(output)
     });
@@ -93,7 +93,7 @@ fn a_killed_node_is_restarted_when_asked_for() {
     });
     dev.ready.pids[1] = pid;
     assert_eq!(dev.interrupt().code, Some(0));
-    assert_eq!(dev.survivors(), Vec::<i32>::new());
+    assert_eq!(dev.survivors(), Vec::<u32>::new());
 }
 
 #[test]

@@ -8,6 +8,7 @@ use std::process::Command;
 
 use rustix::process::Signal;
 use serde_json::Value as Json;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Process, Redis, admin, eventually, operate, refused};
 
 /// Small and large values of every type.
@@ -47,6 +48,7 @@ fn reasons(tally: &Json) -> Vec<String> {
 
 #[test]
 fn every_type_arrives_by_every_way_and_differences_are_found() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     let (url, mut client) = (redis.url.clone(), cluster.node(2).connect());
@@ -89,6 +91,7 @@ fn every_type_arrives_by_every_way_and_differences_are_found() {
 
 #[test]
 fn a_file_names_what_it_skips_and_a_damaged_one_changes_nothing() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &["--databases", "20"]);
     let library = "#!lua name=mine\nredis.register_function('f', function() return 1 end)";
@@ -120,6 +123,7 @@ fn a_file_names_what_it_skips_and_a_damaged_one_changes_nothing() {
 
 #[test]
 fn passwords_are_used_and_never_shown() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     redis.run("SET k v; ACL SETUSER mover on >se@cret +@all ~*; CONFIG SET requirepass other");
@@ -132,6 +136,7 @@ fn passwords_are_used_and_never_shown() {
 
 #[test]
 fn what_is_meant_for_the_cluster_does_not_reach_the_source() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     redis.run("SET precious 1");
@@ -142,6 +147,7 @@ fn what_is_meant_for_the_cluster_does_not_reach_the_source() {
 
 #[test]
 fn each_write_is_followed_once_while_nodes_are_killed() {
+    needs!("redis-server");
     let mut cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     redis.run("DEBUG POPULATE 200000; SET session me EX 600");
@@ -183,6 +189,7 @@ fn each_write_is_followed_once_while_nodes_are_killed() {
 
 #[test]
 fn keys_outlive_their_time_until_the_writes_that_use_them_have_arrived() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     let mut client = cluster.node(1).connect();
@@ -221,6 +228,7 @@ fn level(cluster: &Cluster, redis: &Redis, options: &[&str]) -> Process {
 
 #[test]
 fn no_import_ends_well_after_either_side_has_become_unfit() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     let mut client = cluster.node(1).connect();

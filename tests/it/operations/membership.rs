@@ -3,6 +3,7 @@
 use serde_json::Value as Json;
 use std::fs;
 use std::net::{SocketAddr, TcpStream};
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, Node, Traffic, done, eventually, refused};
 
 /// Writes that are acknowledged before, between and after changes.
@@ -515,6 +516,7 @@ fn a_node_alone_that_has_moved_says_so_and_others_join() {
 
 #[test]
 fn who_reaches_too_few_voters_gets_no_vote() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().nodes(4).founders(3).with_network().start();
     let master = cluster.master();
     for other in cluster.others(master) {
@@ -609,6 +611,7 @@ fn two_empty_directories_beside_a_dead_node_found_nothing() {
 
 #[test]
 fn an_isolated_master_removes_nobody() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().nodes(5).with_network().start();
     let master = cluster.master();
     let others = cluster.others(master);

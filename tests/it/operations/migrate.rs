@@ -13,6 +13,7 @@ use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
 
 use warlock_resp::{Value, encode_request};
+use warlock_support::needs;
 use warlock_tests::{
     Builder, Cluster, Node, Process, WallClock, eventually, run_ok, text, warlockd,
 };
@@ -208,6 +209,7 @@ fn a_cluster_is_migrated_with_its_old_settings_and_keeps_its_old_files() {
 
 #[test]
 fn a_log_without_a_snapshot_is_migrated_to_every_back_end() {
+    needs!("redis-server");
     for backend in ["memory", "ordered", "disk", "redis"] {
         let builder = Cluster::builder().founders(0).set("backend.kind", &format!("{backend:?}"));
         let (mut cluster, expected) = unpack("log_only", builder);
@@ -242,6 +244,7 @@ fn a_write_that_was_cut_short_by_a_kill_is_left_out() {
 
 #[test]
 fn keys_keep_their_ttl_if_the_old_log_is_ahead_of_the_clock() {
+    needs!(WallClock::library());
     const YEAR_S: i64 = 365 * 24 * 3600;
     let (mut cluster, expected) = unpack("log_only", Cluster::builder().founders(0));
     let clock = WallClock::of(cluster.node(1));
@@ -364,6 +367,7 @@ fn members_are_taken_from_the_directory() {
 /// Kills the migration at each call that changes the directory, by strace.
 #[test]
 fn an_interrupted_migration_can_be_repeated() {
+    needs!("strace");
     run_ok("strace", &["--version"]);
     for (call, joins) in [("rename", false), ("unlink", false), ("link", false), ("unlink", true)] {
         for count in [1, 2, 3] {

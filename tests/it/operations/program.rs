@@ -3,10 +3,12 @@
 use std::fs;
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Process, admin, done, eventually, warlockd};
 
 #[test]
 fn both_programs_name_their_version_and_commit() {
+    needs!("git");
     let versions = [("warlockd", warlockd()), ("warlock-admin", admin())].map(|(name, program)| {
         let line = Process::run(Command::new(program).arg("--version")).log;
         let start = format!("{name} {} (", env!("CARGO_PKG_VERSION"));

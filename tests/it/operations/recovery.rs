@@ -5,6 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::{Root, needs};
 use warlock_tests::{
     Cluster, Network, Node, Traffic, compare_backups, done, eventually, operate, refused,
 };
@@ -379,6 +380,7 @@ fn of_two_clusters_with_one_state_the_later_goes_on() {
 /// Behind a firewall others look as if they had stopped.
 #[test]
 fn a_majority_that_never_stopped_outlives_what_was_recovered_by_mistake() {
+    needs!(Root, "ip");
     let mut cluster = Cluster::builder().with_network().start();
     cluster.node_mut(1).terminate();
     let network = |act: fn(&Network, u16, u16), cluster: &Cluster| {

@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::Value as Json;
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, HeldThread, Redis, ServiceManager, done, eventually};
 
 /// Patience of the watchdog in microseconds; the node is to be heard twice in it.
@@ -149,6 +150,7 @@ fn a_rename_does_not_report_stopping() {
 
 #[test]
 fn refilling_the_backing_redis_does_not_report_stopping() {
+    needs!("redis-server");
     let mut cluster = Cluster::builder().founders(0).set("backend.kind", "\"redis\"").prepare();
     let mut manager = ServiceManager::at_path();
     let mut redis = Redis::start(&cluster, &["--databases", "17"]);
@@ -178,6 +180,7 @@ fn sigterm_during_a_restart_ends_the_process() {
 
 #[test]
 fn a_node_whose_apply_loop_hangs_gives_no_sign_of_life() {
+    needs!(Root, "python3");
     let (cluster, [mut held, mut other, _]) = start();
     let node = cluster.node(1);
     // The core is the first thread of the process: its id is that of the process.

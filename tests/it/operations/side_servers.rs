@@ -3,6 +3,7 @@
 
 use std::env;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, done, eventually, operate, text};
 
 const MODULE: &str = "/usr/lib/redis/modules/redisearch.so";
@@ -51,6 +52,7 @@ fn await_reports(asked: &Node, member: u16) {
 
 #[test]
 fn a_server_that_differs_is_repaired_once_and_then_reported() {
+    needs!("redis-server");
     let mut cluster = popping_with(["LPOP", "LPOP", "RPOP"]);
     cluster.make_master(1);
     let odd = cluster.node(3);
@@ -68,6 +70,7 @@ fn a_server_that_differs_is_repaired_once_and_then_reported() {
 
 #[test]
 fn servers_that_all_differ_are_reported_and_wait_for_a_reset() {
+    needs!("redis-server");
     let mut cluster = popping_with(["LPOP", "RPOP", "LLEN"]);
     cluster.make_master(1);
     cluster.node(1).connect().ok(&["LPOP", "list"]);
@@ -89,6 +92,7 @@ fn servers_that_all_differ_are_reported_and_wait_for_a_reset() {
 
 #[test]
 fn dates_and_stream_ids_are_the_same_after_a_restart() {
+    needs!("redis-server");
     let cluster = Cluster::builder().nodes(1).set("backend.kind", "\"redis\"");
     let mut cluster = cluster.set("backend.program", &format!("{:?}", program())).start();
     let mut client = cluster.node(1).connect();
@@ -107,6 +111,7 @@ fn dates_and_stream_ids_are_the_same_after_a_restart() {
 
 #[test]
 fn the_master_names_the_commands_of_the_modules() {
+    needs!("redis-server", std::path::PathBuf::from(MODULE));
     // Newer servers have vector sets or no module, and need not load one that is this old.
     let program = env::var("WARLOCK_SIDE_PROGRAM");
     let program = program.unwrap_or_else(|_| format!("redis-server --loadmodule {MODULE}"));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, done, eventually, run_ok};
 
 /// Starts a single node of the back end `disk` under strace. Returns the file of the trace too.
@@ -52,6 +53,7 @@ fn write_until_blobs_are_compacted(node: &Node, trace: &Path) {
 
 #[test]
 fn the_blob_directory_is_synced_before_a_version_names_its_files() {
+    needs!("strace");
     let (cluster, trace) = traced("/^open,/^rename,fsync");
     write_until_blobs_are_compacted(cluster.node(1), &trace);
     let (mut unsynced, mut creators) = (BTreeSet::new(), BTreeSet::new());
@@ -80,6 +82,7 @@ fn expand(name: &str) -> Vec<String> {
 
 #[test]
 fn the_unit_allows_every_system_call_of_a_node() {
+    needs!("strace", "systemd-analyze");
     let mut allowed = BTreeSet::new();
     let unit = include_str!("../../../config/warlockd.service").lines();
     for filter in unit.filter_map(|line| line.strip_prefix("SystemCallFilter=")) {

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, Process, done, eventually, warlockd};
 
 /// Connects to both ports with the default checks of Python 3.13, and prints the replies.
@@ -48,6 +49,7 @@ fn write_own(directory: &Path, name: &str) -> Result<(), Box<dyn Error>> {
 
 #[test]
 fn own_certificates_need_no_init_and_are_reloaded_unless_they_are_bad() {
+    needs!("redis-cli");
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     write_own(directory.path(), "old").unwrap();
@@ -78,6 +80,7 @@ fn own_certificates_need_no_init_and_are_reloaded_unless_they_are_bad() {
 
 #[test]
 fn built_in_certificates_satisfy_strict_clients_during_and_after_a_rotation() {
+    needs!("python3", "redis-cli");
     let mut cluster = Cluster::builder().founders(0).start();
     let directory = cluster.directory().to_owned();
     let (ca, identity) = (directory.join("ca.pem"), directory.join("app.pem"));

@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use warlock_support::needs;
+use warlock_tests::WallClock;
 use warlock_tests::releases::Release;
 use warlock_tests::releases::data::{self, BACKENDS, PARTS};
 use warlock_tests::releases::state::Kinds;
@@ -103,6 +105,7 @@ fn open(release: &Release, name: &str, backend: &str) -> Cluster {
 
 #[test]
 fn a_released_directory_opens_on_its_back_end() {
+    needs!("redis-server", WallClock::library());
     for (release, backend) in releases().iter().flat_map(|it| BACKENDS.map(|kind| (it, kind))) {
         let mut cluster = open(release, backend, backend);
         assert_contents(cluster.node(1), release, backend);
@@ -126,6 +129,7 @@ fn a_released_directory_opens_on_its_back_end() {
 
 #[test]
 fn a_released_directory_opens_on_another_back_end() {
+    needs!(WallClock::library());
     for release in releases() {
         for (from, to) in [("memory", "disk"), ("disk", "ordered"), ("ordered", "memory")] {
             assert_contents(open(&release, from, to).node(1), &release, from);
@@ -177,6 +181,7 @@ fn released_credentials_and_clients_of_objects_stay_valid() {
 
 #[test]
 fn a_released_backup_is_restored_onto_each_back_end() {
+    needs!("redis-server", WallClock::library());
     // A backup does not depend on the back end that wrote it, except for `redis`.
     let pairs =
         [("memory", "disk"), ("ordered", "memory"), ("disk", "ordered"), ("redis", "redis")];

@@ -3,6 +3,7 @@
 use std::fs;
 
 use serde_json::Value as Json;
+use warlock_support::needs;
 use warlock_tests::{Secured, eventually};
 
 use super::Version::{self, New, Old};
@@ -61,6 +62,7 @@ fn restart_as(secured: &mut Secured, contenders: &Contenders, id: u16, version: 
 
 #[test]
 fn a_secured_cluster_with_read_leases_is_upgraded_with_a_rollback() {
+    needs!("redis-cli");
     let mut secured = secured_release();
     let tls = ["--tls", "--cacert", &secured.ca];
     let login = ["--user", "app", "--pass", "password", "--no-auth-warning"];

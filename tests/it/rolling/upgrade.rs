@@ -1,5 +1,6 @@
 //! A cluster is upgraded node by node, and nodes of both versions catch up from each other.
 
+use warlock_support::needs;
 use warlock_tests::releases::state::{self, Kinds};
 use warlock_tests::{Cluster, Traffic, eventually};
 
@@ -83,11 +84,13 @@ fn a_disk_cluster_is_upgraded_under_load_with_a_rollback() {
 
 #[test]
 fn a_redis_cluster_is_upgraded_under_load_with_a_rollback() {
+    needs!("redis-server");
     upgrade_under_load("redis");
 }
 
 #[test]
 fn redis_cli_clients_contend_for_one_lock_throughout_an_upgrade() {
+    needs!("redis-cli");
     let mut cluster = old_cluster("memory").start();
     let contenders = Contenders::start(&cluster, &[]);
     contenders.await_grants(&[1, 2, 3]);

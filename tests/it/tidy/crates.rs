@@ -63,12 +63,16 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "rustix",
             "rustls",
             "serde",
+            "serde_core",
             "serde_json",
             "sha2",
+            "smallvec",
+            "syn",
             "tempfile",
             "thiserror",
             "tokio",
             "tokio-rustls",
+            "tracing-core",
             "warlock-client",
             "warlock-errors",
             "warlock-node",
@@ -178,6 +182,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "clap_mangen",
             "crc32c",
             "getrandom",
+            "hashbrown",
             "hex",
             "if-addrs",
             "lsm-tree",
@@ -282,6 +287,7 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
 /// One row of `cargo metadata`, as far as the rules need it.
 struct Package {
     name: String,
+    manifest: String,
     /// Normal and build dependencies.
     dependencies: BTreeSet<String>,
     /// Dependencies taken with `*` or, for another crate of the project, not from the workspace.
@@ -337,6 +343,27 @@ fn artefacts_see_only_the_public_protocol() {
     findings.assert_none();
 }
 
+/// `cargo install` resolves each package alone. A crate with other features is compiled twice, and
+/// so is everything that depends on it.
+#[test]
+fn both_programs_use_the_same_features_of_the_node_and_the_client() {
+    let features = |package| {
+        let options = ["--edges=normal,build", "--prefix=none", "--format={p} {f}", "--offline"];
+        let lines = cargo(&[&["tree", "--package", package], &options[..]].concat());
+        lines.lines().map(|line| line.replace(" (*)", "")).collect::<BTreeSet<_>>()
+    };
+    let version = |line: &str| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
+    let shared = features("warlock-node").into_iter().chain(features("warlock-client"));
+    let shared: BTreeSet<String> = shared.map(|line| version(&line)).collect();
+    let mut findings = Findings::default();
+    for line in features("warlock-server").symmetric_difference(&features("warlock-admin")) {
+        if shared.contains(&version(line)) {
+            findings.add(line, "only one program has these features: add them to the other");
+        }
+    }
+    findings.assert_none();
+}
+
 #[test]
 fn pure_crates_need_no_operating_system() {
     let mut findings = Findings::default();
@@ -378,12 +405,8 @@ fn law_crates_have_the_stricter_lints() {
 fn every_member_takes_the_lints_of_the_workspace() {
     let mut findings = Findings::default();
     for package in packages() {
-        let manifest = match package.is_in_crates() {
-            true => format!("crates/{}/Cargo.toml", package.name),
-            false => format!("{}/Cargo.toml", package.name.trim_start_matches("warlock-")),
-        };
-        if !required(&manifest).contains("[lints]\nworkspace = true\n") {
-            findings.add(manifest, "add [lints] with workspace = true");
+        if !required(&package.manifest).contains("[lints]\nworkspace = true\n") {
+            findings.add(package.manifest, "add [lints] with workspace = true");
         }
     }
     findings.assert_none();
@@ -443,6 +466,7 @@ fn package(value: &serde_json::Value) -> Package {
     let wild = dependencies.iter().filter(|it| it["req"] == "*" && it["path"].is_null());
     Package {
         name: text(&value["name"]),
+        manifest: text(&value["manifest_path"]),
         dependencies: shipped.map(|it| text(&it["name"])).collect(),
         wildcards: wild.map(|it| text(&it["name"])).collect(),
     }

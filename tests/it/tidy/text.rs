@@ -37,8 +37,8 @@ const BANNED_PATHS: &[&str] = &["/work/", "/home/", "/root/", "/Users/", "/tmp/"
 /// Ways to wait for time instead of for a condition.
 const SLEEPS: &[&str] = &["thread::sleep(", "time::sleep(", "sleep_until("];
 
-/// The one place that may sleep between two looks at a condition with a deadline.
-const WAITING_HARNESS: &str = "tests/src/";
+/// The only places that may sleep: between two looks at a condition, or to delay a link.
+const WAITING_HARNESS: [&str; 2] = ["tests/src/", "tests/support/src/"];
 
 /// What is written by hand and read line by line.
 fn is_source(file: &SourceFile) -> bool {
@@ -138,7 +138,8 @@ fn no_banned_words() {
 fn tests_wait_for_conditions() {
     let mut findings = Findings::default();
     for file in files() {
-        if file.is_tidy() || file.extension() != "rs" || file.path.starts_with(WAITING_HARNESS) {
+        let is_harness = WAITING_HARNESS.iter().any(|place| file.path.starts_with(place));
+        if file.is_tidy() || file.extension() != "rs" || is_harness {
             continue;
         }
         let mut in_tests = is_test_file(&file);

@@ -16,6 +16,7 @@ use std::thread;
 use std::time::Duration;
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+use warlock_support::ports::{Reserved, reserve};
 
 use crate::machine::{require_root, run, run_ok};
 
@@ -30,6 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct Network {
     nodes: u16,
     prefix: String,
+    subnet: Reserved,
 }
 
 impl Network {
@@ -45,7 +47,11 @@ impl Network {
             "there is no program `ip`: install iproute2 (scripts/setup does)"
         );
         remove_leftovers();
-        let network = Self { nodes, prefix: format!("wl{}", process::id()) };
+        // Start at a number of this process, because a killed test leaves its subnet behind.
+        let [.., first] = process::id().to_be_bytes();
+        let subnets = (0..=u8::MAX).map(|step| u16::from(first.wrapping_add(step)));
+        let subnet = reserve("subnet", subnets).expect("fewer than 256 tests run at once");
+        let network = Self { nodes, prefix: format!("wl{}", process::id()), subnet };
         let bridge = network.bridge();
         ip(&format!("link add {bridge} type bridge"));
         ip(&format!("addr add {}/24 dev {bridge}", network.address(254)));
@@ -65,7 +71,7 @@ impl Network {
     /// The address of a node. The block is set aside for tests of networks (RFC 2544).
     #[must_use]
     pub fn address(&self, id: u16) -> IpAddr {
-        let [.., low] = process::id().to_be_bytes();
+        let [_, low] = self.subnet.number.to_be_bytes();
         let host = u8::try_from(id).expect("a network has at most 254 addresses");
         Ipv4Addr::new(198, 18, low, host).into()
     }

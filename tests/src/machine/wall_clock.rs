@@ -1,5 +1,6 @@
 //! Wall clocks that are wrong, each for one process.
 
+use std::env::consts::ARCH;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -17,15 +18,20 @@ pub struct WallClock {
 }
 
 impl WallClock {
+    /// Where the library is, if it is installed.
+    #[must_use]
+    pub fn library() -> PathBuf {
+        Path::new("/usr/lib").join(format!("{ARCH}-linux-gnu")).join(FAKETIME)
+    }
+
     /// That of `node`, for processes that have [`environment`](Self::environment).
     ///
     /// # Panics
     /// If the library is not installed.
     #[must_use]
     pub fn of(node: &Node) -> Self {
-        let directories = fs::read_dir("/usr/lib").expect("a machine has libraries").flatten();
-        let found = directories.map(|entry| entry.path().join(FAKETIME)).find(|it| it.is_file());
-        let library = found.unwrap_or_else(|| panic!("there is no {FAKETIME}: run scripts/setup"));
+        let library = Self::library();
+        assert!(library.is_file(), "there is no {FAKETIME}: run scripts/setup");
         let clock = Self { file: node.settings.with_file_name("wall"), library };
         clock.set(0);
         clock

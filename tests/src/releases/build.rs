@@ -32,7 +32,7 @@ pub(super) fn programs(commit: &str) -> Programs {
         adopt_profiles(sources.path());
         copy_dependencies(&sources.path().join("target/debug"));
         let mut build = cargo_in(sources.path());
-        build.args(["build", "--locked", "--workspace"]);
+        build.args(["build", "--locked", "--workspace", "--profile", "test"]);
         let status = build.args(["--bin", "warlockd", "--bin", "warlock-admin"]).status();
         assert!(status.is_ok_and(|it| it.success()), "cargo cannot build release {commit}");
         let staged = TempDir::new_in(&cache).expect("target/ can be written");
@@ -124,13 +124,12 @@ fn cargo_in(sources: &Path) -> Command {
     let crates = sources.join("crates");
     for name in file_names(&crates) {
         if crates.join(&name).join("Cargo.toml").exists() {
-            command.arg("--config").arg(format!("profile.dev.package.{name}.opt-level=0"));
+            command.arg("--config").arg(format!("profile.test.package.{name}.opt-level=0"));
         }
     }
     command
         .current_dir(sources)
         .env("CARGO_TARGET_DIR", sources.join("target"))
-        .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("CARGO_INCREMENTAL", "0");
     command
 }

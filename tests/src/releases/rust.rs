@@ -14,7 +14,7 @@ use tempfile::TempDir;
 
 use super::records;
 use crate::machine::run_ok;
-use crate::programs::{build_command, cargo, target};
+use crate::programs::{build_report, cargo, target};
 
 /// The crates with a promised interface.
 const CRATES: [&str; 3] = ["warlock_client", "warlock_resp", "warlock_store"];
@@ -98,16 +98,14 @@ fn compile(items: &[(&str, &str)], externs: &[String]) -> BTreeMap<usize, String
 
 /// The arguments that give rustc the compiled crates of this workspace.
 fn externs() -> Vec<String> {
-    // These targets are built already, since this test is one of them.
-    let mut build = build_command(&["--test", "it"]);
-    let output = build.arg("--message-format=json").output().expect("cargo can be started");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let messages = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Json>();
+    let report = build_report();
+    let messages = serde_json::Deserializer::from_slice(&report).into_iter::<Json>();
     let artifact = |message: Json| {
         let name = message["target"]["name"].as_str()?;
         let file = message["filenames"][0].as_str()?;
         let is_wanted = CRATES.contains(&name) || LIBRARIES.contains(&name);
-        is_wanted.then(|| format!("--extern={name}={file}"))
+        (is_wanted && message["profile"]["test"] == false)
+            .then(|| format!("--extern={name}={file}"))
     };
     messages.map_while(Result::ok).filter_map(artifact).collect()
 }

@@ -8,10 +8,14 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+use warlock_support::http::{http_get, metric_sum};
+use warlock_support::ports::{Reserved, reserve_base_port};
+use warlock_support::process::{OwnedProcess, send_signal};
+use warlock_support::relay::Relay;
+use warlock_support::wait::wait_for;
 
-use super::relay::Relay;
-use crate::client::{Client, http_get, metric_sum};
-use crate::process::{OwnedProcess, free_base_port, send_signal, wait_for};
+use super::ONE_WAY;
+use crate::client::Client;
 use crate::{Context as _, Error, Result};
 
 pub(super) const PATIENCE: Duration = Duration::from_secs(30);
@@ -21,7 +25,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) struct Regions {
     nodes: Vec<OwnedProcess>,
     relays: Vec<Relay>,
-    port: u16,
+    ports: Reserved,
     _directory: TempDir,
 }
 
@@ -32,9 +36,11 @@ const REGIONS: [Region; 3] = [1, 2, 3];
 
 impl Regions {
     pub(super) fn start(warlockd: &Path, root: &Path, megabits: u64) -> Result<Self> {
-        let (directory, port) = (tempfile::tempdir_in(root)?, free_base_port(3)?);
-        let relays = REGIONS.iter().map(|id| Relay::start(address(port + 100, *id), megabits));
+        let (directory, ports) = (tempfile::tempdir_in(root)?, reserve_base_port()?);
+        let port = ports.number;
+        let relays = REGIONS.iter().map(|id| Relay::start(address(port + 100, *id), ONE_WAY));
         let relays = relays.collect::<Result<Vec<_>>>()?;
+        relays.iter().for_each(|relay| relay.set_rate(megabits));
         let members = REGIONS.iter().zip(&relays).map(|(id, it)| format!("{id}={}", it.address));
         let members = members.collect::<Vec<_>>().join(",");
         let mut nodes = Vec::new();
@@ -48,7 +54,7 @@ impl Regions {
             let log = directory.path().join(format!("n{id}.log"));
             nodes.push(OwnedProcess::spawn(&mut command, "warlockd", &log)?);
         }
-        let regions = Self { nodes, relays, port, _directory: directory };
+        let regions = Self { nodes, relays, ports, _directory: directory };
         regions.await_writes()?;
         Ok(regions)
     }
@@ -58,7 +64,7 @@ impl Regions {
     }
 
     pub(super) fn address(&self, region: Region) -> SocketAddr {
-        address(self.port, region)
+        address(self.ports.number, region)
     }
 
     pub(super) fn connect(&self, region: Region) -> Result<Client> {
@@ -90,7 +96,8 @@ impl Regions {
 
     /// The elections that any node has started.
     pub(super) fn elections(&self) -> Result<f64> {
-        let metrics = REGIONS.iter().map(|id| http_get(address(self.port + 200, *id), "/metrics"));
+        let metrics =
+            REGIONS.iter().map(|id| http_get(address(self.ports.number + 200, *id), "/metrics"));
         metrics.map(|text| metric_sum(&text?, "warlock_elections_total")).sum()
     }
 }

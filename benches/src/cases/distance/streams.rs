@@ -5,8 +5,10 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
+use warlock_support::relay::Relay;
+
+use super::ONE_WAY;
 use super::regions::PATIENCE;
-use super::relay::Relay;
 use crate::{Error, Result};
 
 /// Bytes that are written to a socket at a time.
@@ -15,7 +17,8 @@ const BLOCK: u64 = 64 * 1024;
 /// The time that one connection needs for so many bytes and one reply, over a link like the nodes'.
 pub(super) fn plain_tcp(megabits: u64, bytes: u64) -> Result<Duration> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    let relay = Relay::start(listener.local_addr()?, megabits)?;
+    let relay = Relay::start(listener.local_addr()?, ONE_WAY)?;
+    relay.set_rate(megabits);
     let mut sender = connect(relay.address)?;
     let (mut receiver, began) = (listener.accept()?.0, Instant::now());
     thread::scope(|scope| {

@@ -24,6 +24,7 @@ use warlock_resp::{Protocol, Value};
 use warlock_store::conformance::{Dialect, Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Event, Process, Transaction, check};
+use warlock_support::needs;
 
 use crate::oracle::{Oracle, own, parsed};
 use crate::transcripts::{Server as _, Warlock};
@@ -39,6 +40,7 @@ const REPORTED_MAX: usize = 20;
 
 #[test]
 fn random_commands_get_the_replies_of_redis() {
+    needs!("redis-server");
     let redis = Redis::start();
     let wanted: usize = env::var("WARLOCK_COMPARED").map_or(30_000, |text| text.parse().unwrap());
     let only = env::var("WARLOCK_COMPARED_ONLY").unwrap_or_default();
@@ -77,6 +79,7 @@ fn random_commands_get_the_replies_of_redis() {
 /// Among all commands, too few find a stream with pending entries.
 #[test]
 fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
+    needs!("redis-server");
     const START: &str = "xadd S 1-1 f v,xadd S 2-1 f v,xadd S 3 f v,xadd S 4 f v,xadd S 5-5 f v,\
                          xgroup create S g1 0,xgroup create S g2 2-1,\
                          xreadgroup GROUP g1 alice COUNT 4 STREAMS S >,\
@@ -116,6 +119,7 @@ fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
 
 #[test]
 fn keys_are_the_words_that_redis_takes_for_them() {
+    needs!("redis-server");
     let (redis, mut warlock, mut draw) = (Redis::start(), Warlock::new(), Draw(1));
     let (mut oracle, dialect) = (redis.connect(), redis.dialect());
     let specs: Vec<&CommandSpec> = COMMANDS.iter().collect();

@@ -7,6 +7,7 @@ use std::env;
 
 use warlock_resp::Value;
 use warlock_store::conformance::{Draw, Replica};
+use warlock_support::needs;
 
 use crate::differential::Redis;
 use crate::oracle::own;
@@ -39,6 +40,7 @@ fn expand(grammar: &Grammar, draw: &mut Draw, text: &str, depth: usize, out: &mu
 
 #[test]
 fn random_programs_do_what_they_do_in_redis() {
+    needs!("redis-server");
     let wanted: usize = env::var("WARLOCK_PROGRAMS").map_or(10_000, |text| text.parse().unwrap());
     let (redis, mut replica, mut draw) = (Redis::start(), Replica::new(crate::small()), Draw(1));
     let (mut oracle, mut different, mut completed) = (redis.connect(), Vec::new(), 0);

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Process, Redis, eventually, run_ok, text};
 
 /// Commands, with semicolons between them. A script has `~` for each space.
@@ -55,6 +56,7 @@ fn counts(client: &mut Client, commands: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn info_counts_as_redis_does_on_every_back_end() {
+    needs!("redis-server");
     for backend in ["memory", "ordered", "disk", "redis"] {
         let kind = format!("\"{backend}\"");
         let cluster = Cluster::builder().nodes(1).set("backend.kind", &kind).start();
@@ -179,6 +181,7 @@ fn exported(cluster: &Cluster, server: SocketAddr, port: u16) -> BTreeSet<String
 
 #[test]
 fn the_redis_exporter_finds_all_that_has_a_meaning() {
+    needs!("curl", "prometheus-redis-exporter", "redis-server");
     let cluster = Cluster::builder().nodes(1).start();
     let redis = Redis::start(&cluster, &[]);
     let on_redis = exported(&cluster, redis.address, 7670);
@@ -194,6 +197,7 @@ fn the_redis_exporter_finds_all_that_has_a_meaning() {
 
 #[test]
 fn promtool_accepts_the_metrics() {
+    needs!("curl", "promtool");
     run_ok("promtool", &["--version"]);
     let cluster = Cluster::start();
     for node in &cluster.nodes {

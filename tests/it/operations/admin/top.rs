@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::Value as Json;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, admin, done, eventually};
 
 /// It would set the title of a terminal, clear it, and reverse the text.
@@ -58,6 +59,7 @@ fn contend(node: &Node, name: &str, owners: &[&str]) {
 
 #[test]
 fn the_screen_sorts_filters_opens_a_lock_and_follows_a_failover() {
+    needs!("tmux");
     let mut cluster = Cluster::start();
     let master = cluster.master();
     contend(cluster.node(1), "oldest", &["holder", "waiter"]);

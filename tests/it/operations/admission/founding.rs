@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
 
+use warlock_support::{Root, needs};
 use warlock_tests::releases::{Release, data};
 use warlock_tests::{Client, Cluster, Node, admin, eventually, text};
 
@@ -116,6 +117,7 @@ fn a_recovered_cluster_keeps_its_authority_and_a_restored_one_makes_another() {
 
 #[test]
 fn only_a_cluster_founded_from_the_shipped_settings_denies_another_machine() {
+    needs!(Root, "ip");
     let (founded, joiner, old_settings, old_directory, old_backup) = (1, 2, 3, 4, 5);
     let mut cluster = Cluster::builder().nodes(5).with_network().prepare();
     let release = Release::at("beb6d3f");

@@ -2,6 +2,7 @@
 
 use std::net::{SocketAddr, TcpListener};
 
+use warlock_support::needs;
 use warlock_tests::{Client, Redis, text};
 
 use super::{Server, cluster};
@@ -66,10 +67,12 @@ fn there_and_back(kind: &str) {
 
 #[test]
 fn keys_move_between_servers_and_none_is_lost() {
+    needs!("redis-server");
     there_and_back("memory");
 }
 
 #[test]
 fn keys_move_between_a_backing_redis_and_other_servers() {
+    needs!("redis-server");
     there_and_back("redis");
 }

@@ -12,6 +12,7 @@ use std::process::{Command, Output};
 use std::{env, fs};
 
 use serde_json::Value as Json;
+use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Node, Redis, Secured, done, eventually, operate, refused};
 
 /// A program, and the value of `--for` that keeps all that it can hold.
@@ -145,21 +146,25 @@ fn there_and_back(kind: &str) {
 
 #[test]
 fn every_type_comes_back_unchanged_from_memory() {
+    needs!("redis-cli", "redis-server");
     there_and_back("memory");
 }
 
 #[test]
 fn every_type_comes_back_unchanged_from_ordered() {
+    needs!("redis-cli", "redis-server");
     there_and_back("ordered");
 }
 
 #[test]
 fn every_type_comes_back_unchanged_from_disk() {
+    needs!("redis-cli", "redis-server");
     there_and_back("disk");
 }
 
 #[test]
 fn every_type_comes_back_unchanged_from_a_backing_redis() {
+    needs!("redis-cli", "redis-server");
     there_and_back("redis");
 }
 
@@ -172,6 +177,7 @@ fn left_out(summary: &str) -> Vec<String> {
 
 #[test]
 fn the_summary_names_what_redis_cannot_hold() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let (node, file) = (cluster.node(1), path(&cluster, "export.rdb"));
     let mut client = node.connect();
@@ -209,6 +215,7 @@ fn the_summary_names_what_redis_cannot_hold() {
 
 #[test]
 fn a_secured_cluster_exports_over_tls_and_records_it() {
+    needs!("redis-cli");
     let secured = Secured::new(Cluster::start());
     let (node, file) = (secured.cluster.node(2), path(&secured.cluster, "export.rdb"));
     secured.exec("SETRANGE k 500000 v");

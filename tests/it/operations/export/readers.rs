@@ -6,6 +6,7 @@ use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+use warlock_support::needs;
 use warlock_tests::{Cluster, Node, PATIENCE, Redis, done, eventually};
 
 use super::{load, path};
@@ -41,6 +42,7 @@ fn readers_that_stall_hold_up_no_write_and_free_their_place_when_they_leave() {
 
 #[test]
 fn an_export_is_one_point_of_the_log_and_no_older_than_its_request() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let (mut redis, file) = (Redis::start(&cluster, &[]), path(&cluster, "export.rdb"));
     let keys = Vec::from_iter((0..200).map(|it| format!("k{it}")));
@@ -68,6 +70,7 @@ fn an_export_is_one_point_of_the_log_and_no_older_than_its_request() {
 
 #[test]
 fn a_replica_is_refused_with_the_reason_and_keeps_its_data() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let address = cluster.node(1).client;
     for (number, server) in (1..).zip(super::Server::all()) {

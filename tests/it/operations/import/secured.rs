@@ -7,6 +7,7 @@ use std::process::Command;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustix::process::Signal;
 use serde_json::Value as Json;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Process, Redis, Secured, eventually};
 
 use super::reasons;
@@ -65,6 +66,7 @@ fn outcome(command: &mut Command) -> (Option<i32>, Json) {
 
 #[test]
 fn keys_and_users_are_followed_from_a_tls_source() {
+    needs!("redis-server");
     let secured = Secured::new(Cluster::start());
     let certificates = Certificates::new(&secured.cluster);
     let (mut redis, url) = certificates.redis(&secured.cluster, 1, &[]);
@@ -110,6 +112,7 @@ fn keys_and_users_are_followed_from_a_tls_source() {
 
 #[test]
 fn tls_reaches_the_servers_behind_a_sentinel_and_a_shard_and_mistakes_change_nothing() {
+    needs!("redis-server");
     let secured = Secured::new(Cluster::start());
     let (cluster, certificates) = (&secured.cluster, Certificates::new(&secured.cluster));
     let ip = cluster.node(1).client.ip().to_string();

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::process::Command;
 
 use rustix::process::Signal;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Redis, admin, eventually, refused};
 
 use super::{import, level, reasons};
@@ -19,6 +20,7 @@ pub(super) fn await_reply(redis: &mut Redis, command: &str, part: &str) {
 
 #[test]
 fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let flags = ["--appendonly", "yes", "--appendfsync", "always"];
     let mut redis = Redis::start(&cluster, &flags);
@@ -67,6 +69,7 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
 
 #[test]
 fn verification_sees_field_deadlines_libraries_and_idle_consumers_of_one_side() {
+    needs!("redis-server");
     let cluster = Cluster::builder().nodes(1).start();
     let (mut redis, mut client) = (Redis::start(&cluster, &[]), cluster.node(1).connect());
     redis.run("HSET h f v; XGROUP CREATE s g $ MKSTREAM; XGROUP CREATECONSUMER s g idle");
@@ -83,6 +86,7 @@ fn verification_sees_field_deadlines_libraries_and_idle_consumers_of_one_side() 
 
 #[test]
 fn an_import_into_the_back_end_redis_leaves_no_marker() {
+    needs!("redis-server");
     let cluster = Cluster::builder().set("backend.kind", "\"redis\"").start();
     let path = cluster.directory().join("single.aof");
     fs::write(&path, "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n").unwrap();
@@ -100,6 +104,7 @@ fn an_import_into_the_back_end_redis_leaves_no_marker() {
 
 #[test]
 fn a_sentinel_leads_to_its_master_and_a_scan_brings_libraries_and_dates() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let mut redis = Redis::start(&cluster, &[]);
     let mut sentinel = Redis::numbered(&cluster, 1, &["--sentinel"]);
@@ -126,6 +131,7 @@ fn a_sentinel_leads_to_its_master_and_a_scan_brings_libraries_and_dates() {
 
 #[test]
 fn a_replica_of_a_redis_cluster_leads_to_all_shards() {
+    needs!("redis-server");
     let cluster = Cluster::start();
     let ip = cluster.node(1).client.ip().to_string();
     let flags = ["--cluster-enabled", "yes", "--cluster-announce-ip", &ip];

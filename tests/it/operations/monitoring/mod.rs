@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use serde_json::{Value as Json, json};
+use warlock_support::needs;
 use warlock_tests::{Cluster, Process, done, eventually, run, run_ok};
 
 const RULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/prometheus/alerts.yml");
@@ -28,6 +29,7 @@ fn read(path: &str) -> String {
 
 #[test]
 fn the_rules_pass_their_tests() {
+    needs!("promtool");
     run_ok("promtool", &["check", "rules", RULES]);
     run_ok("promtool", &["test", "rules", RULE_TESTS]);
 }
@@ -147,6 +149,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 
 #[test]
 fn prometheus_finds_every_metric_and_no_alert_on_a_healthy_cluster() {
+    needs!("curl", "prometheus");
     let mut cluster = Cluster::start();
     let prometheus = Prometheus::start(&cluster);
     use_cluster(&cluster);

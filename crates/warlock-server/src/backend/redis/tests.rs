@@ -5,11 +5,13 @@ use std::env;
 
 use parking_lot::Mutex;
 use warlock_store::{Backend, conformance};
+use warlock_support::needs;
 
 use super::*;
 
 #[test]
 fn a_side_server_conforms() {
+    needs!("redis-server");
     let program = env::var("WARLOCK_SIDE_PROGRAM").unwrap_or_else(|_| "redis-server".to_owned());
     let directories = Mutex::new(Vec::new());
     conformance::check_all(|| {

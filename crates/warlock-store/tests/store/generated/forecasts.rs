@@ -7,6 +7,7 @@ use warlock_store::entry::{Entries, User};
 use warlock_store::{
     Applier, Class, Directive, FEATURE_VERSION, Forecast, Lookups, Pending, ReadOutcome, Reader,
 };
+use warlock_support::needs;
 
 use super::backing;
 use super::node::{Log, Node};
@@ -206,6 +207,7 @@ fn every_write_marks_what_it_changes() {
 
 #[test]
 fn every_write_marks_what_it_changes_in_a_backing_redis() {
+    needs!("redis-server");
     check_all_writes(backing::plain(), &[Wrapper::Alone, Wrapper::OnceTransaction]);
 }
 
@@ -216,11 +218,13 @@ fn every_read_waits_for_what_it_reads() {
 
 #[test]
 fn every_read_waits_for_what_it_reads_in_a_backing_redis() {
+    needs!("redis-server");
     check_all_reads(backing::plain());
 }
 
 #[test]
 fn reads_wait_for_the_keys_that_a_module_does_not_declare() {
+    needs!("redis-server");
     let mut holder = Holder::new(backing::with_quirks());
     workload::allow_quirks(&mut holder.node);
     check_write(&mut holder, &Wrapper::ALL, |_| words("QUIRK.WRITE key regular"));
@@ -230,6 +234,7 @@ fn reads_wait_for_the_keys_that_a_module_does_not_declare() {
 
 #[test]
 fn reads_wait_for_the_keys_that_a_module_changes_after_an_ordinary_write() {
+    needs!("redis-server");
     let mut holder = Holder::new(backing::with_trigger());
     check_write(&mut holder, &[Wrapper::Alone], |_| words("RPUSH list3 v"));
     assert_eq!(workload::run(&mut holder.node, "GET string1"), "$1\r\n6\r\n");

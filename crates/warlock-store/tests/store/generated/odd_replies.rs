@@ -3,6 +3,7 @@
 use warlock_resp::{Frames, Protocol};
 use warlock_store::FEATURE_VERSION;
 use warlock_store::entry::User;
+use warlock_support::needs;
 
 use super::backing;
 use super::node::{Log, Twins};
@@ -46,6 +47,7 @@ fn among_others(twins: &mut Twins, client: &Client, wrapper: Wrapper, line: &str
 
 #[test]
 fn an_odd_reply_concerns_only_its_command_in_every_wrapper() {
+    needs!("redis-server");
     for (version, protocol) in [(2, Protocol::Resp2), (FEATURE_VERSION, Protocol::Resp3)] {
         let (mut twins, mut client) = start(version);
         client.head.caller.as_mut().unwrap().protocol = protocol;
@@ -66,6 +68,7 @@ fn an_odd_reply_concerns_only_its_command_in_every_wrapper() {
 
 #[test]
 fn odd_replies_to_reads_beside_the_log_stay_in_their_places() {
+    needs!("redis-server");
     let (twins, _) = start(FEATURE_VERSION);
     let read = |(shape, _)| encode(HEAD, &words(&format!("QUIRK.READ key {shape}")));
     let mut replies = Vec::new();
@@ -77,6 +80,7 @@ fn odd_replies_to_reads_beside_the_log_stay_in_their_places() {
 
 #[test]
 fn a_line_break_in_a_status_swallows_no_other_reply() {
+    needs!("redis-server");
     let (mut twins, client) = start(FEATURE_VERSION);
     let reply = among_others(&mut twins, &client, Wrapper::Alone, "QUIRK.WRITE key broken");
     // A server may replace the line breaks itself.
@@ -85,6 +89,7 @@ fn a_line_break_in_a_status_swallows_no_other_reply() {
 
 #[test]
 fn a_script_takes_a_reply_of_any_depth() {
+    needs!("redis-server");
     let (mut twins, _) = start(FEATURE_VERSION);
     assert_eq!(run(&mut twins, "EVAL return#redis.call('quirk.read','key','deep') 0"), ":1\r\n");
 }
@@ -92,6 +97,7 @@ fn a_script_takes_a_reply_of_any_depth() {
 /// Redis 8.8 replies the old value and then the error. Redis 7 does not know the option.
 #[test]
 fn set_with_a_short_digest_and_get_fails_also_in_a_log_of_version_2() {
+    needs!("redis-server");
     for version in [2, FEATURE_VERSION] {
         let (mut twins, client) = start(version);
         for wrapper in Wrapper::ALL {

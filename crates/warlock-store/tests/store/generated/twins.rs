@@ -6,6 +6,7 @@ use warlock_store::conformance::{Draw, MapEngine, Words};
 use warlock_store::entry::{Caller, ConnectionId, User};
 use warlock_store::limits::KEPT_REPLY_LENGTH;
 use warlock_store::{Directive, FEATURE_VERSION};
+use warlock_support::needs;
 
 use super::backing;
 use super::node::{Log, Twins};
@@ -98,6 +99,7 @@ fn nodes_with_an_engine_agree_under_version_2() {
 
 #[test]
 fn nodes_with_a_backing_redis_agree_on_every_command_and_wrapper() {
+    needs!("redis-server");
     let twins = Twins::new(backing::plain, FEATURE_VERSION);
     compare(twins, &[WITHOUT_FEED], Draw(workload::seed()));
 }

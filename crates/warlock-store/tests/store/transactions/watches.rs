@@ -7,6 +7,7 @@ use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind};
 use warlock_store::limits::{EXPIRED_PER_BATCH, WATCH_KEPT_LONG_MS};
 use warlock_store::{COMMANDS, Class, Directive, Transaction, check};
+use warlock_support::needs;
 
 use super::{apply, push, run};
 use crate::differential::{Redis, UNCOMPARED};
@@ -25,6 +26,7 @@ fn watching(replica: &mut Replica, connection: u64, key: &str) -> Transaction {
 #[test]
 #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "Redis has a clock")]
 fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
+    needs!("redis-server");
     let (redis, mut draw) = (Redis::start(), Draw(5));
     let (mut watcher, mut writer, dialect) = (redis.connect(), redis.connect(), redis.dialect());
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write);

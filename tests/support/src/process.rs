@@ -1,40 +1,14 @@
-//! Processes that a measurement starts, and what the kernel says about them.
+//! Child processes, and what the kernel says about them.
 
-use std::fs;
-use std::fs::File;
-use std::net::{SocketAddr, TcpListener};
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::{Error, Result, error::Context as _};
-
-/// Polls `condition` every 2 ms until it yields a value, at most for `patience`.
-pub fn wait_for<T>(
-    what: &str,
-    patience: Duration,
-    mut condition: impl FnMut() -> Result<Option<T>>,
-) -> Result<T> {
-    let deadline = Instant::now() + patience;
-    loop {
-        if let Some(value) = condition()? {
-            return Ok(value);
-        }
-        if Instant::now() >= deadline {
-            return Err(Error::new(format!("gave up after {patience:?} waiting for {what}")));
-        }
-        std::thread::sleep(Duration::from_millis(2));
-    }
-}
-
-/// Whether somebody listens on a port of 127.0.0.1. To find out by connecting may end in a
-/// connection of the port with itself, which then keeps the server from listening.
-pub fn is_listening(address: SocketAddr) -> Result<bool> {
-    let wanted = format!(":{:04X} 00000000:0000 0A", address.port());
-    Ok(fs::read_to_string("/proc/net/tcp")?.contains(&wanted))
-}
+use crate::wait::wait_for;
+use crate::{Context as _, Error, Result};
 
 /// A child process that is stopped when dropped.
 #[derive(Debug)]
@@ -94,18 +68,28 @@ impl OwnedProcess {
         wait_for(&format!("{} to end", self.name), patience, || Ok(self.child.try_wait()?))
     }
 
-    /// Reaps the process if it has ended.
-    pub fn has_ended(&mut self) -> Result<bool> {
-        Ok(self.child.try_wait()?.is_some())
+    /// Ends it at once and waits for that.
+    pub fn kill(&mut self) {
+        // Both fail only if it has ended before.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+
+    /// Reaps the process if it has ended, and tells how.
+    pub fn status(&mut self) -> Result<Option<ExitStatus>> {
+        Ok(self.child.try_wait()?)
+    }
+
+    /// The file with its errors.
+    pub fn log(&self) -> &Path {
+        &self.log
     }
 }
 
 impl Drop for OwnedProcess {
     fn drop(&mut self) {
         if self.stop(Signal::TERM, Duration::from_secs(5)).is_err() {
-            // Nothing is left to do about a process that cannot even be killed.
-            let _ = self.child.kill();
-            let _ = self.child.wait();
+            self.kill();
         }
     }
 }
@@ -199,62 +183,6 @@ pub fn resident_bytes(pid: u32) -> Result<u64> {
     Ok(kibibytes * 1_024)
 }
 
-/// What all processors of the machine have spent, in ticks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MachineCpu {
-    /// Everything, idle time too.
-    pub total: u64,
-    /// In processes.
-    pub busy: u64,
-    /// Taken by the hypervisor.
-    pub steal: u64,
-}
-
-impl MachineCpu {
-    /// The counters now.
-    pub fn now() -> Result<Self> {
-        Self::parse(&fs::read_to_string("/proc/stat")?)
-    }
-
-    /// Interrupts are left out of `busy`: the kernel charges them to nobody, and most are the
-    /// loopback traffic of the measurement itself.
-    fn parse(text: &str) -> Result<Self> {
-        let line = text.lines().next().and_then(|line| line.strip_prefix("cpu "));
-        let ticks: Vec<u64> = line
-            .unwrap_or_default()
-            .split_whitespace()
-            .take(8)
-            .map_while(|field| field.parse().ok())
-            .collect();
-        let &[user, nice, system, .., steal] = ticks.as_slice() else {
-            return Err(Error::new("/proc/stat does not start with the processors' times"));
-        };
-        Ok(Self { total: ticks.iter().sum(), busy: user + nice + system, steal })
-    }
-}
-
-/// A loopback address whose port was free just now.
-pub fn free_address() -> Result<SocketAddr> {
-    Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?)
-}
-
-/// A port so that `count` ports from it, and from 100 and 200 above it, were free just now.
-pub fn free_base_port(count: u16) -> Result<u16> {
-    // Spread over processes that look at the same time.
-    let offset = u16::try_from(std::process::id() % 30).unwrap_or(0);
-    for step in 0..30_u16 {
-        let base = 20_000 + (offset + step) % 30 * 400;
-        let mut ports = [0, 100, 200, 300].into_iter().flat_map(|lane| {
-            let first = base + lane;
-            first..first + count
-        });
-        if ports.all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-            return Ok(base);
-        }
-    }
-    Err(Error::new("no free range of ports between 20000 and 32000"))
-}
-
 /// First line that `program argument` prints.
 pub fn version_line(program: &Path, argument: &str) -> Result<String> {
     let output = Command::new(program)
@@ -265,11 +193,13 @@ pub fn version_line(program: &Path, argument: &str) -> Result<String> {
     Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
-/// Last lines of a log, for an error message.
+/// The last lines of a log, for the report of a failure.
 pub fn tail(log: &Path) -> String {
-    let text = fs::read_to_string(log).unwrap_or_default();
+    const LINES: usize = 40;
+    let bytes = fs::read(log).unwrap_or_default();
+    let text = String::from_utf8_lossy(&bytes);
     let lines: Vec<&str> = text.lines().collect();
-    lines[lines.len().saturating_sub(20)..].join("\n")
+    lines[lines.len().saturating_sub(LINES)..].join("\n")
 }
 
 #[cfg(test)]
@@ -282,13 +212,6 @@ mod tests {
         let stat = ProcessStat::parse(line).unwrap();
         assert_eq!(stat, ProcessStat { state: 'S', cpu_ticks: 150, started: 5_555 });
         assert!(ProcessStat::parse("7 (x) S 1").is_err());
-    }
-
-    #[test]
-    fn the_machine_line_separates_processes_from_interrupts_and_steal() {
-        let cpu = MachineCpu::parse("cpu  10 1 5 100 2 0 4 3 0 0\ncpu0 1 1\n").unwrap();
-        assert_eq!(cpu, MachineCpu { total: 125, busy: 16, steal: 3 });
-        assert!(MachineCpu::parse("intr 5").is_err());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A long link into one region: a TCP relay that delays everything and limits the rate.
+//! A long link: a TCP relay that delays everything and can limit the rate.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -9,33 +9,34 @@ use std::time::{Duration, Instant};
 
 use crate::Result;
 
-/// The time from one region to another.
-pub(super) const ONE_WAY: Duration = Duration::from_millis(40);
-
 /// The queue that one connection may build up. Beyond it the relay stops reading.
 const QUEUE_MAX: Duration = Duration::from_millis(20);
 
 /// Takes connections and passes them on. All of them share the rate on their way in.
 #[derive(Debug)]
-pub(super) struct Relay {
-    pub(super) address: SocketAddr,
+pub struct Relay {
+    /// Where it takes connections.
+    pub address: SocketAddr,
     link: Arc<Link>,
 }
 
 #[derive(Debug)]
 struct Link {
+    delay: Duration,
+    /// Zero if there is no limit.
     bytes_per_second: AtomicU64,
     busy_until: Mutex<Instant>,
     is_closed: AtomicBool,
 }
 
 impl Relay {
-    pub(super) fn start(to: SocketAddr, megabits: u64) -> Result<Self> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+    /// Leads to `to` with this `delay` in each direction, until it is dropped.
+    pub fn start(to: SocketAddr, delay: Duration) -> Result<Self> {
+        let listener = TcpListener::bind((to.ip(), 0))?;
         let (bytes_per_second, is_closed) = Default::default();
-        let link = Link { bytes_per_second, busy_until: Mutex::new(Instant::now()), is_closed };
+        let link =
+            Link { delay, bytes_per_second, busy_until: Mutex::new(Instant::now()), is_closed };
         let relay = Self { address: listener.local_addr()?, link: Arc::new(link) };
-        relay.set_rate(megabits);
         let link = Arc::clone(&relay.link);
         thread::spawn(move || {
             let is_open = |_: &TcpStream| !link.is_closed.load(Ordering::Relaxed);
@@ -47,7 +48,8 @@ impl Relay {
         Ok(relay)
     }
 
-    pub(super) fn set_rate(&self, megabits: u64) {
+    /// Limits the rate towards its target.
+    pub fn set_rate(&self, megabits: u64) {
         self.link.bytes_per_second.store(megabits * 125_000, Ordering::Relaxed);
     }
 }
@@ -64,7 +66,8 @@ impl Link {
     /// Queues so many bytes, and tells when the last of them has left.
     fn carry(&self, bytes: usize) -> Instant {
         let rate = self.bytes_per_second.load(Ordering::Relaxed);
-        let takes = Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate);
+        let takes =
+            Duration::from_nanos((bytes as u64 * 1_000_000_000).checked_div(rate).unwrap_or(0));
         let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
         *busy_until = Instant::now().max(*busy_until) + takes;
         *busy_until
@@ -73,19 +76,24 @@ impl Link {
 
 fn connect(near: TcpStream, to: SocketAddr, link: &Arc<Link>) -> Result<()> {
     let far = TcpStream::connect(to)?;
-    pass(near.try_clone()?, far.try_clone()?, Some(Arc::clone(link)))?;
-    pass(far, near, None)
+    pass(near.try_clone()?, far.try_clone()?, link.delay, Some(Arc::clone(link)))?;
+    pass(far, near, link.delay, None)
 }
 
 /// Copies one direction of a connection until it ends.
-fn pass(mut source: TcpStream, mut sink: TcpStream, link: Option<Arc<Link>>) -> Result<()> {
+fn pass(
+    mut source: TcpStream,
+    mut sink: TcpStream,
+    delay: Duration,
+    link: Option<Arc<Link>>,
+) -> Result<()> {
     sink.set_nodelay(true)?;
     let (way, arrivals) = mpsc::channel::<(Instant, Vec<u8>)>();
     thread::spawn(move || {
         let mut buffer = vec![0; 32 * 1024];
         while let Ok(count @ 1..) = source.read(&mut buffer) {
             let left = link.as_ref().map_or_else(Instant::now, |link| link.carry(count));
-            if way.send((left + ONE_WAY, buffer[..count].to_vec())).is_err() {
+            if way.send((left + delay, buffer[..count].to_vec())).is_err() {
                 return;
             }
             thread::sleep(left.saturating_duration_since(Instant::now() + QUEUE_MAX));

@@ -1,8 +1,8 @@
-//! The one error of this package: a sentence for the person who started a measurement.
+//! The error of tests and benchmarks: a sentence for the person who started them.
 
 use std::fmt;
 
-/// What stopped a measurement.
+/// What stopped a test or a measurement.
 #[derive(Debug)]
 pub struct Error {
     message: String,

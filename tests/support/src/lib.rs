@@ -1,0 +1,18 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
+//! What tests and benchmarks share. It depends on no other crate of the workspace, so the tests of
+//! every crate can use it.
+
+mod error;
+mod need;
+
+pub mod dev;
+pub mod http;
+pub mod ports;
+pub mod process;
+pub mod relay;
+pub mod wait;
+
+pub use error::{Context, Error, Result};
+pub use need::Need::Root;
+pub use need::{Need, can_run};
