@@ -4,6 +4,7 @@
 //! every crate can use it.
 
 mod error;
+mod isolation;
 mod need;
 
 pub mod dev;
@@ -14,5 +15,6 @@ pub mod relay;
 pub mod wait;
 
 pub use error::{Context, Error, Result};
+pub use isolation::in_own_process;
 pub use need::Need::Root;
 pub use need::{Need, can_run};

@@ -16,6 +16,11 @@ fn resident_bytes() -> usize {
 /// CVE-2021-32675: announcing much costs nothing.
 #[test]
 fn announced_lengths_take_no_memory() {
+    // It takes nearly all files of its process, and measures the memory of the whole process.
+    warlock_support::in_own_process(announce_lengths);
+}
+
+fn announce_lengths() {
     let node = Node::master();
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     // Both ends of each connection are files of this process.
