@@ -24,7 +24,7 @@ impl Ready {
     pub fn parse(line: &str) -> Result<Self, String> {
         let mut words = line.split(' ');
         let mut field = |name: &str| {
-            let word = words.next().ok_or_else(|| format!("{name} is missing"))?;
+            let word = words.next().ok_or_else(|| format!("{name}= is missing"))?;
             word.strip_prefix(name)
                 .and_then(|rest| rest.strip_prefix('='))
                 .map(str::to_owned)
