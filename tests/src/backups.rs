@@ -11,8 +11,8 @@ use std::thread::{self, JoinHandle};
 
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::client::{Client, text};
 
-use crate::client::{Client, text};
 use crate::cluster::Cluster;
 use crate::history::Traffic;
 use crate::operator::done;

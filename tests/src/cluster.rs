@@ -10,9 +10,9 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 
 use tempfile::TempDir;
+use warlock_support::client::Client;
 use warlock_support::relay::Relay;
 
-use crate::client::Client;
 use crate::machine::Machine;
 use crate::machine::network::Network;
 use crate::node::Node;

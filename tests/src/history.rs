@@ -9,8 +9,8 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use warlock_resp::Value;
+use warlock_support::client::{Client, Fate, text};
 
-use crate::client::{Client, Fate, text};
 use crate::wait::eventually;
 
 /// A writer gives a node this long; a node that is cut off says nothing at all.

@@ -12,7 +12,6 @@
 mod audience;
 mod backups;
 pub mod chaos;
-mod client;
 mod cluster;
 mod dev;
 mod gateway;
@@ -30,7 +29,6 @@ mod wait;
 
 pub use audience::Audience;
 pub use backups::compare_backups;
-pub use client::{Client, Fate, Lost, text};
 pub use cluster::{Builder, Cluster};
 pub use dev::DevCluster;
 pub use gateway::{Event, Events, Http, Response};
@@ -49,3 +47,4 @@ pub use programs::{Programs, admin, clients_directory, use_programs, warlockd};
 pub use redis::Redis;
 pub use secured::Secured;
 pub use wait::{PATIENCE, eventually, let_time_pass, within};
+pub use warlock_support::client::{Client, Fate, Lost, text};

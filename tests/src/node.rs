@@ -13,9 +13,9 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::client::{Client, text};
 use warlock_support::http::{self, Page};
 
-use crate::client::{Client, text};
 use crate::gateway::Http;
 use crate::machine::network::Network;
 use crate::machine::run;

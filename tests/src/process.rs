@@ -107,6 +107,12 @@ impl Process {
     }
 }
 
+impl From<OwnedProcess> for Process {
+    fn from(process: OwnedProcess) -> Self {
+        Self(process)
+    }
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
         self.0.kill();

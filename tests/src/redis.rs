@@ -3,9 +3,10 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use crate::{Client, Cluster, Process, eventually, run_ok};
+use warlock_support::redis;
+
+use crate::{Client, Cluster, Process};
 
 /// A Redis on the address of a cluster, which no other test has.
 #[derive(Debug)]
@@ -55,20 +56,10 @@ impl Redis {
         directory: PathBuf,
         flags: &[&str],
     ) -> Self {
-        // If it is missing, this says how to install it.
-        run_ok("redis-server", &["--version"]);
         let address = SocketAddr::new(cluster.node(1).client.ip(), port);
-        // A Sentinel needs a file to keep its state in.
-        let settings = directory.join("redis.conf");
-        fs::write(&settings, "").expect("the settings of a Redis are written");
-        let mut command = Command::new(program);
-        command.arg(settings);
-        command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
-        command.args(["--save", "", "--protected-mode", "no", "--enable-debug-command", "yes"]);
-        command.args(["--repl-diskless-sync-delay", "0", "--dir"]).arg(&directory).args(flags);
-        let process = Process::start(&mut command, &directory.join("redis.log"));
-        let connect = || Client::connect(address).map_err(|error| error.to_string());
-        let client = eventually("Redis listens", connect);
+        let process = redis::start(program, address, &directory, flags);
+        let process = process.unwrap_or_else(|error| panic!("{error}")).into();
+        let client = Client::connect(address).expect("Redis listens");
         Self { _process: process, address, client, url: format!("redis://{address}"), directory }
     }
 

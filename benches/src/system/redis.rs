@@ -3,12 +3,12 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
-use warlock_support::ports::{free_address, is_listening};
+use warlock_support::ports::free_address;
 use warlock_support::process::{OwnedProcess, version_line};
+use warlock_support::redis;
 
 use super::{System, data_directory, utf8};
 use crate::client::Client;
@@ -47,18 +47,9 @@ impl Redis {
     fn start_program(root: &Path, name: &'static str, program: &str) -> Result<Self> {
         let directory = data_directory(root, "redis")?;
         let address = free_address()?;
-        let mut command = Command::new(program);
-        command
-            .args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"])
-            .args(["--dir", utf8(directory.path())?, "--daemonize", "no"])
-            .args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""])
-            .args(["--auto-aof-rewrite-percentage", "0"]);
-        let mut process =
-            OwnedProcess::spawn(&mut command, program, &directory.path().join("redis.log"))?;
-        process.wait_until(Duration::from_secs(30), || {
-            let client = Client::connect(address, Duration::from_secs(1));
-            Ok(client.and_then(|mut client| client.request(&[b"PING"])).ok())
-        })?;
+        let flags = "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0";
+        let flags: Vec<&str> = flags.split(' ').collect();
+        let process = redis::start(program, address, directory.path(), &flags)?;
         let version_line = version_line(Path::new(program), "--version")?;
         let version = redis_version(&version_line);
         let description = format!("{name} {version}, 1 node, appendfsync always");
@@ -86,24 +77,8 @@ impl Redis {
     /// Saves an RDB file and starts a server from that alone; says how long the start took.
     pub fn reload(&self) -> Result<Duration> {
         Client::connect(self.address, PATIENCE)?.request(&[b"SAVE"])?;
-        let address = free_address()?;
-        let directory = utf8(self.directory.path())?;
-        let mut command = Command::new(PROGRAM);
-        command
-            .args(["--port", &address.port().to_string(), "--bind", "127.0.0.1"])
-            .args(["--dir", directory, "--daemonize", "no"])
-            .args(["--appendonly", "no", "--save", ""]);
-        let began = Instant::now();
-        let log = self.directory.path().join("reloaded.log");
-        let mut process = OwnedProcess::spawn(&mut command, PROGRAM, &log)?;
-        // It answers that it is loading until it serves.
-        process.wait_until(PATIENCE, || {
-            if !is_listening(address)? {
-                return Ok(None);
-            }
-            let client = Client::connect(address, Duration::from_secs(1));
-            Ok(client.and_then(|mut client| client.request(&[b"PING"])).ok())
-        })?;
+        let (address, began) = (free_address()?, Instant::now());
+        let _process = redis::start(PROGRAM, address, self.directory.path(), &[])?;
         Ok(began.elapsed())
     }
 

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 
 use rustix::process::Signal;
-use warlock_support::needs;
+use warlock_support::{needs, redis};
 use warlock_tests::{Client, Cluster, Process, Redis, Traffic, done, eventually, text};
 
 const MODULE: &str = "/usr/lib/redis/modules/redisearch.so";
@@ -45,10 +44,8 @@ impl Rig {
         let (address, directory) =
             (self.address(id), self.cluster.directory().join(format!("s{id}")));
         fs::create_dir_all(&directory).expect("the directory can be made");
-        let mut command = Command::new("redis-server");
-        command.args(["--bind", &address.ip().to_string(), "--port", &address.port().to_string()]);
-        command.args(["--databases", "17", "--protected-mode", "no"]);
-        command.args(["--enable-debug-command", "yes", "--dir"]).arg(&directory).args(flags);
+        let mut command = redis::command("redis-server", address, &directory).expect("a command");
+        command.args(["--databases", "17"]).args(flags);
         Process::start(&mut command, &directory.join("log"))
     }
 

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::client::{Client, text};
 
 use super::arena::Arena;
 use super::meter::Meter;
 use super::random::Random;
-use crate::client::{Client, text};
 use crate::wait::poll;
 
 /// The operator gives a node this long: it may be paused or cut off.

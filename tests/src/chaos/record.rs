@@ -5,8 +5,7 @@ use warlock_paxos::NodeId;
 use warlock_resp::Value as Received;
 use warlock_sim::forms::Form;
 use warlock_sim::history::{ClientId, Command, History, Operation, Outcome, Reply, Value};
-
-use crate::client::{Fate, text};
+use warlock_support::client::{Fate, text};
 
 /// How refusals of right requests begin.
 const REFUSALS: [&str; 4] = ["CLUSTERDOWN ", "LOADING ", "OOM ", "EXECABORT "];

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
 use warlock_sim::forms::ELEMENT_LENGTH;
+use warlock_support::client::{Client, Fate};
 
 use super::keys::{Keys, look_at};
 use super::meter::Meter;
 use super::random::Random;
 use super::record::{Ask, Record};
-use crate::client::{Client, Fate};
 
 /// Most commands in one pipeline.
 const DEPTH_MAX: u64 = 24;

@@ -1,16 +1,18 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! What tests and benchmarks share. It depends on no other crate of the workspace, so the tests of
-//! every crate can use it.
+//! What tests and benchmarks share. Of the workspace it needs only `warlock-resp`, so the tests of
+//! every other crate can use it.
 
 mod error;
 mod isolation;
 mod need;
 
+pub mod client;
 pub mod dev;
 pub mod http;
 pub mod ports;
 pub mod process;
+pub mod redis;
 pub mod relay;
 pub mod wait;
 

@@ -16,15 +16,16 @@ mod values;
 
 use std::collections::BTreeSet;
 use std::env;
-use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Command, Stdio};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use tempfile::TempDir;
 use warlock_resp::{Protocol, Value};
 use warlock_store::conformance::{Dialect, Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Event, Process, Transaction, check};
-use warlock_support::needs;
+use warlock_support::ports::free_address;
+use warlock_support::process::OwnedProcess;
+use warlock_support::{needs, redis};
 
 use crate::oracle::{Oracle, own, parsed};
 use crate::transcripts::{Server as _, Warlock};
@@ -159,21 +160,16 @@ pub(crate) const UNCOMPARED: &[(&str, &str)] = &[
 
 /// A server for the test.
 pub(crate) struct Redis {
-    process: Child,
+    _process: OwnedProcess,
+    _directory: TempDir,
     address: String,
 }
 
 impl Redis {
     pub(crate) fn start() -> Self {
-        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-        let mut process = Command::new("redis-server")
-            .args(["--port", &port.to_string(), "--bind", "127.0.0.1", "--save", ""])
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("redis-server is installed: scripts/setup does that");
-        let mut log = BufReader::new(process.stdout.take().unwrap()).lines();
-        assert!(log.any(|line| line.unwrap().contains("Ready to accept connections")));
-        Self { process, address: format!("127.0.0.1:{port}") }
+        let (address, directory) = (free_address().unwrap(), TempDir::new().unwrap());
+        let process = redis::start("redis-server", address, directory.path(), &[]).unwrap();
+        Self { _process: process, _directory: directory, address: address.to_string() }
     }
 
     pub(crate) fn connect(&self) -> Oracle {
@@ -187,13 +183,6 @@ impl Redis {
             let words = ["COMMAND", "INFO", name].map(|word| word.as_bytes().to_vec());
             oracle.command(&words) != Value::Array(vec![Value::Null])
         })
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }
 

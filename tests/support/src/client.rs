@@ -15,8 +15,8 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A connection to a node.
 #[derive(Debug)]
-pub struct Client {
-    stream: TcpStream,
+pub struct Client<S = TcpStream> {
+    stream: S,
     parser: ReplyParser,
     input: Vec<u8>,
     output: Vec<u8>,
@@ -91,13 +91,58 @@ impl Client {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         stream.set_write_timeout(Some(REPLY_TIMEOUT))?;
-        let parser = ReplyParser::new(ReplyLimits::DEFAULT);
-        Ok(Self { stream, parser, input: Vec::new(), output: Vec::new() })
+        Ok(Self::over(stream))
     }
 
     /// Waits for replies at most this long from now on.
     pub fn set_timeout(&mut self, limit: Duration) {
         self.stream.set_read_timeout(Some(limit)).expect("the limit is not zero");
+    }
+
+    /// Says that nothing more is sent; replies can still be read.
+    pub fn finish_sending(&mut self) {
+        // The node may have closed first.
+        let _ = self.stream.shutdown(Shutdown::Write);
+    }
+
+    /// Closes with a reset instead of an end of the stream.
+    ///
+    /// # Panics
+    /// If the socket does not take the option.
+    pub fn reset(self) {
+        set_socket_linger(&self.stream, Some(Duration::ZERO)).expect("an option of every socket");
+    }
+
+    /// Reads until the node closes, and returns how many bytes came.
+    ///
+    /// # Errors
+    /// The node does not close within the timeout. A reset counts as closing.
+    pub fn read_to_close(&mut self) -> io::Result<usize> {
+        let mut bytes = [0; 16 * 1024];
+        let mut total = self.input.len();
+        loop {
+            match self.stream.read(&mut bytes) {
+                Ok(0) => return Ok(total),
+                Ok(count) => total += count,
+                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(total),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+impl<S: Read + Write> Client<S> {
+    /// A client on any stream, such as one with TLS. The stream has its own timeouts.
+    pub fn over(stream: S) -> Self {
+        let parser = ReplyParser::new(ReplyLimits::DEFAULT);
+        Self { stream, parser, input: Vec::new(), output: Vec::new() }
+    }
+
+    /// The stream. All replies must have been read.
+    pub fn into_stream(self) -> S {
+        assert!(self.input.is_empty(), "a reply was not read");
+        self.stream
     }
 
     /// Sends a command and reads its reply. An error reply is a reply.
@@ -148,6 +193,11 @@ impl Client {
     /// Keeps a command until [`Client::flush`].
     pub fn queue(&mut self, words: &[&str]) {
         encode_request(words.iter().map(|word| word.as_bytes()), &mut self.output);
+    }
+
+    /// The same for words that are not text.
+    pub fn queue_bytes(&mut self, words: &[&[u8]]) {
+        encode_request(words.iter().copied(), &mut self.output);
     }
 
     /// Sends what was queued.
@@ -218,38 +268,6 @@ impl Client {
                 Ok(count) => self.input.extend_from_slice(&bytes[..count]),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    /// Says that nothing more is sent; replies can still be read.
-    pub fn finish_sending(&mut self) {
-        // The node may have closed first.
-        let _ = self.stream.shutdown(Shutdown::Write);
-    }
-
-    /// Closes with a reset instead of an end of the stream.
-    ///
-    /// # Panics
-    /// If the socket does not take the option.
-    pub fn reset(self) {
-        set_socket_linger(&self.stream, Some(Duration::ZERO)).expect("an option of every socket");
-    }
-
-    /// Reads until the node closes, and returns how many bytes came.
-    ///
-    /// # Errors
-    /// The node does not close within the timeout. A reset counts as closing.
-    pub fn read_to_close(&mut self) -> io::Result<usize> {
-        let mut bytes = [0; 16 * 1024];
-        let mut total = self.input.len();
-        loop {
-            match self.stream.read(&mut bytes) {
-                Ok(0) => return Ok(total),
-                Ok(count) => total += count,
-                Err(error) if error.kind() == io::ErrorKind::ConnectionReset => return Ok(total),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) => return Err(error),
             }
         }
     }
