@@ -199,6 +199,11 @@ fn hops(links: &Links) -> [u64; 2] {
 fn a_detour_costs_one_hop_each_way() {
     assert_eq!(hops(&Links::all(3)), [4, 2]);
     assert_eq!(hops(&Links::undirected(3, 0b101)), [6, 4]);
+    // Only n1 to n3 is cut, and then only n3 to n1.
+    for number in [0b11_1101, 0b10_1111] {
+        let [write, read] = hops(&Links::directed(3, number));
+        assert!(write <= 6 && read <= 4, "{number:b}: {write} and {read} hops");
+    }
 }
 
 /// A command of a part's length takes a second to each node, twice the lease.
