@@ -15,6 +15,7 @@ pub mod etcd_load;
 pub mod http_load;
 pub mod link;
 pub mod machine;
+pub mod page;
 pub mod pairs;
 pub mod reply;
 pub mod report;

@@ -110,15 +110,55 @@ pub enum Unit {
 }
 
 impl Unit {
-    fn format(self, value: f64) -> String {
+    pub(crate) fn format(self, value: f64) -> String {
         match self {
             Self::Times => format!("{value:.2}x"),
-            Self::Count => format!("{value:.2}"),
+            Self::Count => count(value),
             Self::Milliseconds => format!("{value:.1} ms"),
-            Self::Bytes => format!("{value:.1} B"),
-            Self::Percent => format!("{value:.2} %"),
-            Self::MegabytesPerSecond => format!("{value:.1} MB/s"),
+            Self::Bytes => format!("{value:.0} B"),
+            Self::Percent => format!("{value:.1} %"),
+            Self::MegabytesPerSecond => format!("{value:.0} MB/s"),
         }
+    }
+}
+
+/// A number with three significant digits or two decimals at most, and commas between thousands.
+pub(crate) fn count(value: f64) -> String {
+    let step = 10_f64.powf(value.log10().floor() - 2.0).max(0.01);
+    let rounded = format!("{:.2}", (value / step).round() * step);
+    let mut text = rounded.trim_end_matches('0').trim_end_matches('.').to_owned();
+    for place in (1..rounded.len() - 3).rev().skip(2).step_by(3) {
+        text.insert(place, ',');
+    }
+    text
+}
+
+/// The absolute figures of one system in a comparison. Times are medians of the runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Rates {
+    /// Version and durability of the system.
+    pub system: String,
+    /// Its throughput.
+    pub operations_per_second: Spread,
+    /// Median latency in microseconds.
+    pub p50_us: f64,
+    /// 99th percentile of the latency in microseconds.
+    pub p99_us: f64,
+    /// Processor microseconds per operation of the master, or of the only server.
+    pub master_us: f64,
+}
+
+impl Rates {
+    /// The figures of `system` in these runs.
+    pub fn of(system: &str, runs: impl Iterator<Item = Side> + Clone) -> Result<Self> {
+        let spread = |figure: fn(Side) -> f64| Spread::of(runs.clone().map(figure));
+        Ok(Self {
+            system: system.to_owned(),
+            operations_per_second: spread(|run| run.operations_per_second)?,
+            p50_us: spread(|run| run.p50_us)?.median,
+            p99_us: spread(|run| run.p99_us)?.median,
+            master_us: spread(|run| run.master_us)?.median,
+        })
     }
 }
 
@@ -141,6 +181,12 @@ pub struct Bar {
     pub systems: String,
     /// Why it was not measured, or what to know about it.
     pub remark: String,
+    /// For a ratio of throughputs, the figures of Warlock and of the other system.
+    #[serde(default)]
+    pub rates: Option<[Rates; 2]>,
+    /// Whether the manual omits this row, because the `rates` of another row say the same.
+    #[serde(default)]
+    pub is_detail: bool,
 }
 
 impl Bar {
@@ -161,6 +207,8 @@ impl Bar {
             verdict: floor.verdict(spread.median),
             systems: String::new(),
             remark: String::new(),
+            rates: None,
+            is_detail: false,
         }
     }
 
@@ -175,6 +223,8 @@ impl Bar {
             verdict: Verdict::NotMeasured,
             systems: String::new(),
             remark: error.to_string(),
+            rates: None,
+            is_detail: false,
         }
     }
 
@@ -190,6 +240,12 @@ impl Bar {
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = remark.into();
         self
+    }
+
+    /// Keeps the row out of the manual.
+    #[must_use]
+    pub fn detail(self) -> Self {
+        Self { is_detail: true, ..self }
     }
 
     /// The row as one line of text.
@@ -272,6 +328,9 @@ impl Runs {
 pub struct Report {
     /// Where.
     pub environment: Environment,
+    /// How long and how often, as a sentence.
+    #[serde(default)]
+    pub method: String,
     /// The rows.
     pub bars: Vec<Bar>,
     /// The runs behind them.
@@ -349,6 +408,12 @@ mod tests {
     }
 
     #[test]
+    fn a_count_has_three_significant_digits() {
+        let counts = [0.0, 0.014, 1.0, 22.46, 100.0, 999.6, 43_210.0, 1_234_567.0].map(count);
+        assert_eq!(counts, ["0", "0.01", "1", "22.5", "100", "1,000", "43,200", "1,230,000"]);
+    }
+
+    #[test]
     fn a_floor_is_met_at_the_floor_and_missed_one_past_it() {
         assert_eq!(Floor::AtLeast(0.5).verdict(0.5), Verdict::Met);
         assert_eq!(Floor::AtLeast(0.5).verdict(0.49), Verdict::NotMet);
@@ -362,6 +427,7 @@ mod tests {
         let met = Bar::measured("a", "x", Unit::Times, Floor::AtLeast(1.0), Spread::single(2.0));
         let mut report = Report {
             environment: Environment::look(std::path::Path::new("/")),
+            method: String::new(),
             bars: vec![met],
             runs: Vec::new(),
         };

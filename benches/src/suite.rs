@@ -67,7 +67,7 @@ impl Suite {
             }
         }
         let environment = Environment::look(&self.settings.data_root);
-        Ok(Report { environment, bars: self.bars, runs: self.runs })
+        Ok(Report { environment, method: self.settings.method(), bars: self.bars, runs: self.runs })
     }
 
     fn run_case(&mut self, case: Case) -> Result<()> {
@@ -75,14 +75,14 @@ impl Suite {
         match case {
             Case::Set => self.compete(case, &strings("SET", (50, 1, 0), 1.0).with_master_cpu(0.85)),
             Case::SetPipelined => {
-                self.compete(case, &strings("SET, 16 in flight,", (50, 16, 0), 1.3))
+                self.compete(case, &strings("SET, 16 in flight", (50, 16, 0), 1.3))
             }
             Case::Get => self.compete(case, &strings("GET", (50, 1, 100), 0.8)),
             Case::GetPipelined => {
-                self.compete(case, &strings("GET, 16 in flight,", (50, 16, 100), 0.8))
+                self.compete(case, &strings("GET, 16 in flight", (50, 16, 100), 0.8))
             }
             Case::Mixed => self
-                .compete(case, &Standard::strings("half GET, half SET,", (50, 1, 50), Floor::None)),
+                .compete(case, &Standard::strings("half GET, half SET", (50, 1, 50), Floor::None)),
             Case::SetAlone => self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.7)),
             Case::Follower => self.compete_through_follower(),
             Case::Types => self.compete_with_types(),

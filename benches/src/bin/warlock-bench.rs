@@ -2,13 +2,14 @@
 
 use std::fs;
 use std::io::{self, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{Parser, ValueEnum as _};
 use warlock_benches::report::Report;
 use warlock_benches::suite::{Case, Settings, Suite};
-use warlock_benches::{Context as _, Result};
+use warlock_benches::{Context as _, Result, page};
 
 /// Measures Warlock side by side with Valkey, Redis and etcd and prints a table of all bars.
 #[derive(Debug, Parser)]
@@ -17,19 +18,25 @@ struct Arguments {
     /// Cases to run; all when none is named.
     #[arg(value_enum)]
     cases: Vec<Case>,
-    /// Measure less of everything: a few minutes instead of half an hour.
+    /// Measure less of everything: smaller data and shorter runs.
     #[arg(long)]
     quick: bool,
     /// Pairs of runs in every comparison.
     #[arg(long)]
     pairs: Option<usize>,
+    /// Seconds of each run in a comparison.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: Option<u64>,
+    /// Write the tables into this Markdown page, and run the cases that it shows.
+    #[arg(long, value_name = "FILE", conflicts_with = "cases")]
+    page: Option<PathBuf>,
     /// Write the report as JSON to this file too.
     #[arg(long)]
     json: Option<PathBuf>,
     /// Exit with 1 when a bar is not met or could not be measured.
     #[arg(long)]
     check: bool,
-    /// Measure nothing: print the short table of a report saved with --json.
+    /// Measure nothing: print the short table of a report saved with --json, or write its --page.
     #[arg(long, value_name = "FILE", conflicts_with = "cases")]
     render: Option<PathBuf>,
     /// The server to measure [default: the one built next to this program].
@@ -55,7 +62,10 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     if let Some(path) = arguments.render {
         let json = fs::read_to_string(&path).context(path.display())?;
         let report: Report = serde_json::from_str(&json).context(path.display())?;
-        io::stdout().write_all(report.to_short_markdown().as_bytes())?;
+        match arguments.page {
+            Some(page) => write_page(&page, &report)?,
+            None => io::stdout().write_all(report.to_short_markdown().as_bytes())?,
+        }
         return Ok(ExitCode::SUCCESS);
     }
     let program = std::env::current_exe().context("own path")?;
@@ -68,16 +78,33 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     if let Some(pairs) = arguments.pairs {
         settings.plan.pairs = pairs.max(1);
     }
-    let cases = match arguments.cases.as_slice() {
-        [] => Case::value_variants(),
-        cases => cases,
+    if let Some(seconds) = arguments.seconds {
+        settings.plan.run = Duration::from_secs(seconds);
+    }
+    let cases = match &arguments.page {
+        Some(page) => cases_of(page)?,
+        None if arguments.cases.is_empty() => Case::value_variants().to_vec(),
+        None => arguments.cases,
     };
-    let report = Suite::new(settings).run(cases, &mut io::stderr())?;
+    let report = Suite::new(settings).run(&cases, &mut io::stderr())?;
     if let Some(path) = arguments.json {
         let json = serde_json::to_string_pretty(&report).context("report")?;
         fs::write(&path, json + "\n").context(path.display())?;
     }
     io::stdout().write_all(report.to_markdown()?.as_bytes())?;
+    if let Some(page) = arguments.page {
+        write_page(&page, &report)?;
+    }
     let failed = arguments.check && !report.is_met();
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn cases_of(path: &Path) -> Result<Vec<Case>> {
+    let text = fs::read_to_string(path).context(path.display())?;
+    page::cases(&text).map(|name| Case::from_str(name, false).context(path.display())).collect()
+}
+
+fn write_page(path: &Path, report: &Report) -> Result<()> {
+    let text = fs::read_to_string(path).context(path.display())?;
+    fs::write(path, page::update(&text, report)?).context(path.display())
 }

@@ -2,7 +2,7 @@
 
 use crate::Result;
 use crate::pairs::{Plan, Side, compare};
-use crate::report::{Bar, Floor, Runs, Unit};
+use crate::report::{Bar, Floor, Rates, Runs, Unit};
 use crate::system::System;
 use crate::system::warlock::Warlock;
 use crate::workload::Workload;
@@ -54,11 +54,15 @@ impl Contest<'_> {
             let bar = Bar::measured(self.case, name, Unit::Times, floor, spread);
             Result::Ok(bar.on(&systems).remark(&remark))
         };
+        let rates = Some([
+            Rates::of(warlock.description(), comparison.pairs.iter().map(|pair| pair.ours))?,
+            Rates::of(other.description(), comparison.pairs.iter().map(|pair| pair.theirs))?,
+        ]);
         let bars = vec![
-            ratio("throughput", self.floor, |side| side.operations_per_second)?,
-            ratio("server CPU per operation", Floor::None, |side| side.server_us)?,
-            ratio("p50 latency", Floor::None, |side| side.p50_us)?,
-            ratio("p99 latency", Floor::None, |side| side.p99_us)?,
+            Bar { rates, ..ratio("throughput", self.floor, |side| side.operations_per_second)? },
+            ratio("server CPU per operation", Floor::None, |side| side.server_us)?.detail(),
+            ratio("p50 latency", Floor::None, |side| side.p50_us)?.detail(),
+            ratio("p99 latency", Floor::None, |side| side.p99_us)?.detail(),
         ];
         let runs = Runs {
             case: self.case.to_owned(),

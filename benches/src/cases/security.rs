@@ -44,7 +44,7 @@ pub fn against_valkey(
     let kept = workloads().into_iter().zip(pairs).map(|((name, _), (tls, plain))| {
         let figure = format!("{name}: ratio to Valkey with TLS, of that without");
         let share = Spread::single(tls.median / plain.median);
-        Bar::measured("tls", figure, Unit::Times, Floor::AtLeast(0.9), share)
+        Bar::measured("tls", figure, Unit::Times, Floor::AtLeast(0.9), share).detail()
     });
     Ok(plain.iter().chain(&tls).cloned().chain(kept).collect())
 }

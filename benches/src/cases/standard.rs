@@ -88,7 +88,8 @@ impl Standard {
         let (mut bars, runs) = Contest { case, name, workload, floor }.run(warlock, other, plan)?;
         let figure = format!("{name}: CPU of the master per operation");
         let spread = runs.comparison.ratio(|side| side.master_us)?;
-        let bar = Bar::measured(case, figure, Unit::Times, target(self.master_cpu), spread);
+        let bar =
+            Bar::measured(case, figure, Unit::Times, target(self.master_cpu), spread).detail();
         bars.insert(1, bar.on(format!("{} / {}", warlock.description(), other.description())));
         Ok((bars, runs))
     }

@@ -63,6 +63,12 @@ impl Settings {
         }
     }
 
+    /// How the comparisons run, as a sentence.
+    pub fn method(&self) -> String {
+        let Plan { pairs, run, .. } = self.plan;
+        format!("each comparison has {pairs} pairs of runs, and a run takes {run:?}.")
+    }
+
     /// Less of everything: shows that it works and roughly where the figures are.
     #[must_use]
     pub fn quick(self) -> Self {
@@ -72,7 +78,7 @@ impl Settings {
                 run: Duration::from_secs(1),
                 warm_up: Duration::from_millis(200),
             },
-            failovers: 3,
+            failovers: 10,
             memory_keys: 200_000,
             counted_operations: 10_000,
             allocating_operations: 1_000,
