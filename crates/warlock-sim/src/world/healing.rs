@@ -29,6 +29,7 @@ const CONVERGE: u64 = 10 * SECOND;
 impl World {
     /// Ends all faults and requires what a healthy cluster must do.
     pub(super) fn heal(&mut self) -> Result<(), Violation> {
+        self.check_way_back();
         self.is_calm = true;
         self.actors.journal.phase = Phase::Steady;
         self.served = None;

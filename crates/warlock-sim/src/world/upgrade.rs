@@ -17,14 +17,18 @@ pub(super) const NEWEST: FeatureVersion = FeatureVersion::new(warlock_store::FEA
 impl World {
     /// Takes the next step of an upgrade on a machine.
     pub(super) fn upgrade(&mut self, index: NodeIndex) {
-        let is_open = self.profile.is_upgrade_manual && self.counters.upgrades_finished == 0;
+        let is_open = self.awaits_operator();
         // A new cluster would start with the newest version, and there would be no way back.
         if is_open && !self.nodes.iter().any(has_applied) {
             return;
         }
-        if self.nodes[index].feature_version < NEWEST {
+        self.check_way_back();
+        // Machines that are chosen by chance alone are hardly ever all upgraded within a run.
+        let is_old = |index: &NodeIndex| self.nodes[*index].feature_version < NEWEST;
+        let others = if is_open { 0..self.nodes.len() } else { 0..0 };
+        if let Some(old) = [index].into_iter().chain(others).find(is_old) {
             self.counters.upgraded += 1;
-            self.install(index, NEWEST);
+            self.install(old, NEWEST);
         } else if is_open && self.random.chance(200) {
             self.counters.rolled_back += 1;
             self.install(index, self.profile.old_version);
@@ -33,6 +37,25 @@ impl World {
         {
             self.finish_upgrade();
         }
+    }
+
+    /// Until an operator finishes a manual upgrade, every machine can still be rolled back.
+    pub(super) fn check_way_back(&mut self) {
+        let newest = warlock_store::FEATURE_VERSION;
+        let has_risen = |node: &&SimNode| {
+            node.process.as_ref().is_some_and(|it| it.shared.store.feature_version() == newest)
+        };
+        let began_old = self.profile.weights.upgrade > 0;
+        if let Some(id) = self.nodes.iter().find(has_risen).map(|node| node.id)
+            && began_old
+            && self.awaits_operator()
+        {
+            self.violate("common rules", &[id], format!("{id} has {NEWEST} without an operator"));
+        }
+    }
+
+    fn awaits_operator(&self) -> bool {
+        self.profile.is_upgrade_manual && self.counters.upgrades_finished == 0
     }
 
     /// What the program on a machine says about feature versions.
