@@ -27,7 +27,7 @@ pub fn memory(warlock: &Warlock, redis: &Redis, keys: u64) -> Result<Vec<Bar>> {
             .remark(format!("growth of resident memory, worst node of {}", all.join(", "))),
         Bar::measured("memory", figure, Unit::Bytes, Floor::None, Spread::of(of_redis)?)
             .on(redis.description())
-            .remark("for comparison"),
+            .remark("of Redis, for comparison"),
     ])
 }
 

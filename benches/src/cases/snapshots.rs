@@ -100,7 +100,9 @@ pub fn joined(warlock: &mut Warlock, keys: u64, run: Duration) -> Result<Vec<Bar
     let newcomer = warlock.begin_join()?;
     let during = load.run(PATIENCE, warlock.votes(newcomer))?;
     let took = began.elapsed();
-    catch_up_bars("a new node, start to vote", warlock, newcomer, keys, took, [&before, &during])
+    let who = "a new node, start to vote";
+    let bars = catch_up_bars(who, warlock, newcomer, keys, took, [&before, &during])?;
+    Ok(bars.into_iter().map(|bar| Bar { case: "join".to_owned(), ..bar }).collect())
 }
 
 /// A follower that missed everything gets `keys` values of 1 KiB, while clients go on writing.

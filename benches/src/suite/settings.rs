@@ -81,7 +81,6 @@ impl Settings {
             failovers: 10,
             memory_keys: 200_000,
             counted_operations: 10_000,
-            allocating_operations: 1_000,
             idle: Duration::from_secs(5),
             snapshot_keys: 500_000,
             catch_up_keys: 1 << 17,
