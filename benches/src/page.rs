@@ -38,7 +38,8 @@ fn region(line: &str) -> Option<&str> {
 }
 
 fn setup(report: &Report) -> String {
-    let mut text = format!("- Machine: {}", report.environment.sentence());
+    let machine = report.environment.sentence().replace(" MiB, ", " MiB,\n  ");
+    let mut text = format!("- Machine: {machine}");
     let _ = writeln!(text, "- Method: {}", report.method);
     let rates = report.bars.iter().filter_map(|bar| bar.rates.as_ref());
     let systems = rates.flat_map(|[ours, theirs]| [ours.system.as_str(), theirs.system.as_str()]);
