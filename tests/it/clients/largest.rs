@@ -1,9 +1,10 @@
 //! The largest that is accepted of each kind, on every way that data goes, and one byte more.
 
 use std::fs;
+use std::time::Duration;
 
 use warlock_resp::{Value, encode_request};
-use warlock_tests::{Cluster, Node, done, eventually, text};
+use warlock_tests::{Client, Cluster, Node, done, eventually, text};
 
 /// The highest that the setting `client.request_bytes_max` may be.
 const REQUEST_MAX: usize = 128 << 20;
@@ -17,14 +18,21 @@ fn length(words: &[&str]) -> usize {
     request.len()
 }
 
+/// A client that waits longer than the node's `client.request_timeout_ms`.
+fn connect(node: &Node) -> Client {
+    let mut client = node.connect();
+    client.set_timeout(Duration::from_secs(90));
+    client
+}
+
 /// Sends a request of its own connection, which may end because of it.
 fn refusal(node: &Node, words: &[&str]) -> String {
-    text(&node.connect().call(words).expect("the reason comes before the end"))
+    text(&connect(node).call(words).expect("the reason comes before the end"))
 }
 
 /// Stores the longest value and says what makes a reply with it as long as it may be.
 fn store_value_and_rest(node: &Node) -> String {
-    let mut client = node.connect();
+    let mut client = connect(node);
     let part = "v".repeat(VALUE_MAX / 8);
     (0..8).for_each(|_| drop(client.ok(&["APPEND", "value", &part])));
     let refused = refusal(node, &["APPEND", "value", "v"]);
@@ -41,14 +49,14 @@ fn store_key(node: &Node) -> String {
     let around = length(&["SET", &"k".repeat(100_000_000), ""]) - 100_000_000;
     let key = "k".repeat(REQUEST_MAX - around);
     assert_eq!(length(&["SET", &key, ""]), REQUEST_MAX);
-    node.connect().ok(&["SET", &key, ""]);
+    connect(node).ok(&["SET", &key, ""]);
     let refused = refusal(node, &["SET", &key, "x"]);
     assert!(refused.contains("client.request_bytes_max"), "{refused}");
     key
 }
 
 fn check(node: &Node, key: &str, rest: &str) {
-    let mut client = node.connect();
+    let mut client = connect(node);
     let Value::Array(both) = client.ok(&["MGET", "value", "rest"]) else { panic!("no array") };
     assert!(matches!(&both[0], Value::Bulk(value) if value.len() == VALUE_MAX));
     assert!(matches!(&both[1], Value::Bulk(value) if value == rest.as_bytes()));
@@ -66,10 +74,10 @@ fn the_largest_of_each_kind_goes_every_way_and_one_byte_more_is_refused() {
     let rest = store_value_and_rest(cluster.node(1));
     let key = store_key(cluster.node(2));
     check(cluster.node(3), &key, &rest);
-    cluster.node(1).connect().ok(&["APPEND", "rest", "x"]);
+    connect(cluster.node(1)).ok(&["APPEND", "rest", "x"]);
     let refused = refusal(cluster.node(1), &["MGET", "value", "rest"]);
     assert!(refused.contains("client.output_bytes_max"), "{refused}");
-    cluster.node(1).connect().ok(&["SET", "rest", &rest]);
+    connect(cluster.node(1)).ok(&["SET", "rest", &rest]);
 
     // Through the log and snapshots of all, and then from the others to one that has nothing.
     for node in &cluster.nodes {
