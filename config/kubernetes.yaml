@@ -1,6 +1,14 @@
-# Three Warlock nodes in Kubernetes: kubectl apply --filename kubernetes.yaml
-# docs/operating/kubernetes.md explains the image and this manifest.
-
+# Generated from config/helm by scripts/chart --write. See docs/operating/kubernetes.md.
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: warlock
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: warlock }
+---
 # A DNS name for each node, even before it is ready: the cluster bootstraps only when all initial
 # members have reached each other.
 apiVersion: v1
@@ -24,15 +32,6 @@ spec:
   selector: { app: warlock }
   ports:
     - { name: clients, port: 6379 }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: warlock
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app: warlock }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -80,6 +79,7 @@ spec:
               --client.advertise $HOSTNAME.warlock-nodes.$NAMESPACE.svc.cluster.local:6379
               --peer.listen 0.0.0.0:7379
               --http.listen 0.0.0.0:9379
+              --tls.names warlock,warlock.$NAMESPACE,warlock.$NAMESPACE.svc,warlock.$NAMESPACE.svc.cluster.local
               --security.protected on
               --data_dir /var/lib/warlock/data
           ports:
@@ -91,8 +91,9 @@ spec:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
             failureThreshold: 300
+          # A rolling update must not stop the next pod before all peers have found this one.
           readinessProbe:
-            httpGet: { path: /readyz, port: http }
+            httpGet: { path: /readyz/peers, port: http }
             periodSeconds: 2
           livenessProbe:
             httpGet: { path: /healthz, port: http }

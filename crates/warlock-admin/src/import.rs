@@ -7,20 +7,20 @@
 //! the progress and handles signals.
 
 mod cluster;
-mod connection;
+pub(crate) mod connection;
 mod deadlines;
-mod endpoint;
+pub(crate) mod endpoint;
 mod files;
 mod follow;
 mod job;
-mod libraries;
+pub(crate) mod libraries;
 mod limits;
 mod load;
 mod preflight;
 mod progress;
 mod report;
 mod rewrite;
-mod source;
+pub(crate) mod source;
 mod spool;
 mod verify;
 mod writer;

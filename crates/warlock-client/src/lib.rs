@@ -123,7 +123,7 @@ pub use watch::{Change, ChangeKind, Event, FeedInfo, Position, Reset, State, Wat
 #[doc(hidden)]
 pub mod internal {
     pub use crate::app::files::{AppFiles, FilesError};
-    pub use crate::app::{App, AppError};
+    pub use crate::app::{App, AppError, Existing};
     pub use crate::login::Login;
     pub use crate::login::address::{Address, is_socket_path};
     pub use crate::login::tls::Tls;

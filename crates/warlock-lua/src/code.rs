@@ -20,6 +20,15 @@ pub struct Chunk {
     pub(crate) hints: Vec<Hint>,
 }
 
+impl Chunk {
+    /// Whether any of its functions reads the global variable with this name.
+    #[must_use]
+    pub fn reads_global(&self, name: &[u8]) -> bool {
+        let is_it = |op: &Op| matches!(*op, Op::GetGlobal(it) if *self.strings[it].bytes == *name);
+        self.prototypes.iter().any(|prototype| prototype.code.iter().any(is_it))
+    }
+}
+
 /// In which library a string was last found as a key, and where. Libraries never change, and are
 /// the same in every interpreter.
 #[derive(Default, Debug)]

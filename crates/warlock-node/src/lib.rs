@@ -40,6 +40,7 @@ pub use api::secrets::Secrets;
 pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LeaseLength, LogClockCell, Shared, SnapshotHistory,
 };
+pub use api::throttle::Patience;
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;
 pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement, Terms};
@@ -65,4 +66,4 @@ pub use util::date::Date;
 pub use util::histogram::{Distribution, Histogram};
 pub use util::throttle::LogThrottle;
 pub use util::window::SendWindow;
-pub use warlock_store::{ExportOptions, Exported};
+pub use warlock_store::{ExportOptions, Exported, library_as_written};

@@ -13,11 +13,30 @@ pub(crate) const LISTPACK_HEADER: usize = 6;
 /// The last byte of a listpack, ziplist or zipmap.
 pub(crate) const PACKED_END: u8 = 0xff;
 
-/// Bytes of the back-length that follows a listpack element of `length` bytes, at seven bits each.
-/// Redis uses an extra byte for the largest length that would fit into two bytes or more.
-pub(crate) const fn back_length_bytes(length: usize) -> usize {
-    let length = if length > 127 { length + 1 } else { length };
-    (usize::BITS - length.leading_zeros()).div_ceil(7) as usize
+/// How a server writes the back-length that follows a listpack element, at seven bits in a byte.
+///
+/// The two forms differ only for the largest length that fits into two bytes or more. A server
+/// loads the other form without an error, and aborts when it reads that element.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BackLengths {
+    /// With an extra leading zero, as before Redis 8.8 and Valkey 9.1.
+    Padded,
+    /// Without it.
+    Short,
+}
+
+impl BackLengths {
+    /// Bytes of the back-length of an element of `length` bytes.
+    pub(crate) const fn bytes(self, length: usize) -> usize {
+        let is_padded = matches!(self, Self::Padded) && length > 127;
+        let length = if is_padded { length + 1 } else { length };
+        (usize::BITS - length.leading_zeros()).div_ceil(7) as usize
+    }
+
+    /// Whether the two forms differ for an element of `length` bytes.
+    pub(crate) const fn differ_for(length: usize) -> bool {
+        Self::Padded.bytes(length) != Self::Short.bytes(length)
+    }
 }
 
 /// The first byte of a value: its type and encoding.

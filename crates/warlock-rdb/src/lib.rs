@@ -29,4 +29,7 @@ pub mod write;
 pub use budget::Budget;
 pub use error::Error;
 pub use event::{Event, Score, StreamHead, StreamId, ValueType, Visitor};
-pub use read::{FileInfo, Formats, read_dump, read_dump_strict, read_file, read_libraries};
+pub use format::BackLengths;
+pub use read::{
+    FileInfo, Formats, Piece, read_dump, read_dump_strict, read_file, read_libraries, read_pieces,
+};

@@ -3,6 +3,7 @@
 mod input;
 mod lzf;
 mod packed;
+mod payloads;
 mod stream;
 mod values;
 
@@ -11,6 +12,7 @@ use std::io::BufRead;
 use std::str::FromStr;
 
 use self::input::Input;
+pub use self::payloads::{Piece, read_pieces};
 use crate::format::{CHECKSUM, opcode, tag};
 use crate::{Budget, Error, Event, ValueType, Visitor};
 
@@ -26,19 +28,22 @@ pub enum Formats {
     Redis7,
     /// Those of Redis 8.8, which have version 14, and those of Valkey 9.
     Redis8,
+    /// The same, with either form of [back-lengths](crate::BackLengths).
+    AnyBackLength,
 }
 
 impl Formats {
     const fn have_version(self, version: u16) -> bool {
         match self {
             Self::Redis7 => version <= 12,
-            Self::Redis8 => version <= 14 || version == VALKEY_SINCE,
+            Self::Redis8 | Self::AnyBackLength => version <= 14 || version == VALKEY_SINCE,
         }
     }
 
     /// Refuses a value that begins with this byte, unless strict mode decodes it.
     const fn admit(self, first: u8, is_valkey: bool) -> Result<(), Error> {
-        Err(match (self, first) {
+        let formats = if matches!(self, Self::Redis7) { self } else { Self::Redis8 };
+        Err(match (formats, first) {
             (Self::Redis8, tag::MODULE) => Error::Unsupported("a value of a module"),
             (Self::Redis8, tag::ARRAY) if !is_valkey => Error::Unsupported("an array"),
             (Self::Redis8, opcode::KEY_META) if !is_valkey => {
@@ -160,7 +165,7 @@ fn read_strict<T>(
     if !formats.have_version(version) || CHECKSUM.checksum(covered) != checksum {
         return Err(Error::Footer);
     }
-    read(Input::new(&mut content, Mode::Strict(budget)), version)
+    read(Input::new(&mut content, Mode::Strict(budget, formats)), version)
         .map_err(|error| if budget.remaining() == 0 { Error::BudgetExceeded } else { error })
 }
 
@@ -174,17 +179,17 @@ fn split_footer(payload: &[u8]) -> Option<(&[u8], u16, u64)> {
 /// The two modes that the crate's documentation describes.
 #[derive(Clone, Copy)]
 enum Mode<'a> {
-    Strict(&'a Budget),
+    Strict(&'a Budget, Formats),
     Lenient,
 }
 
 impl Mode<'_> {
     const fn is_strict(self) -> bool {
-        matches!(self, Self::Strict(_))
+        matches!(self, Self::Strict(..))
     }
 
     fn charge(self, length: usize) -> Result<(), Error> {
-        if let Self::Strict(budget) = self { budget.charge(length) } else { Ok(()) }
+        if let Self::Strict(budget, _) = self { budget.charge(length) } else { Ok(()) }
     }
 
     /// Checks a rule of the format that only strict mode enforces.

@@ -4,11 +4,15 @@
 //! and libraries, and since 7.4 for hashes with expiring fields. A `length` is the number of items
 //! that the iterator beside it yields.
 
+mod dialect;
 mod file;
+mod shortening;
 
-pub use self::file::{Dialect, Encoder, File, Layout, StreamNode};
+pub use self::dialect::Dialect;
+pub use self::file::{Encoder, File, Layout, StreamNode};
+pub use self::shortening::with_short_back_lengths;
 use crate::format::{
-    CHECKSUM, LENGTH_32, LENGTH_64, LISTPACK_HEADER, PACKED_END, back_length_bytes, opcode, tag,
+    BackLengths, CHECKSUM, LENGTH_32, LENGTH_64, LISTPACK_HEADER, PACKED_END, opcode, tag,
 };
 use crate::{StreamHead, StreamId};
 
@@ -124,7 +128,7 @@ fn strings<'a>(tag: u8, length: u64, strings: impl Iterator<Item = &'a [u8]>) ->
 
 /// A listpack of entries whose ids are relative to `base`.
 fn stream_node(base: StreamId, entries: &[(StreamId, Vec<&[u8]>)]) -> Vec<u8> {
-    let mut pack = Listpack::of_stream(entries.len());
+    let mut pack = Listpack::of_stream(entries.len(), BackLengths::Padded);
     entries.iter().for_each(|(id, fields)| pack.entry(base, *id, fields));
     pack.finish()
 }
@@ -174,11 +178,16 @@ impl Payload {
         }
     }
 
-    fn finish(mut self, version: u16) -> Vec<u8> {
-        self.0.extend(version.to_le_bytes());
-        self.0.extend(CHECKSUM.checksum(&self.0).to_le_bytes());
-        self.0
+    fn finish(self, version: u16) -> Vec<u8> {
+        sealed(self.0, version)
     }
+}
+
+/// Appends the footer of a payload.
+pub(crate) fn sealed(mut content: Vec<u8>, version: u16) -> Vec<u8> {
+    content.extend(version.to_le_bytes());
+    content.extend(CHECKSUM.checksum(&content).to_le_bytes());
+    content
 }
 
 /// A listpack whose header is not filled in yet.
@@ -186,12 +195,19 @@ impl Payload {
 struct Listpack {
     bytes: Vec<u8>,
     count: usize,
+    back_lengths: BackLengths,
+    /// A server with the other form of back-lengths cannot read it.
+    depends_on_server: bool,
 }
 
 impl Listpack {
+    fn new(back_lengths: BackLengths) -> Self {
+        Self { bytes: vec![0; LISTPACK_HEADER], count: 0, back_lengths, depends_on_server: false }
+    }
+
     /// Begins one for so many entries of a stream.
-    fn of_stream(entries: usize) -> Self {
-        let mut pack = Self { bytes: vec![0; LISTPACK_HEADER], count: 0 };
+    fn of_stream(entries: usize, back_lengths: BackLengths) -> Self {
+        let mut pack = Self::new(back_lengths);
         // Live entries, deleted entries, shared fields, and the end of the shared fields.
         [signed(entries), 0, 0, 0].into_iter().for_each(|number| pack.number(number));
         pack
@@ -227,8 +243,10 @@ impl Listpack {
         self.bytes.extend_from_slice(prefix);
         self.bytes.extend_from_slice(content);
         let length = prefix.len() + content.len();
-        for place in (0..back_length_bytes(length)).rev() {
-            let is_first = place + 1 == back_length_bytes(length);
+        let bytes = self.back_lengths.bytes(length);
+        self.depends_on_server |= BackLengths::differ_for(length);
+        for place in (0..bytes).rev() {
+            let is_first = place + 1 == bytes;
             let low = (length >> (7 * place)).to_le_bytes()[0] & 0x7f;
             self.bytes.push(if is_first { low } else { low | 0x80 });
         }

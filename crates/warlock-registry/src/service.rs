@@ -1,6 +1,6 @@
 //! The routes about the registry as a whole.
 
-use axum::http::header::ALLOW;
+use axum::http::header::{ACCEPT_LANGUAGE, ALLOW, ORIGIN, USER_AGENT};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::IntoResponse as _;
 use serde_json::json;
@@ -31,6 +31,10 @@ async fn registry_updated(caller: Caller, method: Method, headers: HeaderMap) ->
         // It would take the changes and show them to nobody.
         return Ok((StatusCode::METHOD_NOT_ALLOWED, [(ALLOW, "GET")]).into_response());
     }
+    if is_embedded(&headers) {
+        let message = "a web page must call this with fetch(), because it takes the changes";
+        return Err(Refusal::invalid(message.to_owned()));
+    }
     let receipt = headers.get("idempotency-key").map(|it| it.to_str().unwrap_or_default());
     if receipt.is_some_and(|it| it.is_empty() || it.len() > ID_BYTES) {
         let message = format!("Idempotency-Key must have 1 to {ID_BYTES} ASCII characters");
@@ -44,6 +48,19 @@ async fn registry_updated(caller: Caller, method: Method, headers: HeaderMap) ->
         }
     }
     Ok(response)
+}
+
+/// Whether a browser sends the request for an element or a link of some page. Such a request has
+/// no `Origin`, so the gateway has not judged that page.
+fn is_embedded(headers: &HeaderMap) -> bool {
+    let is_of_browser = || {
+        headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"))
+            && headers.contains_key(ACCEPT_LANGUAGE)
+    };
+    // Browsers name the site only over TLS and loopback.
+    let site = headers.get("sec-fetch-site");
+    !headers.contains_key(ORIGIN)
+        && site.map_or_else(is_of_browser, |site| site != "same-origin" && site != "none")
 }
 
 /// Show the state of the cluster and the number of hyperties.

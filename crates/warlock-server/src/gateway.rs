@@ -22,6 +22,7 @@ use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Stat
 use warlock_gateway::sockets::Voters;
 use warlock_gateway::{App, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
+use warlock_node::api::openness::{Openness, Port};
 use warlock_node::api::status::State;
 
 use self::announcer::Announcer;
@@ -182,6 +183,14 @@ impl Share {
     }
 }
 
+impl Host {
+    #[expect(clippy::option_option, reason = "it is the entry of a map")]
+    fn app_or_former(&self, host: &str) -> Option<Option<Arc<App>>> {
+        let (shared, _) = self.node.get().filter(|_| host.parse::<IpAddr>().is_err())?;
+        self.apps.by_host(&shared.store).get(&host.to_ascii_lowercase()).cloned()
+    }
+}
+
 impl Node for Host {
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
         let (_, relay) = self.node.get().ok_or_else(|| io::Error::other("the node is starting"))?;
@@ -246,8 +255,11 @@ impl Site for Host {
     }
 
     fn app(&self, host: &str) -> Option<Arc<App>> {
-        let (shared, _) = self.node.get().filter(|_| host.parse::<IpAddr>().is_err())?;
-        self.apps.by_host(&shared.store).get(&host.to_ascii_lowercase()).cloned()
+        self.app_or_former(host).flatten()
+    }
+
+    fn is_of_former_app(&self, host: &str) -> bool {
+        self.app_or_former(host).is_some_and(|app| app.is_none())
     }
 
     fn is_announced(&self, host: &str) -> bool {
@@ -265,15 +277,10 @@ impl Site for Host {
         }
         // Before the policy is read: the replay may reach it in between.
         let is_behind = shared.replays_http_policy();
-        let access = shared.store.access();
-        if access.policy.tls_clients.is_required() {
-            Standing::NeedsTls("tls-clients")
-        } else if access.policy.tls_http.is_required() {
-            Standing::NeedsTls("tls-http")
-        } else if is_behind {
-            Standing::Starting
-        } else {
-            Standing::Open
+        match Openness(&shared.store.access()).tls_setting(Port::Gateway) {
+            Some(setting) => Standing::NeedsTls(setting),
+            None if is_behind => Standing::Starting,
+            None => Standing::Open,
         }
     }
 }

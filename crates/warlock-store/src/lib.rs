@@ -64,7 +64,7 @@ pub use commands::table::{
     Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, acl_categories, authorize,
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
-pub use features::export::{ExportOptions, Exported, Loss, Scratch, export};
+pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};
 pub use features::locks::rewind::LockClaim;
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::counts::{LockChange, LockCounts, Lookups, Removals};

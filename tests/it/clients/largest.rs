@@ -57,10 +57,12 @@ fn store_key(node: &Node) -> String {
 
 fn check(node: &Node, key: &str, rest: &str) {
     let mut client = connect(node);
-    let Value::Array(both) = client.ok(&["MGET", "value", "rest"]) else { panic!("no array") };
+    // A node that is busy with such values may lag for seconds, and says `LOADING` meanwhile.
+    let mut read = |words: &[&str]| eventually("the node serves", || client.fate(words).done());
+    let Value::Array(both) = read(&["MGET", "value", "rest"]) else { panic!("no array") };
     assert!(matches!(&both[0], Value::Bulk(value) if value.len() == VALUE_MAX));
     assert!(matches!(&both[1], Value::Bulk(value) if value == rest.as_bytes()));
-    assert_eq!(client.ok(&["EXISTS", key]), Value::Integer(1));
+    assert_eq!(read(&["EXISTS", key]), Value::Integer(1));
 }
 
 #[test]

@@ -20,11 +20,15 @@ pub(crate) enum AppAction {
         /// A further host name of the app. Can be repeated. Without it, the app keeps its names.
         #[arg(long, value_name = "HOST")]
         serve_as: Vec<String>,
+        /// Deploy a new app although keys, locks or a user exist under its name. Anybody can then
+        /// read and write those keys, and the user loses its passwords and rules.
+        #[arg(long)]
+        publish_existing: bool,
     },
     /// List the apps, with their host names.
     #[command(alias = "ls")]
     List,
-    /// Stop serving an app, and delete its files. The keys that its pages have written stay.
+    /// Stop serving an app, and delete its files and feeds. The keys that its pages have written stay.
     #[command(aliases = ["rm", "delete"])]
     Remove {
         /// The name of the app.

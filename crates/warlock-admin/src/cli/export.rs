@@ -4,23 +4,55 @@ use std::path::PathBuf;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
+use warlock_errors::ErrorCode;
 use warlock_rdb::write::Dialect;
+
+use crate::output::failure::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
     /// The file to write, or - for standard output. The summary then goes to standard error. A
-    /// name that ends in .gz is compressed with gzip.
+    /// name that ends in .gz is compressed with gzip. Or a running server, as
+    /// redis://USER:PASSWORD@HOST:PORT or unix:///PATH, with rediss:// for TLS. Other users can
+    /// read the command line, so prefer REDISCLI_AUTH for the password.
     #[arg(value_parser = PathBufValueParser::new().try_map(refuse_other_packings))]
     pub(crate) file: PathBuf,
-    /// Replace the file if it exists.
-    #[arg(long)]
+    /// Replace the file if it exists, or the keys and function libraries that the server has too.
+    #[arg(long, alias = "replace")]
     pub(crate) overwrite: bool,
-    /// The oldest server that is to load the file.
-    #[arg(long = "for", value_name = "SERVER", default_value = "redis-7.2", ignore_case = true)]
-    pub(crate) server: Server,
+    /// The oldest server that is to load the file. The default is redis-7.2. A running server
+    /// tells its own version.
+    #[arg(long = "for", value_name = "SERVER", ignore_case = true)]
+    pub(crate) server: Option<Server>,
     /// Convert this backup, or - for standard input, without contacting a node.
     #[arg(long, value_name = "BACKUP")]
     pub(crate) from: Option<PathBuf>,
+    /// Use TLS to the server, and trust the certificate authorities in this PEM file instead of the
+    /// system's.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_ca: Option<PathBuf>,
+    /// Use TLS to the server, and show it the client certificate in this PEM file.
+    #[arg(long, value_name = "FILE", requires = "target_key")]
+    pub(crate) target_cert: Option<PathBuf>,
+    /// The private key of --target-cert, as PEM.
+    #[arg(long, value_name = "FILE", requires = "target_cert")]
+    pub(crate) target_key: Option<PathBuf>,
+}
+
+impl Export {
+    /// The address of the server, unless the export is to write a file.
+    pub(crate) fn url(&self) -> Option<&str> {
+        self.file.to_str().filter(|it| it.contains("://") || it.starts_with("unix:/"))
+    }
+
+    /// Fails if flags for a server are given with a file.
+    pub(crate) fn refuse_server_flags(&self) -> Result<(), Failure> {
+        if self.target_ca.is_none() && self.target_cert.is_none() {
+            return Ok(());
+        }
+        let failure = Failure::new(ErrorCode::InvalidUsage, "the --target flags need a server");
+        Err(failure.advise("Name it as rediss://HOST:PORT."))
+    }
 }
 
 /// Refuses a name that promises a packing which the export does not write.
@@ -45,11 +77,17 @@ pub(crate) enum Server {
     #[value(name = "redis-7.2", aliases = ["valkey-7", "valkey-7.2", "valkey-8"])]
     Redis72,
     /// Keeps the deadlines of hash fields. Loads in Redis 7.4 too, but not in Valkey.
-    #[value(name = "redis-8", aliases = ["redis-7.4", "redis-8.8", "redis8"])]
+    #[value(name = "redis-8", aliases = ["redis-7.4", "redis8"])]
     Redis8,
     /// Keeps the deadlines of hash fields. Does not load in Redis.
-    #[value(name = "valkey-9", aliases = ["valkey-9.1", "valkey9"])]
+    #[value(name = "valkey-9", aliases = ["valkey-9.0", "valkey9"])]
     Valkey9,
+    /// As redis-8, with the encoding of stream values that Redis has from 8.8 on.
+    #[value(name = "redis-8.8")]
+    Redis88,
+    /// As valkey-9, with the encoding of stream values that Valkey has from 9.1 on.
+    #[value(name = "valkey-9.1")]
+    Valkey91,
 }
 
 impl Server {
@@ -59,6 +97,8 @@ impl Server {
             Self::Redis72 => Dialect::Redis72,
             Self::Redis8 => Dialect::Redis8,
             Self::Valkey9 => Dialect::Valkey9,
+            Self::Redis88 => Dialect::Redis88,
+            Self::Valkey91 => Dialect::Valkey91,
         }
     }
 }

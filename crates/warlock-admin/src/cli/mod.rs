@@ -12,6 +12,7 @@ pub(crate) mod values;
 pub(crate) mod watch;
 
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -271,10 +272,15 @@ pub(crate) enum Action {
     #[command(after_help = help::BACKUP)]
     Backup {
         /// The file to write, or - for standard output. The summary then goes to standard error.
+        /// In a directory, the file is named after the id of the cluster and the date.
         file: PathBuf,
         /// Replace the file if it exists.
         #[arg(long)]
         overwrite: bool,
+        /// Keep so many dated backups of this cluster in the directory, and delete older ones. That
+        /// happens only after the new one is verified, and confirmed by a master.
+        #[arg(long, value_name = "N", conflicts_with = "overwrite")]
+        keep: Option<NonZeroUsize>,
     },
     /// Check a backup and show its contents, without contacting a node.
     Verify {
@@ -289,7 +295,7 @@ pub(crate) enum Action {
     #[command(after_help = with_exits(help::IMPORT, "import", "0    Everything was imported, apart \
         from expired keys."))]
     Import(Import),
-    /// Write all data as an RDB file that Redis and Valkey load.
+    /// Write all data as an RDB file, or into a running Redis or Valkey.
     ///
     /// The file is one consistent state, with every write that was acknowledged before the command
     /// started. The summary lists what Redis cannot hold, such as native locks. Without a master,

@@ -2,11 +2,12 @@
 //! survives.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::iter;
 
 use serde::Serialize;
 
-use super::status::{Node, ShortLease, Status};
+use super::status::{CertificateNotice, Node, ShortLease, Status};
 use crate::output::failures;
 
 /// No cluster has more voters.
@@ -17,7 +18,8 @@ const VOTERS_MAX: usize = 7;
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Health {
     Healthy,
-    /// It serves, but a voter is missing or has a problem, or the lease is too short for a link.
+    /// It serves, but a voter is missing or has a problem, the lease is too short for a link, or a
+    /// certificate has expired.
     Degraded,
     /// It has no master.
     Stopped,
@@ -52,7 +54,24 @@ impl Survey {
         if let Some(lease) = &mut status.lease {
             lease.too_short = worst;
         }
+        status.certificates.iter_mut().for_each(|it| it.node = asked);
+        for (node, report) in &others {
+            let notices = report.certificates.iter().cloned();
+            status.certificates.extend(notices.map(|it| CertificateNotice { node: *node, ..it }));
+        }
+        status.certificates.sort_by_key(|it| it.node);
         Self { asked, status, others }
+    }
+
+    /// Notes a node that could not be asked, because its certificate was refused.
+    pub(crate) fn note_refused_certificate(&mut self, node: u64, message: String) {
+        let kind = "tls.cert_file".to_owned();
+        self.status.certificates.push(CertificateNotice { node, kind, is_unusable: true, message });
+    }
+
+    /// The nodes with a certificate that clients or peers refuse.
+    fn uncertified(&self) -> BTreeSet<u64> {
+        self.status.certificates.iter().filter(|it| it.is_unusable).map(|it| it.node).collect()
     }
 
     /// The report of the node that was asked.
@@ -80,7 +99,9 @@ impl Survey {
         match self.status.master {
             None => Health::Stopped,
             Some(_) if self.lacks_voter() || self.voters().any(Node::is_full) => Health::Degraded,
-            Some(_) if self.short_lease().is_some() => Health::Degraded,
+            Some(_) if self.short_lease().is_some() || !self.uncertified().is_empty() => {
+                Health::Degraded
+            }
             Some(_) => Health::Healthy,
         }
     }
@@ -110,6 +131,8 @@ impl Survey {
             let behind = self.voter_ids().filter(|node| self.misses_master(*node));
             problems.extend(behind.map(|node| format!("n{node} does not know the master yet")));
         }
+        problems
+            .extend(self.uncertified().iter().map(|it| format!("renew the certificate of n{it}")));
         if let Some(found) = self.short_lease() {
             problems.push(found.reason.clone());
             // A voter that is too far away answers, but may be no help in an election.

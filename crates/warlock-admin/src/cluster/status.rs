@@ -28,8 +28,21 @@ pub(crate) struct Status {
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
+    /// The certificates that have expired, or soon will: of the node, and in a survey of all nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) certificates: Vec<CertificateNotice>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
+}
+
+/// A certificate that has expired, or soon will.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct CertificateNotice {
+    #[serde(default)]
+    pub(crate) node: u64,
+    pub(crate) kind: String,
+    pub(crate) is_unusable: bool,
+    pub(crate) message: String,
 }
 
 /// What takes the memory of the state.

@@ -30,13 +30,28 @@ pub(crate) async fn survey(
     let began = Instant::now();
     loop {
         let (membership, status) = report(client).await?;
-        let others = ask_others(membership.node, &status, client).await;
-        let survey = Survey::new(membership.node, status, others);
+        let (mut others, mut outdated) = (Vec::new(), Vec::new());
+        for (node, answer) in ask_others(membership.node, &status, client).await {
+            match answer {
+                Ok(status) => others.push((node, status)),
+                Err(failure) if is_outdated(&failure) => outdated.push((node, failure.message)),
+                Err(_) => {}
+            }
+        }
+        let mut survey = Survey::new(membership.node, status, others);
+        outdated.into_iter().for_each(|(node, why)| survey.note_refused_certificate(node, why));
         if !survey.lacks_voter() || began.elapsed() > patience {
             return Ok((membership, survey));
         }
         sleep(PAUSE).await;
     }
+}
+
+/// Whether a certificate was refused for its dates. Any other refusal may be due to the flags.
+fn is_outdated(failure: &Failure) -> bool {
+    let reasons = ["certificate expired", "certificate not valid yet"];
+    failure.code == ErrorCode::CertificateRefused
+        && reasons.iter().any(|it| failure.message.contains(it))
 }
 
 /// A client of one of the addresses of `client`, preferring a node that is ready.
@@ -85,16 +100,21 @@ pub(crate) fn try_once(address: String, options: &Options, patience: Duration) -
 }
 
 /// Asks all nodes but `asked` concurrently, and returns the replies by node.
-async fn ask_others(asked: u64, status: &Status, client: &Client) -> Vec<(u64, Status)> {
+async fn ask_others(
+    asked: u64,
+    status: &Status,
+    client: &Client,
+) -> Vec<(u64, Result<Status, Failure>)> {
     let mut answers = JoinSet::new();
     for node in status.members().iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };
         let client = single_try(address, client, Some(node));
         let (id, patience) = (node.id, client.options().call_timeout);
         answers.spawn(async move {
-            let (membership, answer) = timeout(patience, report(&client)).await.ok()?.ok()?;
+            let answer = timeout(patience, report(&client)).await.ok()?;
             // From here, an address such as 127.0.0.1 may lead to a different node.
-            (membership.node == id).then_some((id, answer))
+            let is_other = answer.as_ref().is_ok_and(|(membership, _)| membership.node != id);
+            (!is_other).then(|| (id, answer.map(|(_, status)| status)))
         });
     }
     answers.join_all().await.into_iter().flatten().collect()

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use serde_json::json;
-use warlock_client::internal::{App, AppError, AppFiles};
+use warlock_client::internal::{App, AppError, AppFiles, Existing};
 use warlock_client::{Client, Command};
 use warlock_errors::ErrorCode;
 
@@ -34,8 +34,10 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     match action {
-        AppAction::Deploy { name, directory, serve_as } => {
-            deploy(App::new(name, serve_as).map_err(failure)?, directory, client, output).await
+        AppAction::Deploy { name, directory, serve_as, publish_existing } => {
+            let existing = if *publish_existing { Existing::Publish } else { Existing::Refuse };
+            deploy(App::new(name, serve_as).map_err(failure)?, directory, existing, client, output)
+                .await
         }
         AppAction::List => list(client, output).await,
         AppAction::Remove { name } => remove(name, client, output).await,
@@ -45,13 +47,14 @@ pub(super) async fn run(
 async fn deploy(
     mut app: App,
     directory: &Path,
+    existing: Existing,
     client: &Client,
     output: &Output,
 ) -> Result<(), Failure> {
     let files = AppFiles::read(directory);
     let files = files.map_err(|error| Failure::new(ErrorCode::InvalidUsage, error.to_string()))?;
     let progress = |bytes| output.progress(&format!("{bytes} of {} bytes", files.bytes()));
-    app.deploy(client, &files, progress).await.map_err(failure)?;
+    app.deploy(client, &files, existing, progress).await.map_err(failure)?;
     output.progress_end();
     let deployed = Deployed::new(&app, files.count() as u64);
     let text = format!(

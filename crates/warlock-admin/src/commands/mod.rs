@@ -151,11 +151,11 @@ async fn dispatch(
         }
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
         Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,
-        Action::Backup { file, overwrite } => {
-            let order = Order { name: file, overwrite: *overwrite, dialect: None, from: None };
+        &Action::Backup { ref file, overwrite, keep } => {
+            let order = Order { name: file, overwrite, dialect: None, from: None, keep };
             return backup::backup(&client, order, output).await;
         }
-        Action::Export(export) => return backup::backup(&client, export.into(), output).await,
+        Action::Export(export) => return backup::export(&client, export, output).await,
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, login, request, output).await,
         Action::Locks(action) => return locks::run(action, &client, output).await,

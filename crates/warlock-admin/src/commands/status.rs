@@ -59,6 +59,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     text.extend(round_trips(membership.node, nodes).map(|it| format!("\n{it}\n")));
     text.extend(lease::notes(&survey).map(|it| format!("\n{it}\n")));
     text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
+    text.extend(certificates(status).map(|it| format!("\n{it}")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())
 }
@@ -93,13 +94,17 @@ pub(super) async fn check(
     let (health, verdict) = (survey.health(), survey.verdict());
     // During a membership change, a majority of the new voters is needed too.
     let can_stop = health != Health::Stopped && !membership.transitional && survey.can_spare(node);
-    let text = match (health == Health::Stopped, can_stop) {
+    let mut text = match (health == Health::Stopped, can_stop) {
         (true, _) => format!("{verdict}\n"),
         (false, true) => format!("{verdict}\nif n{node} stops, the cluster keeps running\n"),
         (false, false) => format!("{verdict}\nif n{node} stops, the cluster stops\n"),
     };
-    let object =
+    text.extend(certificates(survey.status()));
+    let mut object =
         json!({ "health": health, "verdict": verdict, "node": node, "can_stop": can_stop });
+    if !survey.status().certificates.is_empty() {
+        object["certificates"] = json!(survey.status().certificates);
+    }
     output.show(&object, &text);
     Ok(ExitCode::from(match health {
         Health::Stopped => AdminExit::NoMaster.code(),
@@ -108,6 +113,11 @@ pub(super) async fn check(
         Health::Degraded => AdminExit::Degraded.code(),
         Health::Healthy => 0,
     }))
+}
+
+/// One line for each certificate that has expired, or soon will.
+fn certificates(status: &Status) -> impl Iterator<Item = String> {
+    status.certificates.iter().map(|it| format!("warning: n{}: {}\n", it.node, it.message))
 }
 
 /// The columns NODE, ROLE, STATE and ADDRESS.

@@ -16,7 +16,7 @@ use self::stream::Stream;
 use super::limits::{READ_LENGTH, REPLY_TIMEOUT};
 
 /// A connection in RESP2.
-pub(super) struct Connection {
+pub(crate) struct Connection {
     pub(super) stream: Stream,
     parser: ReplyParser,
     input: Vec<u8>,
@@ -39,7 +39,7 @@ impl Connection {
     }
 
     /// Sends one command, and returns its reply.
-    pub(super) fn call(&mut self, words: &[&[u8]]) -> io::Result<Value> {
+    pub(crate) fn call(&mut self, words: &[&[u8]]) -> io::Result<Value> {
         let sent = (&self.stream).write_all(&Requests::of(words).bytes);
         if sent.as_ref().is_err_and(is_timeout) {
             sent?;
@@ -49,7 +49,7 @@ impl Connection {
     }
 
     /// Sends all requests, and returns a reply for each.
-    pub(super) fn exchange(&mut self, requests: &Requests) -> io::Result<Vec<Value>> {
+    pub(crate) fn exchange(&mut self, requests: &Requests) -> io::Result<Vec<Value>> {
         (&self.stream).write_all(&requests.bytes)?;
         (0..requests.count).map(|_| self.reply()).collect()
     }
@@ -77,7 +77,7 @@ impl Connection {
 
 /// Encoded commands.
 #[derive(Default)]
-pub(super) struct Requests {
+pub(crate) struct Requests {
     bytes: Vec<u8>,
     count: usize,
 }
@@ -89,7 +89,7 @@ impl Requests {
         requests
     }
 
-    pub(super) fn push(&mut self, words: &[&[u8]]) {
+    pub(crate) fn push(&mut self, words: &[&[u8]]) {
         encode_request(words.iter().copied(), &mut self.bytes);
         self.count += 1;
     }
@@ -105,22 +105,22 @@ impl Requests {
         self.count += other.count;
     }
 
-    pub(super) fn select(&mut self, database: u64) {
+    pub(crate) fn select(&mut self, database: u64) {
         self.push(&[b"SELECT", database.to_string().as_bytes()]);
     }
 
     /// In bytes.
-    pub(super) const fn length(&self) -> usize {
+    pub(crate) const fn length(&self) -> usize {
         self.bytes.len()
     }
 
-    pub(super) const fn count(&self) -> usize {
+    pub(crate) const fn count(&self) -> usize {
         self.count
     }
 }
 
 /// The bytes of a reply that is a string or an error; empty for any other reply.
-pub(super) fn bytes(value: &Value) -> &[u8] {
+pub(crate) fn bytes(value: &Value) -> &[u8] {
     if let Value::Simple(text) | Value::Error(text) = value {
         return text.as_bytes();
     }

@@ -63,24 +63,20 @@ impl HeldDeadlines {
 
     /// Holds the deadline in a write of the source, whose name is in capitals.
     pub(super) fn adapt(&mut self, words: &mut [Vec<u8>]) {
-        let option =
-            |name: &[u8]| (3..words.len()).find(|index| words[*index].eq_ignore_ascii_case(name));
-        let place = match &words[0][..] {
-            b"SET" => option(b"PXAT").map(|index| index + 1),
-            b"PEXPIREAT" | b"HPEXPIREAT" => Some(2),
-            b"HSETEX" => (2..words.len())
-                .take_while(|index| !words[*index].eq_ignore_ascii_case(b"FIELDS"))
-                .find(|index| words[*index].eq_ignore_ascii_case(b"PXAT"))
-                .map(|index| index + 1),
-            b"RESTORE" => option(b"ABSTTL").map(|_| 2),
+        let Some((unit, place)) = date_in(words).filter(|(_, place)| *place < words.len()) else {
+            return;
+        };
+        let Some(date) = parse::<u64>(&words[place]).filter(|date| *date > 0) else { return };
+        let in_ms: Option<&[u8]> = match &words[unit].to_ascii_uppercase()[..] {
+            b"EXAT" => Some(b"PXAT"),
+            b"EXPIREAT" => Some(b"PEXPIREAT"),
+            b"HEXPIREAT" => Some(b"HPEXPIREAT"),
             _ => None,
         };
+        let deadline_ms = date.saturating_mul(if in_ms.is_some() { 1000 } else { 1 });
         let hold = if words[0].starts_with(b"H") { Self::hold_field } else { Self::hold };
-        if let Some(word) = place.and_then(|place| words.get_mut(place))
-            && let Some(deadline_ms) = parse(word).filter(|deadline| *deadline > 0)
-        {
-            *word = hold(self, deadline_ms).to_string().into_bytes();
-        }
+        words[place] = hold(self, deadline_ms).to_string().into_bytes();
+        in_ms.inspect(|name| words[unit] = name.to_vec());
     }
 
     /// Gives all keys and fields their true deadlines.
@@ -165,6 +161,37 @@ impl HeldDeadlines {
     }
 }
 
+/// The places of the word that gives the unit of a date in a command, and of that date. Options may
+/// come in any order, and a key, a field or a value may look like one.
+fn date_in(words: &[Vec<u8>]) -> Option<(usize, usize)> {
+    let count = |place: usize| words.get(place).and_then(|word| parse::<usize>(word));
+    let mut place = match &words[0][..] {
+        b"EXPIREAT" | b"PEXPIREAT" | b"HEXPIREAT" | b"HPEXPIREAT" => return Some((0, 2)),
+        b"RESTORE" => {
+            return words
+                .iter()
+                .skip(4)
+                .any(|it| it.eq_ignore_ascii_case(b"ABSTTL"))
+                .then_some((0, 2));
+        }
+        b"GETEX" | b"HGETEX" | b"HSETEX" | b"INCREX" => 2,
+        b"SET" => 3,
+        b"MSETEX" => count(1)?.checked_mul(2)?.checked_add(2)?,
+        _ => return None,
+    };
+    loop {
+        place = place.checked_add(match &words.get(place)?.to_ascii_uppercase()[..] {
+            b"EXAT" | b"PXAT" => return Some((place, place + 1)),
+            b"IFEQ" | b"IFNE" | b"IFDEQ" | b"IFDNE" => 2,
+            b"FIELDS" => {
+                let width = if words[0] == b"HSETEX" { 2 } else { 1 };
+                count(place + 1)?.checked_mul(width)?.checked_add(2)?
+            }
+            _ => 1,
+        })?;
+    }
+}
+
 /// The deadline in decimal, if the one that the cluster reports is held and within these bounds.
 fn true_deadline(reported: &Value, earliest_ms: u64, latest_ms: u64) -> Option<String> {
     let Value::Integer(written) = reported else { return None };
@@ -183,11 +210,30 @@ mod tests {
             "HPEXPIREAT h @ GT FIELDS 1 f",
             "HSETEX h FXX pxat @ FIELDS 1 PXAT 7",
             "HSETEX h FIELDS 2 PXAT 7 FIELDS 7",
+            "HSETEX h FIELDS 1 PXAT 7 PXAT @",
+            "HGETEX h FIELDS 2 PXAT 7 PXAT @",
         ] {
             let plain = command.replace('@', "7");
             let mut words: Vec<Vec<u8>> = plain.split(' ').map(Vec::from).collect();
             HeldDeadlines::new(true, 0).adapt(&mut words);
             assert_eq!(words.join(&b' '), command.replace('@', &held).as_bytes());
+        }
+    }
+
+    #[test]
+    fn the_date_of_a_key_is_found_behind_values_that_look_like_options() {
+        for (command, expected) in [
+            ("MSETEX 2 PXAT 7 EXAT 7 NX PXAT 7", "MSETEX 2 PXAT 7 EXAT 7 NX PXAT @"),
+            ("SET PXAT PXAT IFEQ PXAT exat 7", "SET PXAT PXAT IFEQ PXAT PXAT @"),
+            ("EXPIREAT k 7 GT", "PEXPIREAT k @ GT"),
+            ("INCREX k BYINT 1 PXAT 7", "INCREX k BYINT 1 PXAT @"),
+            ("MSETEX 18446744073709551615 PXAT 7", "MSETEX 18446744073709551615 PXAT 7"),
+        ] {
+            let mut words: Vec<Vec<u8>> = command.split(' ').map(Vec::from).collect();
+            let mut deadlines = HeldDeadlines::new(true, 0);
+            deadlines.adapt(&mut words);
+            let held = (deadlines.earliest_ms + SHIFT_MS).to_string();
+            assert_eq!(words.join(&b' '), expected.replace('@', &held).as_bytes());
         }
     }
 }

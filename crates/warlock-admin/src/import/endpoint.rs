@@ -7,7 +7,7 @@ use super::limits::PAGE_KEYS;
 use crate::output::failure::Failure;
 
 /// The source or the cluster.
-pub(super) trait Endpoint {
+pub(crate) trait Endpoint {
     /// Returns a reply for each request. The requests may be executed more than once.
     fn exchange(&mut self, requests: &Requests) -> Result<Vec<Value>, Failure>;
 

@@ -24,7 +24,7 @@ use super::report::Report;
 use super::source::scan::scan;
 use super::source::servers::Servers;
 use super::source::users::Users;
-use super::source::{Replication, Source, line, names_server};
+use super::source::{Replication, Side, Source, line, names_server};
 use super::spool::Spool;
 use super::writer::Writer;
 use super::{now_ms, read_failed, refusal, unfit, verify};
@@ -333,8 +333,13 @@ fn server(options: &Import, timeout: Duration) -> Result<Option<Source>, Failure
     if names_server(&options.source) {
         let certificate = options.source_cert.as_deref().zip(options.source_key.as_deref());
         let trust = with_files(Credentials::default(), options.source_ca.as_deref(), certificate)?;
-        return Source::at(&options.source, &trust, password_in("REDISCLI_AUTH"), timeout)
-            .map(Some);
+        return Source::at(
+            &options.source,
+            &trust,
+            password_in("REDISCLI_AUTH"),
+            (Side::Source, timeout),
+        )
+        .map(Some);
     }
     if options.users || options.source_ca.is_some() || options.source_cert.is_some() {
         return Err(Failure {

@@ -11,10 +11,10 @@ use super::writer::{Purpose, Writer};
 use crate::output::failure::Failure;
 
 /// The code of each library, by its name.
-pub(super) type Codes = BTreeMap<Vec<u8>, Vec<u8>>;
+pub(crate) type Codes = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// The libraries of a server, or its reason not to show them.
-pub(super) fn list(side: &mut dyn Endpoint) -> Result<Result<Codes, String>, Failure> {
+pub(crate) fn list(side: &mut dyn Endpoint) -> Result<Result<Codes, String>, Failure> {
     let refusal = match side.call(&[b"FUNCTION", b"LIST", b"WITHCODE"]) {
         Ok(Value::Array(libraries)) => {
             let entry =
@@ -93,7 +93,7 @@ impl Libraries {
 }
 
 /// The name in the first line of a library: `#!lua name=mine`.
-fn name(code: &[u8]) -> &[u8] {
+pub(crate) fn name(code: &[u8]) -> &[u8] {
     let line = code.split(|byte| *byte == b'\n').next().unwrap_or_default();
     let words = line.split(|byte| byte.is_ascii_whitespace() || b"\"'".contains(byte));
     let mut words = words.filter(|word| !word.is_empty());

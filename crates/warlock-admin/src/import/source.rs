@@ -27,9 +27,22 @@ use super::limits::{PAUSE, READ_LENGTH, SOURCE_TIMEOUT};
 use crate::cluster::login::unusable;
 use crate::output::failure::Failure;
 
-/// The source server. It does not implement `Debug`, because it holds a password.
-pub(super) struct Source {
-    pub(super) address: String,
+/// What a server is to the cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    Source,
+    Target,
+}
+
+impl Side {
+    const fn noun(self) -> &'static str {
+        if matches!(self, Self::Source) { "source" } else { "target" }
+    }
+}
+
+/// The source of an import, or the target of an export. It does not implement `Debug`, because it holds a password.
+pub(crate) struct Source {
+    pub(crate) address: String,
     /// Holds also for every server that this one names.
     tls: Option<Tls>,
     user: Vec<u8>,
@@ -42,6 +55,7 @@ pub(super) struct Source {
     reads_as_replica: bool,
     /// Its master, if it is a replica in a Redis Cluster and that can be reached.
     master: Option<Box<Self>>,
+    side: Side,
     timeout: Duration,
     connection: Option<Connection>,
 }
@@ -57,15 +71,15 @@ pub(super) enum Replication {
 impl Source {
     /// Reads an [`Address`]. No error repeats any of it. A CA or a certificate in `trust` turns TLS
     /// on, as `rediss://` does.
-    pub(super) fn at(
+    pub(crate) fn at(
         url: &str,
         trust: &Credentials,
         password: Option<Vec<u8>>,
-        timeout: Duration,
+        (side, timeout): (Side, Duration),
     ) -> Result<Self, Failure> {
         let wrong = |what: &str, next| Failure {
             code: ErrorCode::InvalidUsage,
-            message: format!("the address of the source {what}"),
+            message: format!("the address of the {} {what}", side.noun()),
             next,
         };
         let form = "Write it as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT.";
@@ -75,7 +89,7 @@ impl Source {
         let parsed = parsed.map_err(|why| wrong(&format!("is not understood: {why}"), form))?;
         let Address { node: address, tls, mut user, password: mut written, database } = parsed;
         if database.is_some() {
-            let next = "End it after the port: all databases are imported.";
+            let next = "End it after the port: all databases are copied.";
             return Err(wrong("names a database", next));
         }
         // As for redis-cli, a login without a colon is the password.
@@ -94,6 +108,7 @@ impl Source {
             may_be_open: false,
             reads_as_replica: false,
             master: None,
+            side,
             timeout,
             connection: None,
         })
@@ -181,7 +196,7 @@ impl Source {
         offset.ok_or_else(|| super::refusal("INFO", "it names no master_repl_offset"))
     }
 
-    fn connect(&self) -> Result<Connection, Failure> {
+    pub(crate) fn connect(&self) -> Result<Connection, Failure> {
         let mut connection = Connection::open(&self.address, self.tls.as_ref(), self.timeout)
             .map_err(|error| self.lost(&error))?;
         let reply = match &self.password {
@@ -205,7 +220,11 @@ impl Source {
             }
         };
         Err(Failure {
-            code: ErrorCode::ImportFailed,
+            code: if self.side == Side::Source {
+                ErrorCode::ImportFailed
+            } else {
+                ErrorCode::CannotConnect
+            },
             message: format!("{} {message}", self.address),
             next: "Write redis://USER:PASSWORD@HOST:PORT, or put the password into REDISCLI_AUTH.",
         })
@@ -218,16 +237,21 @@ impl Source {
         is_sentinel(&info) || (self.may_be_open && matches!(info, Value::Bulk(_)))
     }
 
-    fn lost(&self, error: &io::Error) -> Failure {
+    pub(crate) fn lost(&self, error: &io::Error) -> Failure {
         let failure = ConnectFailure { address: self.address.clone(), reason: Tls::reason(error) };
         let (code, next) = match &failure {
+            it if it.is_certificate() && self.side == Side::Target => (
+                ErrorCode::CertificateRefused,
+                "Pass the target's CA with --target-ca, use an address that its certificate \
+                 names, and pass --target-cert and --target-key if it wants a client certificate.",
+            ),
             it if it.is_certificate() => (
                 ErrorCode::CertificateRefused,
                 "Pass the source's CA with --source-ca, use an address that its certificate \
                  names, and pass --source-cert and --source-key if it wants a client certificate.",
             ),
             it if it.is_tls() => {
-                (ErrorCode::TlsUnavailable, "Name the source's TLS port, or use redis://.")
+                (ErrorCode::TlsUnavailable, "Name the server's TLS port, or use redis://.")
             }
             _ => (
                 ErrorCode::CannotConnect,
@@ -236,7 +260,11 @@ impl Source {
             ),
         };
         let ConnectFailure { address, reason } = failure;
-        Failure { code, message: format!("cannot reach the source {address}: {reason}"), next }
+        Failure {
+            code,
+            message: format!("cannot reach the {} {address}: {reason}", self.side.noun()),
+            next,
+        }
     }
 }
 
@@ -295,14 +323,18 @@ pub(super) fn line(input: &mut impl Read) -> io::Result<String> {
 mod tests {
     use std::time::Duration;
 
-    use super::{Credentials, Source, names_server};
+    use super::{Credentials, Side, Source, names_server};
 
     #[test]
     fn addresses_name_user_and_password() {
         let read = |url| {
-            let source =
-                Source::at(url, &Credentials::default(), Some(b"other".to_vec()), Duration::ZERO)
-                    .unwrap();
+            let source = Source::at(
+                url,
+                &Credentials::default(),
+                Some(b"other".to_vec()),
+                (Side::Source, Duration::ZERO),
+            )
+            .unwrap();
             let login = [source.user, source.password.unwrap()].join(&b' ');
             format!("{} {}", source.address, login.escape_ascii())
         };
@@ -334,7 +366,9 @@ mod tests {
             ["rediss://:secret@h:0", "x://:secret@h", "redis://:secret@h/3", "redis://:secret"]
         {
             let failure =
-                Source::at(url, &Credentials::default(), None, Duration::ZERO).err().unwrap();
+                Source::at(url, &Credentials::default(), None, (Side::Source, Duration::ZERO))
+                    .err()
+                    .unwrap();
             assert!(!format!("{failure:?}").contains("secret"), "{failure:?}");
         }
     }

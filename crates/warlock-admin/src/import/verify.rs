@@ -7,6 +7,7 @@ mod fingerprint;
 use std::collections::BTreeSet;
 use std::thread;
 
+use warlock_node::library_as_written;
 use warlock_resp::Value;
 
 use self::fingerprint::fingerprints;
@@ -67,7 +68,10 @@ fn compare_libraries(
             extra.clear();
             libraries::Codes::new()
         });
-        for (name, _) in theirs.iter().filter(|(name, code)| ours.get(*name) != Some(*code)) {
+        let is_same = |name, code: &[u8]| {
+            ours.get(name).is_some_and(|own| library_as_written(own) == library_as_written(code))
+        };
+        for (name, _) in theirs.iter().filter(|(name, code)| !is_same(*name, code)) {
             let reason =
                 if ours.contains_key(name) { Reason::OtherContents } else { Reason::Missing };
             differences.note(reason, LIBRARY, 0, name);

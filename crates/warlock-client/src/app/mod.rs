@@ -6,10 +6,11 @@
 
 pub(crate) mod files;
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use self::files::AppFiles;
-use crate::{Client, Command, Error};
+use crate::{Client, Command, Error, Value};
 
 const USER: &str = "app:";
 const FILES: &str = "app-files:";
@@ -19,6 +20,9 @@ const HOST_RULE: &str = "%R~app-host:";
 const COMMAND_RULES: &str = "-@all +@read +@write +@lock +@pubsub +@transaction +@connection +eval \
                              +evalsha +eval_ro +evalsha_ro +time -@admin -@dangerous -function \
                              -dbsize -session.list -session.scan db=0";
+
+/// How the line of the user begins that keeps the hosts which apps have lost.
+const FORMER_HOSTS: &str = "user app-former-hosts ";
 
 const HOSTS_MAX: usize = 16;
 
@@ -38,6 +42,15 @@ const SWITCH: &str = "if redis.call('HLEN', KEYS[1]) ~= tonumber(ARGV[1]) then r
 pub struct App {
     name: String,
     hosts: Vec<String>,
+}
+
+/// What the first deployment does with keys and a user that exist under the app's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Existing {
+    /// It fails.
+    Refuse,
+    /// Anybody can use them from then on.
+    Publish,
 }
 
 /// Why an app was not deployed.
@@ -97,14 +110,19 @@ impl App {
     /// its own, it keeps those that it has. `progress` gets the bytes that were uploaded.
     ///
     /// # Errors
-    /// Another app has one of the hosts, or a command has failed. The old files then stay.
+    /// Another app has one of the hosts, the name is in use, or a command has failed. The old files then stay.
     pub async fn deploy(
         &mut self,
         client: &Client,
         files: &AppFiles,
+        existing: Existing,
         progress: impl FnMut(usize),
     ) -> Result<(), AppError> {
-        for other in Self::list(client).await? {
+        let lines: Vec<Vec<u8>> = client.query(&Command::new("ACL").arg("LIST")).await?;
+        if existing == Existing::Refuse {
+            self.require_own_name(client, &lines).await?;
+        }
+        for other in lines.iter().filter_map(|line| Self::of_user(line)) {
             let shared = self.hosts.iter().find(|host| other.hosts.contains(host));
             if let Some(host) = shared.filter(|_| other.name != self.name) {
                 let name = other.name;
@@ -117,6 +135,7 @@ impl App {
         let (prefix, files) = (self.prefix(), self.files_key());
         let rules = Command::new("ACL")
             .args(["SETUSER", &self.user(), "on", "resetpass", "resetkeys", "resetchannels"])
+            .args((!self.has_user(&lines)).then_some("clearselectors"))
             .args([format!("~{prefix}*"), format!("&{prefix}*"), format!("%R~{files}")])
             .args(self.hosts.iter().map(|host| format!("{HOST_RULE}{host}")))
             .args(COMMAND_RULES.split(' '));
@@ -132,13 +151,23 @@ impl App {
         Ok(has_user && client.query(&Command::new("EXISTS").arg(self.files_key())).await?)
     }
 
-    /// Removes the user and the files. The keys that the pages have written stay.
+    /// Removes the user, the files and the feeds. The keys that the pages have written stay.
     ///
     /// # Errors
     /// A command has failed.
     pub async fn remove(&self, client: &Client) -> Result<(), Error> {
         client.call(&Command::new("DEL").arg(self.files_key())).await?;
-        client.call(&Command::new("ACL").args(["DELUSER", &self.user()])).await.map(drop)
+        client.call(&Command::new("ACL").args(["DELUSER", &self.user()])).await?;
+        // The `redis` backend has no feeds, and refuses the command.
+        let feeds = client.query::<Vec<BTreeMap<String, Value>>>(&Command::new("FEED.LIST")).await;
+        for feed in feeds.unwrap_or_default() {
+            if let Some(Value::Bulk(name)) = feed.get("name")
+                && name.starts_with(self.prefix().as_bytes())
+            {
+                client.call(&Command::new("FEED.DROP").arg(name)).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Its name, in lower case.
@@ -169,6 +198,49 @@ impl App {
     #[must_use]
     pub fn files_key(&self) -> String {
         format!("{FILES}{}", self.name)
+    }
+
+    /// Whether the `lines` of `ACL LIST` have an app with its name.
+    fn has_user(&self, lines: &[Vec<u8>]) -> bool {
+        lines.iter().filter_map(|line| Self::of_user(line)).any(|app| app.name == self.name)
+    }
+
+    /// Fails if the deployment would publish what was not made for an app with its name.
+    async fn require_own_name(&self, client: &Client, lines: &[Vec<u8>]) -> Result<(), AppError> {
+        let (user, prefix) = (self.user(), self.prefix());
+        let in_use = |what: String| {
+            AppError::Name(format!(
+                "{what}: choose another name, or deploy with warlock-admin and --publish-existing"
+            ))
+        };
+        let line_of = |start: &str| lines.iter().find(|line| line.starts_with(start.as_bytes()));
+        if self.has_user(lines) {
+            return Ok(());
+        } else if line_of(&format!("user {user} ")).is_some() {
+            return Err(in_use(format!("the user {user} exists, and would lose its login")));
+        }
+        let own_host = format!("{HOST_RULE}{}.localhost", self.name);
+        let mut former =
+            line_of(FORMER_HOSTS).into_iter().flat_map(|line| line.split(|it| *it == b' '));
+        if former.any(|rule| rule == own_host.as_bytes()) {
+            return Ok(());
+        }
+        let pattern = format!("{prefix}*");
+        for command in ["LOCK.SCAN", "SCAN"] {
+            let mut cursor = None;
+            while cursor.as_deref() != Some("0") {
+                let words = [cursor.as_deref().unwrap_or("0"), "MATCH", &pattern, "COUNT", "10000"];
+                let (next, found): (String, Vec<Vec<u8>>) =
+                    client.query(&Command::new(command).args(words)).await?;
+                if let Some(name) = found.first().map(|it| it.escape_ascii()) {
+                    return Err(in_use(format!(
+                        "anybody could read and write {pattern}, such as \"{name}\""
+                    )));
+                }
+                cursor = Some(next);
+            }
+        }
+        Ok(())
     }
 
     async fn upload(

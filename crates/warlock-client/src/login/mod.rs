@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod credentials;
 pub(crate) mod tls;
+mod verifier;
 
 use std::fmt;
 

@@ -13,8 +13,9 @@ use tokio_rustls::client::TlsStream;
 use crate::error::{BAD_CERTIFICATE, NO_TLS};
 use crate::login::address::host_of;
 use crate::login::credentials::Credentials;
+use crate::login::verifier::Verifier;
 
-/// Whom a client trusts, and the certificate that it shows. Names are always verified.
+/// Whom a client trusts, and the certificate that it shows. Names are verified if there are any.
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<ClientConfig>);
 
@@ -24,13 +25,19 @@ impl Tls {
     /// # Errors
     /// What is wrong with the PEM in them.
     pub fn new(credentials: &Credentials) -> Result<Self, &'static str> {
-        let roots = credentials.ca.as_deref().map_or_else(|| Ok(system_roots()), own_roots)?;
         #[expect(deprecated, reason = "ring lacks post-quantum key exchange, but is easy to build")]
-        let provider = rustls::crypto::ring::default_provider();
-        let builder = ClientConfig::builder_with_provider(Arc::new(provider));
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
         let builder = builder.with_safe_default_protocol_versions();
         let builder = builder.map_err(|_| "this build has no version of TLS")?;
-        let builder = builder.with_root_certificates(roots);
+        let builder = match &credentials.ca {
+            None => builder.with_root_certificates(system_roots()),
+            Some(pem) => {
+                let verifier = certificates(pem).and_then(|all| Verifier::new(all, provider));
+                let verifier = verifier.ok_or("the CA holds no certificate in PEM")?;
+                builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
+            }
+        };
         let config = match (&credentials.certificate, &credentials.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(chain), Some(key)) => {
@@ -116,7 +123,11 @@ fn distrust(why: &CertificateError) -> String {
     if matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature) {
         return "its certificate is not signed by a trusted CA".to_owned();
     }
-    format!("its certificate is refused: {why}")
+    let is_unusual = matches!(why, CertificateError::Other(_))
+        || matches!(why, CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty());
+    let remedy = " (if it is self-signed, of version 1 or without a subjectAltName, pass that very \
+                  certificate as the CA)";
+    format!("its certificate is refused: {why}{}", if is_unusual { remedy } else { "" })
 }
 
 fn name(node: &str) -> io::Result<ServerName<'static>> {
@@ -127,12 +138,6 @@ fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
     let all: Vec<_> =
         CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().ok()?;
     (!all.is_empty()).then_some(all)
-}
-
-fn own_roots(pem: &str) -> Result<Arc<RootCertStore>, &'static str> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(certificates(pem).unwrap_or_default());
-    if roots.is_empty() { Err("the CA holds no certificate in PEM") } else { Ok(Arc::new(roots)) }
 }
 
 /// Read once. A system without any trusts no node, which each handshake then reports.

@@ -2,13 +2,14 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, future};
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use warlock_errors::HttpError;
 
 use super::gateway::Gateway;
@@ -31,6 +32,7 @@ pub struct Caller {
     gateway: Gateway,
     pool: Arc<Pool>,
     pub(super) token: Option<Arc<Grant>>,
+    visit: Option<Visit>,
 }
 
 /// What the gateway remembers of one HTTP connection. The server makes one for each, and puts it
@@ -39,7 +41,21 @@ pub struct Caller {
 /// Like a RESP connection, an HTTP connection has its password judged once. If it were enough that
 /// another client has shown the same one, a right guess would be answered without delay (A8).
 #[derive(Clone, Default)]
-pub struct Visit(Arc<Mutex<Option<Arc<Pool>>>>);
+pub struct Visit {
+    pool: Arc<Mutex<Option<Arc<Pool>>>>,
+    /// The present request waits or streams for as long as its client is there.
+    is_open_ended: Arc<AtomicBool>,
+}
+
+impl Visit {
+    pub(crate) fn is_open_ended(&self) -> bool {
+        self.is_open_ended.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_open_ended(&self, is: bool) {
+        self.is_open_ended.store(is, Ordering::Relaxed);
+    }
+}
 
 impl Caller {
     /// Runs a command that changes nothing. It never waits behind writes, and never gives 504.
@@ -77,6 +93,7 @@ impl Caller {
     /// # Errors
     /// A reply is missing.
     pub async fn wait(&self, commands: Vec<Command>) -> Result<Vec<Reply>, Problem> {
+        self.visit.iter().for_each(|visit| visit.set_open_ended(true));
         self.noted(self.pool.exclusive()?.send(Access::Write, &commands).await)
     }
 
@@ -121,7 +138,7 @@ impl Caller {
         given: &Given,
     ) -> Result<Self, Problem> {
         match given.text(TICKET.name).filter(|_| peer(parts).is_ok_and(|it| it.app.is_none())) {
-            Some(ticket) => Self::by_ticket(gateway, parts, ticket),
+            Some(ticket) => Self::by_ticket(gateway, peer(parts)?, ticket).await,
             None => Self::from_request_parts(parts, gateway).await,
         }
     }
@@ -133,18 +150,17 @@ impl Caller {
     }
 
     /// The holder of a ticket, which this uses up.
-    fn by_ticket(gateway: &Gateway, parts: &Parts, ticket: &[u8]) -> Result<Self, Problem> {
-        let (tickets, peer) = (&gateway.0.tickets, peer(parts)?);
-        let ticket = tickets.find(ticket, Instant::now()).ok_or_else(|| {
-            let detail = "the ticket is used, has expired, or is not from this node: get a new \
-                          one with POST /v1/tickets";
+    async fn by_ticket(gateway: &Gateway, peer: &Peer, ticket: &[u8]) -> Result<Self, Problem> {
+        let (login, token) = gateway.redeem(ticket, peer).await?.ok_or_else(|| {
+            let detail = "the ticket is used or has expired: get a new one with POST /v1/tickets";
             Problem::new(HttpError::InvalidToken, detail)
         })?;
-        tickets.end(&ticket);
-        if ticket.login.password.is_some() || ticket.login.certificate.is_some() {
+        let is_of_user =
+            login.bearer.is_some() && login.user.as_ref().is_some_and(|it| !it.is_anonymous());
+        if is_of_user || login.password.is_some() || login.certificate.is_some() {
             require_privacy(peer)?;
         }
-        Ok(Self::granted(gateway, peer, Arc::clone(&ticket.login), ticket.token.clone()))
+        Ok(Self::granted(gateway, peer, login, token))
     }
 
     /// Its connections. Pass what they return through [`Self::noted`].
@@ -159,7 +175,7 @@ impl Caller {
         token: Option<Arc<Grant>>,
     ) -> Self {
         let pool = gateway.0.links.pool(Identity::new(peer, login), peer);
-        Self { gateway: gateway.clone(), pool, token }
+        Self { gateway: gateway.clone(), pool, token, visit: None }
     }
 
     /// Ends a token that the node has refused, so that it does not return with its password.
@@ -177,6 +193,13 @@ impl FromRequestParts<Gateway> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
+        let visit = parts.extensions.get().cloned();
+        Ok(Self { visit, ..Self::of_request(parts, gateway).await? })
+    }
+}
+
+impl Caller {
+    async fn of_request(parts: &Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let peer = peer(parts)?;
         if let Some(app) = peer.app.clone() {
             let login = Login { app: Some(app), ..Login::default() };
@@ -186,16 +209,15 @@ impl FromRequestParts<Gateway> for Caller {
             Shown::Nothing => None,
             Shown::Password(password) => Some(password),
             Shown::Token(secret) => {
-                let token =
-                    gateway.0.tokens.find(secret, Instant::now()).ok_or_else(invalid_token)?;
+                let token = gateway.find_token(secret, peer).await?.ok_or_else(invalid_token)?;
                 return Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)));
             }
         };
         let login = Login { password, certificate: peer.certificate.clone(), ..Login::default() };
         let visit = parts.extensions.get::<Visit>();
-        let known = visit.and_then(|visit| visit.0.lock().clone());
+        let known = visit.and_then(|visit| visit.pool.lock().clone());
         if let Some(pool) = known.filter(|pool| *pool.identity().login == login) {
-            return Ok(Self { gateway: gateway.clone(), pool, token: None });
+            return Ok(Self { gateway: gateway.clone(), pool, token: None, visit: None });
         }
         let login = Arc::new(login);
         if login.password.is_some() {
@@ -203,7 +225,7 @@ impl FromRequestParts<Gateway> for Caller {
         }
         let caller = Self::granted(gateway, peer, login, None);
         if let Some(visit) = visit {
-            *visit.0.lock() = Some(Arc::clone(&caller.pool));
+            *visit.pool.lock() = Some(Arc::clone(&caller.pool));
         }
         Ok(caller)
     }
@@ -227,9 +249,9 @@ pub(super) async fn verify(
     peer: &Peer,
     login: &Arc<Login>,
 ) -> Result<User, Problem> {
-    let name = login.password.as_ref().map_or(&[][..], |password| &password.name);
     let verdict = async {
-        let _turn = gateway.0.gates.pass(peer.address.ip().to_canonical(), name).await;
+        let address = peer.address.ip().to_canonical();
+        let _turn = gateway.0.gates.pass(address, login.password.as_ref()).await;
         gateway.0.links.verify(&Identity::new(peer, Arc::clone(login)), peer).await
     };
     let mut verdict = pin!(verdict);
@@ -249,7 +271,8 @@ pub(super) async fn verify(
 /// The same login, valid only while it stands for `user`.
 pub(super) fn pin(login: &Login, user: User) -> Arc<Login> {
     let (password, certificate) = (login.password.clone(), login.certificate.clone());
-    Arc::new(Login { password, certificate, app: login.app.clone(), user: Some(user) })
+    let (app, bearer) = (login.app.clone(), login.bearer.clone());
+    Arc::new(Login { password, certificate, app, bearer, user: Some(user) })
 }
 
 pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
@@ -258,6 +281,6 @@ pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
 }
 
 fn invalid_token() -> Problem {
-    let detail = "the token has ended, or is not from this node: get a new one with POST /v1/login";
+    let detail = "the token has ended: get a new one with POST /v1/login";
     Problem::new(HttpError::InvalidToken, detail)
 }

@@ -8,19 +8,35 @@ use std::net::IpAddr;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits::{LOGINS_PER_ADDRESS_MAX, LOGINS_PER_NAME_MAX};
-use crate::link::WeakMap;
+use crate::link::{Password, WeakMap};
 
-/// An address, and a name unless the gate is for all names.
-type Source = (IpAddr, Option<Vec<u8>>);
+/// Which attempts of an address share a gate.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Kind {
+    Password(Option<Password>),
+    Name(Vec<u8>),
+    Any,
+}
+
+type Source = (IpAddr, Kind);
 
 #[derive(Default)]
 pub(super) struct Gates(WeakMap<Source, Semaphore>);
 
 impl Gates {
     /// Waits for the turn of an attempt, which lasts until the result is dropped.
-    pub(super) async fn pass(&self, address: IpAddr, name: &[u8]) -> [OwnedSemaphorePermit; 2] {
-        let by_name = self.enter((address, Some(name.to_vec())), LOGINS_PER_NAME_MAX).await;
-        [by_name, self.enter((address, None), LOGINS_PER_ADDRESS_MAX).await]
+    pub(super) async fn pass(
+        &self,
+        address: IpAddr,
+        password: Option<&Password>,
+    ) -> [OwnedSemaphorePermit; 3] {
+        let name = password.map(|it| it.name.clone()).unwrap_or_default();
+        [
+            // Clients with an old password must leave room for those with the new one.
+            self.enter((address, Kind::Password(password.cloned())), LOGINS_PER_NAME_MAX / 2).await,
+            self.enter((address, Kind::Name(name)), LOGINS_PER_NAME_MAX).await,
+            self.enter((address, Kind::Any), LOGINS_PER_ADDRESS_MAX).await,
+        ]
     }
 
     async fn enter(&self, source: Source, width: usize) -> OwnedSemaphorePermit {

@@ -4,6 +4,7 @@ mod caller;
 mod gates;
 mod gateway;
 mod header;
+mod passes;
 mod routes;
 #[cfg(test)]
 mod tests;

@@ -11,7 +11,6 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
-use tokio::time::Instant;
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -20,6 +19,7 @@ use warlock_errors::{ErrorCode, HttpError};
 use super::caller::{Caller, peer, pin, verify};
 use super::gateway::Gateway;
 use super::header::{Shown, password, require_privacy};
+use super::passes::Purpose;
 use crate::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
 use crate::link::Login;
 use crate::parameters::{Given, Kind, Parameter, taking};
@@ -42,7 +42,7 @@ const LOGIN: &[Parameter] = &[
 /// A bearer token.
 #[derive(Serialize, ToSchema)]
 struct Token {
-    /// Send it as `Authorization: Bearer TOKEN`, to the node that has issued it.
+    /// Send it as `Authorization: Bearer TOKEN`.
     token: String,
     /// The user that it stands for.
     user: String,
@@ -53,7 +53,7 @@ struct Token {
 /// A ticket for one event stream.
 #[derive(Serialize, ToSchema)]
 struct Ticket {
-    /// Send it as `?ticket=TICKET`, to the node that has issued it.
+    /// Send it as `?ticket=TICKET`.
     ticket: String,
     /// Seconds within which it must be used.
     expires_in: u64,
@@ -99,18 +99,22 @@ async fn log_in(
     if login.password.is_none() && user.is_anonymous() {
         return Err(nobody());
     }
-    let (name, now) = (user.name.clone(), Instant::now());
-    let token = gateway.0.tokens.issue(pin(&login, user), None, (now, now + ttl))?;
+    let name = user.name.clone();
+    let token = gateway.issue(Purpose::Token, peer, (pin(&login, user), None), ttl).await?;
     Ok(secret(Token { token, user: name, expires_in: ttl.as_secs() }))
 }
 
 /// End the bearer token of this request
 #[utoipa::path(delete, path = "/v1/login", tag = "logins",
     responses((status = NO_CONTENT, description = "The token has ended")))]
-async fn log_out(State(gateway): State<Gateway>, caller: Caller) -> Result<StatusCode, Problem> {
+async fn log_out(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    parts: Parts,
+) -> Result<StatusCode, Problem> {
     let detail = "send the token to end, as `Authorization: Bearer TOKEN`";
     let token = caller.token.ok_or_else(|| Problem::new(HttpError::InvalidToken, detail))?;
-    gateway.0.tokens.end(&token);
+    gateway.end_token(&token, peer(&parts)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -119,9 +123,13 @@ async fn log_out(State(gateway): State<Gateway>, caller: Caller) -> Result<Statu
 /// A browser's `EventSource` cannot send a header. The ticket works once, and for no other request.
 #[utoipa::path(post, path = "/v1/tickets", tag = "logins",
     responses((status = OK, description = "The ticket", body = Ticket)))]
-async fn issue_ticket(State(gateway): State<Gateway>, caller: Caller) -> Result<Response, Problem> {
-    let (login, now) = (caller.pinned().await?, Instant::now());
-    let ticket = gateway.0.tickets.issue(login, caller.token, (now, now + TICKET_TTL))?;
+async fn issue_ticket(
+    State(gateway): State<Gateway>,
+    caller: Caller,
+    parts: Parts,
+) -> Result<Response, Problem> {
+    let granted = (caller.pinned().await?, caller.token);
+    let ticket = gateway.issue(Purpose::Ticket, peer(&parts)?, granted, TICKET_TTL).await?;
     Ok(secret(Ticket { ticket, expires_in: TICKET_TTL.as_secs() }))
 }
 

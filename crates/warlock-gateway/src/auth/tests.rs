@@ -112,15 +112,15 @@ async fn a_header_that_cannot_be_used_never_acts_as_user_0() {
 #[tokio::test]
 async fn guesses_take_few_connections_and_hold_up_only_their_address() {
     let (gateway, greetings) = gateway();
-    let guess = |name: String| {
-        let (gateway, header) = (gateway.clone(), basic(&format!("{name}:guess")));
+    let guess = |name: usize, number: usize| {
+        let (gateway, header) = (gateway.clone(), basic(&format!("{name}:{number}guess")));
         tokio::spawn(async move { call(&gateway, HERE, &Visit::default(), &header).await });
     };
     let guesses = || greetings.lock().iter().filter(|it| it.ends_with("guess")).count();
     for (names, other, most) in
         [(1, HERE, LOGINS_PER_NAME_MAX), (100, "127.0.0.2:1", LOGINS_PER_ADDRESS_MAX)]
     {
-        (0..200).for_each(|number| guess((number % names).to_string()));
+        (0..200).for_each(|number| guess(number % names, number));
         while guesses() < most {
             yield_now().await;
         }

@@ -1,4 +1,5 @@
-//! Bearer tokens and tickets: random names for a login, which live only in this node's memory.
+//! The bearer tokens and tickets in this node's memory: those that it keeps to itself, and the
+//! tokens of the cluster that it has seen.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::link::Login;
 use crate::problem::Problem;
 
 /// The SHA-256 of a token. The time of a look-up tells nothing about the token itself.
-type Key = [u8; 32];
+pub(super) type Key = [u8; 32];
 
 /// All tokens, or all tickets.
 pub(super) struct Tokens {
@@ -28,7 +29,7 @@ pub(super) struct Grant {
     pub(super) login: Arc<Login>,
     /// The token with which a ticket was obtained.
     pub(super) token: Option<Arc<Self>>,
-    key: Key,
+    pub(super) key: Key,
     expires: Instant,
     has_ended: watch::Sender<bool>,
 }
@@ -54,31 +55,57 @@ impl Tokens {
         token: Option<Arc<Grant>>,
         (now, expires): (Instant, Instant),
     ) -> Result<String, Problem> {
+        let (secret, key) = self.draw()?;
+        self.keep(key, login, token, (now, expires)).map(|_| secret)
+    }
+
+    /// A new secret, and its key.
+    pub(super) fn draw(&self) -> Result<(String, Key), Problem> {
         let mut random = [0; 32];
         getrandom::fill(&mut random).map_err(|error| {
             Problem::new(HttpError::NodeUnavailable, format!("there are no random bytes: {error}"))
         })?;
         let secret = format!("{}{}", self.prefix, hex::encode(random));
-        let (key, has_ended) = (Sha256::digest(&secret).into(), watch::Sender::new(false));
-        let grant = Arc::new(Grant { login, token, key, expires, has_ended });
+        let key = Sha256::digest(&secret).into();
+        Ok((secret, key))
+    }
+
+    /// The key of a secret, if that has the form of these.
+    pub(super) fn key_of(&self, secret: &[u8]) -> Option<Key> {
+        let digits = secret.strip_prefix(self.prefix.as_bytes())?;
+        (digits.len() == 2 * size_of::<Key>()).then(|| Sha256::digest(secret).into())
+    }
+
+    /// Has a key stand for `login` from `now` until `expires`, unless it is known already.
+    pub(super) fn keep(
+        &self,
+        key: Key,
+        login: Arc<Login>,
+        token: Option<Arc<Grant>>,
+        (now, expires): (Instant, Instant),
+    ) -> Result<Arc<Grant>, Problem> {
+        let grant =
+            Arc::new(Grant { login, token, key, expires, has_ended: watch::Sender::new(false) });
         let mut table = self.table.lock();
+        if let Some(known) = table.grants.get(&key).filter(|it| it.is_valid(now)) {
+            return Ok(Arc::clone(known));
+        }
         table.make_room(grant.owner(), now);
         if table.grants.len() == TOKENS_MAX {
             return Err(Problem::busy(TOKENS_MAX, "tokens or tickets"));
         }
         table.by_expiry.insert((expires, key));
         table.by_user.entry(grant.owner().to_owned()).or_default().push_back(key);
-        table.grants.insert(key, grant);
-        Ok(secret)
+        table.grants.insert(key, Arc::clone(&grant));
+        Ok(grant)
     }
 
     pub(super) fn end(&self, grant: &Grant) {
         self.table.lock().remove(&grant.key);
     }
 
-    pub(super) fn find(&self, secret: &[u8], now: Instant) -> Option<Arc<Grant>> {
-        let key: Key = Sha256::digest(secret).into();
-        self.table.lock().grants.get(&key).filter(|grant| grant.is_valid(now)).cloned()
+    pub(super) fn find(&self, key: &Key, now: Instant) -> Option<Arc<Grant>> {
+        self.table.lock().grants.get(key).filter(|grant| grant.is_valid(now)).cloned()
     }
 }
 
@@ -112,6 +139,11 @@ impl Grant {
         now < self.expires && !*self.has_ended.borrow() && is_backed
     }
 
+    /// Whether the cluster keeps it.
+    pub(super) fn is_shared(&self) -> bool {
+        self.login.bearer.is_some()
+    }
+
     /// Completes when it expires or is ended.
     pub(super) async fn ended(&self) {
         let mut has_ended = self.has_ended.subscribe();
@@ -132,6 +164,10 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
+    fn key(secret: &str) -> Key {
+        Sha256::digest(secret).into()
+    }
+
     fn issue(tokens: &Tokens, name: &str, now: Instant) -> Result<String, Problem> {
         let user = Some(User { name: name.to_owned(), stamp: String::new() });
         tokens.issue(Arc::new(Login { user, ..Login::default() }), None, (now, now + SECOND))
@@ -141,14 +177,14 @@ mod tests {
     fn a_token_ends_with_its_time_and_a_ticket_with_its_token() {
         let (tokens, tickets, now) = (Tokens::new("a-"), Tokens::new("b-"), Instant::now());
         let secret = issue(&tokens, "bob", now).unwrap();
-        assert!(tokens.find(secret.as_bytes(), now + SECOND).is_none());
-        let token = tokens.find(secret.as_bytes(), now).unwrap();
+        assert!(tokens.find(&key(&secret), now + SECOND).is_none());
+        let token = tokens.find(&key(&secret), now).unwrap();
         let (login, life) = (Arc::clone(&token.login), (now, now + SECOND));
         let ticket = tickets.issue(login, Some(Arc::clone(&token)), life).unwrap();
-        assert!(tickets.find(ticket.as_bytes(), now).is_some());
+        assert!(tickets.find(&key(&ticket), now).is_some());
         tokens.end(&token);
-        assert!(tokens.find(secret.as_bytes(), now).is_none());
-        assert!(tickets.find(ticket.as_bytes(), now).is_none());
+        assert!(tokens.find(&key(&secret), now).is_none());
+        assert!(tickets.find(&key(&ticket), now).is_none());
     }
 
     #[test]
@@ -159,7 +195,7 @@ mod tests {
             (0..TOKENS_MAX).map(|it| issue(&tokens, &name(it), now).unwrap()).collect();
         assert!(issue(&tokens, "other", now).unwrap_err().is(HttpError::GatewayBusy));
         issue(&tokens, "1", now).unwrap();
-        let ended = (0..TOKENS_MAX).filter(|it| tokens.find(all[*it].as_bytes(), now).is_none());
+        let ended = (0..TOKENS_MAX).filter(|it| tokens.find(&key(&all[*it]), now).is_none());
         assert_eq!(ended.collect::<Vec<_>>(), [TOKENS_PER_USER_MAX]);
         issue(&tokens, "other", now + SECOND).unwrap();
         let table = tokens.table.lock();

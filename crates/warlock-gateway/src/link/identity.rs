@@ -5,6 +5,7 @@ use std::hash::{Hash, Hasher};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 /// How a client has reached the gateway. The server puts it among the extensions of each request.
@@ -56,6 +57,8 @@ pub(crate) struct Login {
     pub(crate) password: Option<Password>,
     pub(crate) certificate: Option<CertificateNames>,
     pub(crate) app: Option<Arc<App>>,
+    /// A token or a ticket of any node, as this node has described it.
+    pub(crate) bearer: Option<Bytes>,
     /// Behind a token: whom the rest must still stand for.
     pub(crate) user: Option<User>,
 }

@@ -88,11 +88,46 @@ impl Links {
 
     /// Has the node judge a login as it judges that of any new client, throttling included (A8).
     pub(crate) async fn verify(&self, identity: &Identity, peer: &Peer) -> Result<User, Problem> {
-        let _place = match self.exclusive_place() {
+        let _place = self.login_place().await;
+        Ok(self.open(identity, peer.address.port(), false).await?.1)
+    }
+
+    /// Sends `HELLO` with an option about tokens and tickets, on a connection of its own. A password
+    /// must have passed [`Self::verify`].
+    pub(crate) async fn ask_about_pass(
+        &self,
+        identity: &Identity,
+        access: Access,
+        option: &[&[u8]],
+    ) -> Result<Reply, Problem> {
+        let _place = self.login_place().await;
+        let request = Request::new(&[greeting(identity, true).args(option)]);
+        let (_, mut replies) = self.begin(&identity.peer(0), access, request).await?;
+        replies.pop().unwrap_or(Reply::Null).into_result()
+    }
+
+    async fn login_place(&self) -> Option<OwnedSemaphorePermit> {
+        match self.exclusive_place() {
             Ok(place) => Some(place),
             Err(_) => Arc::clone(&self.login_places).acquire_owned().await.ok(),
-        };
-        Ok(self.open(identity, peer.address.port(), false).await?.1)
+        }
+    }
+
+    /// A new connection, and the replies to its first request.
+    async fn begin(
+        &self,
+        peer: &Peer,
+        access: Access,
+        request: Request,
+    ) -> Result<(Connection, Vec<Reply>), Problem> {
+        let mut attempts = 0;
+        loop {
+            let mut connection = self.connect(peer).await?;
+            let outcome = connection.exchange(request.clone()).await;
+            if let Some(replies) = conclude(outcome, access, &mut attempts) {
+                return Ok((connection, replies?));
+            }
+        }
     }
 
     /// A new connection that has logged in.
@@ -102,18 +137,14 @@ impl Links {
         port: u16,
         is_verified: bool,
     ) -> Result<(Connection, User), Problem> {
-        let (request, mut attempts) = (hello(identity, is_verified), 0);
-        let (connection, user) = loop {
-            let mut connection = self.connect(&identity.peer(port)).await?;
-            let outcome = connection.exchange(request.clone()).await;
-            if let Some(replies) = conclude(outcome, Access::Read, &mut attempts) {
-                break (connection, greeted(replies?));
-            }
-        };
+        let (peer, request) = (identity.peer(port), hello(identity, is_verified));
+        let (connection, replies) = self.begin(&peer, Access::Read, request).await?;
+        let user = greeted(replies);
         let is_refused = |it: &Problem| it.is(ErrorCode::NoAuth) || it.is(ErrorCode::WrongPass);
         let is_revoked = |expected| user.as_ref().map_or_else(is_refused, |user| user != expected);
         if identity.login.user.as_ref().is_some_and(is_revoked) {
-            let detail = "the token's user was turned off or deleted, or has lost the password";
+            let detail =
+                "the token has ended, or its user was turned off, deleted or has lost the password";
             return Err(Problem::new(HttpError::InvalidToken, detail));
         }
         Ok((connection, user?))
@@ -162,7 +193,8 @@ impl Pool {
         }
         // The log judges a write by its user, not by its password. A login waits until this node
         // has all acknowledged changes of users, and so has closed the connections of a lost one.
-        if access == Access::Write && self.identity.login.password.is_some() {
+        let login = &self.identity.login;
+        if access == Access::Write && (login.password.is_some() || login.bearer.is_some()) {
             greeted(self.share(Access::Read, hello(&self.identity, true)).await?)?;
         }
         self.share(access, request).await
@@ -342,12 +374,18 @@ fn explain(loss: Loss, access: Access) -> Problem {
 
 /// The login. The node does not throttle a password that `is_verified`.
 fn hello(identity: &Identity, is_verified: bool) -> Request {
+    Request::new(&[greeting(identity, is_verified)])
+}
+
+fn greeting(identity: &Identity, is_verified: bool) -> Command {
     let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
     if let Some(password) = &identity.login.password {
         hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
         hello = hello.args(is_verified.then_some("AGAIN"));
+    } else if let Some(bearer) = &identity.login.bearer {
+        hello = hello.arg("BEARER").arg(bearer);
     }
-    Request::new(&[hello])
+    hello
 }
 
 /// The user in the reply to `HELLO`.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use hyper::Request;
-use hyper::body::Incoming;
+use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
@@ -66,17 +66,24 @@ async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
 ) {
     let (limits, own) = (*seat.limits(), Arc::clone(&seat));
     let visit = Visit::default();
+    let stream = Watched::new(stream, Arc::clone(&seat), visit.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(visit.clone());
         own.activity().phase = Phase::Running;
-        let (front, peer, seat) = (Arc::clone(&front), peer.clone(), Arc::clone(&own));
-        async move { Ok::<_, Infallible>(front.answer(request, peer, seat).await) }
+        let (front, peer, seat, visit) =
+            (Arc::clone(&front), peer.clone(), Arc::clone(&own), visit.clone());
+        visit.set_open_ended(false);
+        async move {
+            let response = front.answer(request, peer, seat).await;
+            visit.set_open_ended(response.size_hint().exact().is_none());
+            Ok::<_, Infallible>(response)
+        }
     });
     let mut http = http1::Builder::new()
         .header_read_timeout(None)
         .max_header_size(limits.head_bytes)
         .max_buf_size(BUFFER_LENGTH)
-        .serve_connection(TokioIo::new(Watched::new(stream, Arc::clone(&seat))), service)
+        .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();
     let (mut timer, mut is_told) = (pin!(sleep(limits.head_time)), false);
     let outcome = poll_fn(|context| {

@@ -65,6 +65,11 @@ pub trait Site: Send + Sync + 'static {
         None
     }
 
+    /// Whether an app had this host name, and is offline or removed.
+    fn is_of_former_app(&self, _host: &str) -> bool {
+        false
+    }
+
     /// Whether the node announces this name as its own.
     fn is_announced(&self, _host: &str) -> bool {
         false

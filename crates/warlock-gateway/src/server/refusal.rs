@@ -26,6 +26,7 @@ pub(super) enum Refusal {
     SlowHead(Duration),
     BadHost,
     ForeignHost(String),
+    FormerApp(String),
     ForeignOrigin(String),
     Coding,
     BrokenBody,
@@ -82,7 +83,7 @@ impl Refusal {
             }
             Self::LargeHead(_) => HttpError::HeadTooLarge,
             Self::SlowHead(_) | Self::SlowBody(..) => HttpError::RequestTooSlow,
-            Self::ForeignHost(_) => HttpError::UnknownHost,
+            Self::ForeignHost(_) | Self::FormerApp(_) => HttpError::UnknownHost,
             Self::ForeignOrigin(_) => HttpError::ForeignOrigin,
             Self::LargeBody(_) => HttpError::BodyTooLarge,
             Self::NoRoute(_) => HttpError::NoRoute,
@@ -115,6 +116,7 @@ impl Refusal {
                      deploy an app under it"
                 )
             }
+            Self::FormerApp(host) => format!("the app at {host:?} is offline, or was removed"),
             Self::ForeignOrigin(origin) => {
                 format!("pages of {origin:?} may not use the gateway: add it to gateway.origins")
             }

@@ -46,6 +46,9 @@ impl Sites {
         let own = target(request)?;
         let visitor = match own.map(|(host, _)| (host, site.app(host))) {
             Some((_, Some(app))) => Visitor::OfApp(app),
+            Some((host, None)) if site.is_of_former_app(host) => {
+                return Err(Refusal::FormerApp(host.to_owned()));
+            }
             Some((host, None)) if !self.is_host(host) && !site.is_announced(host) => {
                 return Err(Refusal::ForeignHost(host.to_owned()));
             }
@@ -61,6 +64,9 @@ impl Sites {
         {
             (Some(app), Visitor::Other) => Some(Visitor::FromApp(app)),
             (Some(app), visitor) => Some(visitor).filter(|it| *it == Visitor::OfApp(app)),
+            (None, _) if split_origin(text).is_some_and(|(_, it)| site.is_of_former_app(it.0)) => {
+                None
+            }
             (None, visitor) => Some(visitor).filter(|_| is_own || self.is_origin(text)),
         };
         let allowed = allowed.filter(|_| origins.next().is_none());

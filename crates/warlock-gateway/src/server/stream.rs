@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use super::limits::BUFFER_LENGTH;
 use super::lobby::{Phase, Seat};
+use crate::auth::Visit;
 
 /// Notes in its [`Seat`] when a head begins, and whether the client takes its responses.
 pub(super) struct Watched<T> {
@@ -20,11 +21,23 @@ pub(super) struct Watched<T> {
     pub(super) owes_refusal: bool,
     /// The lobby counts the response that waits.
     is_holding: bool,
+    visit: Visit,
+    /// The input has ended, and hyper has not been told.
+    is_end_withheld: bool,
+}
+
+impl<T> Watched<T> {
+    /// A client that stops sending still gets the response to a request that ends by itself. That
+    /// cannot be told from a client that has left, whose wait must end at once.
+    fn withholds_end(&self) -> bool {
+        matches!(self.seat.activity().phase, Phase::Running | Phase::Sending)
+            && !self.visit.is_open_ended()
+    }
 }
 
 impl<T: AsyncWrite + Unpin> Watched<T> {
-    pub(super) const fn new(inner: T, seat: Arc<Seat>) -> Self {
-        Self { inner, seat, owes_refusal: false, is_holding: false }
+    pub(super) const fn new(inner: T, seat: Arc<Seat>, visit: Visit) -> Self {
+        Self { inner, seat, owes_refusal: false, is_holding: false, visit, is_end_withheld: false }
     }
 
     fn write(
@@ -67,6 +80,10 @@ impl<T: AsyncRead + Unpin> AsyncRead for Watched<T> {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
+        self.is_end_withheld = buffer.filled().len() == before && self.withholds_end();
+        if self.is_end_withheld {
+            return Poll::Pending;
+        }
         // Hyper skips the line end that some clients send after a body.
         if !buffer.filled()[before..].trim_ascii_start().is_empty() {
             let mut activity = self.seat.activity();
@@ -116,6 +133,12 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Watched<T> {
         activity.blocked = None;
         if activity.phase == Phase::Sending {
             activity.enter(Phase::Idle);
+        }
+        drop(activity);
+        // Hyper flushes whenever it has polled a request, which may have ended or begun to wait.
+        if self.is_end_withheld && !self.withholds_end() {
+            self.is_end_withheld = false;
+            context.waker().wake_by_ref();
         }
         flushed
     }

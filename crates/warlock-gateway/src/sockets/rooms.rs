@@ -195,10 +195,10 @@ async fn link(
     channel: &Bytes,
     voters: &Arc<Voters>,
 ) -> Result<Infallible, End> {
-    // Whoever may signal in a room may have a voter for it.
+    // Whoever may signal in a room may have a voter for it. The subscription stays, so that the
+    // link ends with that right.
     let mut interest = socket.caller.pool().interest()?;
     interest.subscribe(channel).await?;
-    interest.unsubscribe(channel);
     let greeting = next_message(socket, &interest).await?;
     let parts = greeting.split_last_chunk().filter(|(key, _)| key.len() == 32);
     let (key, peer) = parts.ok_or_else(|| malformed("the first message is a key and an id"))?;

@@ -42,6 +42,9 @@ pub struct SendErrand {
     pub port: u16,
     /// The cluster requires TLS, so data may go only to a loopback address.
     pub is_local_only: bool,
+    /// The user may not write the keys in their new database. A node on this machine may be one of
+    /// this cluster, which would take them from user 0.
+    pub is_remote_only: bool,
     /// How long the server may make no progress.
     pub timeout: Span,
     /// Encoded commands and their number. The second round is sent only if all replies to the

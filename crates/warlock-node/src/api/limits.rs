@@ -46,6 +46,9 @@ pub const FAILED_LOGINS_FREE: u32 = 10;
 /// The time from each further failure to the next verdict.
 pub const VERDICT_PAUSE: Span = Span::from_millis(1000);
 
+/// How far ahead attempts to log in get their turns. Further ones wait without a place.
+pub const TURNS_AHEAD_MAX: Span = Span::from_millis(30_000);
+
 /// Failed logins are forgotten when there was none for so long.
 pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
 
@@ -53,7 +56,7 @@ pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
 /// after a pause is without one for a moment, and then has the oldest users.
 pub const MASTER_AWAITED: Span = Span::from_millis(1000);
 
-/// Entries in the table of failed logins, of some 100 bytes each.
+/// Entries in the table of failed logins, of some 150 bytes each.
 pub const FAILURES_MAX: usize = 32 * 1024;
 
 /// Longest part of a command, in bytes.

@@ -9,10 +9,9 @@ use sha2::{Digest, Sha256};
 use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account, Denial};
 
-use crate::api::limits::{
-    FAILED_LOGINS_FREE, FAILED_LOGINS_KEPT, FAILURES_MAX, MASTER_AWAITED, VERDICT_PAUSE,
-};
+use crate::api::limits::{FAILED_LOGINS_KEPT, FAILURES_MAX, MASTER_AWAITED};
 use crate::api::restrictions::Restrictions;
+use crate::api::throttle::{Attempt, Failures, Patience, Wait};
 
 /// Checks passwords, slows down those who guess them (A8), and counts denials.
 #[derive(Debug, Default)]
@@ -35,9 +34,9 @@ pub enum LoginVerdict<'a> {
     Accepted(&'a Account),
     /// The password is wrong, or the user is off or unknown.
     Refused,
-    /// The address has failed too often with this name. It may ask again at this time, and must not
-    /// learn anything before.
-    Withheld(Instant),
+    /// The address has failed too often with this name. It must not learn anything before the end
+    /// of this wait.
+    Withheld(Wait),
 }
 
 /// What a client was denied.
@@ -65,12 +64,6 @@ enum Source {
     Anybody,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Failures {
-    count: u32,
-    last: Instant,
-}
-
 impl Logins {
     /// Those of a node that has started with these restrictions in its log.
     pub(crate) fn new(restrictions: Restrictions, has_state: bool) -> Self {
@@ -82,8 +75,8 @@ impl Logins {
         &self,
         access: &'a Access,
         address: IpAddr,
-        name: &[u8],
-        password: &[u8],
+        (name, password): (&[u8], &[u8]),
+        patience: Patience,
         now: Instant,
     ) -> LoginVerdict<'a> {
         // An unknown name must take as long as a known one.
@@ -93,17 +86,22 @@ impl Logins {
         }
         let account = account.filter(|account| account.accepts(password));
         let source = self.source(address.to_canonical(), name, now);
+        let digest =
+            Sha256::new_with_prefix(name).chain_update([0]).chain_update(password).finalize();
+        let digest = u64::from_le_bytes(*digest.first_chunk().expect("it has 32 bytes"));
+        let attempt = Attempt { digest, is_right: account.is_some(), patience };
         let withheld = match account {
-            Some(_) => self.failures.get(&source).and_then(|it| it.withheld_until(now)),
+            Some(_) => {
+                self.failures.get_mut(&source).and_then(|mut it| it.admit(attempt, now).err())
+            }
             // Without users there is nothing to guess.
             None if !access.has_users() => None,
             None => {
-                let none = Failures { count: 0, last: now };
-                self.failures.entry(source).or_insert(none).add(now).err()
+                self.failures.entry(source).or_insert(Failures::none(now)).admit(attempt, now).err()
             }
         };
         match (withheld, account) {
-            (Some(until), _) => LoginVerdict::Withheld(until),
+            (Some(wait), _) => LoginVerdict::Withheld(wait),
             (None, Some(account)) => LoginVerdict::Accepted(account),
             (None, None) => {
                 self.count(DenialKind::Login);
@@ -163,25 +161,6 @@ impl Logins {
     }
 }
 
-impl Failures {
-    /// Counts a failure, unless its verdict is withheld.
-    fn add(&mut self, now: Instant) -> Result<(), Instant> {
-        self.withheld_until(now).map_or(Ok(()), Err)?;
-        let before = if self.is_old(now) { 0 } else { self.count };
-        *self = Self { count: before.saturating_add(1), last: now.max(self.last) };
-        Ok(())
-    }
-
-    fn withheld_until(self, now: Instant) -> Option<Instant> {
-        let until = self.last.after(VERDICT_PAUSE);
-        (self.count >= FAILED_LOGINS_FREE && now < until).then_some(until)
-    }
-
-    fn is_old(self, now: Instant) -> bool {
-        now.since(self.last) >= FAILED_LOGINS_KEPT
-    }
-}
-
 impl DenialKind {
     /// All kinds, in the order of `INFO`.
     pub const ALL: [Self; 5] =
@@ -233,7 +212,7 @@ mod tests {
     fn fail(logins: &Logins, address: usize, name: &str, now: Instant) -> Source {
         let address = Ipv4Addr::from_bits(u32::try_from(address).unwrap()).into();
         let source = logins.source(address, name.as_bytes(), now);
-        logins.failures.insert(source, Failures { count: 1, last: now });
+        logins.failures.insert(source, Failures::none(now));
         source
     }
 
@@ -252,14 +231,5 @@ mod tests {
         assert_eq!(logins.failures.len(), FAILURES_MAX);
         assert!(matches!(fail(&logins, 1, "x", NOW.after(FAILED_LOGINS_KEPT)), Source::Name(..)));
         assert_eq!(logins.failures.len(), 1);
-    }
-
-    #[test]
-    fn failures_are_free_again_after_a_quiet_minute() {
-        let mut failures = Failures { count: 0, last: NOW };
-        for now in [NOW, NOW.after(FAILED_LOGINS_KEPT)] {
-            (0..FAILED_LOGINS_FREE).for_each(|_| failures.add(now).unwrap());
-            assert_eq!(failures.add(now), Err(now.after(VERDICT_PAUSE)));
-        }
     }
 }

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use warlock_store::access::{Authority, Fingerprint};
 
+use crate::api::security::CertificateNotice;
+
 /// The secrets of a node. I/O workers call these functions for rare administrative commands, so
 /// they may wait briefly for the disk. An error is a sentence for the operator.
 pub trait Secrets: Debug + Send + Sync + 'static {
@@ -36,6 +38,11 @@ pub trait Secrets: Debug + Send + Sync + 'static {
 
     /// The seconds until each kind of certificate of the node expires.
     fn certificate_seconds_left(&self) -> Vec<(&'static str, f64)> {
+        Vec::new()
+    }
+
+    /// The certificates that have expired, or soon will.
+    fn certificate_notices(&self) -> Vec<CertificateNotice> {
         Vec::new()
     }
 }

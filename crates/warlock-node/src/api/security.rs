@@ -3,8 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use warlock_store::access::{Access, AuditRecord};
-use warlock_store::entry::User;
+use warlock_store::access::AuditRecord;
 
 use crate::util::date::Date;
 
@@ -68,44 +67,13 @@ impl<'a> From<&'a AuditRecord> for AuditLine<'a> {
     }
 }
 
-/// Which ports of a node other machines can reach.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Exposure {
-    /// The client port.
-    pub clients: bool,
-    /// The peer port.
-    pub peers: bool,
-}
-
-impl Exposure {
-    /// What a stranger on the network can do (A15). Empty if the node is closed.
-    #[must_use]
-    pub fn warnings(self, access: &Access) -> Vec<&'static str> {
-        let (policy, is_secured) = (access.policy, access.trust.authority.is_some());
-        let serves = self.clients && access.users.acting(User::ANONYMOUS).is_ok();
-        let admits = self.peers && !is_secured && !policy.join_token.is_required();
-        let open = [serves.then_some(SERVES_ANYBODY), admits.then_some(ADMITS_ANYBODY)];
-        open.into_iter().flatten().filter(|_| !policy.is_protected).collect()
-    }
-}
-
-const SERVES_ANYBODY: &str = "anybody who reaches the client port is served without a login: see \
-                              `warlock-admin secure --help`";
-const ADMITS_ANYBODY: &str =
-    "anybody who reaches the peer port can join the cluster: run `warlock-admin secure init`";
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_ports_on_the_network_of_an_unprotected_cluster_are_open() {
-        let (mut access, both) = (Access::default(), Exposure { clients: true, peers: true });
-        assert!(Exposure::default().warnings(&access).is_empty());
-        assert_eq!(both.warnings(&access), [SERVES_ANYBODY, ADMITS_ANYBODY]);
-        access.policy.set("join-token", b"required").unwrap();
-        assert_eq!(both.warnings(&access), [SERVES_ANYBODY]);
-        access.policy.is_protected = true;
-        assert!(both.warnings(&access).is_empty());
-    }
+/// A certificate of a node that has expired, or soon will.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct CertificateNotice {
+    /// The setting that names its file, or `ca` for the built-in authority.
+    pub kind: &'static str,
+    /// Clients or peers fail because of it already.
+    pub is_unusable: bool,
+    /// What is wrong, and what to do.
+    pub message: String,
 }

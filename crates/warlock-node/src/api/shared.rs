@@ -13,8 +13,9 @@ use warlock_wal::ClusterId;
 
 use crate::api::logins::Logins;
 use crate::api::opening::{Closure, Opening};
+use crate::api::openness::{Exposure, Openness, Port};
 use crate::api::secrets::Secrets;
-use crate::api::security::Exposure;
+use crate::api::security::CertificateNotice;
 use crate::api::stalls::Stalls;
 use crate::api::statistics::Statistics;
 use crate::api::statistics::activity::Activity;
@@ -367,7 +368,23 @@ impl Shared {
     /// What a stranger on the network can do with this node. Empty if it is closed.
     #[must_use]
     pub fn warnings(&self) -> Vec<&'static str> {
-        self.exposure.get().map(|it| it.warnings(&self.store.access())).unwrap_or_default()
+        self.exposure
+            .get()
+            .map(|it| Openness(&self.store.access()).warnings(it))
+            .unwrap_or_default()
+    }
+
+    /// The certificates of this node that have expired, or soon will.
+    pub(crate) fn certificate_notices(&self) -> Vec<CertificateNotice> {
+        self.secrets.get().map(|it| it.certificate_notices()).unwrap_or_default()
+    }
+
+    /// Whether no client can connect over TCP, because it needs TLS and the node has none.
+    pub(crate) fn lacks_required_certificate(&self) -> bool {
+        let access = self.store.access();
+        Openness(&access).tls_setting(Port::Clients).is_some()
+            && !access.trust.has_keys()
+            && self.secrets.get().is_some_and(|it| !it.has_own_certificate())
     }
 
     /// Whether the node has a certificate of the operator's own.

@@ -133,6 +133,9 @@ pub struct NodeStatus {
     /// Whether the reporting node's connections to it use TLS; `None` if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub encrypted: Option<bool>,
+    /// Whether it has said that it has no `tls.cert_file`; not part of the JSON.
+    #[serde(skip)]
+    pub lacks_certificate: bool,
     /// Its read lease and its priority.
     #[serde(flatten)]
     pub placement: NodePlacement,

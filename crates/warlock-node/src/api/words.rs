@@ -48,6 +48,17 @@ pub(crate) fn slow_words(request: Request<'_>) -> Vec<Vec<u8>> {
     words
 }
 
+/// The parameters of Redis and Valkey whose values are secret, whether Warlock has them or not.
+const SECRET_PARAMETERS: &[&[u8]] = &[
+    b"requirepass",
+    b"masterauth",
+    b"masteruser",
+    b"primaryauth",
+    b"primaryuser",
+    b"tls-key-file-pass",
+    b"tls-client-key-file-pass",
+];
+
 /// The index of the first argument that may be a password.
 pub(crate) fn first_secret(request: Request<'_>) -> usize {
     let behind = |secrets: &[&[u8]]| {
@@ -56,10 +67,12 @@ pub(crate) fn first_secret(request: Request<'_>) -> usize {
     };
     match request.name() {
         name if name.eq_ignore_ascii_case(b"auth") => 1,
-        name if name.eq_ignore_ascii_case(b"hello") => behind(&[b"auth"]),
+        name if name.eq_ignore_ascii_case(b"hello") => {
+            behind(&[b"auth", b"bearer", b"issue", b"find", b"end"])
+        }
         name if name.eq_ignore_ascii_case(b"acl") => behind(&[b"setuser", b"dryrun"]),
         name if name.eq_ignore_ascii_case(b"warlock") => behind(&[b"init", b"join", b"token"]),
-        name if name.eq_ignore_ascii_case(b"config") => behind(&[b"requirepass", b"masterauth"]),
+        name if name.eq_ignore_ascii_case(b"config") => behind(SECRET_PARAMETERS),
         name if name.eq_ignore_ascii_case(b"migrate") => behind(&[b"auth", b"auth2"]),
         _ => usize::MAX,
     }

@@ -361,7 +361,7 @@ impl Machine {
         }
         let events = self.executor.applier.take_events();
         for event in events.iter().filter(|_| !self.is_repeating) {
-            if let Event::Logged(line) | Event::Forced(line) = event {
+            if let Event::Logged(line) | Event::Audited(_, line) = event {
                 tracing::warn!(slot = self.executor.applier.slot(), "{line}");
             }
         }

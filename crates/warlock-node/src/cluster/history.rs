@@ -228,6 +228,7 @@ fn outline_batch(
     let mut commands = Vec::new();
     let mut spans = RequestSpans::default();
     let mut long_spans = RequestSpans::default();
+    outliner.note_version(batch.stamp().feature_version.number());
     for proposal in batch.proposals() {
         let mut entries = Entries::new(&proposal.commands);
         while let Some(Ok((mut head, mut request))) = entries.next(&mut spans) {

@@ -26,6 +26,8 @@ pub struct PeerFacts {
     pub client_addr: String,
     /// Whether the connections to it use TLS.
     pub is_encrypted: bool,
+    /// It has said that it has no `tls.cert_file`.
+    pub lacks_certificate: bool,
 }
 
 #[derive(Clone, Debug)]

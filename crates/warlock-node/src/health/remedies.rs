@@ -35,3 +35,5 @@ pub(crate) const fn of_fault(fault: Fault) -> &'static str {
         }
     }
 }
+pub(crate) const CERTIFICATE: &str =
+    "Replace the certificate. `warlock-admin status` lists those of all nodes.";

@@ -17,6 +17,9 @@ use crate::health::overview::PeerFacts;
 use crate::snapshot::job::SnapshotJob;
 use crate::snapshot::policy::LogUse;
 
+const NO_CERTIFICATE: &str = "the cluster requires TLS of clients, and this node has no \
+                              certificate: set tls.cert_file and tls.key_file, and restart it";
+
 impl Host {
     /// Records a peer's heartbeat.
     pub fn note_heartbeat(&mut self, now: Instant, from: NodeId, heartbeat: &Heartbeat) {
@@ -311,6 +314,9 @@ impl Host {
             self.shared.logins.note_users_known();
         }
         status.unready = status.unready.or_else(|| Some(self.shared.closure()?.reason().into()));
+        let is_unusable = || self.shared.lacks_required_certificate();
+        status.unready =
+            status.unready.or_else(|| is_unusable().then(|| NO_CERTIFICATE.to_owned()));
         let mut published = self.shared.status.lock();
         if published.master.is_some() && status.master.is_none() {
             self.shared.logins.note_master_lost(now);

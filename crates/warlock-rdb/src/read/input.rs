@@ -15,6 +15,8 @@ pub(super) struct Input<'a> {
     /// The checksum of the bytes read so far, in a file.
     digest: Option<Digest<'static, u64, Table<16>>>,
     has_skipped: bool,
+    /// While it is present, it gets every byte that is read.
+    pub(super) copy: Option<Vec<u8>>,
 }
 
 /// The prefix of a string.
@@ -26,7 +28,7 @@ enum Length {
 
 impl<'a> Input<'a> {
     pub(super) fn new(bytes: &'a mut dyn BufRead, mode: Mode<'a>) -> Self {
-        Self { bytes, mode, digest: None, has_skipped: false }
+        Self { bytes, mode, digest: None, has_skipped: false, copy: None }
     }
 
     pub(super) fn with_checksum(self) -> Self {
@@ -37,6 +39,7 @@ impl<'a> Input<'a> {
         let mut array = [0; N];
         self.bytes.read_exact(&mut array)?;
         self.digest.iter_mut().for_each(|digest| digest.update(&array));
+        self.copy.iter_mut().for_each(|copy| copy.extend_from_slice(&array));
         Ok(array)
     }
 
@@ -167,6 +170,7 @@ impl<'a> Input<'a> {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
             self.digest.iter_mut().for_each(|digest| digest.update(&buffered[..count]));
+            self.copy.iter_mut().for_each(|copy| copy.extend_from_slice(&buffered[..count]));
             each(&buffered[..count]);
             self.bytes.consume(count);
             length -= count as u64;

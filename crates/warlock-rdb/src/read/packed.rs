@@ -2,9 +2,9 @@
 
 use std::borrow::Cow;
 
-use super::{Mode, parse};
+use super::{Formats, Mode, parse};
 use crate::Error;
-use crate::format::{LISTPACK_HEADER, PACKED_END, back_length_bytes};
+use crate::format::{BackLengths, LISTPACK_HEADER, PACKED_END};
 
 const MALFORMED: Error = Error::Damaged("packed elements are malformed");
 
@@ -113,11 +113,9 @@ impl<'a> Packed<'a> {
         }
         let length = start - self.rest.len();
         let bytes = match self.mode {
-            Mode::Strict(_) => back_length_bytes(length),
-            // The extra byte of Redis is a leading zero. This also accepts writers that omit it.
-            Mode::Lenient => {
-                let padding = usize::from(self.rest.first() == Some(&0));
-                (usize::BITS - length.leading_zeros()).div_ceil(7) as usize + padding
+            Mode::Strict(_, Formats::Redis7 | Formats::Redis8) => BackLengths::Padded.bytes(length),
+            Mode::Strict(_, Formats::AnyBackLength) | Mode::Lenient => {
+                BackLengths::Short.bytes(length) + usize::from(self.rest.first() == Some(&0))
             }
         };
         self.take(bytes).map(drop).ok_or(MALFORMED)

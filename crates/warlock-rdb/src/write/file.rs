@@ -8,7 +8,7 @@ use std::io::{self, Write};
 
 use crc::{Digest, Table};
 
-use super::{Listpack, NODE_ENTRIES};
+use super::{Dialect, Listpack, NODE_ENTRIES};
 use crate::format::{CHECKSUM, LENGTH_32, LENGTH_64, LISTPACK_HEADER, opcode, tag};
 use crate::{StreamHead, StreamId};
 
@@ -20,48 +20,6 @@ const NODE_BYTES: usize = 8 * 1024;
 
 /// The last deadline that Redis can give a hash field.
 const FIELD_DEADLINE_MAX_MS: u64 = (1 << 48) - 1;
-
-/// The oldest server that is to load a file.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Dialect {
-    /// Version 10, which lacks the time at which a stream consumer was last active.
-    Redis70,
-    /// Version 11: the newest that both Redis and Valkey load.
-    #[default]
-    Redis72,
-    /// Version 12 of Redis 7.4 and 8, with deadlines of hash fields.
-    Redis8,
-    /// Version 80 of Valkey 9, which encodes those deadlines differently.
-    Valkey9,
-}
-
-impl Dialect {
-    /// Whether a hash field can have a deadline.
-    #[must_use]
-    pub const fn has_field_deadlines(self) -> bool {
-        matches!(self, Self::Redis8 | Self::Valkey9)
-    }
-
-    /// The servers that load it.
-    #[must_use]
-    pub const fn servers(self) -> &'static str {
-        match self {
-            Self::Redis70 => "Redis 7.0 or later, and Valkey",
-            Self::Redis72 => "Redis 7.2 or later, and Valkey",
-            Self::Redis8 => "Redis 7.4 or later",
-            Self::Valkey9 => "Valkey 9 or later",
-        }
-    }
-
-    const fn magic(self) -> &'static [u8] {
-        match self {
-            Self::Redis70 => b"REDIS0010",
-            Self::Redis72 => b"REDIS0011",
-            Self::Redis8 => b"REDIS0012",
-            Self::Valkey9 => b"VALKEY080",
-        }
-    }
-}
 
 /// What follows a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,7 +108,7 @@ impl<W: Write> Encoder<File<W>> {
             Layout::Set => tag::SET,
             Layout::SortedSet => tag::SORTED_SET,
             Layout::Hash => tag::HASH,
-            Layout::ExpiringHash { .. } if self.dialect == Dialect::Valkey9 => tag::HASH_WITH_DATES,
+            Layout::ExpiringHash { .. } if self.dialect.is_of_valkey() => tag::HASH_WITH_DATES,
             Layout::ExpiringHash { .. } => tag::HASH_EXPIRING,
             Layout::Stream if self.dialect == Dialect::Redis70 => tag::STREAM_2,
             Layout::Stream => tag::STREAM_3,
@@ -214,7 +172,7 @@ impl<W: Write> Encoder<W> {
         deadline_ms: Option<u64>,
         earliest_ms: u64,
     ) -> io::Result<()> {
-        let is_valkey = self.dialect == Dialect::Valkey9;
+        let is_valkey = self.dialect.is_of_valkey();
         if !is_valkey {
             let offset = |ms: u64| ms.min(FIELD_DEADLINE_MAX_MS).saturating_sub(earliest_ms) + 1;
             self.number(deadline_ms.map_or(0, offset))?;
@@ -320,8 +278,14 @@ pub struct StreamNode {
 impl StreamNode {
     /// An empty node, whose first entry will have the id `base`.
     #[must_use]
-    pub fn new(base: StreamId) -> Self {
-        Self { base, entries: 0, pack: Listpack::of_stream(0) }
+    pub fn new(base: StreamId, dialect: Dialect) -> Self {
+        Self { base, entries: 0, pack: Listpack::of_stream(0, dialect.back_lengths()) }
+    }
+
+    /// Whether a server with the other form of [back-lengths](crate::BackLengths) cannot read it.
+    #[must_use]
+    pub const fn depends_on_server(&self) -> bool {
+        self.pack.depends_on_server
     }
 
     /// Adds an entry, with fields and values alternating. Returns whether the node is full now.

@@ -65,8 +65,10 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
     let layers = layers(Some(file), flags)?;
     let Some((_, text)) = layers.file.as_ref().filter(|(_, text)| is_redis_conf(text)) else {
         let settings = layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))?;
-        Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
-        return print(summary(file, &settings)?.as_bytes());
+        let notices = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?.notices();
+        let mut text = summary(file, &settings)?;
+        text.extend(notices.iter().map(|it| format!("note: {}\n", it.message)));
+        return print(text.as_bytes());
     };
     if !layers.flags.is_empty() {
         return Err(Failure::usage("a redis.conf is converted as it is: leave the flags out"));

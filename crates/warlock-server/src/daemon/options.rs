@@ -52,6 +52,7 @@ pub(super) fn overview(settings: &Settings, membership: &Membership) -> Overview
         version: VERSION.to_owned(),
         client_addr: settings.client.advertise.clone(),
         is_encrypted: false,
+        lacks_certificate: settings.tls.own.is_none(),
     };
     Overview::new(
         settings.node_id,

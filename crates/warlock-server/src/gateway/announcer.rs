@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use mdns_sd::ServiceInfo;
+use mdns_sd::{DaemonEvent, DnsNameChange, ServiceInfo};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use warlock_gateway::server::Stage;
@@ -64,8 +64,10 @@ impl Announcer {
         let peer = self.peer.to_socket_addrs()?.min().filter(|it| !it.ip().is_loopback());
         let peer = peer.ok_or("peer.advertise is no address on a network")?;
         let (mut responder, mut began) = (Responder::start(peer.ip())?, None);
+        let conflicts = responder.daemon.monitor()?;
         loop {
             sleep(TICK).await;
+            conflicts.try_iter().for_each(warn_of_conflict);
             let shared = self.host.node.get().map(|(shared, _)| Arc::clone(shared));
             let Some((shared, own)) = shared.and_then(|it| Some((Arc::clone(&it), describe(&it)?)))
             else {
@@ -122,8 +124,10 @@ impl Announcer {
         ip: IpAddr,
     ) -> mdns_sd::Result<()> {
         let apps = self.host.apps.by_host(&shared.store);
-        let names =
-            apps.keys().filter(|_| self.claim > 0).filter_map(|it| it.strip_suffix(".local"));
+        let served = apps.iter().filter(|(_, app)| app.is_some() && self.claim > 0);
+        let names = served.filter_map(|(host, _)| host.strip_suffix(".local"));
+        // A name that moves within the cluster was probed by its first holder (RFC 6762, 8.1).
+        let is_takeover = self.names.is_empty() && self.claim > 1;
         let names: BTreeSet<_> = names.filter(|it| !it.contains('.')).map(str::to_owned).collect();
         for name in self.names.difference(&names) {
             responder.daemon.unregister(&format!("{name}.{HTTP_SERVICE}"))?;
@@ -134,10 +138,20 @@ impl Announcer {
             let mut app =
                 service(HTTP_SERVICE, name, &host, (ip, self.gateway.port()).into(), &path)?;
             app.set_host_ttl(APP_TTL_S)?;
+            app.set_requires_probe(!is_takeover);
             responder.daemon.register(app)?;
         }
         self.names = names;
         Ok(())
+    }
+}
+
+fn warn_of_conflict(event: DaemonEvent) {
+    if let DaemonEvent::NameChange(DnsNameChange { original, new_name, .. }) = event {
+        tracing::warn!(
+            "another device on this network has the name {original}, so this node announces \
+             {new_name}, where it serves no app: give the app another name"
+        );
     }
 }
 
@@ -173,7 +187,7 @@ fn next_claim(
     if heir == Some(node) { highest.saturating_add(1) } else { 0 }
 }
 
-/// The cluster has settled who has each name, so no time is lost in probing for it.
+/// A service whose name is announced without a probe.
 fn service(
     kind: &str,
     name: &str,

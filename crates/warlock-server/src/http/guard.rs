@@ -8,7 +8,8 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use warlock_node::{LoginVerdict, Shared};
+use warlock_node::api::openness::{Openness, Port};
+use warlock_node::{LoginVerdict, Patience, Shared};
 use warlock_store::authorize_name;
 
 use super::greeting::Visitor;
@@ -54,14 +55,16 @@ pub(super) fn admit(
     let is_behind = omens.are_ahead(shared);
     let access = shared.store.access();
     // Before the login, so that a browser is not asked to send a password in clear.
-    if access.policy.tls_http.is_required() && !visitor.is_tls {
+    let openness = Openness(&access);
+    if openness.tls_setting(Port::Status).is_some() && !visitor.is_tls {
         return Err(Refusal::NoTls);
     }
-    if !access.policy.http_auth.is_required() {
+    if openness.demand(Port::Status, false).is_none() {
         return if is_behind { Err(Refusal::PolicyUnknown) } else { Ok(()) };
     }
     let (name, password) = credentials(headers).ok_or(Refusal::NoLogin)?;
-    match shared.logins.check(&access, visitor.address.ip(), &name, &password, clock::now()) {
+    let (address, login) = (visitor.address.ip(), (&name[..], &password[..]));
+    match shared.logins.check(&access, address, login, Patience::None, clock::now()) {
         // Anybody can be a user without a password, and `default` is one at first.
         LoginVerdict::Accepted(account) if !account.has_no_password() => {
             authorize_name(account, "info").map_err(|_| Refusal::NoRight)

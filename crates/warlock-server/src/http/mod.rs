@@ -3,6 +3,7 @@
 //! A separate thread serves them, and only reads what other threads have published. The core never
 //! waits for an HTTP client.
 
+mod arrival;
 mod collector;
 mod exposition;
 mod greeting;
@@ -11,13 +12,14 @@ mod limited;
 mod page;
 
 use std::io;
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use axum::Router;
 use axum::extract::{ConnectInfo, Request, State};
+use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
@@ -27,7 +29,9 @@ use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use warlock_gateway::server::Statistics;
 use warlock_node::Shared;
+use warlock_node::api::status::Status;
 
+use self::arrival::Arrival;
 use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};
 use self::exposition::Format;
 use self::greeting::{GreetingListener, Visitor};
@@ -52,6 +56,7 @@ struct Sources {
     /// Set once the node has read its disk.
     node: OnceLock<(Arc<Shared>, Arc<Metrics>, Omens)>,
     gateway: OnceLock<Arc<Statistics>>,
+    arrival: Arrival,
 }
 
 impl Sources {
@@ -67,6 +72,9 @@ impl Sources {
 const NO_SUCH_PAGE: &str = "this port has /, /metrics, /healthz and /readyz; the HTTP API is on \
                             the port of gateway.listen\n";
 
+const FOREIGN_HOST: &str =
+    "this node does not know that host name: use its IP address, or add the name to tls.names\n";
+
 /// Starts serving on `listener`, for a node that is still starting.
 pub(crate) fn start(
     listener: TcpListener,
@@ -79,14 +87,15 @@ pub(crate) fn start(
         LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
     };
     let listener = GreetingListener::new(listener, Arc::clone(&certificates));
-    let (awaits_backend, node, gateway) = Default::default();
-    let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway });
+    let (awaits_backend, node, gateway, arrival) = Default::default();
+    let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway, arrival });
     let router = Router::new()
         .route("/", get(status_page))
         .route("/metrics", get(metrics_text))
         .route_layer(middleware::from_fn_with_state(Arc::clone(&sources), guarded))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
+        .route("/readyz/peers", get(readyz_with_peers))
         .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
         .with_state(Arc::clone(&sources))
         .into_make_service_with_connect_info::<Visitor>();
@@ -144,7 +153,14 @@ async fn guarded(
     }
 }
 
-async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
+async fn status_page(
+    State(sources): State<Arc<Sources>>,
+    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    headers: HeaderMap,
+) -> Response {
+    if !visitor.is_tls && names_foreign_host(&headers, &sources.certificates) {
+        return (StatusCode::FORBIDDEN, FOREIGN_HOST).into_response();
+    }
     let html = match sources.node.get() {
         Some((shared, ..)) => {
             let status = Arc::clone(&shared.status.lock());
@@ -159,6 +175,17 @@ async fn status_page(State(sources): State<Arc<Sources>>) -> Response {
         (header::CACHE_CONTROL, "no-store"),
     ];
     (headers, html).into_response()
+}
+
+/// Whether a web page may have made its own name resolve to this node (DNS rebinding). That needs
+/// a name with a domain.
+fn names_foreign_host(headers: &HeaderMap, certificates: &Certificates) -> bool {
+    let named = headers.get(header::HOST).and_then(|it| Authority::try_from(it.as_bytes()).ok());
+    named.is_some_and(|authority| {
+        let host = authority.host().trim_end_matches('.');
+        let is_address = host.starts_with('[') || host.parse::<Ipv4Addr>().is_ok();
+        host.contains('.') && !is_address && !certificates.is_own_name(host)
+    })
 }
 
 async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -> Response {
@@ -186,18 +213,37 @@ async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -
     }
 }
 
-/// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
-/// Whoever may not see the status page learns only which of the two it is.
 async fn readyz(
     State(sources): State<Arc<Sources>>,
     ConnectInfo(visitor): ConnectInfo<Visitor>,
     headers: HeaderMap,
 ) -> Response {
+    readiness(&sources, visitor, &headers, |_| None)
+}
+
+async fn readyz_with_peers(
+    State(sources): State<Arc<Sources>>,
+    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    headers: HeaderMap,
+) -> Response {
+    readiness(&sources, visitor, &headers, |status| sources.arrival.obstacle(status, clock::now()))
+}
+
+/// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
+/// Whoever may not see the status page learns only which of the two it is.
+fn readiness(
+    sources: &Sources,
+    visitor: Visitor,
+    headers: &HeaderMap,
+    further_obstacle: impl FnOnce(&Status) -> Option<String>,
+) -> Response {
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
     let Some((shared, _, omens)) = sources.node.get() else { return refuse(sources.phase()) };
-    match (unready(shared, clock::now()), guard::admit(shared, omens, visitor, &headers)) {
+    let status = Arc::clone(&shared.status.lock());
+    let obstacle = unready(shared, clock::now()).or_else(|| further_obstacle(&status));
+    match (obstacle, guard::admit(shared, omens, visitor, headers)) {
         (None, Ok(())) => {}
         (None, Err(_)) => return "ready\n".into_response(),
         (Some(reason), Ok(())) => return refuse(&reason),
@@ -205,7 +251,6 @@ async fn readyz(
             return (StatusCode::SERVICE_UNAVAILABLE, "not ready\n").into_response();
         }
     }
-    let status = Arc::clone(&shared.status.lock());
     let master = status.master.unwrap_or_default();
     let mut text = format!("ready\nmaster n{master} {}\n", status.ballot);
     for node in &status.nodes {

@@ -41,6 +41,7 @@ fn status() -> Status {
         feature_version_max: None,
         upgrade_manual: false,
         placement: NodePlacement::default(),
+        lacks_certificate: false,
         encrypted: None,
         backend: "ordered".into(),
         version: "0.1.0".into(),

@@ -282,7 +282,16 @@ fn check(
 fn acceptance(context: &Context) -> Reply {
     let LocalIdentity { incarnation, version, backend, client_address, .. } = context.local.clone();
     let (lanes, boots) = (Lane::COUNT, context.boots.report());
-    Reply::Accept(Accept { incarnation, software: version, backend, client_address, lanes, boots })
+    let (software, lacks_certificate) = (version, context.credentials.lacks_certificate());
+    Reply::Accept(Accept {
+        incarnation,
+        software,
+        backend,
+        client_address,
+        lanes,
+        boots,
+        lacks_certificate,
+    })
 }
 
 /// Answers a probe, a request to join or for keys, or the statement of another initial member.

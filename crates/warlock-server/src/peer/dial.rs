@@ -110,7 +110,8 @@ impl Dialer {
         }
         let is_main = lane == Lane::Main;
         let Accept { software: version, backend, client_address: client_addr, .. } = accept.clone();
-        let facts = PeerFacts { backend, version, client_addr, is_encrypted };
+        let lacks_certificate = accept.lacks_certificate;
+        let facts = PeerFacts { backend, version, client_addr, is_encrypted, lacks_certificate };
         let wanted = !is_main || self.context.report(PeerEvent::Up { node: peer, facts });
         let reason = self.carry(streams, &accept).await;
         self.outboxes().for_each(Outbox::close);

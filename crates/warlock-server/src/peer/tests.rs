@@ -524,6 +524,7 @@ async fn answer_dialler(listener: &TcpListener, lane: Lane, incarnation: u128) -
     assert_eq!((hello.identity, hello.to), (identity(1), node(2)));
     assert!(matches!(hello.purpose, Purpose::Messages(said) if said == lane));
     let accept = handshake::Accept {
+        lacks_certificate: true,
         backend: String::new(),
         incarnation: Incarnation::new(incarnation),
         software: "0.2".into(),

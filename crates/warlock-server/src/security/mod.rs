@@ -4,13 +4,14 @@ mod audit_file;
 pub(crate) mod reset_admin;
 mod secrets;
 
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use std::{io, thread};
 
 use warlock_node::Shared;
-use warlock_node::api::security::Exposure;
+use warlock_node::api::openness::{Exposure, Port};
 
 use self::audit_file::AuditFile;
 use self::reset_admin::Requests;
@@ -31,16 +32,31 @@ pub(crate) fn start(
     keyring: Arc<Keyring>,
     certificates: &Arc<Certificates>,
 ) -> io::Result<()> {
-    let is_remote = |it: std::net::SocketAddr| !it.ip().to_canonical().is_loopback();
-    let (clients, peers) =
-        (settings.client.addresses().any(is_remote), is_remote(settings.peer.listen));
-    shared.exposure.get_or_init(|| Exposure { clients, peers });
+    shared.exposure.get_or_init(|| exposure(settings));
     let secrets = NodeSecrets::new(settings, keyring, Arc::downgrade(certificates));
     shared.secrets.get_or_init(|| Box::new(secrets));
     let audit = settings.audit.file.as_deref().map(AuditFile::open).transpose()?;
     let (shared, requests) = (Arc::downgrade(shared), Requests::new(&settings.data_dir));
     let thread = thread::Builder::new().name("security".to_owned());
     thread.spawn(move || run(&shared, audit, requests)).map(drop)
+}
+
+fn exposure(settings: &Settings) -> Exposure {
+    let is_remote = |it: &SocketAddr| !it.ip().to_canonical().is_loopback();
+    let ports = [
+        (Port::Clients, settings.client.addresses().find(is_remote)),
+        (Port::Gateway, settings.gateway.listen),
+        (Port::Status, Some(settings.http.listen)),
+        (Port::Peers, Some(settings.peer.listen)),
+    ];
+    let remote = ports.into_iter().filter(|(_, address)| address.as_ref().is_some_and(is_remote));
+    let is_local = |it: SocketAddr| !is_remote(&it) || it.ip().is_unspecified();
+    Exposure {
+        remote: remote.map(|(port, _)| port).collect(),
+        has_local_clients: settings.client.addresses().any(is_local)
+            || settings.client.unix_socket.is_some(),
+        takes_certificates: settings.tls.own.is_some() && settings.tls.ca_file.is_some(),
+    }
 }
 
 fn run(shared: &Weak<Shared>, mut audit: Option<AuditFile>, mut requests: Requests) {

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use warlock_node::Secrets;
+use warlock_node::api::security::CertificateNotice;
 use warlock_store::access::{Authority, Fingerprint};
 use warlock_wal::Secret;
 
@@ -85,6 +86,10 @@ impl Secrets for NodeSecrets {
 
     fn certificate_seconds_left(&self) -> Vec<(&'static str, f64)> {
         self.certificates.upgrade().map(|it| it.seconds_left()).unwrap_or_default()
+    }
+
+    fn certificate_notices(&self) -> Vec<CertificateNotice> {
+        self.certificates.upgrade().map(|it| it.notices()).unwrap_or_default()
     }
 
     fn has_own_certificate(&self) -> bool {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustls::sign::CertifiedKey;
+use warlock_node::api::security::CertificateNotice;
 use warlock_node::{LogThrottle, Shared};
 use warlock_store::access::{Authority, Fingerprint, Trust};
 
@@ -82,6 +83,19 @@ impl Certificates {
     pub(crate) fn seconds_left(&self) -> Vec<(&'static str, f64)> {
         let (current, now) = (self.current(), date().as_secs() as f64);
         current.expiries.iter().map(|(kind, at)| (*kind, at.as_secs_f64() - now)).collect()
+    }
+
+    /// The certificates that have expired, or soon will.
+    pub(crate) fn notices(&self) -> Vec<CertificateNotice> {
+        self.current().dates.iter().filter_map(|it| it.notice(date())).collect()
+    }
+
+    /// Whether the settings or the machine give the node this host name.
+    pub(crate) fn is_own_name(&self, host: &str) -> bool {
+        let host = host.to_ascii_lowercase();
+        let fits =
+            |name: &String| name.strip_prefix('*').map_or(*name == host, |end| host.ends_with(end));
+        self.state.lock().hosts.iter().any(fits)
     }
 
     /// Logs a handshake that failed, unless another was logged lately.

@@ -12,6 +12,7 @@ use rustls::server::{ServerConfig, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use warlock_node::client::CertificateNames;
 
+use super::dates::Dates;
 use super::files::{FileError, Files, Loaded};
 use super::{provider, subject};
 use crate::settings::TlsSettings;
@@ -19,6 +20,7 @@ use crate::settings::TlsSettings;
 /// An immutable value. A handshake uses the one that was current when it began.
 #[derive(Debug)]
 pub(crate) struct Current {
+    pub(super) dates: Vec<Dates>,
     /// For the client port. It asks for a certificate if any authority could have signed one.
     pub(crate) for_clients: Arc<ServerConfig>,
     /// For the HTTP port. It asks for no certificate, which would make browsers prompt for one.
@@ -64,6 +66,7 @@ impl Current {
         for_gateway.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
         Self {
             expiries: expiries.collect(),
+            dates: Dates::of(files, &authorities),
             for_clients,
             for_gateway: Arc::new(for_gateway),
             for_http: server(WebPkiClientVerifier::no_client_auth(), shown),

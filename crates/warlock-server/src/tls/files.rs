@@ -9,9 +9,11 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
+use warlock_node::api::security::CertificateNotice;
 
+use super::dates::Dates;
 use super::limits::FILE_LENGTH_MAX;
-use super::{date, provider, subject};
+use super::{date, provider, renewal};
 use crate::settings::TlsSettings;
 
 /// A file of `[tls]` that cannot be used.
@@ -42,8 +44,10 @@ pub(crate) struct Files {
 /// Files that must fit together.
 struct Group {
     contents: Vec<Content>,
-    /// The contents were loaded or refused.
-    is_judged: bool,
+    is_loaded: bool,
+    /// Why the contents were refused last. They are judged again at each reading, because the date
+    /// and the other files count too.
+    refusal: Option<FileError>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -70,21 +74,55 @@ impl Files {
         Ok(Self { own, clients, peers, loaded })
     }
 
-    /// Reads all files, and returns the verdict on each group that has changed: the setting that
-    /// was loaded, or why the old content stays in force.
-    pub(super) fn reload(&mut self) -> Vec<Result<&'static str, FileError>> {
-        let (loaded, mut verdicts) = (&mut self.loaded, Vec::new());
-        if let Some(group) = self.own.as_mut().and_then(Group::changed) {
-            let own = group.certified_key().and_then(|own| group.unexpired(own));
-            verdicts.push(own.map(|own| loaded.own = Some(own)).map(|()| group.setting()));
+    /// The certificates that have expired, or soon will.
+    pub(crate) fn notices(&self) -> Vec<CertificateNotice> {
+        Dates::of(&self.loaded, &[]).iter().filter_map(|it| it.notice(date())).collect()
+    }
+
+    /// Reads all files, and returns the new verdicts on those that have changed: the setting that
+    /// was loaded, or why the old content stays in force. `hosts` are those that the node
+    /// advertises.
+    pub(super) fn reload(&mut self, hosts: &[String]) -> Vec<Result<&'static str, FileError>> {
+        let (Self { own, clients, peers, loaded }, now, mut verdicts) = (self, date(), Vec::new());
+        let chain_of =
+            |own: &Option<Arc<CertifiedKey>>| own.iter().flat_map(|it| it.cert.clone()).collect();
+        let old: Vec<_> = chain_of(&loaded.own);
+        let own = own.as_mut().and_then(Group::changed).map(|group| {
+            let key = group.certified_key().and_then(|key| {
+                renewal::check(&key.cert, &old, hosts, now).map_err(|why| group.error(why))?;
+                Ok(key)
+            });
+            (group, key)
+        });
+        if let Some(group) = clients.as_mut().and_then(Group::changed) {
+            let verdict = group.authorities().map(|it| loaded.client_authorities = it);
+            verdicts.extend(group.conclude(verdict));
         }
-        for (group, authorities) in [
-            (&mut self.clients, &mut loaded.client_authorities),
-            (&mut self.peers, &mut loaded.peer_authorities),
-        ] {
-            let Some(group) = group.as_mut().and_then(Group::changed) else { continue };
-            verdicts
-                .push(group.authorities().map(|it| *authorities = it).map(|()| group.setting()));
+        // A new certificate and a new authority may fit only each other.
+        if let Some(group) = peers.as_mut().and_then(Group::changed) {
+            let next = own.as_ref().and_then(|(_, key)| key.as_ref().ok());
+            let fits = |chain: &[_], roots: &[_]| {
+                chain.is_empty() || renewal::check_for_peers(chain, roots, now).is_ok()
+            };
+            let verdict = group.authorities().and_then(|roots| {
+                let is_fit = fits(&old, &roots) || next.is_some_and(|it| fits(&it.cert, &roots));
+                if !is_fit && fits(&old, &loaded.peer_authorities) {
+                    return Err(group.error("it lacks the authority of this node's tls.cert_file"));
+                }
+                loaded.peer_authorities = roots;
+                Ok(())
+            });
+            verdicts.extend(group.conclude(verdict));
+        }
+        if let Some((group, key)) = own {
+            let verdict = key.and_then(|key| {
+                renewal::check_for_peers(&key.cert, &loaded.peer_authorities, now).map_err(
+                    |it| group.error(format!("peers with tls.peer_ca_file refuse it: {it}")),
+                )?;
+                loaded.own = Some(key);
+                Ok(())
+            });
+            verdicts.extend(group.conclude(verdict));
         }
         verdicts
     }
@@ -93,23 +131,34 @@ impl Files {
 impl Group {
     fn read(files: &[(&'static str, &PathBuf)]) -> Self {
         let contents = files.iter().map(|(setting, path)| Content::read(setting, path));
-        Self { contents: contents.collect(), is_judged: true }
+        Self { contents: contents.collect(), is_loaded: true, refusal: None }
     }
 
     /// Reads the files. A change counts when two readings in a row agree, because a chain that is
     /// still being written may be valid PEM.
-    fn changed(&mut self) -> Option<&Self> {
+    fn changed(&mut self) -> Option<&mut Self> {
         let contents: Vec<_> =
             self.contents.iter().map(|it| Content::read(it.setting, &it.path)).collect();
         if contents != self.contents {
-            *self = Self { contents, is_judged: false };
+            *self = Self { contents, is_loaded: false, refusal: None };
             return None;
         }
-        (!std::mem::replace(&mut self.is_judged, true)).then_some(self)
+        (!self.is_loaded).then_some(self)
     }
 
-    fn setting(&self) -> &'static str {
-        self.contents[0].setting
+    /// Takes the verdict on the contents, and returns it unless it is the same as before.
+    fn conclude(
+        &mut self,
+        verdict: Result<(), FileError>,
+    ) -> Option<Result<&'static str, FileError>> {
+        let before = std::mem::replace(&mut self.refusal, verdict.clone().err());
+        self.is_loaded = verdict.is_ok();
+        (self.is_loaded || before != self.refusal)
+            .then(|| verdict.map(|()| self.contents[0].setting))
+    }
+
+    fn error(&self, reason: impl Into<String>) -> FileError {
+        self.contents[0].error(reason)
     }
 
     fn certified_key(&self) -> Result<Arc<CertifiedKey>, FileError> {
@@ -130,13 +179,6 @@ impl Group {
             ))),
             Err(error) => Err(certificate
                 .error(format!("{error}. It must be X.509 version 3, with a subjectAltName"))),
-        }
-    }
-
-    fn unexpired(&self, own: Arc<CertifiedKey>) -> Result<Arc<CertifiedKey>, FileError> {
-        match subject::expiry(&own.cert[..1]).is_some_and(|expiry| expiry < date()) {
-            true => Err(self.contents[0].error("the certificate has expired")),
-            false => Ok(own),
         }
     }
 

@@ -13,6 +13,12 @@ pub(super) const NODE_LIFETIME: Duration = DAY.saturating_mul(90);
 /// The age at which a node replaces its built-in certificate.
 pub(super) const RENEWAL_AGE: Duration = DAY.saturating_mul(60);
 
+/// So long before its end, a certificate is named in the status and in the log.
+pub(super) const NOTICE_MAX: Duration = DAY.saturating_mul(14);
+
+/// How often the log repeats that.
+pub(super) const NOTICE_REPEATED: Duration = Duration::from_secs(3600);
+
 /// A certificate is valid from this long before it was made, for verifiers whose clock is behind.
 pub(super) const CLOCK_SKEW_MAX: Duration = DAY;
 

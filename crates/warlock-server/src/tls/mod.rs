@@ -6,9 +6,11 @@
 pub(crate) mod authority;
 mod certificates;
 mod current;
+mod dates;
 pub(crate) mod files;
 mod hosts;
 pub(crate) mod limits;
+mod renewal;
 mod subject;
 mod upkeep;
 

@@ -52,9 +52,22 @@ pub(super) fn names(certificate: &CertificateDer<'_>) -> Option<CertificateNames
     Some(CertificateNames { common_name, uris: uris.collect() })
 }
 
+/// Whom a certificate names, and its first and last moment from the Unix epoch.
+#[derive(Debug)]
+pub(super) struct Validity {
+    pub(super) subject: String,
+    pub(super) begins: Duration,
+    pub(super) ends: Duration,
+}
+
+pub(super) fn validity(certificate: &CertificateDer<'_>) -> Option<Validity> {
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    let [begins, ends] = [parsed.validity().not_before, parsed.validity().not_after]
+        .map(|time| Duration::from_secs(time.timestamp().try_into().unwrap_or(0)));
+    Some(Validity { subject: parsed.subject().to_string(), begins, ends })
+}
+
 /// When the first of these certificates expires, from the Unix epoch.
 pub(super) fn expiry(certificates: &[CertificateDer<'_>]) -> Option<Duration> {
-    let parsed = certificates.iter().filter_map(|it| parse_x509_certificate(it).ok());
-    let earliest = parsed.map(|(_, it)| it.validity().not_after.timestamp()).min()?;
-    Some(Duration::from_secs(earliest.try_into().unwrap_or(0)))
+    certificates.iter().filter_map(validity).map(|it| it.ends).min()
 }

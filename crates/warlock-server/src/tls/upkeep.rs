@@ -3,14 +3,16 @@
 use std::path::PathBuf;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use warlock_node::LogThrottle;
+use warlock_node::api::security::CertificateNotice;
 
 use super::Certificates;
 use super::files::Files;
 use super::hosts::Hosts;
+use super::limits::NOTICE_REPEATED;
 use crate::process::clock;
 use crate::settings::Settings;
 
@@ -26,6 +28,9 @@ const STEPS_PER_READING: usize = 10;
 pub(super) struct Upkeep {
     files: Files,
     hosts: Hosts,
+    advertised: [String; 2],
+    /// The notices that the log has, and since when.
+    told: (Vec<CertificateNotice>, Instant),
     bundle_file: PathBuf,
     /// What that file is known to hold.
     bundle: String,
@@ -35,7 +40,9 @@ pub(super) struct Upkeep {
 impl Upkeep {
     pub(super) fn new(files: Files, hosts: Hosts, settings: &Settings) -> Self {
         let bundle_file = settings.data_dir.join(BUNDLE_FILE);
-        Self { files, hosts, bundle_file, bundle: String::new(), failures: LogThrottle::default() }
+        let (advertised, told) = (settings.advertised_hosts(), (Vec::new(), Instant::now()));
+        let (bundle, failures) = Default::default();
+        Self { files, hosts, advertised, told, bundle_file, bundle, failures }
     }
 
     /// Runs until the certificates are dropped.
@@ -45,6 +52,7 @@ impl Upkeep {
             let Some(certificates) = certificates.upgrade() else { return };
             if step == 0 {
                 self.read(&certificates);
+                self.tell(certificates.notices());
             }
             // While the log is replayed, the state may name authorities that are long gone.
             let shared = certificates.shared().filter(|it| it.recovered.load(Ordering::Acquire));
@@ -55,7 +63,7 @@ impl Upkeep {
     }
 
     fn read(&mut self, certificates: &Certificates) {
-        for verdict in self.files.reload() {
+        for verdict in self.files.reload(&self.advertised) {
             match verdict {
                 Ok(setting) => {
                     certificates.set_files(self.files.loaded.clone());
@@ -66,6 +74,13 @@ impl Upkeep {
         }
         if !self.bundle.is_empty() {
             certificates.set_hosts(self.hosts.list());
+        }
+    }
+
+    fn tell(&mut self, notices: Vec<CertificateNotice>) {
+        if notices != self.told.0 || self.told.1.elapsed() >= NOTICE_REPEATED {
+            notices.iter().for_each(|notice| tracing::warn!("{}", notice.message));
+            self.told = (notices, Instant::now());
         }
     }
 

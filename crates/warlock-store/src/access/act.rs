@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{PlacementChange, TokenChange, TrustChange, Users, UsersChange};
+use super::{PassChange, PlacementChange, TokenChange, TrustChange, Users, UsersChange};
 use crate::log::entry::User;
 
 /// Changes that are applied together or not at all, and their entry in the audit trail.
@@ -44,6 +44,8 @@ pub enum Change {
     Found(u128),
     /// Changes which nodes should hold a read lease, or the priority of one.
     Placement(PlacementChange),
+    /// Issues or ends a token or a ticket. It must be the only change of its act.
+    Pass(PassChange),
 }
 
 impl UsersChange {

@@ -4,10 +4,12 @@
 //! and readers get the new one whole. Nothing here is a secret: passwords and tokens are hashes,
 //! and private keys are only named by their fingerprints.
 //!
-//! Acts also change the [`Placement`], which is a value of its own.
+//! Acts also change the [`Placement`], which is a value of its own, and each [`Pass`].
 
 mod act;
+mod apps;
 mod audit;
+mod passes;
 mod placement;
 mod policy;
 mod tokens;
@@ -19,7 +21,9 @@ use wincode::{SchemaRead, SchemaWrite};
 use crate::log::entry::User;
 
 pub use act::{Act, Change};
+pub use apps::FORMER_HOSTS;
 pub use audit::AuditRecord;
+pub use passes::{Basis, Bearer, Pass, PassChange, PassKey};
 pub use placement::{Placed, Placement, PlacementChange, Wishes};
 pub use policy::{CertificateField, Policy, Requirement};
 pub use tokens::{Token, TokenChange, Tokens};

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use warlock_resp::ReplyWriter;
 
 use crate::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, PlacementChange, TokenChange,
+    ACCESS, Access, Account, Act, CertificateField, Change, Pass, PassChange, PlacementChange,
+    TokenChange,
 };
+use crate::commands::legacy::Version;
 use crate::commands::table::authorize_name;
 use crate::features::settings::{self, Exists, get, put};
-use crate::features::{audit, placement};
+use crate::features::{audit, passes, placement};
 use crate::keyspace::Keyspace;
 use crate::keyspace::settings::Settings;
 
@@ -47,6 +49,7 @@ pub(super) fn load(keyspace: &mut Keyspace) {
     publish(keyspace, access);
     audit::load(keyspace);
     placement::load(keyspace);
+    passes::load(keyspace);
 }
 
 fn try_apply(
@@ -65,21 +68,28 @@ fn try_apply(
             authorize_name(account, "acl|setuser").map_err(|denial| denial.reply(user))?;
         }
     }
+    if let [Change::Pass(change)] = changes[..]
+        && keyspace.shared.version() >= Pass::FEATURE_VERSION
+    {
+        return change_pass(keyspace, change);
+    }
     let is_only_a_record = changes.is_empty();
     let mut draft =
         Draft { access: Access::clone(&before), settings: None, placed: Vec::new(), count: None };
     for change in changes {
         draft.add(change, keyspace, exists)?;
     }
-    let Draft { mut access, settings, placed, count } = draft;
+    let Draft { access, settings, placed, count } = draft;
     let has_changed = access != *before;
     if has_changed {
         if has_admin(&before) && !has_admin(&access) {
             return Err(LAST_ADMIN.to_owned());
         }
-        access.version += 1;
-        put(keyspace, ACCESS, &wincode::serialize(&access).map_err(|_| TOO_LARGE)?);
-        publish(keyspace, access);
+        store(keyspace, access)?;
+        // A restored cluster must not honour a token that had ended after the backup.
+        let access = Arc::clone(&keyspace.state.access);
+        let is_new = access.founded != before.founded;
+        passes::end_all(keyspace, |pass| is_new || !pass.bearer.is_backed_by(&access));
     }
     if let Some(settings) = settings {
         settings::store(keyspace, &settings, exists);
@@ -91,6 +101,30 @@ fn try_apply(
     Ok(count)
 }
 
+fn change_pass(keyspace: &mut Keyspace, change: PassChange) -> Result<Option<i64>, String> {
+    match change {
+        PassChange::Issue { key, bearer, ttl_ms } => {
+            Ok(passes::issue(keyspace, key, bearer, ttl_ms).map(|()| None)?)
+        }
+        PassChange::End(key) => {
+            let ended = passes::end(keyspace, &key);
+            // A new version has every node judge the connections of the token again.
+            if ended.is_some_and(|pass| pass.is_token(&key)) {
+                store(keyspace, Access::clone(&keyspace.state.access))?;
+            }
+            Ok(Some(ended.is_some().into()))
+        }
+    }
+}
+
+/// Puts a value into force as the next version.
+fn store(keyspace: &mut Keyspace, mut access: Access) -> Result<(), String> {
+    access.version += 1;
+    put(keyspace, ACCESS, &wincode::serialize(&access).map_err(|_| TOO_LARGE)?);
+    publish(keyspace, access);
+    Ok(())
+}
+
 impl Draft {
     fn add(
         &mut self,
@@ -100,6 +134,9 @@ impl Draft {
     ) -> Result<(), String> {
         let access = &mut self.access;
         match change {
+            Change::Users(change) if Version(keyspace.shared.version()).knows_apps() => {
+                self.count = access.users.apply_keeping_hosts(change)?;
+            }
             Change::Users(change) => self.count = access.users.apply(change)?,
             Change::Policy { name, value } => {
                 access.policy.set(&name, value.as_bytes()).map_err(|why| format!("ERR {why}"))?;
@@ -112,6 +149,7 @@ impl Draft {
             Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
             Change::Found(id) => access.founded = Some(id),
             Change::Placement(change) => self.placed.push(change),
+            Change::Pass(_) => return Err(DAMAGED.to_owned()),
         }
         Ok(())
     }

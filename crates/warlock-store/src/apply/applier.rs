@@ -282,7 +282,7 @@ impl Applier {
             Kind::Directive => self.direct(self.directive(request), reply),
         }
         if self.keyspace.state.events.len() > events {
-            audit::note_forced_locks(&mut self.keyspace, events, &self.address);
+            audit::note_commands(&mut self.keyspace, events, &self.address);
         }
         if head.kind != Kind::Directive {
             self.address.clear();

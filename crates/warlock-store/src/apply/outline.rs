@@ -153,7 +153,8 @@ fn of_directive(directive: Directive<'_>) -> Outline {
 }
 
 fn of_act(act: &Act) -> Outline {
-    let is_plain = |it: &Change| matches!(it, Change::Settings(_) | Change::Placement(_));
+    let is_plain =
+        |it: &Change| matches!(it, Change::Settings(_) | Change::Placement(_) | Change::Pass(_));
     let impact = match () {
         () if !act.changes.iter().all(is_plain) => Impact::Security,
         () if act.command.is_some() => Impact::Write,
@@ -176,7 +177,7 @@ fn subjects_of(change: &Change) -> Vec<Vec<u8>> {
         Change::Settings(encoded) => setting_names(encoded),
         Change::Trust(_) => vec![word("cluster-keys")],
         Change::Tokens(_) => vec![word("join-tokens")],
-        Change::Found(_) | Change::Placement(_) => Vec::new(),
+        Change::Found(_) | Change::Placement(_) | Change::Pass(_) => Vec::new(),
     }
 }
 

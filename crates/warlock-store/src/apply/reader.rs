@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::RwLockWriteGuard;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
-use crate::access::{Access, AuditRecord, Placement};
+use crate::access::{Access, AuditRecord, Pass, PassKey, Placement};
 use crate::base::limits::DATABASES;
 use crate::commands::executor::CommandSet;
 use crate::commands::legacy::Version;
@@ -520,6 +520,12 @@ impl Reader {
     #[must_use]
     pub fn placement(&self) -> Arc<Placement> {
         Arc::clone(&self.shared.security.placement.read())
+    }
+
+    /// The token or ticket with this key. It may have expired.
+    #[must_use]
+    pub fn pass(&self, key: &PassKey) -> Option<Pass> {
+        self.shared.security.passes.read().get(key)
     }
 
     /// The newest records of the audit trail whose number is above `after`, oldest first.

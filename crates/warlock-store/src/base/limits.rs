@@ -340,6 +340,9 @@ pub(crate) const ADMISSION_WORK_MAX: u64 = STEP_WORK_MAX / 8;
 /// Feeds of a cluster.
 pub const FEEDS_MAX: usize = 256;
 
+/// Feeds that the visitors of one app can create.
+pub const FEEDS_PER_APP: usize = 8;
+
 /// Feeds that one key is under. A change appends an entry to each.
 pub const FEEDS_PER_KEY: usize = 16;
 
@@ -447,6 +450,12 @@ pub const USER_COMMAND_RULES: usize = 1024;
 
 /// Join tokens that a cluster keeps, valid or not.
 pub const JOIN_TOKENS: usize = 64;
+
+/// Bearer tokens of one user, and again tickets. One more ends the one that expires first.
+pub const PASSES_PER_USER: usize = 1024;
+
+/// Bearer tokens and tickets of all users. More are refused.
+pub const PASSES_MAX: usize = 65_536;
 
 /// Records that the audit trail keeps.
 pub const AUDIT_RECORDS: u64 = 10_000;

@@ -2,9 +2,10 @@
 
 use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
+use crate::commands::legacy::Version;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::watches::note_replacement;
-use crate::keyspace::events::KeyCounts;
+use crate::keyspace::events::{Event, KeyCounts};
 use crate::keyspace::scope::Scope;
 use crate::storage::redis::exchange::Exchange;
 
@@ -64,7 +65,17 @@ fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     args.end()?;
     (first..=last).for_each(|db| note_replacement(step.scope, db, None));
     step.scope.clear(first, last);
+    match first == last {
+        true => audit(step.scope, "FLUSHDB", format!("database {first} was emptied")),
+        false => audit(step.scope, "FLUSHALL", "all databases were emptied".to_owned()),
+    }
     step.ok()
+}
+
+fn audit(scope: &mut Scope<'_>, command: &'static str, line: String) {
+    if Version(scope.shared.version()).audits_flushes() {
+        scope.state_mut().events.push(Event::Audited(command, line));
+    }
 }
 
 /// The number of a database.
@@ -84,6 +95,7 @@ fn swapdb(step: &mut Step<'_, '_, '_>) -> Outcome {
         note_replacement(step.scope, first, Some(second));
         note_replacement(step.scope, second, Some(first));
         step.scope.swap(first, second);
+        audit(step.scope, "SWAPDB", format!("databases {first} and {second} were exchanged"));
     }
     step.ok()
 }

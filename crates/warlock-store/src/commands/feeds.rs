@@ -8,9 +8,11 @@ use super::{
     Args, CommandError, Outcome, Step, TOO_MUCH, refuse, reply_entry_number, reply_number,
 };
 use crate::base::limits::{
-    FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_KEY,
+    FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
+    FEEDS_PER_KEY,
 };
 use crate::commands::executor::parse_database;
+use crate::commands::legacy::Version;
 use crate::features::feeds;
 use crate::keyspace::feeds::{Feed, FeedIndex};
 use crate::value::stream::Stream;
@@ -59,9 +61,24 @@ fn create(step: &mut Step<'_, '_, '_>) -> Outcome {
         ));
     }
     let db = u8::try_from(step.scope.db).map_err(|_| "ERR DB index is out of range")?;
+    limit_app(step, db, name)?;
     let (name, prefix) = (name.to_vec(), prefix.to_vec());
     feeds::create(step.scope, &Feed { db, name, prefix, has_values, entries_max, age_ms_max })?;
     step.ok()
+}
+
+/// Anybody can be the user of an app, who therefore must not take the room of other feeds.
+fn limit_app(step: &mut Step<'_, '_, '_>, db: u8, name: &[u8]) -> Outcome {
+    let (access, user) = step.scope.asker();
+    let knows_apps = Version(step.scope.shared.version()).knows_apps();
+    let app = access.users.acting(user).ok().filter(|it| knows_apps && !it.app_hosts().is_empty());
+    let Some(app) = app else { return Ok(()) };
+    let mut others = feeds::listed(step.scope)?;
+    others.retain(|feed| feed.name != name && app.may_write_key(db, &feed.name));
+    if others.len() >= FEEDS_PER_APP {
+        return refuse(format!("ERR an app has at most {FEEDS_PER_APP} feeds: FEED.DROP another"));
+    }
+    Ok(())
 }
 
 const USAGE: CommandError = CommandError::refused(

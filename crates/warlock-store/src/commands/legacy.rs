@@ -240,7 +240,26 @@ impl Version {
 
     /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
     pub(crate) const fn dump_formats(self) -> Formats {
-        if self.0 > FIRST_VERSION { Formats::Redis8 } else { Formats::Redis7 }
+        match self {
+            Self::SECOND => Formats::Redis8,
+            _ if self.0 > Self::SECOND.0 => Formats::AnyBackLength,
+            _ => Formats::Redis7,
+        }
+    }
+
+    /// Whether a user needs the right to what it ends or lists also for sessions and channels.
+    pub(crate) const fn guards_sessions_and_channels(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether the state keeps the former hosts of apps, and limits their feeds.
+    pub(crate) const fn knows_apps(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether the audit trail records commands that empty or exchange databases.
+    pub(crate) const fn audits_flushes(self) -> bool {
+        self.0 > Self::SECOND.0
     }
 
     /// What executes the command in this version.

@@ -310,7 +310,7 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         };
         let line =
             format!("lock \"{name}\" was taken from {owner} (token {token}){others}: {reason}");
-        step.scope.state_mut().events.push(Event::Forced(line));
+        step.scope.state_mut().events.push(Event::Audited("LOCK.FORCE", line));
     }
     count_after(step, sweep, holders.len())
 }

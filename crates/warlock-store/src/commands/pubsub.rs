@@ -2,10 +2,13 @@
 
 use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::pattern::Pattern;
+use crate::commands::legacy::Version;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
+use crate::keyspace::scope::Scope;
 use crate::keyspace::sight::Named;
+use crate::keyspace::state::State;
 use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
@@ -181,7 +184,9 @@ fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.reply.array(2 * args.len());
         for name in args.rest() {
             step.reply.bulk(name);
-            step.reply.integer(topics.subscribers(topic, name).cast_signed());
+            let count =
+                if may_list(step.scope, name) { topics.subscribers(topic, name) } else { 0 };
+            step.reply.integer(count.cast_signed());
         }
     } else {
         return list(step, topic);
@@ -195,8 +200,18 @@ fn list(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
     args.end()?;
     let state = step.scope.state();
     let is_shown = |named: Named<'_>| named.is_shown(&state.access, state.user);
-    let names = state.clients.topics.names(topic);
+    let names = state.clients.topics.names(topic).filter(|name| may_list(step.scope, name));
     let names =
         names.filter(|name| Named::by_channel(name).is_none_or(is_shown)).cloned().collect();
     step.reply_matching(names, &pattern)
+}
+
+/// Whether the user may learn that a channel has subscribers (A5).
+fn may_list(scope: &Scope<'_>, channel: &[u8]) -> bool {
+    let State { access, user, .. } = scope.state();
+    let is_shown = || {
+        access.users.acting(*user).is_ok_and(|account| account.may_use_channel(channel, false))
+            && Named::by_channel(channel).is_none_or(|named| named.is_shown(access, *user))
+    };
+    !Version(scope.shared.version()).guards_sessions_and_channels() || is_shown()
 }

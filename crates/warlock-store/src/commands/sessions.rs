@@ -7,8 +7,11 @@ use super::locks::{
 };
 use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
+use crate::commands::legacy::Version;
 use crate::commands::table::{CommandSpec, read, write};
-use crate::features::locks::{Locks, NO_SESSION, RELEASED, Session};
+use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
+use crate::keyspace::sight::Sight;
+use crate::log::entry::User;
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
@@ -46,8 +49,11 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (id, session) = named(step, step.arg(1))?;
-    Locks::with(step.scope, |locks| locks.renew(id, session))?;
+    let id = parse_number(step.arg(1))?;
+    Locks::with(step.scope, |locks| {
+        let session = locks.controlled_session(id)?.ok_or(NO_SESSION)?;
+        locks.renew(id, session)
+    })?;
     step.ok()
 }
 
@@ -55,7 +61,7 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
-        let was_open = locks.own_session(id)?.is_some();
+        let was_open = locks.controlled_session(id)?.is_some();
         let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
         Ok((was_open, is_done || locks.is_first_version()))
     })?;
@@ -65,6 +71,10 @@ fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
     let session = Locks::with(step.scope, |locks| locks.session(id))?.ok_or(NO_SESSION)?;
+    // Whoever has the id of a session of user 0 may be taking it over.
+    if session.user != User::ANONYMOUS && viewer(step).is_some_and(|user| user != session.user) {
+        return Err(FOREIGN_SESSION);
+    }
     let claims = Locks::with(step.scope, |locks| {
         locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
     })?;
@@ -93,10 +103,27 @@ pub(super) fn begin_info(
 }
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let ids = Locks::with(step.scope, |locks| locks.sessions())?;
+    let (mut ids, viewer) = (Locks::with(step.scope, |locks| locks.sessions())?, viewer(step));
+    if let Some(user) = viewer {
+        ids = Locks::with(step.scope, |locks| -> Outcome<_> {
+            let mut own = Vec::new();
+            for id in ids {
+                own.extend(locks.session_record(id)?.filter(|it| it.user == user).map(|_| id));
+            }
+            Ok(own)
+        })?;
+    }
     step.reply.array(ids.len());
     ids.into_iter().for_each(|id| step.reply.integer(id.cast_signed()));
     Ok(())
+}
+
+/// The user who asks, if it is shown only its own sessions, as by `SESSION.SCAN` (A5).
+fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
+    let (asker, version) = (step.scope.asker(), Version(step.scope.shared.version()));
+    let user = asker.1;
+    (version.guards_sessions_and_channels() && Sight::of_locks(asker).is_restricted())
+        .then_some(user)
 }
 
 /// The session that a word of a write names, with its number, unless it is over or foreign.

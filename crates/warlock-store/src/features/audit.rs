@@ -28,16 +28,16 @@ pub(crate) fn append(keyspace: &mut Keyspace, user: &str, address: &str, text: &
     trail.push_back(record);
 }
 
-/// Records the locks that the current entry has forced. They are found among its events, which
+/// Records the forced locks and flushes of the current entry. They are among its events, which
 /// follow the first `events`, because a script or a transaction that is undone leaves none.
-pub(crate) fn note_forced_locks(keyspace: &mut Keyspace, events: usize, address: &[u8]) {
+pub(crate) fn note_commands(keyspace: &mut Keyspace, events: usize, address: &[u8]) {
     if keyspace.shared.version() < FEATURE_VERSION {
         return;
     }
-    for line in keyspace.state.events.forced_after(events) {
+    for line in keyspace.state.events.audited_after(events) {
         let users = &keyspace.state.access.users;
         let user = users.acting(keyspace.state.user).map_or("", Account::name).to_owned();
-        append(keyspace, &user, &String::from_utf8_lossy(address), &format!("LOCK.FORCE: {line}"));
+        append(keyspace, &user, &String::from_utf8_lossy(address), &line);
     }
 }
 

@@ -53,7 +53,7 @@ use self::reprieve::Reprieve;
 pub(crate) use self::reprieve::{Delay, weigh_delay};
 pub(crate) use self::sessions::{NO_SESSION, SESSION, Session};
 use self::sweeps::FORCED;
-pub(crate) use self::users::withdraw_queued;
+pub(crate) use self::users::{FOREIGN_SESSION, withdraw_queued};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{

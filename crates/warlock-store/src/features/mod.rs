@@ -9,6 +9,7 @@ pub(crate) mod history;
 pub(crate) mod locks;
 pub(crate) mod objects;
 pub(crate) mod parts;
+pub(crate) mod passes;
 pub(crate) mod pins;
 pub(crate) mod placement;
 pub(crate) mod scripts;

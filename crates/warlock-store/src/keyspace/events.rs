@@ -74,8 +74,8 @@ pub enum Event {
     Logged(String),
     /// The user of a client lacks a right. The reply to its command says so.
     Denied(Box<Refusal>),
-    /// The same about a forced lock, which the audit trail records too.
-    Forced(String),
+    /// A line for the log and for the audit trail, about this command.
+    Audited(&'static str, String),
     /// A client would miss messages or changes from here on.
     Dismissed {
         /// The client; without one all that listen.
@@ -112,7 +112,7 @@ impl Event {
                 Self::Woken { reply: bytes, .. }
                 | Self::Message { push: bytes, .. }
                 | Self::Changed { key: bytes, .. } => bytes.capacity(),
-                Self::Logged(line) | Self::Forced(line) => line.capacity(),
+                Self::Logged(line) | Self::Audited(_, line) => line.capacity(),
                 Self::Glimpsed { glimpses, .. } => glimpses.len() * size_of::<Glimpse>(),
                 Self::Live(change) => change.length(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
@@ -215,10 +215,12 @@ impl Events {
         self.list.len()
     }
 
-    /// The lines about forced locks among the events after the first `length`.
-    pub(crate) fn forced_after(&self, length: usize) -> Vec<String> {
-        let line =
-            |it: &Event| if let Event::Forced(line) = it { Some(line.clone()) } else { None };
+    /// The texts for the audit trail among the events after the first `length`.
+    pub(crate) fn audited_after(&self, length: usize) -> Vec<String> {
+        let line = |event: &Event| {
+            let Event::Audited(command, line) = event else { return None };
+            Some(format!("{command}: {line}"))
+        };
         self.list.iter().skip(length).filter_map(line).collect()
     }
 

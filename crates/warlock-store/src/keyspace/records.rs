@@ -27,6 +27,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("FEEDS"), FEEDS),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("PLACEMENT"), "holders and priorities"),
+    (PARTS, Keys::Prefixed("pass:"), "token or ticket"),
     (PARTS, Keys::Named("AUDITED"), "audit count"),
     (PARTS, Keys::Tagged(b'a'), "audit record"),
     (PARTS, Keys::Named("RESET"), "reset marker"),

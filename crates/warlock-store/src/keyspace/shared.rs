@@ -20,6 +20,7 @@ use crate::base::limits::{
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{LockCounts, RemovalCounters};
+use crate::keyspace::passes::Passes;
 use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
@@ -116,7 +117,7 @@ struct SharedClock {
     date_ahead_us: AtomicI64,
 }
 
-/// What administrative acts change, as readers see it: users, audit trail and placement.
+/// What administrative acts change, as readers see it: users, audit trail, placement and passes.
 #[derive(Debug, Default)]
 pub(crate) struct Security {
     access: RwLock<Arc<Access>>,
@@ -125,6 +126,7 @@ pub(crate) struct Security {
     /// The stored records, oldest first.
     pub(crate) audit: RwLock<VecDeque<AuditRecord>>,
     pub(crate) placement: RwLock<Arc<Placement>>,
+    pub(crate) passes: RwLock<Passes>,
 }
 
 impl Security {

@@ -81,8 +81,13 @@ impl Deadlines {
 
     /// The hash of a key that has this deadline.
     pub(crate) fn any_at(&self, deadline: Deadline) -> Option<u64> {
-        let sets = self.sets.iter().map(|sets| &sets[usize::from(deadline.is_date())]);
-        sets.flat_map(|set| set.range((deadline, 0)..=(deadline, u64::MAX))).next().map(|it| it.1)
+        self.all_at(deadline).next()
+    }
+
+    /// The hashes of all keys that have this deadline.
+    pub(crate) fn all_at(&self, deadline: Deadline) -> impl Iterator<Item = u64> {
+        let sets = self.sets.iter().map(move |sets| &sets[usize::from(deadline.is_date())]);
+        sets.flat_map(move |set| set.range((deadline, 0)..=(deadline, u64::MAX))).map(|it| it.1)
     }
 
     /// The hashes of all keys.

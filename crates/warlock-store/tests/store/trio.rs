@@ -153,7 +153,7 @@ impl Trio {
             Event::Subscribed { .. }
             | Event::Glimpsed { .. }
             | Event::Logged { .. }
-            | Event::Forced(_) => Vec::new(),
+            | Event::Audited(..) => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],
             Event::Denied(it) => {
                 vec![format!("{} denied {} {:?}", it.addressee.connection.0, it.user, it.context)]

@@ -44,7 +44,21 @@ impl Source<'_> {
     /// the request for the snapshot would be repeated for all of `--timeout`.
     pub(super) async fn require_consent(&self) -> Result<(), Failure> {
         // No snapshot has slot 0, so this starts nothing.
-        match self.client.call_within(&warlock("BACKUP").args(["0", "0"]), ELECTION_MAX).await {
+        let (probe, mut patience) = (warlock("BACKUP").args(["0", "0"]), ELECTION_MAX);
+        let ask = async {
+            loop {
+                // The node refuses only after its `client.request_timeout_ms`, which may be long.
+                match self.client.call_within(&probe, patience).await {
+                    Err(Error::Unknown(_)) => patience *= 3,
+                    reply => return reply,
+                }
+            }
+        };
+        let reply = tokio::select! {
+            reply = ask => reply,
+            reason = self.stall() => return Err(self.lost(&reason)),
+        };
+        match reply {
             Err(Error::Refused(reason)) if split_reply(&reason).0 == "CLUSTERDOWN" => {
                 Err(Failure::new(ErrorCode::ClusterDown, reason).advise(
                     "A cluster with users gives a backup only with a master. Start the nodes that \

@@ -162,7 +162,11 @@ impl RdbFacts {
             module_keys: exported.module_keys,
             bytes,
             node: meta.node.number(),
-            loads_in: dialect.servers(),
+            loads_in: match (exported.padded_streams, dialect) {
+                (0, _) => dialect.servers(),
+                (_, Dialect::Valkey9) => "Valkey 9.0 only",
+                _ => "servers before Redis 8.8 and Valkey 9.1 only",
+            },
             left_out: losses
                 .map(|it| LeftOut { kind: it.kind, count: it.count, message: it.text })
                 .collect(),

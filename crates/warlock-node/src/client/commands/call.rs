@@ -11,6 +11,7 @@ use warlock_store::{
 
 use super::migrate::Migrate;
 use crate::api::errands::Permit;
+use crate::api::openness::Openness;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
 use crate::api::shared::Shared;
@@ -59,9 +60,31 @@ impl Call<'_> {
 
     /// Has the log apply `changes` for this command's user, and record `text` in the audit trail.
     pub(super) fn act(&self, text: String, changes: Vec<Change>) -> Outcome {
+        if self.locks_out(&changes) {
+            return Err(LOCKED_OUT.into());
+        }
         let command = Some(self.spec.specific(&self.request).unwrap_or(self.spec).name.to_owned());
         let address = self.connection.client.peer().to_string();
         Ok(Next::Act(Box::new(Act { command, address, ..Act::of_node(text, changes) })))
+    }
+
+    /// Whether no administrator could log in on this node after these changes. In a transaction, an
+    /// earlier command may create one, so only the state machine judges.
+    fn locks_out(&self, changes: &[Change]) -> bool {
+        let exposure = self.node.shared.exposure.get();
+        let Some(exposure) = exposure.filter(|_| !self.is_being_queued()) else { return false };
+        let before = self.node.access();
+        let mut after = Access::clone(&before);
+        for change in changes {
+            // The state machine reports a change that is wrong.
+            if let Change::Users(change) = change {
+                _ = after.users.apply(change.clone());
+            } else if let Change::Policy { name, value } = change {
+                _ = after.policy.set(name, value.as_bytes());
+            }
+        }
+        let admits = |access| Openness(access).admits_administrator(exposure);
+        admits(&before) && !admits(&after)
     }
 
     /// The entry of the audit trail for a command that does not go through the log.
@@ -246,6 +269,9 @@ impl<'a> NodeView<'a> {
         self.shared.store.next_slot().saturating_sub(1)
     }
 }
+
+const LOCKED_OUT: &str = "ERR this would leave no user who can log in and run ACL SETUSER: create \
+                          another administrator first. Nothing was changed";
 
 pub(super) const SYNTAX: CommandError = CommandError::refused("ERR syntax error");
 

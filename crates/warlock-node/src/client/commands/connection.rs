@@ -6,6 +6,7 @@ use warlock_store::{CommandError, REDIS_VERSION};
 use super::call::{Call, DONE, Next, Outcome, integer};
 use super::client::parse_name;
 use super::login::log_in;
+use super::passes;
 use super::row::{Row, command};
 use super::server::module_list;
 use crate::api::status::Role;
@@ -91,7 +92,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let (mut login, mut name, mut library) = (None, None, None);
+    let (mut login, mut name, mut library, mut errand) = (None, None, None, None);
     let (is_gateway, mut is_repeated) = (call.connection.login.origin().is_gateway, false);
     let length_max = call.node.front.limits.name_length;
     while let Ok(option) = call.args.next() {
@@ -103,6 +104,11 @@ fn hello(call: &mut Call<'_>) -> Outcome {
             library = Some(parse_name(call.args.next()?, "lib-name", length_max)?);
         } else if option == b"AGAIN" && is_gateway {
             is_repeated = true;
+        } else if option == b"BEARER" && is_gateway {
+            passes::log_in(call)?;
+        } else if passes::is_option(option) && is_gateway {
+            errand = Some(option);
+            break;
         } else {
             let option = String::from_utf8_lossy(option);
             return Err(format!("ERR Syntax error in HELLO option '{option}'").into());
@@ -112,6 +118,9 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         && let Some(until) = log_in(call, user, password, is_repeated)?
     {
         return Ok(Next::Retry(until));
+    }
+    if let Some(option) = errand {
+        return passes::run(option, call);
     }
     match call.connection.login.bar() {
         None => {}

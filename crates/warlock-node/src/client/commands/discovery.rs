@@ -4,6 +4,7 @@
 //! commands wait until a master has confirmed its role, so a leadership transfer only delays them.
 
 use std::fmt::Write as _;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use warlock_resp::ReplyWriter;
@@ -13,6 +14,7 @@ use super::call::{Call, DONE, Outcome, integer};
 use super::row::{Function, Needs, Row, command, family, reply_help, subcommand};
 use crate::api::replies::NO_MASTER;
 use crate::api::status::{NodeStatus, Role, State, Status};
+use crate::client::Endpoint;
 use crate::client::front::Pose;
 use crate::util::address::split_address;
 
@@ -38,10 +40,13 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.8.4", "Depends on subcommand", "See this node as a sentinel of its cluster"),
     named("sentinel|ckquorum", check_quorum, "Find out whether the master has a quorum"),
     named("sentinel|get-master-addr-by-name", master_address, "Get the address of the master"),
+    named("sentinel|get-primary-addr-by-name", master_address, "Get the address of the master"),
     sentinel("sentinel|help", 2, reply_help, HELP),
     named("sentinel|master", describe_master, "Describe the master"),
     sentinel("sentinel|masters", 2, masters, "Describe the master under each of its names"),
     sentinel("sentinel|myid", 2, sentinel_id, "Get the id of this node"),
+    sentinel("sentinel|primaries", 2, masters, "Describe the master under each of its names"),
+    named("sentinel|primary", describe_master, "Describe the master"),
     named("sentinel|replicas", followers, "Describe the followers"),
     named("sentinel|sentinels", sentinels, "Describe the other nodes"),
     named("sentinel|slaves", followers, "Describe the followers"),
@@ -68,7 +73,29 @@ fn cluster_status(call: &Call<'_>) -> Result<Arc<Status>, CommandError> {
     if only_probes && call.node.front.identity.pose != Pose::Cluster {
         return Err("ERR This instance has cluster support disabled".into());
     }
-    Ok(call.node.status())
+    Ok(announced(call))
+}
+
+/// The status with addresses that a client can dial. A node that listens on all addresses and
+/// advertises none is named by its address for peers, or by the one that this client has reached.
+fn announced(call: &Call<'_>) -> Arc<Status> {
+    let mut status = call.node.status();
+    let is_anywhere = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    for place in 0..status.nodes.len() {
+        let node = &status.nodes[place];
+        let (host, port) = split_address(&node.addr);
+        let address = match call.connection.client.local() {
+            _ if !is_anywhere(host) => continue,
+            Endpoint::Tcp(own) if node.id == status.local => {
+                SocketAddr::new(own.ip().to_canonical(), port).to_string()
+            }
+            Endpoint::Tcp(_) | Endpoint::Unix(_) => {
+                format!("{}:{port}", node.peer.rsplit_once(':').map_or(host, |it| it.0))
+            }
+        };
+        Arc::make_mut(&mut status).nodes[place].addr = address;
+    }
+    status
 }
 
 fn info(call: &mut Call<'_>) -> Outcome {
@@ -199,7 +226,7 @@ fn check_quorum(call: &mut Call<'_>) -> Outcome {
 }
 
 fn master_address(call: &mut Call<'_>) -> Outcome {
-    match master(&call.node.status()).map(|master| split_address(&master.addr)) {
+    match master(&announced(call)).map(|master| split_address(&master.addr)) {
         Some((host, port)) => {
             call.reply.array(2);
             call.reply.bulk(host.as_bytes());
@@ -211,13 +238,13 @@ fn master_address(call: &mut Call<'_>) -> Outcome {
 }
 
 fn describe_master(call: &mut Call<'_>) -> Outcome {
-    let (status, name) = (call.node.status(), String::from_utf8_lossy(call.args.next()?));
+    let (status, name) = (announced(call), String::from_utf8_lossy(call.args.next()?));
     describe(&status, master(&status).ok_or(NO_MASTER)?, &name, "master", &mut call.reply);
     DONE
 }
 
 fn masters(call: &mut Call<'_>) -> Outcome {
-    let status = call.node.status();
+    let status = announced(call);
     let all = || status.master_names().filter_map(|name| Some((name, master(&status)?)));
     call.reply.array(all().count());
     all().for_each(|(name, master)| describe(&status, master, name, "master", &mut call.reply));
@@ -241,7 +268,7 @@ fn describe_all(
     kind: &str,
     is_one: fn(&Status, &NodeStatus) -> bool,
 ) -> Outcome {
-    let status = call.node.status();
+    let status = announced(call);
     let nodes = || known(&status).filter(|node| is_one(&status, node));
     call.reply.array(nodes().count());
     nodes().for_each(|node| describe(&status, node, &node.addr, kind, &mut call.reply));

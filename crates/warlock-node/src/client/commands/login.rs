@@ -10,6 +10,7 @@ use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::connection::GREETING;
 use super::row::{Row, command, subcommand};
 use crate::api::logins::{DenialKind, LoginVerdict};
+use crate::api::throttle::Patience;
 use crate::client::front::denials::Denied;
 
 #[rustfmt::skip]
@@ -27,7 +28,7 @@ const DEFAULT: &[u8] = Account::DEFAULT_NAME.as_bytes();
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NEEDLESS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";
-const UNLEARNED: &str =
+pub(super) const UNLEARNED: &str =
     "LOADING this node does not know the current users yet: try again, or use another node";
 
 fn auth(call: &mut Call<'_>) -> Outcome {
@@ -56,6 +57,7 @@ pub(super) fn log_in(
     is_repeated: bool,
 ) -> Result<Option<Instant>, CommandError> {
     let (access, node) = (Arc::clone(call.connection.login.access()), call.node);
+    let patience = Patience::Waits(call.connection.login.take_wait());
     let (state, address) = (&*call.connection, call.connection.client.peer().ip());
     if !access.has_users() && !has_learned(call) {
         return Err(UNLEARNED.into());
@@ -64,10 +66,13 @@ pub(super) fn log_in(
         let account = access.users.named(name).filter(|it| it.accepts(password));
         account.map_or(LoginVerdict::Refused, LoginVerdict::Accepted)
     } else {
-        node.shared.logins.check(&access, address, name, password, node.now)
+        node.shared.logins.check(&access, address, (name, password), patience, node.now)
     };
     match verdict {
-        LoginVerdict::Withheld(until) => Ok(Some(until)),
+        LoginVerdict::Withheld(wait) => {
+            call.connection.login.keep_wait(wait);
+            Ok(Some(wait.until))
+        }
         LoginVerdict::Accepted(account) => {
             let state = &mut *call.connection;
             state.login.log_in(account, password, state.has_proof, node.now);
@@ -93,7 +98,7 @@ fn has_learned(call: &Call<'_>) -> bool {
 
 /// Whether the node may lack users that a master has. A client gives up at a refused login, so it
 /// is told to try again instead.
-fn lags(call: &Call<'_>) -> bool {
+pub(super) fn lags(call: &Call<'_>) -> bool {
     let shared = call.node.shared;
     let replays = shared.logins.restrictions.are_ahead(shared.store.next_slot(), true);
     let may_lack = !has_learned(call) || replays || call.node.status().master.is_some();

@@ -6,6 +6,7 @@ use warlock_resp::encode_request;
 use super::call::{Call, Next, Outcome, SYNTAX, shown};
 use super::row::{Needs, Row, command};
 use crate::api::errands::SendErrand;
+use crate::api::openness::{Openness, Port};
 use crate::client::limits::{MIGRATED_KEYS_MAX, MIGRATION_TIMEOUT_MAX, MIGRATIONS_MAX};
 
 #[rustfmt::skip]
@@ -65,10 +66,16 @@ fn migrate(call: &mut Call<'_>) -> Outcome {
     }
     encode_request([&b"SELECT"[..], database.to_string().as_bytes()].into_iter(), &mut greeting);
     let timeout_ms = u64::try_from(timeout_ms).ok().filter(|ms| *ms > 0).unwrap_or(1000);
+    let (account, db) = (call.connection.login.account(), u8::try_from(database).ok());
+    let is_foreign =
+        |key: &&[u8]| account.zip(db).is_some_and(|(it, db)| !it.may_write_key(db, key));
     let errand = Box::new(SendErrand {
         host: shown(host),
         port,
-        is_local_only: call.connection.login.access().policy.tls_clients.is_required(),
+        is_local_only: Openness(call.connection.login.access())
+            .tls_setting(Port::Clients)
+            .is_some(),
+        is_remote_only: login.is_empty() && keys.iter().any(is_foreign),
         timeout: Span::from_millis(timeout_ms).min(MIGRATION_TIMEOUT_MAX),
         rounds: [(greeting, 1 + usize::from(!login.is_empty())), (Vec::new(), 0)],
         permit,

@@ -17,6 +17,7 @@ mod maintenance;
 mod memory;
 mod migrate;
 mod monitor;
+mod passes;
 mod replication;
 mod row;
 mod server;

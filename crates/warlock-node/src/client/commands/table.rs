@@ -7,10 +7,10 @@ use std::sync::LazyLock;
 use warlock_resp::{ReplyWriter, Request};
 use warlock_store::{Args, Bond, COMMANDS, Class, CommandSpec, Reader};
 
-use super::ROWS;
 use super::call::{Call, Next, NodeView};
 use super::row::{Needs, Row};
 use super::transactions::{EXEC_ONCE, is_exec_once};
+use super::{ROWS, passes};
 use crate::client::state::ConnectionState;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
@@ -162,14 +162,13 @@ impl Command {
 
     pub(crate) fn sensitivity(self, request: Request<'_>) -> Sensitivity {
         let Some(Row { spec, .. }) = self.row else { return Sensitivity::Data };
+        let logs_in = |word: &[u8]| word.eq_ignore_ascii_case(b"AUTH") || passes::is_option(word);
         let is_admin = || spec.has_flag("admin") || self.spec.name == "warlock";
         match spec.name {
             "exec" | "migrate" | "watch" => Sensitivity::Data,
             "discard" | "multi" | "quit" | "reset" | "unwatch" => Sensitivity::None,
             "auth" => Sensitivity::Login,
-            "hello" if request.args().any(|it| it.eq_ignore_ascii_case(b"AUTH")) => {
-                Sensitivity::Login
-            }
+            "hello" if request.args().any(logs_in) => Sensitivity::Login,
             name if is_admin() && !DIAGNOSTICS.contains(&name) => Sensitivity::Admin,
             _ => Sensitivity::Diagnostic,
         }

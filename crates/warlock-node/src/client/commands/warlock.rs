@@ -18,7 +18,7 @@ use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
 use crate::api::operations::{MembershipFacts, Operation};
-use crate::api::security::AuditLine;
+use crate::api::security::{AuditLine, CertificateNotice};
 use crate::api::status::Status;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
@@ -119,7 +119,9 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let feature_version = call.node.shared.store.feature_version();
     let status = Status { feature_version, ..Status::clone(&call.node.status()) };
     let memory = MemoryStatus::of(call.node.shared, call.connection.login.account());
-    json(&StatusReply { status, memory, warnings: call.node.shared.warnings() }, call)
+    let (warnings, certificates) =
+        (call.node.shared.warnings(), call.node.shared.certificate_notices());
+    json(&StatusReply { status, memory, warnings, certificates }, call)
 }
 
 /// The reply to `WARLOCK STATUS`.
@@ -130,6 +132,8 @@ struct StatusReply {
     memory: MemoryStatus,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'static str>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    certificates: Vec<CertificateNotice>,
 }
 
 fn members(call: &mut Call<'_>) -> Outcome {

@@ -185,7 +185,7 @@ impl<C: Connections> Courier<'_, C> {
                     self.push(*id, |it, turn| it.on_live(change, turn));
                 }
             }
-            Event::Logged(_) | Event::Forced(_) => {}
+            Event::Logged(_) | Event::Audited(..) => {}
             Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {
                 for id in self.turn.subscribers.bound().clone() {

@@ -39,7 +39,7 @@ impl Pipeline {
     pub(super) fn follow_users(&mut self, turn: &mut Turn) -> bool {
         let is_stale = !self.state.login.is_current(&turn.shared.store);
         if is_stale && !mutant!(ReadJudgedByStaleUsers) {
-            self.state.login.follow(turn.shared.store.access(), turn.now);
+            self.state.login.follow(&turn.shared.store, turn.now);
             self.enforce_login(turn);
         }
         !self.state.login.is_revoked()
@@ -177,7 +177,7 @@ impl Pipeline {
     /// Takes the outcome of that act, whose reply the client has.
     #[cold]
     pub(super) fn end_act(&mut self, has_succeeded: bool, turn: &mut Turn) {
-        self.state.login.end_act(has_succeeded, turn.shared.store.access(), turn.now);
+        self.state.login.end_act(has_succeeded, &turn.shared.store, turn.now);
         self.enforce_login(turn);
     }
 

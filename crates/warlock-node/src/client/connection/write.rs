@@ -128,8 +128,11 @@ impl Pipeline {
         let weight = self.weight(spec, request, turn);
         self.in_flight.note_weight(weight);
         // Both an arrival and the directive need feature version 2.
-        let forces = || spec.innermost(&request).map_or(spec, |it| it.0).name == "lock.force";
-        if head.arrival.is_some() && weight == 0 && forces() {
+        let is_audited = || {
+            let name = spec.innermost(&request).map_or(spec, |it| it.0).name;
+            matches!(name, "lock.force" | "flushall" | "flushdb" | "swapdb")
+        };
+        if head.arrival.is_some() && weight == 0 && is_audited() {
             let address = self.state.client.peer().to_string();
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }

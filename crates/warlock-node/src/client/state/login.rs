@@ -3,13 +3,16 @@
 use std::fmt;
 use std::sync::Arc;
 
+use sha2::{Digest as _, Sha256};
 use warlock_paxos::Instant;
 use warlock_resp::{Request, RequestSpans};
-use warlock_store::access::{Access, Account, CertificateField, Denial};
+use warlock_store::access::{Access, Account, Basis, Bearer, CertificateField, Denial};
 use warlock_store::entry::User;
 use warlock_store::{Class, CommandSpec, Reader, authorize, lookup};
 
 use super::origin::Origin;
+use crate::api::openness::{Demand, Openness, Port};
+use crate::api::throttle::Wait;
 use crate::client::limits::LOGIN_MAX;
 
 /// The user of a connection. It keeps the users by which it was last judged, so that a command pays
@@ -31,6 +34,8 @@ pub(crate) struct Login {
     barred_since: Option<Instant>,
     /// When the attempt to log in that waits may get its verdict (A8).
     retry_at: Option<Instant>,
+    /// The place of that attempt in the queue of its address.
+    wait: Option<Wait>,
     /// An administrative act is in the log, and whether it makes a login necessary.
     act: Option<bool>,
 }
@@ -56,9 +61,14 @@ pub(crate) enum Bar {
 }
 
 enum Credential {
-    Password { user: User, password: Vec<u8> },
+    Password {
+        user: User,
+        password: Vec<u8>,
+    },
     Certificate,
     App,
+    /// A token or a ticket of the gateway.
+    Bearer(Bearer),
 }
 
 /// Why a request is not run.
@@ -83,6 +93,7 @@ impl Login {
             is_confirmed: true,
             barred_since: None,
             retry_at: None,
+            wait: None,
             act: None,
         };
         login.reset(now);
@@ -117,8 +128,39 @@ impl Login {
         self.assess(now);
     }
 
-    /// Judges the connection by newer users.
-    pub(crate) fn follow(&mut self, access: Arc<Access>, now: Instant) {
+    /// Logs in with a token or a ticket that is valid.
+    pub(crate) fn log_in_as(&mut self, bearer: Bearer, is_confirmed: bool, now: Instant) {
+        (self.user, self.credential) = (bearer.user, Some(Box::new(Credential::Bearer(bearer))));
+        self.is_confirmed = is_confirmed;
+        self.assess(now);
+    }
+
+    /// Its login, for a token or a ticket. That of an app has none.
+    pub(crate) fn bearer(&self) -> Option<Bearer> {
+        let basis = match self.credential.as_deref() {
+            Some(Credential::Bearer(bearer)) => return Some(*bearer),
+            Some(Credential::App) => return None,
+            Some(Credential::Certificate) if !self.is_anonymous() => {
+                Basis::Certificate(self.access.policy.certificate_user)
+            }
+            Some(Credential::Password { password, .. }) if !self.account()?.has_no_password() => {
+                Basis::Password(Sha256::digest(password).into())
+            }
+            Some(Credential::Certificate | Credential::Password { .. }) | None => Basis::Nothing,
+        };
+        Some(Bearer { user: self.user, times_off: self.account()?.times_off(), basis, token: None })
+    }
+
+    /// Judges the connection by the users that `store` has now.
+    pub(crate) fn follow(&mut self, store: &Reader, now: Instant) {
+        // A logout removes the token before it publishes the next version.
+        let access = store.access();
+        if let Some(Credential::Bearer(Bearer { token: Some(key), .. })) =
+            self.credential.as_deref()
+            && store.pass(key).is_none()
+        {
+            self.revoke();
+        }
         let was_off = |it: &Account| self.account.as_ref().is_some_and(|old| it.was_off_since(old));
         let (user, was_let_in, is_gateway) = (self.user, self.is_let_in(), self.origin.is_gateway);
         if (self.is_confirmed || is_gateway) && access.users.numbered(user).is_some_and(was_off) {
@@ -147,6 +189,14 @@ impl Login {
         self.retry_at = until;
     }
 
+    pub(crate) const fn keep_wait(&mut self, wait: Wait) {
+        self.wait = Some(wait);
+    }
+
+    pub(crate) const fn take_wait(&mut self) -> Option<Wait> {
+        self.wait.take()
+    }
+
     /// Records an administrative act on its way to the log.
     pub(crate) const fn begin_act(&mut self, ends_anonymity: bool) {
         self.act = Some(ends_anonymity);
@@ -154,13 +204,14 @@ impl Login {
 
     /// Takes the outcome of the act. Whoever has given `default` a password stays logged in (A1),
     /// except on a connection of the gateway, which other clients share.
-    pub(crate) fn end_act(&mut self, has_succeeded: bool, access: Arc<Access>, now: Instant) {
+    pub(crate) fn end_act(&mut self, has_succeeded: bool, store: &Reader, now: Instant) {
+        let access = store.access();
         let stays = self.act.take() == Some(true) && has_succeeded && self.is_anonymous();
         let stays = stays && !self.origin.is_gateway;
         if stays && access.users.acting(User::DEFAULT).is_ok_and(|it| !it.has_no_password()) {
             self.user = User::DEFAULT;
         }
-        self.follow(access, now);
+        self.follow(store, now);
     }
 
     /// Checks a request in database `db`.
@@ -261,7 +312,8 @@ impl Login {
 
     /// Whether it has used up its time to log in.
     pub(crate) fn is_overdue(&self, now: Instant) -> bool {
-        self.barred_since.is_some_and(|since| now.since(since) > LOGIN_MAX)
+        let has_turn = self.retry_at.is_some() && self.wait.is_some_and(Wait::has_turn);
+        !has_turn && self.barred_since.is_some_and(|since| now.since(since) > LOGIN_MAX)
     }
 
     fn assess(&mut self, now: Instant) {
@@ -281,20 +333,20 @@ impl Login {
                 let user = self.origin.app_user.as_ref().and_then(|name| self.enabled(name));
                 user.map(|user| self.user = user).is_some()
             }
+            Some(Credential::Bearer(bearer)) => bearer.is_backed_by(&self.access),
             None => true,
         };
-        let (policy, is_anonymous) = (&self.access.policy, self.is_anonymous());
+        let (openness, is_anonymous) = (Openness(&self.access), self.is_anonymous());
+        let demand = openness.demand(Port::Clients, self.origin.is_local).filter(|_| is_anonymous);
         self.account = self.access.users.share(self.user);
         self.standing = match &self.account {
             _ if !is_valid => Standing::Revoked,
             None if !is_anonymous => Standing::Revoked,
-            _ if policy.tls_clients.is_required() && !self.origin.is_private() => {
+            _ if openness.tls_setting(Port::Clients).is_some() && !self.origin.is_private() => {
                 Standing::Barred(Bar::NoTls)
             }
             None => Standing::Barred(Bar::NoLogin),
-            Some(_) if policy.is_protected && is_anonymous && !self.origin.is_local => {
-                Standing::Barred(Bar::Protected)
-            }
+            Some(_) if demand == Some(Demand::Protected) => Standing::Barred(Bar::Protected),
             Some(_) if !self.access.has_users() => Standing::Open,
             Some(account) if account.is_unrestricted() => Standing::Unrestricted,
             Some(_) => Standing::Restricted,

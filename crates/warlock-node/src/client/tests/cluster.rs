@@ -199,6 +199,7 @@ pub(super) fn node_status(id: u16) -> NodeStatus {
         feature_version_max: Some(2),
         upgrade_manual: false,
         placement: NodePlacement::default(),
+        lacks_certificate: false,
         encrypted: None,
         backend: String::new(),
         version: String::new(),

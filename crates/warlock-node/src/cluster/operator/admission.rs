@@ -8,6 +8,7 @@ use warlock_paxos::mutant;
 use warlock_store::access::{Access, Act, Change, Fingerprint, Token, TokenChange};
 
 use super::changes::JoinRequest;
+use crate::api::openness::{Openness, Port};
 use crate::util::date::Date;
 
 /// What a joining node has shown.
@@ -28,15 +29,14 @@ const NEW_TOKEN: &str = "run `warlock-admin token create`, and put the token int
                          cluster.token_file names on this node";
 
 /// Whether the node gets in without a token. `is_member` if its directory belongs to a member.
-pub(crate) const fn needs_no_token(access: &Access, shown: Credential, is_member: bool) -> bool {
+pub(crate) fn needs_no_token(access: &Access, shown: Credential, is_member: bool) -> bool {
     let is_local = match shown {
         Credential::Secret if is_member => return true,
         Credential::Secret => false,
         Credential::None { is_local } => is_local,
         Credential::Token(_) => return false,
     };
-    let is_demanded = access.trust.has_keys() || access.policy.join_token.is_required();
-    !is_demanded && (is_local || !access.policy.is_protected)
+    Openness(access).demand(Port::Peers, is_local).is_none()
 }
 
 /// Judges the token of a request at the log's date. Returns what the log must record before the

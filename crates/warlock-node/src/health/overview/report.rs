@@ -183,6 +183,7 @@ impl Overview {
                     feature_version_max: self.support(node).map(|it| it.newest.number()),
                     upgrade_manual: self.support(node).is_some_and(|it| it.is_manual),
                     encrypted: member.connected.map(|_| member.facts.is_encrypted),
+                    lacks_certificate: member.facts.lacks_certificate,
                     placement: self.placement(now, node),
                     backend: member.facts.backend.clone(),
                     version: member.facts.version.clone(),

@@ -188,6 +188,10 @@ impl Machine {
         &self.home
     }
 
+    pub(super) fn credentials_file(&self) -> PathBuf {
+        self.home.join("credentials")
+    }
+
     pub(super) fn data_dir(&self) -> PathBuf {
         self.home.join("node")
     }

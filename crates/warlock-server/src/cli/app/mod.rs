@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep, timeout};
-use warlock_client::internal::{App, AppFiles};
+use warlock_client::internal::{App, AppFiles, Existing};
 
 use self::child::{Child, Exit};
 use self::machine::Machine;
@@ -95,7 +95,7 @@ pub(super) fn run(options: &AppOptions, settings: Flags) -> Result<(), Failure> 
     runtime.block_on(async {
         let mut shutdown = Shutdown::install().and_then(Shutdown::with_terminal)?;
         let finder = Finder::start(&place, options.via.clone());
-        let (operator, child) = (Operator::new(&place), None);
+        let (operator, child) = (Operator::new(&place, &machine), None);
         let mut server = Server { app, files, machine, place, finder, settings, operator, child };
         let outcome = tokio::select! {
             outcome = server.serve() => outcome,
@@ -142,7 +142,7 @@ impl Server {
         }
         let digest = hex::encode(digest.finalize());
         if !self.machine.has_deployed(&digest) || !self.app.is_deployed(client).await? {
-            self.app.deploy(client, &files, |_| ()).await?;
+            self.app.deploy(client, &files, Existing::Refuse, |_| ()).await?;
             self.machine.note_deployed(digest)?;
         }
         Ok(())

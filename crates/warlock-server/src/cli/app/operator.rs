@@ -1,5 +1,7 @@
 //! The administrative commands of a local app, sent to the node of this machine.
 
+use std::cell::Cell;
+use std::env;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -27,8 +29,15 @@ const CALL_PATIENCE: Duration = Duration::from_secs(1);
 /// The user that `WARLOCK SECURE INIT` creates. Nobody knows its password.
 const ADMIN: &str = "admin";
 
+/// For how long the certificate of a machine is valid: ten years. Each start renews it.
+const CERTIFICATE_SECONDS: &str = "315360000";
+
 pub(super) struct Operator {
-    client: Client,
+    /// Without a login, unless `WARLOCK_PASSWORD` is set.
+    plain: Client,
+    /// With the certificate of this machine, for a cluster that has been given a password since.
+    certified: Option<Client>,
+    is_denied: Cell<bool>,
 }
 
 /// The cluster as the node of this machine sees it.
@@ -56,13 +65,18 @@ struct Member {
 }
 
 impl Operator {
-    pub(super) fn new(place: &Place) -> Self {
+    pub(super) fn new(place: &Place, machine: &Machine) -> Self {
         let options = Options::new([place.local(place.client_port).to_string()]);
-        Self { client: Client::new(options).with_discovery(false) }
+        let certified = Credentials::read(machine.credentials_file()).ok();
+        let certified = certified.and_then(|it| connect(options.clone(), &it).ok());
+        let mut login = Credentials::default();
+        login.password = env::var("WARLOCK_PASSWORD").ok().filter(|it| !it.is_empty());
+        let plain = connect(options, &login).expect("a password alone has no mistake");
+        Self { plain, certified, is_denied: Cell::new(false) }
     }
 
-    pub(super) const fn client(&self) -> &Client {
-        &self.client
+    pub(super) fn client(&self) -> &Client {
+        self.certified.as_ref().filter(|_| self.is_denied.get()).unwrap_or(&self.plain)
     }
 
     /// `None` while the node does not answer.
@@ -73,7 +87,11 @@ impl Operator {
     }
 
     /// Does what a machine needs once its node is a voter. Each step can be repeated.
-    pub(super) async fn settle(&self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
+    pub(super) async fn settle(
+        &mut self,
+        machine: &mut Machine,
+        place: &Place,
+    ) -> Result<(), Failure> {
         let end = Instant::now() + SETTLE_PATIENCE;
         loop {
             match self.try_to_settle(machine, place).await {
@@ -103,7 +121,7 @@ impl Operator {
         Err(reason)
     }
 
-    async fn try_to_settle(&self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
+    async fn try_to_settle(&mut self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
         let view = self.view().await.ok_or("the node does not answer")?;
         let (node, address) = (view.node.to_string(), place.peer().to_string());
         // A machine that is alone may have been carried to another network.
@@ -111,6 +129,9 @@ impl Operator {
             self.ask(&["READDRESS", &node, &address]).await?;
         }
         self.secure().await?;
+        let credentials = self.issue(CERTIFICATE_SECONDS).await?;
+        credentials.write(machine.credentials_file())?;
+        self.certified = Some(connect(self.plain.options().clone(), &credentials)?);
         let lowest = view.status.nodes.iter().map(|it| it.priority).filter(|it| *it > 0).min();
         let priority =
             machine.priority().unwrap_or(lowest.map_or(FIRST_PRIORITY, |it| (it - 1).max(1)));
@@ -134,7 +155,7 @@ impl Operator {
         let status: serde_json::Value = self.describe(&["SECURE", "STATUS"]).await?;
         if status["authority"].is_null() {
             let setting = ["SET", "tls-auth-clients-user", "CN"];
-            self.client.call(&Command::new("CONFIG").args(setting)).await?;
+            self.client().call(&Command::new("CONFIG").args(setting)).await?;
             let mut hash = [0; 32];
             getrandom::fill(&mut hash)?;
             self.ask(&["SECURE", "INIT", &hex::encode(hash), ADMIN]).await?;
@@ -167,7 +188,7 @@ impl Operator {
         let leader = status.nodes.iter().find(|it| Some(it.id) == status.master);
         let leader = leader.ok_or(Error::Usage("most other machines are down"))?;
         let client = match leader.id == node {
-            true => self.client.clone(),
+            true => self.client().clone(),
             false => self.log_in(&leader.addr).await?,
         };
         let (client, _) = master.insert((client, node));
@@ -182,20 +203,29 @@ impl Operator {
 
     /// A client of another machine, with a certificate that the node of this one issues.
     async fn log_in(&self, address: &str) -> Result<Client, Error> {
+        let options = Options { call_timeout: CALL_PATIENCE, ..Options::new([address]) };
+        connect(options, &self.issue("86400").await?)
+    }
+
+    /// A certificate of the administrator.
+    async fn issue(&self, seconds: &str) -> Result<Credentials, Error> {
         let ca = self.ask(&["CERT", "CA"]).await?;
-        let issued = self.ask(&["CERT", "ISSUE", ADMIN, "TTL", "86400"]).await?;
+        let issued = self.ask(&["CERT", "ISSUE", ADMIN, "TTL", seconds]).await?;
         let (certificate, key) = issued.split_at(issued.rfind("-----BEGIN").unwrap_or(0));
         let mut credentials = Credentials::default();
         (credentials.ca, credentials.certificate) = (Some(ca), Some(certificate.to_owned()));
         credentials.key = Some(key.to_owned());
-        let options = Options { call_timeout: CALL_PATIENCE, ..Options::new([address]) };
-        let client = Client::with_credentials(options, &credentials);
-        Ok(client.map_err(|error| Error::Refused(error.to_string()))?.with_discovery(false))
+        Ok(credentials)
     }
 
     async fn ask(&self, words: &[&str]) -> Result<String, Error> {
         let command = Command::new("WARLOCK").args(words);
-        FromValue::from_value(self.client.call_within(&command, CALL_PATIENCE).await?)
+        let mut reply = self.client().call_within(&command, CALL_PATIENCE).await;
+        if reply.as_ref().is_err_and(Error::is_denied) {
+            self.is_denied.set(!self.is_denied.get());
+            reply = self.client().call_within(&command, CALL_PATIENCE).await;
+        }
+        FromValue::from_value(reply?)
     }
 
     async fn describe<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, Error> {
@@ -233,6 +263,11 @@ impl View {
         };
         format!("{up} of {all} machines up, {master}, {spare}")
     }
+}
+
+fn connect(options: Options, credentials: &Credentials) -> Result<Client, Error> {
+    let client = Client::with_credentials(options, credentials);
+    Ok(client.map_err(|error| Error::Refused(error.to_string()))?.with_discovery(false))
 }
 
 /// A node that is no member counts as removed: an earlier attempt has succeeded.

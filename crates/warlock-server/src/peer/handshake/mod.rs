@@ -211,6 +211,8 @@ pub(crate) struct Accept {
     /// How many lanes the listener accepts.
     pub(super) lanes: u8,
     pub(crate) boots: BootReport,
+    /// The listener has no `tls.cert_file`. Releases before 0.3.0 do not say.
+    pub(super) lacks_certificate: bool,
 }
 
 /// What a joining node receives once it is a member.

@@ -73,6 +73,7 @@ fn replies() -> Vec<Reply> {
     let membership = Membership::new(View::new(4), [NodeId::new(1)]);
     let key = ClusterKey { id: ClusterId::new(9), secret: Secret::new([8; 32]) };
     let accept = Accept {
+        lacks_certificate: true,
         incarnation: Incarnation::new(5),
         software: "0.1.0".into(),
         backend: "disk".into(),

@@ -9,7 +9,7 @@
 //!           | purpose u8 | fields of the purpose | boots | worked_until u64
 //!           | membership, of length 0 if none | feature version u32, 1 if absent
 //! reply:    accept     0 u8 | incarnation u128 | software version | client address | lanes u8
-//!                      | boots | backend
+//!                      | boots | backend | lacks a certificate u8, 0 if absent
 //!           refuse     1 u8 | reason | rejection | optional membership
 //!                      | after a membership of length 0, the warrants of a successor
 //!           join       2 u8 | member 0, elsewhere 1, later 2 or refused 3 u8 | address or reason
@@ -208,6 +208,7 @@ impl Reply {
                 body.put_u8(accept.lanes);
                 put_boots(&mut body, &accept.boots);
                 put_string(&mut body, &accept.backend);
+                body.put_u8(accept.lacks_certificate.into());
             }
             Self::Refuse { reason, rejection, record } => {
                 body.put_u8(1);
@@ -251,6 +252,7 @@ impl Reply {
                 lanes: body.try_get_u8().ok()?,
                 boots: take_boots(body)?,
                 backend: take_string(body)?,
+                lacks_certificate: body.try_get_u8().is_ok_and(|it| it != 0),
             })),
             1 => {
                 let reason = take_string(body)?;

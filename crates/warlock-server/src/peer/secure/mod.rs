@@ -84,6 +84,11 @@ impl Credentials {
         self.verifies_peers || is_founding || keys.standing().is_encrypted
     }
 
+    /// Whether this node has no `tls.cert_file`.
+    pub(crate) fn lacks_certificate(&self) -> bool {
+        (self.chains)().own.is_none()
+    }
+
     /// Whether this node refuses plain connections.
     pub(crate) fn requires_tls(&self) -> bool {
         self.verifies_peers || self.keyring.keys().standing().is_required

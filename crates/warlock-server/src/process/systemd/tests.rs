@@ -41,6 +41,7 @@ impl Node {
             feature_version_max: None,
             upgrade_manual: false,
             placement: NodePlacement::default(),
+            lacks_certificate: false,
             encrypted: None,
             version: String::new(),
         };

@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use rustix::net::sockopt::set_socket_linger;
 use warlock_node::api::errands::{Report, SendErrand};
+use warlock_rdb::BackLengths;
+use warlock_rdb::write::{Dialect, with_short_back_lengths};
+use warlock_resp::{Frames, encode_request};
 
 use super::Line;
 use crate::resp::limits::{READ_LENGTH, TARGET_LINE_MAX};
@@ -15,6 +18,17 @@ const NOT_WRITTEN: &str = "IOERR error or timeout writing to target instance";
 const NOT_READ: &str = "IOERR error or timeout reading to target instance";
 const NOT_LOCAL: &str = "ERR this cluster requires TLS, and MIGRATE has none: use a TLS tunnel on \
                          a loopback address, or warlock-admin export";
+
+const NOT_REMOTE: &str = "NOPERM this user may not write the keys in that database, so a target on \
+                          this machine needs a login: add AUTH2";
+const NO_VERSION: &str = "ERR a stream has a value that versions of Redis encode differently, and the \
+                          target does not tell its version: allow its user INFO. No key was moved";
+
+/// The place of the payload in `RESTORE`.
+const PAYLOAD_AT: usize = 3;
+
+/// Bytes of the target's reply to `INFO server`.
+const INFO_LENGTH_MAX: u64 = 64 * 1024;
 
 pub(super) fn run(errand: SendErrand, line: &Line) -> Report {
     let mut target = Target { line, confirmed: Vec::new(), refusal: None };
@@ -40,7 +54,15 @@ impl Target<'_> {
         self.confirmed.clear();
         greeted?;
         // The keys would otherwise go into database 0, or to something that is no server for them.
-        if self.refusal.is_some() { Ok(()) } else { self.round(&mut stream, keys) }
+        if self.refusal.is_some() {
+            return Ok(());
+        }
+        match shortened(&keys.0) {
+            Some(short) if back_lengths(&mut stream).ok_or(NO_VERSION)? == BackLengths::Short => {
+                self.round(&mut stream, &(short, keys.1))
+            }
+            _ => self.round(&mut stream, keys),
+        }
     }
 
     fn round(
@@ -81,6 +103,35 @@ impl Target<'_> {
     }
 }
 
+/// The commands for a target with short back-lengths, if they differ.
+fn shortened(commands: &[u8]) -> Option<Vec<u8>> {
+    let words = |command| {
+        Frames::split(Frames::body(command))
+            .map(|word| Frames::body(word).strip_suffix(b"\r\n").unwrap_or_default())
+    };
+    let payload = |command| with_short_back_lengths(words(command).nth(PAYLOAD_AT)?);
+    Frames::split(commands).find_map(payload)?;
+    let mut all = Vec::new();
+    for command in Frames::split(commands) {
+        let (short, mut words) = (payload(command), Vec::from_iter(words(command)));
+        if let Some(short) = &short {
+            words[PAYLOAD_AT] = short;
+        }
+        encode_request(words.into_iter(), &mut all);
+    }
+    Some(all)
+}
+
+/// Asks the target for its version.
+fn back_lengths(stream: &mut BufReader<TcpStream>) -> Option<BackLengths> {
+    stream.get_mut().write_all(b"*2\r\n$4\r\nINFO\r\n$6\r\nserver\r\n").ok()?;
+    let (mut head, mut info) = (String::new(), Vec::new());
+    stream.by_ref().take(TARGET_LINE_MAX).read_line(&mut head).ok()?;
+    let length = head.strip_prefix('$')?.trim().parse().ok().filter(|it| *it <= INFO_LENGTH_MAX)?;
+    stream.by_ref().take(2u64.saturating_add(length)).read_to_end(&mut info).ok()?;
+    Dialect::of_server(&String::from_utf8_lossy(&info)).map(Dialect::back_lengths)
+}
+
 fn connect(errand: &SendErrand) -> Result<TcpStream, &'static str> {
     let timeout = Duration::from_nanos(errand.timeout.nanos());
     let found = (&errand.host[..], errand.port).to_socket_addrs().map_err(|_| NOT_CONNECTED)?;
@@ -89,6 +140,10 @@ fn connect(errand: &SendErrand) -> Result<TcpStream, &'static str> {
     allowed.peek().ok_or(NOT_LOCAL)?;
     let stream = allowed.find_map(|address| TcpStream::connect_timeout(&address, timeout).ok());
     let stream = stream.ok_or(NOT_CONNECTED)?;
+    let is_local = || stream.local_addr().is_ok_and(|it| it.ip().to_canonical().is_loopback());
+    if errand.is_remote_only && is_local() {
+        return Err(NOT_REMOTE);
+    }
     let set_up = || -> io::Result<()> {
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(timeout))?;

@@ -334,6 +334,7 @@ fn status(master: Option<u16>) -> Status {
         feature_version_max: None,
         upgrade_manual: false,
         placement: NodePlacement::default(),
+        lacks_certificate: false,
         encrypted: None,
         version: "0.0.1".to_owned(),
     };

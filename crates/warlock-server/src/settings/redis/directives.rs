@@ -83,11 +83,7 @@ const REFUSED: &[(&str, &str)] = &[
         "the client port serves both plain and TLS connections. To refuse plain ones, run \
          CONFIG SET tls-clients required",
     ),
-    (
-        "tls-auth-clients",
-        "a client certificate is a way to log in, and not a condition. Require a login, and run \
-         CONFIG SET tls-auth-clients-user CN",
-    ),
+    ("tls-auth-clients", CLIENT_CERTIFICATES),
     (
         "tls-replication tls-cluster",
         "to require TLS between nodes, run CONFIG SET tls-peers required",
@@ -95,6 +91,9 @@ const REFUSED: &[(&str, &str)] = &[
     ("tls-ca-cert-dir", "put the certificates into one file, and name it in tls.ca_file"),
     ("tls-key-file-pass", "remove the passphrase from the key, with `openssl pkey`"),
 ];
+
+pub(super) const CLIENT_CERTIFICATES: &str = "a client certificate is a way to log in, and not a \
+    condition. Require a login, and run CONFIG SET tls-auth-clients-user CN";
 
 pub(super) const NO_SENTINEL: &str = "Warlock needs no Sentinel: nodes elect their master, and \
     answer Sentinel clients themselves. Give those the client addresses of the nodes";
@@ -225,6 +224,9 @@ pub(in crate::settings) fn meaning(name: &str, value: &str) -> Option<Meaning> {
         ("logfile", "" | "/dev/stdout" | "/dev/stderr")
         | ("replicaof" | "slaveof", "no one")
         | ("tls-auth-clients", "optional") => Meaning::Holds,
+        ("acl-pubsub-default", "allchannels") => Meaning::Refused(
+            "a user gets channels only by a rule. Add &* to each user that has no channel rule",
+        ),
         ("databases", _) if parse_count(&word).is_ok_and(|it| it <= DATABASES) => Meaning::Holds,
         ("databases", _) => Meaning::Refused("a cluster has 16 databases, numbered 0 to 15"),
         _ => match find(REFUSED) {

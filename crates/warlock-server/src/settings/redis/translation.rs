@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use super::conf::{self, Directive, Includes};
-use super::directives::{Meaning, NO_SENTINEL, meaning, takes_several_words};
+use super::directives::{CLIENT_CERTIFICATES, Meaning, NO_SENTINEL, meaning, takes_several_words};
 use super::other_ports;
 use crate::settings::check;
 use crate::settings::given::Given;
@@ -68,6 +68,7 @@ pub fn translate(path: &Path, text: &str, includes: Includes) -> Result<Translat
     draft.listen(&directives);
     draft.users(path, &directives);
     draft.complete();
+    draft.client_certificates(&directives);
     let values = draft.checked()?;
     let differences = draft.differences.clone();
     Ok(Translation { toml: draft.written(path, &values), differences })
@@ -184,6 +185,26 @@ impl Draft {
         self.differences.push(problem.to_string());
         if self.entries.get(USERS_FILE).is_none_or(|it| it.value.is_empty()) {
             self.set(USERS_FILE, file, &first.place, "user: make this file first");
+        }
+    }
+
+    /// Redis demands a certificate of each TLS client unless it is told otherwise. A server that
+    /// has no other guard must not become open.
+    fn client_certificates(&mut self, directives: &[Directive]) {
+        let last = |name: &str| directives.iter().rfind(|it| it.name == name);
+        let Some(port) = last("tls-port").filter(|it| it.value() != "0") else { return };
+        let is_demand = |it: &Directive| meaning(&it.name, &it.value()) != Some(Meaning::Holds);
+        if !last("tls-auth-clients").is_none_or(is_demand) {
+            return;
+        }
+        if last("tls-auth-clients").is_none() {
+            let complaint = format!("is yes, as Redis has it by default: {CLIENT_CERTIFICATES}");
+            let problem = Problem::new(port.place.clone(), "tls-auth-clients".into(), complaint);
+            self.differences.push(problem.to_string());
+        }
+        if last("port").is_some_and(|it| it.value() == "0") {
+            let comment = "tls-auth-clients: other machines must log in";
+            self.set("security.protected", "on".into(), &port.place, comment);
         }
     }
 

@@ -155,6 +155,11 @@ impl Account {
         !self.passwords.is_empty()
     }
 
+    /// Whether one of its passwords has this SHA-256.
+    pub(crate) fn has_password(&self, hash: &[u8; 32]) -> bool {
+        self.passwords.contains(hash)
+    }
+
     /// Whether it is enabled and this password logs it in. The comparison takes constant time.
     #[must_use]
     pub fn accepts(&self, password: &[u8]) -> bool {
@@ -169,6 +174,18 @@ impl Account {
     pub fn may_read_key(&self, db: u8, key: &[u8]) -> bool {
         let mut selectors = self.selectors.iter().filter(|it| it.allows_database(db));
         selectors.any(|it| it.allows_key(key, Rights::READ))
+    }
+
+    /// Whether it may change this key.
+    #[must_use]
+    pub fn may_write_key(&self, db: u8, key: &[u8]) -> bool {
+        let mut selectors = self.selectors.iter().filter(|it| it.allows_database(db));
+        selectors.any(|it| it.allows_key(key, Rights::WRITE))
+    }
+
+    /// Whether it may take and release this lock.
+    pub(crate) fn may_write_lock(&self, name: &[u8]) -> bool {
+        self.selectors.iter().any(|it| it.allows_key(name, Rights::WRITE))
     }
 
     /// Whether it may read every key that begins with `prefix`, and so a feed of them.

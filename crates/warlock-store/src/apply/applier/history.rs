@@ -28,6 +28,7 @@ impl Applier {
             users,
             next_slot: self.next_slot,
             pending: VecDeque::new(),
+            version: self.keyspace.shared.version(),
             is_certain: true,
         }
     }
@@ -58,13 +59,19 @@ pub struct Outliner {
     users: Applier,
     /// The acts before this slot were part of `users` from the start.
     next_slot: u64,
-    /// Encoded acts that are not applied yet, each with its user.
-    pending: VecDeque<(User, Vec<u8>)>,
+    /// Encoded acts that are not applied yet, each with its user and the feature version in force.
+    pending: VecDeque<((User, Vec<u8>), u32)>,
+    version: u32,
     /// Whether the acts so far are known to have been executed.
     is_certain: bool,
 }
 
 impl Outliner {
+    /// Takes the feature version with which the next batch is stamped.
+    pub fn note_version(&mut self, version: u32) {
+        self.version = self.version.max(version);
+    }
+
     /// The commands of the next entry, which is in `slot`.
     pub fn outline(&mut self, slot: u64, head: Head, request: Request<'_>) -> Vec<Outline> {
         let outlines = outline::of_entry(&self.commands, head, request);
@@ -78,11 +85,12 @@ impl Outliner {
     pub fn user_name(&mut self, user: User) -> Option<&str> {
         let user = user.max(User::DEFAULT);
         while user > self.users.access().users.newest()
-            && let Some((author, act)) = self.pending.pop_front()
+            && let Some(((author, act), version)) = self.pending.pop_front()
         {
             let mut reply = Vec::new();
             let mut reply = ReplyWriter::new(&mut reply, Protocol::Resp2);
             self.users.keyspace.state.user = author;
+            self.users.keyspace.shared.publish_version(version);
             admin::apply(&mut self.users.keyspace, &act, &|_| true, &mut reply);
         }
         self.users.access().users.numbered(user).map(Account::name)
@@ -103,7 +111,7 @@ impl Outliner {
             acts.push((head.user, act.to_vec()));
         }
         if self.is_certain {
-            self.pending.extend(acts);
+            self.pending.extend(acts.into_iter().map(|act| (act, self.version)));
         }
     }
 }

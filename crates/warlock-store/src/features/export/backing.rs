@@ -103,6 +103,7 @@ struct Draft {
 struct StreamDraft {
     node: Option<StreamNode>,
     first: Option<StreamId>,
+    depends_on_server: bool,
     /// With the length of the nodes in the spool. The groups follow them.
     head: Option<(StreamHead, u64)>,
     groups: u64,
@@ -149,7 +150,8 @@ impl Draft {
             }
             Event::StreamEntry { id, fields } => {
                 self.stream.first = self.stream.first.or(Some(id));
-                if self.stream.node.get_or_insert_with(|| StreamNode::new(id)).push(id, fields) {
+                let new = || StreamNode::new(id, output.options.dialect);
+                if self.stream.node.get_or_insert_with(new).push(id, fields) {
                     self.end_node(&mut body)?;
                 }
             }
@@ -181,6 +183,7 @@ impl Draft {
     fn end_node(&mut self, body: &mut Body<'_, '_>) -> io::Result<()> {
         let Some(node) = self.stream.node.take() else { return Ok(()) };
         self.count += 1;
+        self.stream.depends_on_server |= node.depends_on_server();
         body.stream_node(node)
     }
 
@@ -194,6 +197,9 @@ impl Draft {
             .map(|ms| shadows::deadline_of(ms.cast_signed()).unwrap_or(Deadline::new(ms, true)));
         let Some(key) = output.admit((self.database, &self.key), deadline) else { return Ok(()) };
         output.exported.field_deadlines += self.field_deadlines;
+        if self.stream.depends_on_server {
+            output.note_dependent(key);
+        }
         match self.value_type {
             Some(ValueType::String) => output.begin(key, Layout::String)?,
             Some(ValueType::List) => output.begin_counted(key, Layout::List, self.count)?,

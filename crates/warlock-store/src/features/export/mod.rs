@@ -6,15 +6,18 @@
 
 mod backing;
 mod items;
+mod libraries;
 mod spool;
 mod streams;
 mod summary;
 
 use std::io::{self, Write};
 
+use warlock_rdb::BackLengths;
 use warlock_rdb::write::{Dialect, Encoder, File, Layout};
 
 use self::items::Items;
+pub use self::libraries::library_as_written;
 pub use self::spool::Scratch;
 use self::spool::Spool;
 pub use self::summary::{Exported, Loss};
@@ -123,7 +126,17 @@ impl Output<'_> {
 
     fn library(&mut self, source: &[u8]) -> io::Result<()> {
         self.exported.libraries += 1;
-        self.file.library(source)
+        match self.options.dialect.is_of_valkey() {
+            true => self.file.library(source),
+            false => self.file.library(&libraries::for_redis(source)),
+        }
+    }
+
+    /// Notes a stream that only servers with the back-lengths of the dialect can read.
+    fn note_dependent(&mut self, key: Key<'_>) {
+        if self.options.dialect.back_lengths() == BackLengths::Padded {
+            self.exported.note_padded_stream(key.name);
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use warlock_rdb::write::{Layout, StreamNode};
+use warlock_rdb::write::{Dialect, Layout, StreamNode};
 use warlock_rdb::{StreamHead, StreamId};
 
 use super::items::Runs;
@@ -21,13 +21,17 @@ pub(super) fn convert(
     output: &mut Output<'_>,
 ) -> io::Result<()> {
     output.exported.feeds += u64::from(head.bytes > HEAD_LENGTH as u64);
-    let mut count = 0;
-    let first = each_node(entries, spool, |_| {
+    let (mut count, mut is_dependent, dialect) = (0, false, output.options.dialect);
+    let first = each_node(entries, dialect, spool, |node| {
         count += 1;
+        is_dependent |= node.depends_on_server();
         Ok(())
     })?;
+    if is_dependent {
+        output.note_dependent(key);
+    }
     output.begin_counted(key, Layout::Stream, count)?;
-    each_node(entries, spool, |node| output.file.stream_node(node))?;
+    each_node(entries, dialect, spool, |node| output.file.stream_node(node))?;
     let mut cursor = head.cursor();
     let head = &mut cursor.next_with(&[], spool)?.unwrap_or_default();
     let (last, max_deleted, entries_added) = (id(head)?, id(head)?, number(head)?);
@@ -74,6 +78,7 @@ fn convert_consumers(
 /// Divides the entries into nodes. Returns the first id.
 fn each_node(
     entries: &Run,
+    dialect: Dialect,
     spool: &mut Spool<'_>,
     mut take: impl FnMut(StreamNode) -> io::Result<()>,
 ) -> io::Result<StreamId> {
@@ -81,7 +86,7 @@ fn each_node(
     entries.each(spool, |mut entry| {
         let id = id(&mut entry)?;
         first = first.or(Some(id));
-        let mut node = open.take().unwrap_or_else(|| StreamNode::new(id));
+        let mut node = open.take().unwrap_or_else(|| StreamNode::new(id, dialect));
         if node.push(id, &Vec::from_iter(packed::elements(entry))) {
             return take(node);
         }

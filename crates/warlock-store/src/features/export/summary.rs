@@ -11,6 +11,10 @@ pub struct Exported {
     pub libraries: u64,
     /// Those of the keys that only a server with the same modules loads.
     pub module_keys: u64,
+    /// Streams on which Redis 8.8 and Valkey 9.1 would abort.
+    pub padded_streams: u64,
+    /// The first of their names.
+    padded_names: Vec<String>,
     pub(super) claims: u64,
     pub(super) sessions: u64,
     pub(super) session_keys: u64,
@@ -45,6 +49,16 @@ impl Exported {
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
     }
 
+    pub(super) fn note_padded_stream(&mut self, name: &[u8]) {
+        const NAMES_MAX: usize = 10;
+        const LENGTH_MAX: usize = 200;
+        self.padded_streams += 1;
+        if self.padded_names.len() < NAMES_MAX {
+            self.padded_names
+                .push(format!("\"{}\"", name[..name.len().min(LENGTH_MAX)].escape_ascii()));
+        }
+    }
+
     /// What the state has and the file lacks.
     #[must_use]
     pub fn losses(&self) -> Vec<Loss> {
@@ -63,7 +77,14 @@ impl Exported {
             Loss { kind, count, text }
         });
         let (users, settings) = (u64::from(self.has_access), self.settings.len() as u64);
+        let padded = format!(
+            "support for Redis 8.8 and Valkey 9.1, which ABORT when they read a value of the \
+             streams {}. For those servers, use warlock-admin export with --for redis-8.8 or \
+             --for valkey-9.1",
+            self.padded_names.join(", ")
+        );
         let others = [
+            ("newer_servers", self.padded_streams, padded),
             ("users", users, "users and security settings: see ACL LIST".to_owned()),
             ("settings", settings, format!("settings: {}", self.settings.join(", "))),
         ];

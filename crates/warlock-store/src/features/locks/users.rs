@@ -3,16 +3,22 @@
 //! The record of a claim or session is followed by the number of its user, unless that is user 0.
 //! Records of user 0 thus have the released layout, and feature version 1 has no other users.
 
+use std::sync::Arc;
+
 use warlock_resp::mutant;
 use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::records::encoded;
 use super::{Claim, Index, Locks, Session, WHOLE};
+use crate::access::Account;
+use crate::base::deadline::Deadline;
 use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::LOCKS;
+use crate::base::limits::{DATABASES, LOCKS};
+use crate::commands::legacy::Version;
 use crate::keyspace::Keyspace;
 use crate::log::entry::User;
+use crate::value::item::Item;
 
 /// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
 /// at once, so that none of them is granted, and the next batches remove them.
@@ -47,6 +53,45 @@ impl Locks<'_, '_> {
             Some(session) if !self.may_act_for(session.user) => Err(FOREIGN_SESSION),
             session => Ok(session),
         }
+    }
+
+    /// The same to renew or close it. Everybody shares the sessions of user 0, so the user must
+    /// also be allowed to write all that such a session holds.
+    pub(crate) fn controlled_session(&mut self, id: u64) -> Outcome<Option<Session>> {
+        let Some(session) = self.own_session(id)? else { return Ok(None) };
+        let is_shared = session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS;
+        if is_shared && Version(self.scope.shared.version()).guards_sessions_and_channels() {
+            let access = Arc::clone(&self.scope.state().access);
+            let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
+            if !account.has_all_keys() && !self.may_write_holdings(account, id)? {
+                return Err(FOREIGN_HOLDINGS);
+            }
+        }
+        Ok(Some(session))
+    }
+
+    fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+        for number in self.claims_of(id, usize::MAX)? {
+            let names = self.claim(number)?.map(|claim| claim.names).unwrap_or_default();
+            if !names.iter().all(|name| account.may_write_lock(name)) {
+                return Ok(false);
+            }
+        }
+        let (mark, mut may_write) = (Deadline::of_session(id), true);
+        for table in 0..DATABASES {
+            let hashes =
+                Vec::from_iter(self.scope.state().stats.databases[table].deadlines.all_at(mark));
+            self.scope.note_work(hashes.len() as u64);
+            self.scope.select_table(table);
+            let db = u8::try_from(self.scope.db).unwrap_or(u8::MAX);
+            let is_foreign = |item: &Item| {
+                item.deadline() == Some(mark) && !account.may_write_key(db, item.key())
+            };
+            may_write = may_write
+                && hashes.iter().all(|hash| self.scope.key_with_hash(*hash, &is_foreign).is_none());
+        }
+        self.scope.select(LOCKS);
+        Ok(may_write)
     }
 
     /// User 0 acts as `default`, whose password may have been removed since it took a lock.
@@ -86,7 +131,11 @@ const FOREIGN_CLAIM: CommandError = CommandError::refused(
     "NOPERM this token or owner belongs to another user: log in as that user, or take the lock \
      with an owner of your own",
 );
-const FOREIGN_SESSION: CommandError = CommandError::refused(
+const FOREIGN_HOLDINGS: CommandError = CommandError::refused(
+    "NOPERM this session holds a lock or a key that this user may not write: log in as a user who \
+     may write all of them",
+);
+pub(crate) const FOREIGN_SESSION: CommandError = CommandError::refused(
     "NOPERM this session belongs to another user: log in as that user, or open a session of your \
      own",
 );

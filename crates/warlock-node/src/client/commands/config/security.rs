@@ -38,10 +38,8 @@ pub(super) fn change(
         return Ok(Some(Change::Users(UsersChange::Set { name: "default".to_owned(), rules })));
     }
     let needs_tls = [policy.tls_clients, policy.tls_http, policy.tls_peers];
-    let has_tls =
-        node.shared.store.access().trust.authority.is_some() || node.shared.has_own_certificate();
-    if needs_tls.iter().any(|it| it.is_required()) && !has_tls {
-        return Err(refusal(name, NO_CERTIFICATE));
+    if needs_tls.iter().any(|it| it.is_required()) {
+        require_certificates(node).map_err(|why| refusal(name, &why))?;
     }
     if policy.tls_peers.is_required() && !node.status().plain_peers().is_empty() {
         return Err(refusal(name, "some peer links lack TLS: see `warlock-admin secure status`"));
@@ -49,5 +47,22 @@ pub(super) fn change(
     Ok(Some(Change::Policy { name: name.to_owned(), value: shown(value) }))
 }
 
-const NO_CERTIFICATE: &str = "this node has no certificate, so nobody could connect: run \
-                              `warlock-admin secure init`, or set tls.cert_file";
+/// Fails unless every member is known to have a certificate.
+fn require_certificates(node: NodeView<'_>) -> Result<(), String> {
+    const REMEDY: &str = "run `warlock-admin secure init`, or set tls.cert_file";
+    if node.shared.store.access().trust.authority.is_some() {
+        return Ok(());
+    } else if !node.shared.has_own_certificate() {
+        return Err(format!("this node has no certificate, so nobody could connect: {REMEDY}"));
+    }
+    let status = node.status();
+    status.nodes.iter().filter(|it| it.id != status.local).try_for_each(|member| match member.id {
+        id if member.lacks_certificate => {
+            Err(format!("n{id} has no certificate, so nobody could connect to it: {REMEDY}"))
+        }
+        id if member.version.is_empty() => {
+            Err(format!("n{id} is down, and may have no certificate: start or remove it first"))
+        }
+        _ => Ok(()),
+    })
+}

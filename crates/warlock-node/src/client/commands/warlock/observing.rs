@@ -62,7 +62,12 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
         sessions: counts.sessions,
         longest_wait_ms: shared.longest_lock_wait(now).millis(),
     });
-    let problems = problems(&status, &shared.warnings());
+    let mut problems = problems(&status, &shared.warnings());
+    problems.extend(shared.certificate_notices().into_iter().map(|notice| Problem {
+        node: Some(status.local),
+        reason: notice.message,
+        remedy: remedies::CERTIFICATE,
+    }));
     let events = activity.journal.lock().entries(now);
     json(
         &Overview {

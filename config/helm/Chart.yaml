@@ -1,0 +1,7 @@
+apiVersion: v2
+name: warlock
+description: A strongly consistent lock manager and key-value store that speaks the Redis protocol
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+kubeVersion: ">=1.25.0-0"

@@ -1,0 +1,53 @@
+{{/* The flags of warlockd, one on each line. The shell of the pod expands the variables. */}}
+{{- define "warlock.flags" -}}
+{{- $name := .Release.Name -}}
+{{- $domain := .Values.clusterDomain -}}
+{{- $service := printf "%s.$NAMESPACE" $name -}}
+{{- $services := printf "%s,%s,%s.svc,%s.svc.%s" $name $service $service $service $domain -}}
+{{- $members := list -}}
+{{- range until (int .Values.size) -}}
+{{- $members = append $members (printf "%d=%s-%d.%s-nodes:7379" (add1 .) $name . $name) -}}
+{{- end -}}
+--node_id $((${HOSTNAME##*-} + 1))
+{{- if .Values.join }}
+--cluster.start join
+--cluster.token_file /var/lib/warlock/token
+--peer.advertise $HOSTNAME.{{ $name }}-nodes:7379
+{{- else }}
+--cluster.initial_members {{ join "," $members }}
+{{- end }}
+--client.listen 0.0.0.0:6379
+--client.advertise $HOSTNAME.{{ $name }}-nodes.$NAMESPACE.svc.{{ $domain }}:6379
+--peer.listen 0.0.0.0:7379
+--http.listen 0.0.0.0:9379
+--tls.names {{ $services }}{{ range .Values.tls.names }},{{ squote . }}{{ end }}
+--security.protected on
+--data_dir /var/lib/warlock/data
+{{- if ne .Values.backend.kind "memory" }}
+--backend.kind {{ .Values.backend.kind }}
+{{- end }}
+{{- with .Values.backend.memoryMax }}
+--backend.memory_max {{ squote . }}
+{{- end }}
+{{- if and .Values.security.secretName (not .Values.join) }}
+--cluster.token_file /etc/warlock/security/token
+--security.users_file /etc/warlock/security/users.acl
+{{- end }}
+{{- if .Values.tls.secretName }}
+--tls.cert_file /etc/warlock/tls/tls.crt
+--tls.key_file /etc/warlock/tls/tls.key
+{{- if .Values.tls.trustsClients }}
+--tls.ca_file /etc/warlock/tls/ca.crt
+{{- end }}
+{{- end }}
+{{- if .Values.gateway.enabled }}
+--gateway.listen 0.0.0.0:8379
+--gateway.hosts {{ $services }}{{ range .Values.gateway.hosts }},{{ squote . }}{{ end }}
+{{- with .Values.gateway.origins }}
+--gateway.origins {{ join "," . | squote }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraFlags }}
+{{ squote . }}
+{{- end }}
+{{- end }}

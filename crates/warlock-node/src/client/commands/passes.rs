@@ -1,0 +1,90 @@
+//! The options of `HELLO` by which the gateway shares tokens and tickets with the other nodes.
+//!
+//! No other connection has them, and the gateway passes no `HELLO` of its clients on.
+//!
+//! | option | effect |
+//! |---|---|
+//! | `BEARER bearer` | Logs in as the bearer that `FIND` has returned. |
+//! | `ISSUE key TOKEN\|TICKET milliseconds` | Makes a pass for the login of the connection. |
+//! | `FIND key` | Returns the user, its stamp, the bearer, its token and the life of that. |
+//! | `END key` | Ends a pass, and returns whether it was there. |
+
+use warlock_store::access::{Act, Bearer, Change, Pass, PassChange, PassKey};
+use warlock_store::{CommandError, Reader};
+
+use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
+use super::login::{UNLEARNED, lags};
+use crate::api::replies::NO_MASTER;
+
+const ENDED: &str = "WRONGPASS the token or ticket has ended";
+
+/// Whether a word of `HELLO` is one of these options. Their verdicts wait like a login (A2).
+pub(super) fn is_option(word: &[u8]) -> bool {
+    matches!(word, b"BEARER" | b"ISSUE" | b"FIND" | b"END")
+}
+
+/// Logs in with the next argument.
+pub(super) fn log_in(call: &mut Call<'_>) -> Result<(), CommandError> {
+    let bearer = Bearer::decode(call.args.next()?).ok_or(SYNTAX)?;
+    if !is_valid(&bearer, call) {
+        return Err(if lags(call) { UNLEARNED } else { ENDED }.into());
+    }
+    let state = &mut *call.connection;
+    state.login.log_in_as(bearer, state.has_proof, call.node.now);
+    state.publish_login();
+    Ok(())
+}
+
+/// Carries out `ISSUE`, `FIND` or `END`, in place of the greeting.
+pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
+    let key: PassKey = call.args.next()?.try_into().map_err(|_| SYNTAX)?;
+    let change = match option {
+        b"FIND" => return find(&key, call),
+        b"END" => PassChange::End(key),
+        _ => {
+            let login = &call.connection.login;
+            let mut bearer = login.bearer().filter(|_| login.is_let_in()).ok_or(ENDED)?;
+            if call.args.next()? == b"TOKEN" {
+                bearer.token = Some(key);
+            }
+            let ttl_ms = u32::try_from(call.args.next_integer()?).map_err(|_| SYNTAX)?;
+            PassChange::Issue { key, bearer, ttl_ms }
+        }
+    };
+    if call.node.shared.store.feature_version() < Pass::FEATURE_VERSION {
+        return Err("ERR the feature version in force has no passes".into());
+    } else if call.node.status().master.is_none() {
+        return Err(NO_MASTER.into());
+    }
+    Ok(Next::Act(Box::new(Act::of_node("", vec![Change::Pass(change)]))))
+}
+
+fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
+    let (shared, access) = (call.node.shared, call.connection.login.access());
+    let date_us = shared.log_clock.at(call.node.now).map(|time| time.date_micros());
+    let left_ms =
+        |key: &PassKey| Some(shared.store.pass(key)?.expires_us.checked_sub(date_us?)? / 1000);
+    let found = left_ms(key).and_then(|_| {
+        let bearer = shared.store.pass(key)?.bearer;
+        let token_ms = bearer.token.as_ref().map_or(Some(0), left_ms)?;
+        let account = access.users.acting(bearer.user).ok().filter(|_| is_valid(&bearer, call))?;
+        Some((account.name().to_owned(), bearer, token_ms))
+    });
+    let Some((name, bearer, token_ms)) = found else {
+        return Err(if lags(call) { UNLEARNED } else { ENDED }.into());
+    };
+    let stamp = format!("{}.{}", bearer.user.0, bearer.times_off);
+    let token = bearer.token.as_ref().map_or(&[][..], |key| key);
+    call.reply.array(5);
+    for word in [name.as_bytes(), stamp.as_bytes(), &bearer.encode(), token] {
+        call.reply.bulk(word);
+    }
+    call.reply.integer(integer(token_ms));
+    DONE
+}
+
+fn is_valid(bearer: &Bearer, call: &Call<'_>) -> bool {
+    let store: &Reader = &call.node.shared.store;
+    bearer.is_backed_by(call.connection.login.access())
+        && bearer.token.is_none_or(|key| store.pass(&key).is_some())
+}
