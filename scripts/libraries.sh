@@ -70,9 +70,10 @@ install_python &
 installing=$!
 if needed node; then install_node; fi
 wait "$installing"
-if needed rust; then
-    cargo build --locked --manifest-path tests/libraries/rslock/Cargo.toml \
-        --target-dir "$place/rslock"
-fi
+for driver in rslock rust-clients; do
+    if ! needed $driver; then continue; fi
+    cargo build --locked --manifest-path tests/libraries/$driver/Cargo.toml \
+        --target-dir "$place/rust"
+done
 
 exec "$place/python/bin/python" "${run[@]}"

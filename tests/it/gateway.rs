@@ -2,7 +2,7 @@
 
 mod description;
 mod feeds;
-mod logins;
+pub(crate) mod logins;
 mod registry;
 mod routes;
 mod server;

@@ -14,6 +14,7 @@ mod generator;
 mod reset;
 mod samples;
 mod steps;
+mod token;
 mod transient;
 
 use std::collections::BTreeSet;
@@ -32,6 +33,7 @@ use self::connection::Connection;
 use self::dump::Dump;
 use self::generator::Generator;
 use self::steps::{Deployment, HOME, Step};
+use self::token::Token;
 
 #[test]
 fn all_state_survives_every_step_on_memory() {
@@ -92,9 +94,9 @@ impl Lifecycle {
             let kinds = self.kinds();
             kinds.contains("command part").then_some(()).ok_or_else(|| format!("{kinds:?}"))
         });
-        // Clients end with their node, and so cannot come through every step.
+        // Clients end with their node, and tokens with their cluster.
         let mut lasting = self.unseen.clone();
-        lasting.retain(|kind| !kind.starts_with("client: "));
+        lasting.retain(|kind| !kind.starts_with("client: ") && kind != Token::KIND);
         let mut steps = Step::ALL.to_vec();
         while !steps.is_empty() {
             let step = steps.swap_remove(self.draw.below(steps.len()));
@@ -113,14 +115,18 @@ impl Lifecycle {
         println!("{:6.1?} {step:?}", self.started.elapsed());
         let home = self.deployment.cluster.node(HOME).client;
         let expected = self.write_round();
+        let token = Token::issue(&self.deployment.cluster, self.generator.round - 1);
         let listeners = Listeners::start(home);
         write_expiring(&mut Connection::new(home), self.draw.one(&[300, 800, 1500]));
         let seed = self.draw.below(1 << 30) as u64;
         while_writing(home, seed, || self.deployment.run(step));
-        self.generator
-            .placement
-            .take_if(|_| matches!(step, Step::BackupAndRestore | Step::Recover));
+        let is_new_cluster = matches!(step, Step::BackupAndRestore | Step::Recover);
+        self.generator.placement.take_if(|_| is_new_cluster);
         self.verify(&expected, &format!("{step:?}"));
+        for (id, _) in self.deployment.running() {
+            let is_valid = token.is_valid_on(self.deployment.cluster.node(id));
+            assert_eq!(is_valid, !is_new_cluster, "the token on n{id} after {step:?}");
+        }
         let (kinds, other) = (self.kinds(), self.any_node());
         match step.keeps_clients() {
             true => self.has_woken_all |= listeners.wake(other) == Listeners::COUNT,

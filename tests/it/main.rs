@@ -1,5 +1,6 @@
 //! All integration tests, in one program so that it is linked once.
 
+mod access;
 mod clients;
 mod faults;
 mod gateway;

@@ -47,6 +47,8 @@ TESTS = [
     Test("rate-limiter-flexible", "libraries.js", "npm rate-limiter-flexible", True),
     Test("recipe-redis-py", "recipes.py", "pypi redis", True),
     Test("recipe-node-redis", "recipes.py", "npm redis", True),
+    Test("redis-rs", "rust-clients", "crate redis", False),
+    Test("fred", "rust-clients", "crate fred", False),
     Test("follow-redis-py", "follow.py", "pypi redis", True),
     Test("follow-ioredis", "follow.py", "npm ioredis", False),
     Test("follow-node-redis", "follow.py", "npm redis", False),
@@ -63,10 +65,12 @@ MAKE_FAULTS = ("follow.py", "workers.py", "contest.py")
 
 def needs(test):
     """What has to be installed for a test, in the words of scripts/libraries.sh."""
-    of_driver = {"laravel.php": "php", "sidekiq.rb": "ruby", "rslock": "rust"}
+    of_driver = {"laravel.php": "php", "sidekiq.rb": "ruby"}
     of_driver["contest.py"] = "namespaces"
     if test.driver in of_driver:
         yield of_driver[test.driver]
+    if test.package.startswith("crate"):
+        yield test.driver
     if test.package.startswith("npm"):
         yield "node"
     if test.package == "debian redis-server":
@@ -91,8 +95,8 @@ def version(test, installed):
 
 
 def command(test, installed):
-    if test.driver == "rslock":
-        return [installed / "rslock/debug/warlock-rslock-driver", test.name]
+    if test.package.startswith("crate"):
+        return [installed / f"rust/debug/warlock-{test.driver}-driver", test.name]
     interpreters = {".py": sys.executable, ".js": "node", ".rb": "ruby", ".php": "php"}
     driver = HERE / test.driver
     private = ["unshare", "--net"] if test.driver == "contest.py" else []

@@ -12,11 +12,13 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value as Json;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket};
 
 /// Longer than any time limit of the gateway that a test waits for.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-trait Transport: Read + Write + Send {}
+/// A plain connection, or one with TLS.
+pub trait Transport: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Transport for T {}
 
@@ -231,6 +233,26 @@ impl Http {
             self.body(&mut response)?;
         }
         Ok(Events { response, http: self, unparsed: Vec::new(), has_ended })
+    }
+
+    /// Opens a WebSocket.
+    ///
+    /// # Errors
+    /// The response, if it refuses.
+    #[track_caller]
+    pub fn socket(mut self, path: &str) -> Result<WebSocket<Box<dyn Transport>>, Response> {
+        let headers = [
+            ("Connection", "Upgrade"),
+            ("Upgrade", "websocket"),
+            ("Sec-WebSocket-Version", "13"),
+            ("Sec-WebSocket-Key", "dGhlIHNhbXBsZSBub25jZQ=="),
+        ];
+        let response = self.request("GET", path, &headers, b"");
+        if response.status != 101 {
+            return Err(response);
+        }
+        let read = self.stream.buffer().to_vec();
+        Ok(WebSocket::from_partially_read(self.stream.into_inner(), read, Role::Client, None))
     }
 
     fn head(&mut self) -> io::Result<Response> {

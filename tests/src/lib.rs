@@ -31,7 +31,7 @@ pub use audience::Audience;
 pub use backups::compare_backups;
 pub use cluster::{Builder, Cluster};
 pub use dev::DevCluster;
-pub use gateway::{Event, Events, Http, Response};
+pub use gateway::{Event, Events, Http, Response, Transport};
 pub use history::{Ledger, Register, Traffic};
 pub use machine::disk::{Disk, Stalled};
 pub use machine::hold::HeldThread;

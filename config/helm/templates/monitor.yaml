@@ -8,9 +8,6 @@ spec:
     matchLabels: { app: {{ .Release.Name }} }
   podMetricsEndpoints:
     - port: http
-      # The alert rules expect this job.
-      relabelings:
-        - { targetLabel: job, replacement: warlock }
       {{- with .Values.monitoring.loginSecretName }}
       basicAuth:
         username: { name: {{ . }}, key: username }

@@ -35,9 +35,9 @@ with_statuses! {
     /// The command would change the state of its connection, or take it over.
     CommandRefused = 400 "command-refused" => "Send a list in place of `MULTI`, or use a Redis \
         client.",
-    /// The bearer token or ticket is unknown to this node, has expired, or has ended with its
-    /// user's password or rights.
-    InvalidToken = 401 "invalid-token" => "Log in again, on the node that gets the requests.",
+    /// The bearer token or ticket is unknown, has expired, or has ended with a logout or with its
+    /// user's password.
+    InvalidToken = 401 "invalid-token" => "Log in again.",
     /// The cluster requires TLS, or a password, token or ticket came from another machine without
     /// it.
     TlsRequired = 403 "tls-required" => "Use https://, and replace any secret that was sent.",

@@ -13,7 +13,7 @@ fn secured(role: &str) -> (Secured, u16) {
     let mut cluster = Cluster::builder().set("client.role", &format!("\"{role}\"")).start();
     let follower = cluster.follower();
     let secured = Secured::new(cluster);
-    secured.exec("ACL SETUSER app on >secret ~app:* &+switch-master +@all -@admin");
+    secured.exec("ACL SETUSER app on >secret ~app:* &[-+]* +@all -@admin +role -function -migrate");
     (secured, follower)
 }
 

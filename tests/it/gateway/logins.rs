@@ -6,7 +6,7 @@ use warlock_tests::{Client, Cluster, Http, Node, Secured, eventually};
 const KEY: &str = "/v1/keys/app:k";
 
 /// Turns `default` off, and returns the administrator's connection.
-pub(super) fn close(node: &Node) -> Client {
+pub(crate) fn close(node: &Node) -> Client {
     let mut admin = node.connect();
     admin.ok(&["ACL", "SETUSER", "admin", "on", ">root", "~*", "&*", "+@all"]);
     admin.ok(&["AUTH", "admin", "root"]);
@@ -15,22 +15,22 @@ pub(super) fn close(node: &Node) -> Client {
     admin
 }
 
-pub(super) fn add_app(admin: &mut Client) {
+pub(crate) fn add_app(admin: &mut Client) {
     admin.ok(&["ACL", "SETUSER", "app", "reset", "on", ">secret", "~app:*", "+@all"]);
 }
 
 /// The `Authorization` header with a new token.
 #[track_caller]
-pub(super) fn token(http: &mut Http, query: &str) -> String {
+pub(crate) fn token(http: &mut Http, query: &str) -> String {
     let reply = http.request("POST", &format!("/v1/login{query}"), &[], b"");
     format!("Bearer {}", reply.assert_status(200).json()["token"].as_str().expect("a token"))
 }
 
-pub(super) fn app(node: &Node) -> Http {
+pub(crate) fn app(node: &Node) -> Http {
     node.gateway().with_login("app", "secret")
 }
 
-pub(super) fn bearer(node: &Node, token: &str) -> Http {
+pub(crate) fn bearer(node: &Node, token: &str) -> Http {
     node.gateway().with_header("Authorization", token)
 }
 
@@ -70,6 +70,56 @@ fn a_password_and_its_tokens_stop_working_with_the_user() {
     }
     let log = node.log_text();
     assert!(!log.contains("secret") && !log.contains("warlock-token"), "{log}");
+}
+
+/// The status of an event stream that is opened with a ticket.
+fn redeem(node: &Node, ticket: &str) -> u16 {
+    let path = format!("/v1/watch?match=app:*&ticket={ticket}");
+    node.gateway().events(&path, &[]).map_or(0, |events| events.response.status)
+}
+
+fn ticket(http: &mut Http) -> String {
+    let reply = http.request("POST", "/v1/tickets", &[], b"");
+    reply.assert_status(200).json()["ticket"].as_str().expect("a ticket").to_owned()
+}
+
+#[test]
+fn tokens_and_tickets_work_and_end_on_every_node() {
+    let mut cluster = Cluster::builder().with_gateway().start();
+    close(cluster.node(1));
+    let [kept, ended] = [(); 2].map(|()| token(&mut app(cluster.node(1)), ""));
+    let mut holders = [1, 2, 3].map(|id| bearer(cluster.node(id), &ended));
+    assert!(holders.iter_mut().all(|http| put(http) < 300));
+    let [used, unused] = [(); 2].map(|()| ticket(&mut holders[1]));
+    assert_eq!([3, 3, 1].map(|id| redeem(cluster.node(id), &used)), [200, 401, 401]);
+    holders[2].request("DELETE", "/v1/login", &[], b"").assert_status(204);
+    assert_eq!(holders.each_mut().map(put), [401; 3]);
+    assert_eq!(redeem(cluster.node(1), &unused), 401, "a ticket ends with its token");
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes.iter_mut().for_each(Node::start);
+    for node in &cluster.nodes {
+        eventually("a token outlasts a restart", || {
+            let http = Http::connect(node.gateway_address()).map_err(|it| it.to_string())?;
+            match http.with_header("Authorization", &kept).get(KEY) {
+                response if response.status >= 500 => Err(format!("{response:?}")),
+                response => Ok(response.assert_status(200).status),
+            }
+        });
+        bearer(node, &ended).get(KEY).assert_problem(401, "invalid-token");
+    }
+}
+
+#[test]
+fn a_node_without_a_master_hands_out_a_token_of_its_own() {
+    let mut cluster = Cluster::builder().with_gateway().start();
+    close(cluster.node(1));
+    [2, 3].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    let node = cluster.node(1);
+    eventually("the master is lost", || node.known_master().err().ok_or_else(String::new));
+    let mut http = bearer(node, &token(&mut node.gateway().with_login("admin", "root"), ""));
+    http.json("POST", "/v1/command", &json!(["WARLOCK", "STATUS"])).assert_status(200);
+    http.request("DELETE", "/v1/login", &[], b"").assert_status(204);
+    http.get(KEY).assert_problem(401, "invalid-token");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The gateway in a running node: whom it serves (G1, G4), its limits (G5), its start and its stop.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -54,6 +54,18 @@ fn foreign_pages_and_names_are_refused() {
     assert_eq!(response.header("x-content-type-options"), Some("nosniff"));
     assert_eq!(response.header("cache-control"), Some("no-store"));
     assert_eq!(node.metric("warlock_gateway_requests_total{status=\"4xx\"}"), Ok(2.0));
+}
+
+#[test]
+fn a_client_that_has_stopped_sending_gets_its_response() {
+    let cluster = one_node().start();
+    for _ in 0..20 {
+        let stream = TcpStream::connect(cluster.node(1).gateway_address()).unwrap();
+        let mut http = Http::new(stream.try_clone().unwrap()).unwrap();
+        http.send("PUT", KEY, &[], b"v").unwrap();
+        stream.shutdown(Shutdown::Write).unwrap();
+        assert!(http.receive().unwrap().status < 300);
+    }
 }
 
 #[test]

@@ -68,6 +68,7 @@ impl Deployment {
         let cluster = Cluster::builder()
             .nodes(NEWCOMER)
             .founders(3)
+            .with_gateway()
             .set("backend.memory_max", &(1024 * MIB).to_string())
             .set("client.request_timeout_ms", "10000")
             .set("client.polling_us", "0")

@@ -135,6 +135,7 @@ fn a_backup_is_restored() {
     let mut machines = three_protected_machines();
     let page = Page::read("docs/operating/backup.md");
     let [backup] = page.take("Create a backup");
+    let [dated] = page.take("Schedule backups");
     let [piped_backup, piped_restore] = page.take("Back up through a pipe");
     let [verify] = page.take("Verify a backup");
     let [stop, restore, join, start] = page.take("Restore from a backup");
@@ -142,6 +143,7 @@ fn a_backup_is_restored() {
     page.assert_all_taken();
 
     machines.run(1, backup);
+    machines.run(1, dated);
     machines.run(1, verify);
     // Each line has a shell of its own, which need not be bash.
     machines.run(1, &piped_backup.replace("set -o pipefail", ""));

@@ -35,7 +35,8 @@ fn acts_are_on_record_on_every_node_and_in_the_file_once() {
     client.ok(&["CONFIG", "SET", "notify-keyspace-events", "KEA"]);
     client.ok(&["LOCK.ACQUIRE", "job", "worker", "PX", "60000"]);
     client.ok(&["LOCK.FORCE", "job", "stuck\n\u{1b}[2J"]);
-    for act in ["CONFIG SET notify-keyspace-events", "LOCK.FORCE"] {
+    client.ok(&["FLUSHALL"]);
+    for act in ["CONFIG SET notify-keyspace-events", "LOCK.FORCE", "FLUSHALL"] {
         let record = await_act(cluster.node(1), act);
         assert_eq!((&record["user"], &record["node"]), (&"ops".into(), &2.into()), "{record}");
         assert!(record["address"].as_str().is_some_and(|it| it.starts_with("127.")), "{record}");

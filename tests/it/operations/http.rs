@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::io::Write as _;
 
 use rustix::fs::{CWD, Mode, OFlags, mkfifoat, open};
-use warlock_tests::{Cluster, Node, eventually};
+use warlock_support::{Root, needs};
+use warlock_tests::{Cluster, Http, Node, eventually};
 
 /// Checks every route of a node that is still starting.
 #[track_caller]
@@ -83,6 +84,36 @@ fn health_readiness_and_status_follow_the_cluster() {
         let page = cluster.node(follower).page("/readyz").map_err(|error| error.to_string())?;
         if page.status == 200 { Ok(()) } else { Err(page.body) }
     });
+}
+
+#[test]
+fn a_started_node_has_arrived_only_when_all_voters_reach_it() {
+    needs!(Root, "ip");
+    let mut cluster = Cluster::builder().with_network().start();
+    cluster.make_master(1);
+    cluster.node_mut(3).terminate();
+    cluster.network().refuse(2, 3);
+    cluster.node_mut(3).start();
+    let await_status = |path, status| {
+        eventually(path, || {
+            let page = cluster.node(3).page(path).map_err(|error| error.to_string())?;
+            if page.status == status { Ok(page.body) } else { Err(page.body) }
+        })
+    };
+    await_status("/readyz", 200);
+    assert!(await_status("/readyz/peers", 503).contains("n2"));
+    cluster.network().admit(2, 3);
+    await_status("/readyz/peers", 200);
+}
+
+#[test]
+fn only_the_status_page_needs_a_known_host_name() {
+    let cluster = Cluster::builder().nodes(1).set("tls.names", "\"db.test\"").start();
+    let get = |host, path| {
+        Http::connect(cluster.node(1).http).unwrap().with_header("Host", host).get(path).status
+    };
+    assert_eq!(["/", "/metrics", "/readyz"].map(|path| get("page.test", path)), [403, 200, 200]);
+    assert_eq!(["DB.test:9379", "localhost", "10.0.0.1"].map(|host| get(host, "/")), [200; 3]);
 }
 
 #[test]

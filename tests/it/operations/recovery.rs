@@ -55,6 +55,29 @@ fn a_backup_replaces_no_file_and_a_damaged_one_is_told_from_a_good_one() {
 
 /// Yesterday's data is brought back on all machines, whose settings still name each other.
 #[test]
+fn older_dated_backups_are_deleted_only_behind_a_confirmed_one() {
+    let mut cluster = Cluster::start();
+    let directory = cluster.directory().join("backups");
+    let words = ["--json", "backup", directory.to_str().unwrap(), "--keep", "2"];
+    assert!(refused(cluster.node(1), &words).contains("no directory"));
+    fs::create_dir(&directory).unwrap();
+    let foreign = directory.join("warlock-0000000000000000-20200101T000000Z.backup");
+    fs::write(&foreign, "").unwrap();
+    let runs =
+        [(); 3].map(|()| serde_json::from_str::<Json>(&done(cluster.node(1), &words)).unwrap());
+    assert_eq!(runs[2]["deleted"], Json::from(vec![runs[0]["file"].clone()]));
+    [2, 3].into_iter().for_each(|id| cluster.node_mut(id).kill());
+    eventually("the master is lost", || {
+        cluster.node(1).known_master().err().ok_or_else(String::new)
+    });
+    assert!(!operate(cluster.node(1), &words).status.success());
+    for run in &runs[1..] {
+        done(cluster.node(1), &["verify", run["file"].as_str().unwrap()]);
+    }
+    assert!(foreign.exists());
+}
+
+#[test]
 fn a_restored_cluster_grows_by_nodes_with_their_old_settings() {
     let mut cluster = Cluster::start();
     let path = cluster.directory().join("backup");

@@ -211,6 +211,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-gateway",
             "warlock-node",
             "warlock-paxos",
+            "warlock-rdb",
             "warlock-registry",
             "warlock-resp",
             "warlock-room",

@@ -210,18 +210,18 @@ fn changed_files_are_loaded_once_they_are_complete_and_good() {
     let serves = |files: &Files, it: &Authority| {
         handshake(&Current::new(&files.loaded, "", None), &it.pem, None).is_ok()
     };
-    assert!(files.reload().is_empty());
+    assert!(files.reload(&[]).is_empty());
     let (new, _) = write_own(directory.path());
     let key = fs::read(path("key.pem")).unwrap();
     fs::write(path("key.pem"), &key[..100]).unwrap();
-    assert!(files.reload().is_empty(), "they may still be written");
-    assert!(matches!(files.reload()[..], [Err(_), Ok("tls.ca_file")]));
-    assert!(files.reload().is_empty(), "one warning is enough");
+    assert!(files.reload(&[]).is_empty(), "they may still be written");
+    assert!(matches!(files.reload(&[])[..], [Err(_), Ok("tls.ca_file")]));
+    assert!(files.reload(&[]).is_empty(), "one warning is enough");
     assert!(serves(&files, &old));
     assert_eq!(files.loaded.client_authorities, [der(&new.pem)]);
 
     fs::write(path("key.pem"), key).unwrap();
-    assert_eq!((files.reload(), files.reload()), (vec![], vec![Ok("tls.cert_file")]));
+    assert_eq!((files.reload(&[]), files.reload(&[])), (vec![], vec![Ok("tls.cert_file")]));
     assert!(serves(&files, &new) && !serves(&files, &old));
 
     let (mut params, key) =
@@ -229,7 +229,7 @@ fn changed_files_are_loaded_once_they_are_complete_and_good() {
     params.not_after = rcgen::date_time_ymd(2001, 1, 1);
     fs::write(path("cert.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
     fs::write(path("key.pem"), key.serialize_pem()).unwrap();
-    files.reload();
-    assert!(files.reload().remove(0).unwrap_err().to_string().ends_with("has expired"));
+    files.reload(&[]);
+    assert!(files.reload(&[]).remove(0).unwrap_err().to_string().ends_with("has expired"));
     assert!(serves(&files, &new));
 }

@@ -42,6 +42,7 @@ impl World {
             return;
         }
         self.rank_voters();
+        self.log_in_or_out();
         let index = self.random.index(self.nodes.len());
         let weights = self.profile.weights;
         let faults: [(u64, Strike); 30] = [

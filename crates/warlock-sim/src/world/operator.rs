@@ -5,6 +5,7 @@
 //! while every membership that may come into force tolerates it.
 
 mod holders;
+mod passes;
 mod priorities;
 
 use std::collections::BTreeMap;

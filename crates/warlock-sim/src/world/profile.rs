@@ -147,7 +147,7 @@ pub(super) struct FaultProfile {
     pub(super) old_version: FeatureVersion,
     /// The new program waits for an operator before the feature version rises.
     pub(super) is_upgrade_manual: bool,
-    /// Operators give the voters priorities.
+    /// Operators give the voters priorities, and log in to gateways.
     pub(super) has_priorities: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,

@@ -2,6 +2,8 @@
 //! A5). The requests come from the syntax in the command table, not from the places of keys that
 //! permissions go by. A command that names no key must be listed here, or the check fails.
 
+mod indirect;
+
 use std::collections::BTreeSet;
 
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};
@@ -41,6 +43,7 @@ const OWN: &str = "a:own";
 
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     no_command_reaches_a_foreign_key(make);
+    indirect::check(make);
     lists_omit_foreign_names(make);
     foreign_feeds_are_not_listed(make);
     a_revocation_holds_for_the_rest_of_its_batch(make);

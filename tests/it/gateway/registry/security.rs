@@ -55,6 +55,18 @@ fn a_write_needs_a_certificate_and_the_traffic_shows_no_user_id() {
     anonymous.get("/hyperty/url/a2").assert_status(404);
 }
 
+#[test]
+fn an_element_of_a_foreign_page_does_not_take_the_changes() {
+    let cluster = registry(1).start();
+    let mut http = cluster.node(1).gateway();
+    http.json("PUT", PATH, &hyperty(json!({}))).assert_status(200);
+    let browser = [("User-Agent", "Mozilla/5.0"), ("Accept-Language", "en")];
+    for headers in [&[("Sec-Fetch-Site", "cross-site")][..], &browser] {
+        assert_message(&http.request("GET", "/registry/updated", headers, b""), 400, "fetch()");
+    }
+    http.get("/registry/updated").assert_status(200);
+}
+
 /// What passes in each direction between `client` and `target`, through a relay.
 fn capture(target: SocketAddr, client: impl FnOnce(SocketAddr) + Send) -> [Vec<u8>; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");

@@ -4,8 +4,10 @@
 //! `WARLOCK_SIDE_PROGRAM` another backing Redis.
 #![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
+mod boundaries;
 mod keys;
 mod readers;
+mod servers;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -26,8 +28,8 @@ impl Server {
     fn all() -> Vec<Self> {
         let newer = [
             ("REDIS7_SERVER", "redis-7.2"),
-            ("REDIS8_SERVER", "redis-8"),
-            ("VALKEY_SERVER", "valkey-9"),
+            ("REDIS8_SERVER", "redis-8.8"),
+            ("VALKEY_SERVER", "valkey-9.1"),
         ];
         let newer = newer.into_iter().filter_map(|(variable, dialect)| {
             Some(Self { program: env::var_os(variable)?.into(), dialect })

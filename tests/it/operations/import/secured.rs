@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_support::needs;
-use warlock_tests::{Cluster, Process, Redis, Secured, eventually};
+use warlock_tests::{Cluster, Process, Redis, Secured, done, eventually, refused, run_ok};
 
 use super::reasons;
 use super::sources::await_reply;
@@ -107,6 +107,27 @@ fn keys_and_users_are_followed_from_a_tls_source() {
         ("default", "old", "PING", 13),
     ] {
         assert_eq!(status(user, password, words), wanted, "{user} {password} {words}");
+    }
+}
+
+#[test]
+fn a_self_signed_server_is_trusted_by_its_own_certificate_only() {
+    needs!("openssl", "redis-server");
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, other) = (cluster.node(1), Certificates::new(&cluster));
+    let named = format!("subjectAltName=IP:{}", node.client.ip());
+    for (number, options) in (1..).zip([&["-addext", &named][..], &[], &["-config", "/dev/null"]]) {
+        let file = cluster.directory().join(format!("{number}.pem")).display().to_string();
+        let request = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=redis"];
+        run_ok("openssl", &[&request, options, &["-keyout", &file, "-out", &file]].concat());
+        let own = Certificates { ca: file.clone(), own: file.clone() };
+        let (mut redis, url) = own.redis(&cluster, number, &["--tls-auth-clients", "no"]);
+        redis.run(&format!("SET k{number} v"));
+        let refusal = refused(node, &["import", &url, "--replace", "--source-ca", &other.ca]);
+        assert!(refusal.contains("certificate-refused"), "{refusal}");
+        done(node, &["import", &url, "--replace", "--source-ca", &file]);
+        done(node, &["export", &url, "--overwrite", "--target-ca", &file]);
+        assert_eq!(redis.client.text(&["DBSIZE"]), number.to_string());
     }
 }
 

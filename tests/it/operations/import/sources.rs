@@ -51,7 +51,9 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
     // The deadlines of these fields passed long ago; two were renewed in time.
     let commands = "HSET h kept 1 gone 1 later 1; HPEXPIREAT h 1000 FIELDS 3 kept gone later; \
                     HPERSIST h FIELDS 1 kept; HINCRBY h gone 1; \
-                    HPEXPIREAT h 9000000000000 GT FIELDS 1 later";
+                    HPEXPIREAT h 9000000000000 GT FIELDS 1 later; \
+                    HSETEX h FIELDS 1 last 1 PXAT 1000; HPERSIST h FIELDS 1 last; \
+                    MSETEX 1 several 1 PXAT 1000; PERSIST several";
     let mut bytes = Vec::new();
     for command in commands.split("; ") {
         let words: Vec<_> = command.split(' ').map(str::as_bytes).collect();
@@ -61,7 +63,9 @@ fn an_aof_arrives_whole_and_is_not_added_to_what_the_cluster_holds() {
     fs::write(&single, bytes).unwrap();
     assert_eq!(import(&cluster, &[single.to_str().unwrap(), "--replace"]).0, 0);
     let date = |field| ["HPEXPIRETIME", "h", "FIELDS", "1", field];
-    for (field, expected) in [("kept", -1), ("gone", -2), ("later", 9_000_000_000_000)] {
+    assert_eq!(client.text(&["TTL", "several"]), "-1");
+    let dates = [("kept", -1), ("last", -1), ("gone", -2), ("later", 9_000_000_000_000)];
+    for (field, expected) in dates {
         let expected = warlock_resp::Value::Array(vec![warlock_resp::Value::Integer(expected)]);
         assert_eq!(client.ok(&date(field)), expected, "{field}");
     }

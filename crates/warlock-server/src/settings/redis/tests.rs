@@ -69,6 +69,21 @@ fn a_limit_above_the_maximum_becomes_the_maximum() {
 }
 
 #[test]
+fn a_server_that_demands_client_certificates_does_not_become_open() {
+    let tls = "port 0\ntls-port 6379\ntls-cert-file a\ntls-key-file b\nprotected-mode no\n";
+    for (line, is_demanded) in
+        [("", true), ("tls-auth-clients yes", true), ("tls-auth-clients optional", false)]
+    {
+        let Translation { toml, differences } = translated(&format!("{tls}{line}")).unwrap();
+        assert_eq!(toml.contains("protected = \"on\""), is_demanded, "{toml}");
+        let notes = differences.iter().filter(|it| it.contains("tls-auth-clients"));
+        assert_eq!(notes.count(), usize::from(is_demanded), "{differences:?}");
+    }
+    let differences = translated("acl-pubsub-default allchannels").unwrap().differences;
+    assert!(differences[0].contains("&*"), "{differences:?}");
+}
+
+#[test]
 fn flags_and_directives_give_the_same_settings() {
     let given = [
         ("port", "6380"),

@@ -1,0 +1,77 @@
+//! Deploying and removing an app grants nobody more than the app has.
+
+use std::fs;
+
+use serde_json::json;
+use warlock_tests::{Cluster, Node, Response, done, operate};
+
+fn with_site() -> (Cluster, String) {
+    let cluster = Cluster::builder().nodes(1).with_gateway().set("gateway.hosts", "\"poll.test\"");
+    let cluster = cluster.start();
+    let site = cluster.directory().join("site");
+    fs::create_dir(&site).unwrap();
+    fs::write(site.join("index.html"), "<h1>poll</h1>").unwrap();
+    (cluster, site.display().to_string())
+}
+
+fn visit(node: &Node, host: &str, line: &str) -> Response {
+    let words = json!(Vec::from_iter(line.split(' ')));
+    node.gateway().with_header("Host", host).json("POST", "/v1/command", &words)
+}
+
+#[test]
+fn the_names_of_an_app_stay_closed_however_it_ends() {
+    let (mut cluster, site) = with_site();
+    for end in ["exec ACL SETUSER app:poll off", "exec ACL DELUSER app:poll", "app remove poll"] {
+        let node = cluster.node(1);
+        done(node, &["app", "deploy", "poll", &site, "--serve-as", "poll.test"]);
+        visit(node, "poll.test", "SET app:poll:votes 1").assert_status(200);
+        done(node, &Vec::from_iter(end.split(' ')));
+        for host in ["poll.test", "poll.localhost"] {
+            visit(node, host, "ACL WHOAMI").assert_problem(421, "unknown-host");
+            let origin = format!("http://{host}");
+            node.gateway().with_header("Origin", &origin).get("/v1/keys").assert_status(403);
+        }
+    }
+    cluster.node_mut(1).kill();
+    cluster.node_mut(1).start();
+    cluster.await_ready();
+    let node = cluster.node(1);
+    visit(node, "poll.test", "ACL WHOAMI").assert_status(421);
+    node.connect().ok(&["ACL", "DELUSER", "app-former-hosts"]);
+    assert!(visit(node, "poll.test", "ACL WHOAMI").text().contains("default"));
+}
+
+#[test]
+fn a_deployment_publishes_nothing_that_exists_unless_it_is_told_to() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    for (name, line) in [
+        ("keys", "SET app:keys:invoice 7"),
+        ("locks", "LOCK.ACQUIRE app:locks:job me PX 600000"),
+        ("user", "ACL SETUSER app:user on >secret (~* +@all)"),
+    ] {
+        node.connect().ok(&Vec::from_iter(line.split(' ')));
+        let output = operate(node, &["app", "deploy", name, &site]);
+        let (said, host) = (String::from_utf8_lossy(&output.stderr), format!("{name}.localhost"));
+        assert!(!output.status.success() && said.contains("--publish-existing"), "{said}");
+        visit(node, &host, "PING").assert_status(421);
+        done(node, &["app", "deploy", name, &site, "--publish-existing"]);
+        visit(node, &host, &format!("EXISTS app:{name}:invoice")).assert_status(200);
+        visit(node, &host, "GET other").assert_status(403);
+    }
+}
+
+#[test]
+fn visitors_create_few_feeds_and_those_end_with_the_app() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    done(node, &["app", "deploy", "poll", &site]);
+    let created = (0..20).filter(|number| {
+        let line = format!("FEED.CREATE app:poll:feed{number} PREFIX app:poll:{number}:");
+        visit(node, "poll.localhost", &line).status == 200
+    });
+    assert_eq!(created.count(), 8);
+    done(node, &["app", "remove", "poll"]);
+    assert_eq!(node.connect().text(&["FEED.LIST"]), "[]");
+}

@@ -1,0 +1,118 @@
+//! The operator's own certificates: their dates, their renewal, and nodes that have none.
+
+use std::fs;
+use std::net::IpAddr;
+use std::path::Path;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
+use warlock_tests::{Cluster, Http, Node, Process, eventually, operate, warlockd};
+
+const HOUR: i64 = 3600;
+
+struct Authority(CertifiedIssuer<'static, KeyPair>);
+
+impl Authority {
+    fn new() -> Self {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, "authority");
+        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+    }
+
+    /// Writes a certificate and its key. Its life begins and ends so many seconds from now.
+    fn issue(&self, file: &Path, host: IpAddr, life: [i64; 2]) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let mut params = CertificateParams::new([host.to_string()]).unwrap();
+        [params.not_before, params.not_after] = life.map(|seconds| {
+            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now.strict_add_signed(seconds))
+        });
+        let key = KeyPair::generate().unwrap();
+        fs::write(file, params.signed_by(&key, &self.0).unwrap().pem() + &key.serialize_pem())
+            .unwrap();
+    }
+
+    fn accepts(&self, node: &Node) -> bool {
+        let mut http = Http::connect_tls(node.http, &self.0.pem(), None).unwrap();
+        http.try_request("GET", "/healthz", &[], b"").is_ok()
+    }
+}
+
+fn flags(file: &Path) -> [&str; 4] {
+    ["--tls.cert_file", file.to_str().unwrap(), "--tls.key_file", file.to_str().unwrap()]
+}
+
+#[test]
+fn a_renewal_comes_into_force_only_when_clients_accept_it() {
+    let (mut cluster, authority) = (Cluster::builder().nodes(1).prepare(), Authority::new());
+    let (file, host) = (cluster.directory().join("node.pem"), cluster.node(1).client.ip());
+    authority.issue(&file, host, [-HOUR, HOUR]);
+    cluster.node_mut(1).start_with(&flags(&file));
+    cluster.await_ready();
+    let node = cluster.node(1);
+    for (name, life, reason) in [
+        (host, [-HOUR, -60], "has expired"),
+        (IpAddr::from([192, 0, 2, 1]), [-HOUR, HOUR], "does not name"),
+        (host, [HOUR, 2 * HOUR], "is not valid before"),
+    ] {
+        authority.issue(&file, name, life);
+        node.await_log(reason);
+        assert!(authority.accepts(node), "{reason}");
+    }
+    authority.issue(&file, host, [8, HOUR]);
+    node.await_log("loaded the new tls.cert_file");
+    assert!(authority.accepts(node));
+}
+
+#[test]
+fn status_check_and_the_log_name_a_certificate_before_and_after_its_end() {
+    let (mut cluster, authority) = (Cluster::start(), Authority::new());
+    let (file, host) = (cluster.directory().join("node.pem"), cluster.node(3).client.ip());
+    for (end, verb, code) in [(HOUR, "expires on", 0), (-60, "expired on", 5)] {
+        authority.issue(&file, host, [-100 * HOUR, end]);
+        cluster.node_mut(3).terminate();
+        cluster.node_mut(3).start_with(&flags(&file));
+        cluster.node(3).await_log(verb);
+        for (command, code) in [("status", 0), ("check", code)] {
+            eventually(command, || {
+                let output = operate(cluster.node(1), &[command]);
+                let said = String::from_utf8_lossy(&output.stdout).into_owned();
+                let is_named = said.lines().any(|it| it.contains("n3: ") && it.contains(verb));
+                (is_named && output.status.code() == Some(code)).then_some(()).ok_or(said)
+            });
+        }
+        let mut command = Command::new(warlockd());
+        command.arg("check-config").arg(&cluster.node(3).settings).args(flags(&file));
+        let checked = Process::run(&mut command);
+        assert!(format!("{checked:?}").contains(verb), "{checked:?}");
+    }
+}
+
+#[test]
+fn tls_is_required_only_if_every_member_has_a_certificate() {
+    let (mut cluster, authority) = (Cluster::builder().prepare(), Authority::new());
+    let file = cluster.directory().join("node.pem");
+    authority.issue(&file, cluster.node(1).client.ip(), [-HOUR, HOUR]);
+    [1, 2].into_iter().for_each(|id| cluster.node_mut(id).start_with(&flags(&file)));
+    cluster.node_mut(3).start();
+    cluster.await_ready();
+    cluster.await_company();
+    let require = |node: &Node, name| node.connect().text(&["CONFIG", "SET", name, "required"]);
+    for name in ["tls-clients", "tls-http", "tls-peers"] {
+        let reply = require(cluster.node(1), name);
+        assert!(reply.contains("n3 has no certificate"), "{reply}");
+    }
+    cluster.node_mut(3).terminate();
+    cluster.node_mut(3).start_with(&flags(&file));
+    eventually("all have one", || match require(cluster.node(1), "tls-clients") {
+        reply if reply == "OK" => Ok(()),
+        reply => Err(reply),
+    });
+    cluster.node_mut(3).terminate();
+    cluster.node_mut(3).start();
+    eventually("a node that has lost it says so", || {
+        let page = cluster.node(3).page("/readyz").map_err(|error| error.to_string())?;
+        (page.status == 503 && page.body.contains("no certificate")).then_some(()).ok_or(page.body)
+    });
+}

@@ -1,0 +1,69 @@
+//! Who gets in, and what a node says about that.
+
+use std::thread;
+
+use warlock_support::{Root, needs};
+use warlock_tests::{Cluster, done, eventually};
+
+#[test]
+fn a_gateway_on_the_network_counts_as_an_open_port() {
+    needs!(Root, "ip");
+    let mut cluster = Cluster::builder().nodes(1).with_network().with_gateway().start();
+    let node = cluster.node_mut(1);
+    let warning = "anybody who reaches the gateway";
+    node.await_log(warning);
+    assert!(node.connect().text(&["WARLOCK", "STATUS"]).contains(warning));
+    let mut admin = node.connect();
+    admin.ok(&["CONFIG", "SET", "requirepass", "secret"]);
+    assert!(!admin.text(&["WARLOCK", "STATUS"]).contains(warning));
+    node.gateway().get("/v1/keys").assert_status(401);
+}
+
+#[test]
+fn an_old_password_in_use_fails_no_login_with_the_new_one() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let node = cluster.node(1);
+    node.connect().ok(&["ACL", "SETUSER", "app", "on", ">new"]);
+    let log_in = |password| node.connect().text(&["AUTH", "app", password]);
+    (0..10).for_each(|_| assert!(log_in("old").contains("WRONGPASS")));
+    // More than can get a verdict within their time to log in.
+    let mut stale = Vec::from_iter((0..30).map(|_| node.connect()));
+    stale.iter_mut().for_each(|client| client.send(&["AUTH", "app", "old"]).unwrap());
+    thread::scope(|scope| {
+        (0..12).for_each(|_| _ = scope.spawn(|| assert_eq!(log_in("new"), "OK")));
+    });
+}
+
+#[test]
+fn the_last_administrator_keeps_a_way_to_log_in() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let mut admin = crate::gateway::logins::close(cluster.node(1));
+    admin.ok(&["ACL", "DELUSER", "app"]);
+    admin.ok(&["CONFIG", "SET", "tls-auth-clients-user", "CN"]);
+    // No authority exists that could sign its certificate.
+    for line in ["SETUSER admin resetpass", "SETUSER admin off", "SETUSER admin -acl"] {
+        let reply = admin.text(&Vec::from_iter(["ACL"].into_iter().chain(line.split(' '))));
+        assert!(reply.starts_with("-ERR"), "{line}: {reply}");
+    }
+    cluster.node(1).connect().ok(&["AUTH", "admin", "root"]);
+}
+
+#[test]
+fn the_own_port_is_no_way_into_a_foreign_database_and_secrets_are_not_logged() {
+    let cluster = Cluster::builder().nodes(1).start();
+    let (node, mut client) = (cluster.node(1), cluster.node(1).connect());
+    client.ok(&["CONFIG", "SET", "slowlog-log-slower-than", "0"]);
+    for name in ["primaryauth", "tls-key-file-pass"] {
+        client.text(&["CONFIG", "SET", name, "hunter2"]);
+    }
+    eventually("the slow log has them", || match client.text(&["SLOWLOG", "GET"]) {
+        log if log.contains("tls-key-file-pass") && !log.contains("hunter2") => Ok(()),
+        log => Err(log),
+    });
+    done(node, &["exec", "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "db=0"]);
+    client.ok(&["AUTH", "app", "secret"]);
+    client.ok(&["SET", "k", "v"]);
+    let (ip, port) = (node.client.ip().to_string(), node.client.port().to_string());
+    assert!(client.text(&["MIGRATE", &ip, &port, "k", "1", "9000"]).starts_with("-NOPERM"));
+    assert_eq!(client.text(&["GET", "k"]), "v");
+}
