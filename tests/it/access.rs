@@ -6,3 +6,10 @@ mod apps;
 mod certificates;
 mod openness;
 mod routes;
+
+use warlock_tests::{Client, text};
+
+/// The reply to a command with spaces between its words, also if it is an error.
+fn reply(client: &mut Client, line: &str) -> String {
+    text(&client.call(&Vec::from_iter(line.split(' '))).unwrap())
+}

@@ -34,13 +34,13 @@ mod host;
 mod snapshot;
 mod util;
 
+pub use api::logins::throttle::Patience;
 pub use api::logins::{DenialKind, LoginVerdict, Logins};
 pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
 pub use api::secrets::Secrets;
 pub use api::shared::{
     Counters, Freshness, LeaseCell, LeaseHeld, LeaseLength, LogClockCell, Shared, SnapshotHistory,
 };
-pub use api::throttle::Patience;
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;
 pub use cluster::bootstrap::{Bootstrap, BootstrapReply, Statement, Terms};

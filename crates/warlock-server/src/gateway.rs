@@ -22,7 +22,7 @@ use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Stat
 use warlock_gateway::sockets::Voters;
 use warlock_gateway::{App, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
-use warlock_node::api::openness::{Openness, Port};
+use warlock_node::api::security::openness::{Openness, Port};
 use warlock_node::api::status::State;
 
 use self::announcer::Announcer;

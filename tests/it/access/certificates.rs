@@ -9,6 +9,8 @@ use std::time::{Duration, SystemTime};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use warlock_tests::{Cluster, Http, Node, Process, eventually, operate, warlockd};
 
+use super::reply;
+
 const HOUR: i64 = 3600;
 
 struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -98,7 +100,8 @@ fn tls_is_required_only_if_every_member_has_a_certificate() {
     cluster.node_mut(3).start();
     cluster.await_ready();
     cluster.await_company();
-    let require = |node: &Node, name| node.connect().text(&["CONFIG", "SET", name, "required"]);
+    let require =
+        |node: &Node, name| reply(&mut node.connect(), &format!("CONFIG SET {name} required"));
     for name in ["tls-clients", "tls-http", "tls-peers"] {
         let reply = require(cluster.node(1), name);
         assert!(reply.contains("n3 has no certificate"), "{reply}");

@@ -5,6 +5,8 @@ use std::thread;
 use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, done, eventually};
 
+use super::reply;
+
 #[test]
 fn a_gateway_on_the_network_counts_as_an_open_port() {
     needs!(Root, "ip");
@@ -24,7 +26,7 @@ fn an_old_password_in_use_fails_no_login_with_the_new_one() {
     let cluster = Cluster::builder().nodes(1).start();
     let node = cluster.node(1);
     node.connect().ok(&["ACL", "SETUSER", "app", "on", ">new"]);
-    let log_in = |password| node.connect().text(&["AUTH", "app", password]);
+    let log_in = |password| reply(&mut node.connect(), &format!("AUTH app {password}"));
     (0..10).for_each(|_| assert!(log_in("old").contains("WRONGPASS")));
     // More than can get a verdict within their time to log in.
     let mut stale = Vec::from_iter((0..30).map(|_| node.connect()));
@@ -42,7 +44,7 @@ fn the_last_administrator_keeps_a_way_to_log_in() {
     admin.ok(&["CONFIG", "SET", "tls-auth-clients-user", "CN"]);
     // No authority exists that could sign its certificate.
     for line in ["SETUSER admin resetpass", "SETUSER admin off", "SETUSER admin -acl"] {
-        let reply = admin.text(&Vec::from_iter(["ACL"].into_iter().chain(line.split(' '))));
+        let reply = reply(&mut admin, &format!("ACL {line}"));
         assert!(reply.starts_with("-ERR"), "{line}: {reply}");
     }
     cluster.node(1).connect().ok(&["AUTH", "admin", "root"]);
@@ -54,7 +56,7 @@ fn the_own_port_is_no_way_into_a_foreign_database_and_secrets_are_not_logged() {
     let (node, mut client) = (cluster.node(1), cluster.node(1).connect());
     client.ok(&["CONFIG", "SET", "slowlog-log-slower-than", "0"]);
     for name in ["primaryauth", "tls-key-file-pass"] {
-        client.text(&["CONFIG", "SET", name, "hunter2"]);
+        reply(&mut client, &format!("CONFIG SET {name} hunter2"));
     }
     eventually("the slow log has them", || match client.text(&["SLOWLOG", "GET"]) {
         log if log.contains("tls-key-file-pass") && !log.contains("hunter2") => Ok(()),
@@ -63,7 +65,7 @@ fn the_own_port_is_no_way_into_a_foreign_database_and_secrets_are_not_logged() {
     done(node, &["exec", "ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "db=0"]);
     client.ok(&["AUTH", "app", "secret"]);
     client.ok(&["SET", "k", "v"]);
-    let (ip, port) = (node.client.ip().to_string(), node.client.port().to_string());
-    assert!(client.text(&["MIGRATE", &ip, &port, "k", "1", "9000"]).starts_with("-NOPERM"));
+    let (ip, port) = (node.client.ip(), node.client.port());
+    assert!(reply(&mut client, &format!("MIGRATE {ip} {port} k 1 9000")).starts_with("-NOPERM"));
     assert_eq!(client.text(&["GET", "k"]), "v");
 }

@@ -22,6 +22,9 @@ const WITHOUT_NAMES: [&str; 10] = [
     "/v1/watch",
 ];
 
+/// Asks for a whole document.
+const YJS_REQUEST: &str = "\0\0\x01\0";
+
 /// The routes that stay open: a request of the user `app`, and its first message on a WebSocket.
 const LASTING: [(&str, &str, Option<&str>); 7] = [
     ("/v1/feeds/{stream}", "/v1/feeds/app:feed", None),
@@ -30,7 +33,7 @@ const LASTING: [(&str, &str, Option<&str>); 7] = [
     ("/v1/signal", "/v1/signal", Some(r#"{"type": "subscribe", "topics": ["app:topic"]}"#)),
     ("/v1/streams/{key}", "/v1/streams/app:stream", Some(r#"{"kind": "ping"}"#)),
     ("/v1/watch", "/v1/watch?match=app:*", None),
-    ("/v1/yjs/{doc}", "/v1/yjs/app:doc", Some("\0\0\x01\0")),
+    ("/v1/yjs/{doc}", "/v1/yjs/app:doc", Some(YJS_REQUEST)),
 ];
 
 fn start() -> (Cluster, Client) {
@@ -75,10 +78,15 @@ fn status(http: Http, (method, path, operation): &(String, String, Json), sessio
     }
     match http.socket(&path) {
         Err(response) => response.status,
-        Ok(mut socket) => eventually(&path, || match socket.read().unwrap() {
-            Message::Close(frame) => Ok(u16::from(frame.unwrap().code) - 4000),
-            other => Err(format!("{other:?}")),
-        }),
+        Ok(mut socket) => {
+            if path.contains("/yjs/") {
+                socket.send(YJS_REQUEST.as_bytes().into()).unwrap();
+            }
+            eventually(&path, || match socket.read().unwrap() {
+                Message::Close(frame) => Ok(u16::from(frame.unwrap().code) - 4000),
+                other => Err(format!("{other:?}")),
+            })
+        }
     }
 }
 

@@ -59,7 +59,7 @@ fn older_dated_backups_are_deleted_only_behind_a_confirmed_one() {
     let mut cluster = Cluster::start();
     let directory = cluster.directory().join("backups");
     let words = ["--json", "backup", directory.to_str().unwrap(), "--keep", "2"];
-    assert!(refused(cluster.node(1), &words).contains("no directory"));
+    assert!(refused(cluster.node(1), &words[1..]).contains("no directory"));
     fs::create_dir(&directory).unwrap();
     let foreign = directory.join("warlock-0000000000000000-20200101T000000Z.backup");
     fs::write(&foreign, "").unwrap();

@@ -4,10 +4,7 @@ use std::path::PathBuf;
 
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, ValueEnum};
-use warlock_errors::ErrorCode;
 use warlock_rdb::write::Dialect;
-
-use crate::output::failure::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
@@ -43,15 +40,6 @@ impl Export {
     /// The address of the server, unless the export is to write a file.
     pub(crate) fn url(&self) -> Option<&str> {
         self.file.to_str().filter(|it| it.contains("://") || it.starts_with("unix:/"))
-    }
-
-    /// Fails if flags for a server are given with a file.
-    pub(crate) fn refuse_server_flags(&self) -> Result<(), Failure> {
-        if self.target_ca.is_none() && self.target_cert.is_none() {
-            return Ok(());
-        }
-        let failure = Failure::new(ErrorCode::InvalidUsage, "the --target flags need a server");
-        Err(failure.advise("Name it as rediss://HOST:PORT."))
     }
 }
 

@@ -40,7 +40,7 @@ impl Side {
     }
 }
 
-/// The source of an import, or the target of an export. It does not implement `Debug`, because it holds a password.
+/// The source of an import, or the target of an export. It holds a password, and so has no `Debug`.
 pub(crate) struct Source {
     pub(crate) address: String,
     /// Holds also for every server that this one names.

@@ -110,7 +110,8 @@ impl App {
     /// its own, it keeps those that it has. `progress` gets the bytes that were uploaded.
     ///
     /// # Errors
-    /// Another app has one of the hosts, the name is in use, or a command has failed. The old files then stay.
+    /// Another app has one of the hosts, the name is in use, or a command has failed. The old
+    /// files then stay.
     pub async fn deploy(
         &mut self,
         client: &Client,

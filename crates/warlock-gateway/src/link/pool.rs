@@ -92,8 +92,8 @@ impl Links {
         Ok(self.open(identity, peer.address.port(), false).await?.1)
     }
 
-    /// Sends `HELLO` with an option about tokens and tickets, on a connection of its own. A password
-    /// must have passed [`Self::verify`].
+    /// Sends `HELLO` with an option about tokens and tickets, on a connection of its own. A
+    /// password must have passed [`Self::verify`].
     pub(crate) async fn ask_about_pass(
         &self,
         identity: &Identity,
@@ -374,11 +374,12 @@ fn explain(loss: Loss, access: Access) -> Problem {
 
 /// The login. The node does not throttle a password that `is_verified`.
 fn hello(identity: &Identity, is_verified: bool) -> Request {
-    Request::new(&[greeting(identity, is_verified)])
+    Request::new(&[greeting(identity, is_verified).args(["IDENTIFY", "warlock-gateway"])])
 }
 
+/// With the option about a pass, it must fit the ten arguments that a request before a login has.
 fn greeting(identity: &Identity, is_verified: bool) -> Command {
-    let mut hello = Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]);
+    let mut hello = Command::new("HELLO").arg("3");
     if let Some(password) = &identity.login.password {
         hello = hello.arg("AUTH").arg(&password.name).arg(&password.secret);
         hello = hello.args(is_verified.then_some("AGAIN"));

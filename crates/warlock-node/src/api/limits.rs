@@ -56,6 +56,10 @@ pub const FAILED_LOGINS_KEPT: Span = Span::from_millis(60_000);
 /// after a pause is without one for a moment, and then has the oldest users.
 pub const MASTER_AWAITED: Span = Span::from_millis(1000);
 
+/// How long after its start a node without a master gives no verdict on the cluster's tokens. Later
+/// it refuses them, so that an operator is asked to log in.
+pub const FIRST_MASTER_AWAITED: Span = Span::from_millis(30_000);
+
 /// Entries in the table of failed logins, of some 150 bytes each.
 pub const FAILURES_MAX: usize = 32 * 1024;
 

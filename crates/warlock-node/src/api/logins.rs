@@ -1,5 +1,7 @@
 //! What a node knows about logins, on whichever port: who has failed, and how often it has denied.
 
+pub mod throttle;
+
 use std::hint::black_box;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,8 +12,8 @@ use warlock_paxos::Instant;
 use warlock_store::access::{Access, Account, Denial};
 
 use crate::api::limits::{FAILED_LOGINS_KEPT, FAILURES_MAX, MASTER_AWAITED};
+use crate::api::logins::throttle::{Attempt, Failures, Patience, Wait};
 use crate::api::restrictions::Restrictions;
-use crate::api::throttle::{Attempt, Failures, Patience, Wait};
 
 /// Checks passwords, slows down those who guess them (A8), and counts denials.
 #[derive(Debug, Default)]

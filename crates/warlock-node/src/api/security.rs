@@ -1,5 +1,7 @@
 //! The security of a cluster as operators see it. The JSON forms are a public interface.
 
+pub mod openness;
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;

@@ -13,9 +13,9 @@ use warlock_wal::ClusterId;
 
 use crate::api::logins::Logins;
 use crate::api::opening::{Closure, Opening};
-use crate::api::openness::{Exposure, Openness, Port};
 use crate::api::secrets::Secrets;
 use crate::api::security::CertificateNotice;
+use crate::api::security::openness::{Exposure, Openness, Port};
 use crate::api::stalls::Stalls;
 use crate::api::statistics::Statistics;
 use crate::api::statistics::activity::Activity;

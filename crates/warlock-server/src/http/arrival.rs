@@ -11,7 +11,7 @@ use warlock_paxos::{Instant, Span};
 /// keep an address for 30 seconds.
 const ABSENCE_MAX: Span = Span::from_millis(35_000);
 
-/// It is awaited once after each start, so that a later failure of one node leaves the others ready.
+/// It is awaited once after each start, so that a later failure leaves the other nodes ready.
 #[derive(Debug, Default)]
 pub(super) struct Arrival(Mutex<Stage>);
 

@@ -4,7 +4,7 @@ use super::settings::{get, put};
 use crate::access::{Bearer, Pass, PassKey};
 use crate::base::limits::{PARTS, PASSES_MAX};
 use crate::keyspace::Keyspace;
-use crate::keyspace::passes::Passes;
+use crate::keyspace::shared::passes::Passes;
 
 /// How the key of a record begins.
 const PREFIX: &[u8] = b"pass:";

@@ -5,7 +5,6 @@ pub(crate) mod counts;
 pub(crate) mod events;
 pub(crate) mod feeds;
 pub(crate) mod image;
-pub(crate) mod passes;
 pub(crate) mod pending;
 pub(crate) mod prefetch;
 pub(crate) mod read_view;

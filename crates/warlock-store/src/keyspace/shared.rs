@@ -2,6 +2,7 @@
 //! before it releases its locks.
 
 pub(crate) mod memory_use;
+pub(crate) mod passes;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -20,10 +21,10 @@ use crate::base::limits::{
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{LockCounts, RemovalCounters};
-use crate::keyspace::passes::Passes;
 use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
+use crate::keyspace::shared::passes::Passes;
 use crate::keyspace::state::State;
 use crate::keyspace::usage::Usage;
 use crate::storage::redis::BackingRedis;

@@ -1,7 +1,7 @@
 //! An export into a running server.
 
 use warlock_support::needs;
-use warlock_tests::{Cluster, Redis, done, refused};
+use warlock_tests::{Cluster, Redis, done, operate, refused};
 
 use super::{Server, contents, fill};
 
@@ -25,7 +25,9 @@ fn a_running_server_gets_all_data_and_loses_none_of_its_own() {
         assert!(refusal.contains("\"far\" of database 15"), "{refusal}");
         assert_eq!(redis.client.text(&["DBSIZE"]), "0");
         redis.run("CONFIG SET requirepass sesame");
-        assert!(!refused(node, &["export", &redis.url.replace("//", "//:wr0ng@")]).contains("wr0"));
+        let denied =
+            format!("{:?}", operate(node, &["export", &redis.url.replace("//", "//:wr0ng@")]));
+        assert!(denied.contains("cannot-connect") && !denied.contains("wr0ng"), "{denied}");
         let url = redis.url.replace("//", "//:sesame@");
         assert!(!done(node, &["export", &url, "--overwrite"]).contains("sesame"));
         assert_eq!(contents(&mut redis.client), expected, "{}", server.dialect);

@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_support::needs;
-use warlock_tests::{Cluster, Process, Redis, Secured, done, eventually, refused, run_ok};
+use warlock_tests::{Cluster, Process, Redis, Secured, done, eventually, operate, run_ok};
 
 use super::reasons;
 use super::sources::await_reply;
@@ -123,8 +123,8 @@ fn a_self_signed_server_is_trusted_by_its_own_certificate_only() {
         let own = Certificates { ca: file.clone(), own: file.clone() };
         let (mut redis, url) = own.redis(&cluster, number, &["--tls-auth-clients", "no"]);
         redis.run(&format!("SET k{number} v"));
-        let refusal = refused(node, &["import", &url, "--replace", "--source-ca", &other.ca]);
-        assert!(refusal.contains("certificate-refused"), "{refusal}");
+        let refusal = operate(node, &["import", &url, "--replace", "--source-ca", &other.ca]);
+        assert!(format!("{refusal:?}").contains("certificate-refused"), "{refusal:?}");
         done(node, &["import", &url, "--replace", "--source-ca", &file]);
         done(node, &["export", &url, "--overwrite", "--target-ca", &file]);
         assert_eq!(redis.client.text(&["DBSIZE"]), number.to_string());

@@ -56,7 +56,13 @@ enum Pass {
 impl Receiver {
     /// Connects, if the export names a server.
     pub(super) async fn of(export: &Export) -> Result<Option<Self>, Failure> {
-        let Some(url) = export.url() else { return export.refuse_server_flags().map(|()| None) };
+        let Some(url) = export.url() else {
+            if export.target_ca.is_none() && export.target_cert.is_none() {
+                return Ok(None);
+            }
+            let failure = Failure::new(ErrorCode::InvalidUsage, "the --target flags need a server");
+            return Err(failure.advise("Name it as rediss://HOST:PORT."));
+        };
         let certificate = export.target_cert.as_deref().zip(export.target_key.as_deref());
         let trust = with_files(Credentials::default(), export.target_ca.as_deref(), certificate)?;
         let server =

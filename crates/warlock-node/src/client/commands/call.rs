@@ -11,9 +11,9 @@ use warlock_store::{
 
 use super::migrate::Migrate;
 use crate::api::errands::Permit;
-use crate::api::openness::Openness;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
+use crate::api::security::openness::Openness;
 use crate::api::shared::Shared;
 use crate::api::status::Status;
 use crate::api::worker::ConnectionId;

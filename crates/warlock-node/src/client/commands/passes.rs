@@ -14,6 +14,7 @@ use warlock_store::{CommandError, Reader};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
+use crate::api::limits::FIRST_MASTER_AWAITED;
 use crate::api::replies::NO_MASTER;
 
 const ENDED: &str = "WRONGPASS the token or ticket has ended";
@@ -27,7 +28,7 @@ pub(super) fn is_option(word: &[u8]) -> bool {
 pub(super) fn log_in(call: &mut Call<'_>) -> Result<(), CommandError> {
     let bearer = Bearer::decode(call.args.next()?).ok_or(SYNTAX)?;
     if !is_valid(&bearer, call) {
-        return Err(if lags(call) { UNLEARNED } else { ENDED }.into());
+        return Err(refusal(call));
     }
     let state = &mut *call.connection;
     state.login.log_in_as(bearer, state.has_proof, call.node.now);
@@ -71,7 +72,7 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
         Some((account.name().to_owned(), bearer, token_ms))
     });
     let Some((name, bearer, token_ms)) = found else {
-        return Err(if lags(call) { UNLEARNED } else { ENDED }.into());
+        return Err(refusal(call));
     };
     let stamp = format!("{}.{}", bearer.user.0, bearer.times_off);
     let token = bearer.token.as_ref().map_or(&[][..], |key| key);
@@ -81,6 +82,16 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     }
     call.reply.integer(integer(token_ms));
     DONE
+}
+
+/// A client throws its token away when it is told that it has ended, so a node that may be wrong
+/// about that has it try again.
+fn refusal(call: &Call<'_>) -> CommandError {
+    let is_starting = call.node.now.since(call.node.front.identity.started) < FIRST_MASTER_AWAITED;
+    if lags(call) || (is_starting && call.node.shared.log_clock.at(call.node.now).is_none()) {
+        return UNLEARNED.into();
+    }
+    ENDED.into()
 }
 
 fn is_valid(bearer: &Bearer, call: &Call<'_>) -> bool {

@@ -117,7 +117,9 @@ impl Pipeline {
     ) {
         let bond = spec.bond(&request);
         let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
-        if spec.concerns_locks() || turn.batcher.opens_chunk_behind_backlog() {
+        let is_flush = |name| matches!(name, "flushall" | "flushdb" | "swapdb");
+        if spec.concerns_locks() || is_flush(spec.name) || turn.batcher.opens_chunk_behind_backlog()
+        {
             head.arrival = self.arrival(turn);
         }
         match bond {
@@ -130,7 +132,7 @@ impl Pipeline {
         // Both an arrival and the directive need feature version 2.
         let is_audited = || {
             let name = spec.innermost(&request).map_or(spec, |it| it.0).name;
-            matches!(name, "lock.force" | "flushall" | "flushdb" | "swapdb")
+            name == "lock.force" || is_flush(name)
         };
         if head.arrival.is_some() && weight == 0 && is_audited() {
             let address = self.state.client.peer().to_string();

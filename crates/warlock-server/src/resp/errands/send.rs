@@ -21,8 +21,9 @@ const NOT_LOCAL: &str = "ERR this cluster requires TLS, and MIGRATE has none: us
 
 const NOT_REMOTE: &str = "NOPERM this user may not write the keys in that database, so a target on \
                           this machine needs a login: add AUTH2";
-const NO_VERSION: &str = "ERR a stream has a value that versions of Redis encode differently, and the \
-                          target does not tell its version: allow its user INFO. No key was moved";
+const NO_VERSION: &str = "ERR a stream has a value that versions of Redis encode differently, \
+                          and the target does not tell its version: allow its user INFO. No \
+                          key was moved";
 
 /// The place of the payload in `RESTORE`.
 const PAYLOAD_AT: usize = 3;

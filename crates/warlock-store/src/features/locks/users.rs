@@ -15,7 +15,6 @@ use crate::access::Account;
 use crate::base::deadline::Deadline;
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, LOCKS};
-use crate::commands::legacy::Version;
 use crate::keyspace::Keyspace;
 use crate::log::entry::User;
 use crate::value::item::Item;
@@ -55,12 +54,15 @@ impl Locks<'_, '_> {
         }
     }
 
-    /// The same to renew or close it. Everybody shares the sessions of user 0, so the user must
-    /// also be allowed to write all that such a session holds.
-    pub(crate) fn controlled_session(&mut self, id: u64) -> Outcome<Option<Session>> {
+    /// The same to renew or close it. Everybody shares the sessions of user 0, so if they are
+    /// guarded, the user must also be allowed to write all that such a session holds.
+    pub(crate) fn controlled_session(
+        &mut self,
+        id: u64,
+        is_guarded: bool,
+    ) -> Outcome<Option<Session>> {
         let Some(session) = self.own_session(id)? else { return Ok(None) };
-        let is_shared = session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS;
-        if is_shared && Version(self.scope.shared.version()).guards_sessions_and_channels() {
+        if is_guarded && session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS {
             let access = Arc::clone(&self.scope.state().access);
             let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
             if !account.has_all_keys() && !self.may_write_holdings(account, id)? {

@@ -40,7 +40,7 @@ pub struct Exposure {
     pub remote: Vec<Port>,
     /// It takes clients over loopback or a Unix socket.
     pub has_local_clients: bool,
-    /// It has `tls.cert_file` and `tls.ca_file`, so clients can log in by the operator's certificates.
+    /// It has `tls.cert_file` and `tls.ca_file`, so clients can log in by certificates.
     pub takes_certificates: bool,
 }
 
