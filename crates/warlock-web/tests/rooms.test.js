@@ -90,8 +90,12 @@ test('C3, C4: lines appear once and in order through kills, and the server sees 
     }, name);
   await Promise.all(all.map(type));
   for (const lines of [100, 400]) {
-    const isMaster = (lines) =>
-      log.length > lines && room.status.members.some((it) => it.isSelf && it.isMaster);
+    // A slow tab loses its vote for a while. A kill must leave a majority of the rest.
+    const isMaster = (lines) => {
+      const voters = room.status.members.filter((it) => it.votes);
+      const leads = voters.some((it) => it.isSelf && it.isMaster);
+      return leads && voters.length > 4 && log.length > lines;
+    };
     const find = (tab) => tab.evaluate(isMaster, lines).then((it) => (it ? tab : assert.fail()));
     await tabs.kill(await eventually(() => Promise.any(tabs.living.map(find))));
   }

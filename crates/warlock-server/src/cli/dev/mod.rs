@@ -195,8 +195,8 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
             if let Err(error) = TcpListener::bind(loopback(port)) {
                 return Err(DevError::Cluster(format!(
                     "port {port} ({what} of node {node}) cannot be used: {error}; stop what uses \
-                     it (a development cluster uses 400 ports, or 300 with --gateway.listen off) \
-                     or choose another --base-port"
+                     it, or choose another --base-port: each node takes one port above it, and \
+                     those 100, 200 and 300 higher"
                 )));
             }
         }
