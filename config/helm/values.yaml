@@ -61,5 +61,5 @@ backup:
   # A Secret with a credentials file under the key credentials. The default is RELEASE-backup.
   secretName: ""
 
-# Further flags of warlockd, such as --client.role=master.
+# Further flags of warlockd, such as --client.role=master. They replace those of the chart.
 extraFlags: []

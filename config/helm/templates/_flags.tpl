@@ -1,5 +1,5 @@
 {{/* The flags of warlockd, one on each line. The shell of the pod expands the variables. */}}
-{{- define "warlock.flags" -}}
+{{- define "warlock.ownFlags" -}}
 {{- $name := .Release.Name -}}
 {{- $domain := .Values.clusterDomain -}}
 {{- $service := printf "%s.$NAMESPACE" $name -}}
@@ -20,7 +20,9 @@
 --client.advertise $HOSTNAME.{{ $name }}-nodes.$NAMESPACE.svc.{{ $domain }}:6379
 --peer.listen 0.0.0.0:7379
 --http.listen 0.0.0.0:9379
+{{- if not .Values.tls.secretName }}
 --tls.names {{ $services }}{{ range .Values.tls.names }},{{ squote . }}{{ end }}
+{{- end }}
 --security.protected on
 --data_dir /var/lib/warlock/data
 {{- if ne .Values.backend.kind "memory" }}
@@ -47,7 +49,19 @@
 --gateway.origins {{ join "," . | squote }}
 {{- end }}
 {{- end }}
-{{- range .Values.extraFlags }}
-{{ squote . }}
 {{- end }}
+
+{{/* The same with extraFlags, which replace a flag with the same name. */}}
+{{- define "warlock.flags" -}}
+{{- $replaced := list -}}
+{{- $extra := list -}}
+{{- range .Values.extraFlags -}}
+{{- $replaced = append $replaced (first (splitList "=" .)) -}}
+{{- $extra = append $extra (squote .) -}}
+{{- end -}}
+{{- $own := list -}}
+{{- range splitList "\n" (include "warlock.ownFlags" .) -}}
+{{- if not (has (first (splitList " " .)) $replaced) }}{{ $own = append $own . }}{{ end -}}
+{{- end -}}
+{{ concat $own $extra | join "\n" }}
 {{- end }}

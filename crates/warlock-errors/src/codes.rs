@@ -152,7 +152,7 @@ catalogue! {
         /// address; or the server refuses the client's certificate.
         CertificateRefused = "certificate-refused" => "Pass the cluster's CA (ca.pem in a data \
             directory) with --tls-ca, use an address that the certificate names, and check the \
-            clocks. Renew a client certificate with `warlock-admin cert issue`.",
+            clocks. Renew the server's certificate, or a client's with `warlock-admin cert issue`.",
         /// The server at the address is not Warlock. The default address is also that of Redis.
         NotWarlock = "not-warlock" => "Name a node of the cluster with --addr.",
         /// The node's reply does not have the expected form.
@@ -173,7 +173,7 @@ catalogue! {
         /// `secure enforce` would lock out connected clients or peers, or cannot ask every node.
         ClientsWouldBeLockedOut = "would-lock-out" => "Move the listed clients to TLS and users, \
             and make every node reachable, or pass --force." see "operating/security.md",
-        /// The file to write already exists.
+        /// The file to write already exists, or a key on the server that an export copies into.
         FileExists = "file-exists" => "Name another file, or pass --overwrite.",
         /// A file cannot be created or written.
         FileNotWritable = "file-not-writable" => "Use a writable directory with free space.",

@@ -63,6 +63,24 @@ fn a_deployment_publishes_nothing_that_exists_unless_it_is_told_to() {
 }
 
 #[test]
+fn a_refused_deployment_leaves_the_old_files() {
+    let (cluster, site) = with_site();
+    let node = cluster.node(1);
+    done(node, &["app", "deploy", "poll", &site]);
+    fs::write(format!("{site}/index.html"), "new").unwrap();
+    let mut admin = crate::gateway::logins::close(node);
+    admin.ok(&["ACL", "SETUSER", "default", "on", "-acl|setuser"]);
+    assert!(!operate(node, &["app", "deploy", "poll", &site]).status.success());
+    assert_eq!(
+        node.gateway().with_header("Host", "poll.localhost").get("/").text(),
+        "<h1>poll</h1>"
+    );
+    admin.ok(&["ACL", "DELUSER", "app:poll"]);
+    done(node, &["app", "remove", "poll"]);
+    assert_eq!(admin.text(&["EXISTS", "app-files:poll"]), "0");
+}
+
+#[test]
 fn visitors_create_few_feeds_and_those_end_with_the_app() {
     let (cluster, site) = with_site();
     let node = cluster.node(1);

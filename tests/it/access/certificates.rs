@@ -108,6 +108,14 @@ fn tls_is_required_only_if_every_member_has_a_certificate() {
     }
     cluster.node_mut(3).terminate();
     cluster.node_mut(3).start_with(&flags(&file));
+    cluster.await_company();
+    cluster.node_mut(3).terminate();
+    eventually("n3 is down", || {
+        let status = cluster.node(1).status()?;
+        (status["nodes"][2]["state"] == "down").then_some(()).ok_or(status.to_string())
+    });
+    assert!(require(cluster.node(1), "tls-clients").starts_with("-ERR"));
+    cluster.node_mut(3).start_with(&flags(&file));
     eventually("all have one", || match require(cluster.node(1), "tls-clients") {
         reply if reply == "OK" => Ok(()),
         reply => Err(reply),
@@ -117,5 +125,12 @@ fn tls_is_required_only_if_every_member_has_a_certificate() {
     eventually("a node that has lost it says so", || {
         let page = cluster.node(3).page("/readyz").map_err(|error| error.to_string())?;
         (page.status == 503 && page.body.contains("no certificate")).then_some(()).ok_or(page.body)
+    });
+    let ca = cluster.directory().join("ca.pem");
+    fs::write(&ca, authority.0.pem()).unwrap();
+    eventually("the others say so too", || {
+        let output = operate(cluster.node(1), &["--tls-ca", ca.to_str().unwrap(), "check"]);
+        let said = format!("{output:?}");
+        said.contains("n3: the cluster requires TLS").then_some(()).ok_or(said)
     });
 }

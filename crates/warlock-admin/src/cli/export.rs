@@ -9,7 +9,7 @@ use warlock_rdb::write::Dialect;
 #[derive(Debug, Args)]
 pub(crate) struct Export {
     /// The file to write, or - for standard output. The summary then goes to standard error. A
-    /// name that ends in .gz is compressed with gzip. Or a running server, as
+    /// name that ends in .gz is compressed with gzip. Or a running server, as HOST:PORT,
     /// redis://USER:PASSWORD@HOST:PORT or unix:///PATH, with rediss:// for TLS. Other users can
     /// read the command line, so prefer REDISCLI_AUTH for the password.
     #[arg(value_parser = PathBufValueParser::new().try_map(refuse_other_packings))]
@@ -39,7 +39,12 @@ pub(crate) struct Export {
 impl Export {
     /// The address of the server, unless the export is to write a file.
     pub(crate) fn url(&self) -> Option<&str> {
-        self.file.to_str().filter(|it| it.contains("://") || it.starts_with("unix:/"))
+        let text = self.file.to_str()?;
+        // A file may be named after a time of day, such as `dump-03:00`.
+        let is_port = |it: &str| it.len() > 3 && it.parse::<u16>().is_ok();
+        let has_port = !text.contains('/') && text.rsplit_once(':').is_some_and(|it| is_port(it.1));
+        let is_url = text.contains("://") || text.starts_with("unix:/");
+        (is_url || has_port).then_some(text)
     }
 }
 

@@ -279,7 +279,7 @@ pub(crate) enum Action {
         overwrite: bool,
         /// Keep so many dated backups of this cluster in the directory, and delete older ones. That
         /// happens only after the new one is verified, and confirmed by a master.
-        #[arg(long, value_name = "N", conflicts_with = "overwrite")]
+        #[arg(long, value_name = "N", conflicts_with = "overwrite", value_parser = at_least_one)]
         keep: Option<NonZeroUsize>,
     },
     /// Check a backup and show its contents, without contacting a node.
@@ -535,6 +535,10 @@ impl Arguments {
             | Action::Man { .. } => 5,
         }))
     }
+}
+
+fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse().map_err(|_| "it must be a whole number from 1")
 }
 
 #[cfg(test)]

@@ -54,9 +54,9 @@ impl Survey {
         if let Some(lease) = &mut status.lease {
             lease.too_short = worst;
         }
-        status.certificates.iter_mut().for_each(|it| it.node = asked);
+        status.certificates.iter_mut().filter(|it| it.node == 0).for_each(|it| it.node = asked);
         for (node, report) in &others {
-            let notices = report.certificates.iter().cloned();
+            let notices = report.certificates.iter().filter(|it| it.node == 0).cloned();
             status.certificates.extend(notices.map(|it| CertificateNotice { node: *node, ..it }));
         }
         status.certificates.sort_by_key(|it| it.node);

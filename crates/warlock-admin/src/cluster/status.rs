@@ -38,6 +38,7 @@ pub(crate) struct Status {
 /// A certificate that has expired, or soon will.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct CertificateNotice {
+    /// 0 in a node's report about itself.
     #[serde(default)]
     pub(crate) node: u64,
     pub(crate) kind: String,

@@ -83,7 +83,13 @@ async fn list(client: &Client, output: &Output) -> Result<(), Failure> {
 
 async fn remove(name: &str, client: &Client, output: &Output) -> Result<(), Failure> {
     let apps = App::list(client).await?;
-    let Some(app) = apps.iter().find(|app| app.name().eq_ignore_ascii_case(name)) else {
+    let mut app = apps.into_iter().find(|app| app.name().eq_ignore_ascii_case(name));
+    // Its user may have been deleted by itself.
+    if let Some(rest) = App::new(name, &[]).ok().filter(|_| app.is_none()) {
+        let has_files: bool = client.query(&Command::new("EXISTS").arg(rest.files_key())).await?;
+        app = has_files.then_some(rest);
+    }
+    let Some(app) = app else {
         let message = format!("there is no app {name:?}: see `warlock-admin app list`");
         return Err(Failure::new(ErrorCode::InvalidUsage, message));
     };

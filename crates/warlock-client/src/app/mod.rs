@@ -132,7 +132,7 @@ impl App {
                 self.hosts = other.hosts;
             }
         }
-        self.upload(client, files, progress).await?;
+        let (staging, count) = (self.upload(client, files, progress).await?, files.count());
         let (prefix, files) = (self.prefix(), self.files_key());
         let rules = Command::new("ACL")
             .args(["SETUSER", &self.user(), "on", "resetpass", "resetkeys", "resetchannels"])
@@ -140,7 +140,14 @@ impl App {
             .args([format!("~{prefix}*"), format!("&{prefix}*"), format!("%R~{files}")])
             .args(self.hosts.iter().map(|host| format!("{HOST_RULE}{host}")))
             .args(COMMAND_RULES.split(' '));
-        Ok(client.call(&rules).await.map(drop)?)
+        client.call(&rules).await?;
+        let keys = ["2", &staging, &files, &count.to_string()].map(String::from);
+        match client.query(&Command::new("EVAL").arg(SWITCH).args(keys)).await? {
+            true => Ok(()),
+            false => {
+                Err(Error::Refused("uploaded files were evicted or deleted".to_owned()).into())
+            }
+        }
     }
 
     /// Whether the cluster has its user and its files.
@@ -157,8 +164,8 @@ impl App {
     /// # Errors
     /// A command has failed.
     pub async fn remove(&self, client: &Client) -> Result<(), Error> {
-        client.call(&Command::new("DEL").arg(self.files_key())).await?;
         client.call(&Command::new("ACL").args(["DELUSER", &self.user()])).await?;
+        client.call(&Command::new("DEL").arg(self.files_key())).await?;
         // The `redis` backend has no feeds, and refuses the command.
         let feeds = client.query::<Vec<BTreeMap<String, Value>>>(&Command::new("FEED.LIST")).await;
         for feed in feeds.unwrap_or_default() {
@@ -211,7 +218,7 @@ impl App {
         let (user, prefix) = (self.user(), self.prefix());
         let in_use = |what: String| {
             AppError::Name(format!(
-                "{what}: choose another name, or deploy with warlock-admin and --publish-existing"
+                "{what}: choose another name, or pass --publish-existing to `app deploy`"
             ))
         };
         let line_of = |start: &str| lines.iter().find(|line| line.starts_with(start.as_bytes()));
@@ -244,12 +251,13 @@ impl App {
         Ok(())
     }
 
+    /// Writes the files into a hash that expires, and returns its key.
     async fn upload(
         &self,
         client: &Client,
         files: &AppFiles,
         mut progress: impl FnMut(usize),
-    ) -> Result<(), Error> {
+    ) -> Result<String, Error> {
         let random = getrandom::u64().map_err(|error| Error::Refused(error.to_string()))?;
         let staging = format!("{}:{random:016x}", self.files_key());
         let (mut rest, mut sent) = (files.iter().peekable(), 0);
@@ -262,11 +270,7 @@ impl App {
             client.pipeline(&[part, expire]).await.into_iter().try_for_each(|it| it.map(drop))?;
             progress(sent);
         }
-        let keys = ["2", &staging, &self.files_key(), &files.count().to_string()].map(String::from);
-        match client.query(&Command::new("EVAL").arg(SWITCH).args(keys)).await? {
-            true => Ok(()),
-            false => Err(Error::Refused("uploaded files were evicted or deleted".to_owned())),
-        }
+        Ok(staging)
     }
 }
 

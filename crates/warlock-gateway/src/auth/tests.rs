@@ -37,8 +37,9 @@ async fn greet(mut stream: tokio::net::UnixStream, greetings: Arc<Mutex<Vec<Stri
     let mut bytes = Vec::with_capacity(2 * CREDENTIAL_BYTES_MAX);
     stream.read_buf(&mut bytes).await.unwrap();
     let text = String::from_utf8(bytes).unwrap();
-    // Only the words after `HELLO 3 IDENTIFY name` are kept.
-    greetings.lock().push(Vec::from_iter(text.lines().skip(10).step_by(2)).join(" "));
+    // Only the words between `HELLO 3` and `IDENTIFY` are kept.
+    let words = text.lines().skip(6).step_by(2).take_while(|it| *it != "IDENTIFY");
+    greetings.lock().push(Vec::from_iter(words).join(" "));
     if !text.contains("guess") {
         stream.write_all(b"%2\r\n+user\r\n+u\r\n+stamp\r\n+2.0\r\n").await.unwrap();
     }

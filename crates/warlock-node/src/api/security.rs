@@ -72,6 +72,9 @@ impl<'a> From<&'a AuditRecord> for AuditLine<'a> {
 /// A certificate of a node that has expired, or soon will.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CertificateNotice {
+    /// The node, unless it is the one that reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<u16>,
     /// The setting that names its file, or `ca` for the built-in authority.
     pub kind: &'static str,
     /// Clients or peers fail because of it already.

@@ -374,16 +374,29 @@ impl Shared {
             .unwrap_or_default()
     }
 
-    /// The certificates of this node that have expired, or soon will.
-    pub(crate) fn certificate_notices(&self) -> Vec<CertificateNotice> {
-        self.secrets.get().map(|it| it.certificate_notices()).unwrap_or_default()
+    /// The certificates of this node that expire soon or have, and those that any node lacks.
+    pub(crate) fn certificate_notices(&self, status: &Status) -> Vec<CertificateNotice> {
+        let own = self.secrets.get().map(|it| it.certificate_notices()).unwrap_or_default();
+        let is_needed = self.requires_own_certificate();
+        let lacking = status.nodes.iter().filter(|it| is_needed && it.lacks_certificate);
+        let lacking = lacking.map(|it| CertificateNotice {
+            node: Some(it.id),
+            kind: "tls.cert_file",
+            is_unusable: true,
+            message: "the cluster requires TLS, and the node has no certificate: set tls.cert_file"
+                .to_owned(),
+        });
+        own.into_iter().chain(lacking).collect()
+    }
+
+    fn requires_own_certificate(&self) -> bool {
+        let access = self.store.access();
+        Openness(&access).tls_setting(Port::Clients).is_some() && !access.trust.has_keys()
     }
 
     /// Whether no client can connect over TCP, because it needs TLS and the node has none.
     pub(crate) fn lacks_required_certificate(&self) -> bool {
-        let access = self.store.access();
-        Openness(&access).tls_setting(Port::Clients).is_some()
-            && !access.trust.has_keys()
+        self.requires_own_certificate()
             && self.secrets.get().is_some_and(|it| !it.has_own_certificate())
     }
 

@@ -161,7 +161,8 @@ impl Desk {
                 let ((head, request), mut out) = (entry.unwrap(), Vec::new());
                 let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
                 self.applier.apply(head, &request, reply);
-                replies.push(out);
+                // The address of a client has no reply.
+                replies.extend(Some(out).filter(|_| request.name() != b"ADDRESS"));
             }
             self.applier.end_batch();
             self.turn.batcher.answered(replies.len(), self.turn.now);

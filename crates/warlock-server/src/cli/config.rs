@@ -65,9 +65,10 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
     let layers = layers(Some(file), flags)?;
     let Some((_, text)) = layers.file.as_ref().filter(|(_, text)| is_redis_conf(text)) else {
         let settings = layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))?;
-        let notices = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?.notices();
+        let files = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
         let mut text = summary(file, &settings)?;
-        text.extend(notices.iter().map(|it| format!("note: {}\n", it.message)));
+        text.extend(files.notices().iter().map(|it| format!("note: {}\n", it.message)));
+        text.extend(files.flaw().map(|it| format!("note: tls.cert_file: {it}\n")));
         return print(text.as_bytes());
     };
     if !layers.flags.is_empty() {

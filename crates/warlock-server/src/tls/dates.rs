@@ -52,7 +52,7 @@ impl Dates {
         let is_unusable =
             if self.kind == CHAIN { !is_valid(first) } else { !self.all.iter().any(is_valid) };
         let message = format!("the certificate \"{subject}\" of {place} {verb} {date}: {remedy}");
-        Some(CertificateNotice { kind: self.kind, is_unusable, message })
+        Some(CertificateNotice { node: None, kind: self.kind, is_unusable, message })
     }
 }
 

@@ -79,6 +79,16 @@ impl Files {
         Dates::of(&self.loaded, &[]).iter().filter_map(|it| it.notice(date())).collect()
     }
 
+    /// Why clients or peers would refuse the certificate, apart from its dates.
+    pub(crate) fn flaw(&self) -> Option<String> {
+        let (chain, now) = (&self.loaded.own.as_ref()?.cert, date());
+        let for_peers = renewal::check_for_peers(chain, &self.loaded.peer_authorities, now);
+        let for_peers =
+            for_peers.map_err(|it| format!("peers with tls.peer_ca_file refuse it: {it}"));
+        let flaw = renewal::check(chain, chain, &[], now).and(for_peers).err();
+        flaw.filter(|_| !self.notices().iter().any(|it| it.is_unusable))
+    }
+
     /// Reads all files, and returns the new verdicts on those that have changed: the setting that
     /// was loaded, or why the old content stays in force. `hosts` are those that the node
     /// advertises.

@@ -49,7 +49,7 @@ impl fmt::Display for HuntError {
         match self {
             Self::Start(error) => write!(f, "cannot start a process: {error}"),
             Self::Silent { name, text } => write!(f, "{name} gave no result:\n{text}"),
-            Self::Control(what) => write!(f, "without any mistake {what} fails as well"),
+            Self::Control(what) => write!(f, "a failure without any mistake: {what}"),
         }
     }
 }
@@ -200,8 +200,10 @@ fn run_tests(mutant: &str, package: &str, arguments: &[&str]) -> Result<Catch, H
         command
     };
     let what = format!("tests of {package}");
-    if !run(command(), None)?.status.success() {
-        return Err(HuntError::Control(what));
+    let Output { status, stdout, stderr } = run(command(), None)?;
+    if !status.success() {
+        let said = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+        return Err(HuntError::Control(format!("{what}\n{said}")));
     }
     Ok(match run(command(), Some(mutant))?.status.success() {
         false => Catch::Caught { seed: 0, seeds: 0, by: what },

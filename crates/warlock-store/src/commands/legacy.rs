@@ -247,8 +247,8 @@ impl Version {
         }
     }
 
-    /// Whether a user needs the right to what it ends or lists also for sessions and channels.
-    pub(crate) const fn guards_sessions_and_channels(self) -> bool {
+    /// Whether all listings omit the sessions and channels of other users.
+    pub(crate) const fn hides_sessions_and_channels(self) -> bool {
         self.0 > Self::SECOND.0
     }
 

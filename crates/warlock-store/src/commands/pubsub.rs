@@ -213,5 +213,5 @@ fn may_list(scope: &Scope<'_>, channel: &[u8]) -> bool {
         access.users.acting(*user).is_ok_and(|account| account.may_use_channel(channel, false))
             && Named::by_channel(channel).is_none_or(|named| named.is_shown(access, *user))
     };
-    !Version(scope.shared.version()).guards_sessions_and_channels() || is_shown()
+    !Version(scope.shared.version()).hides_sessions_and_channels() || is_shown()
 }

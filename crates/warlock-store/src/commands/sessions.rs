@@ -49,9 +49,9 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (id, is_guarded) = (parse_number(step.arg(1))?, is_guarded(step));
+    let id = parse_number(step.arg(1))?;
     Locks::with(step.scope, |locks| {
-        let session = locks.controlled_session(id, is_guarded)?.ok_or(NO_SESSION)?;
+        let session = locks.own_session(id)?.ok_or(NO_SESSION)?;
         locks.renew(id, session)
     })?;
     step.ok()
@@ -59,9 +59,9 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// What is left of a large session goes with the next batches.
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (id, is_guarded) = (parse_number(step.arg(1))?, is_guarded(step));
+    let id = parse_number(step.arg(1))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
-        let was_open = locks.controlled_session(id, is_guarded)?.is_some();
+        let was_open = locks.own_session(id)?.is_some();
         let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
         Ok((was_open, is_done || locks.is_first_version()))
     })?;
@@ -120,13 +120,10 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The user who asks, if it is shown only its own sessions, as by `SESSION.SCAN` (A5).
 fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
-    let asker = step.scope.asker();
+    let (asker, version) = (step.scope.asker(), Version(step.scope.shared.version()));
     let user = asker.1;
-    (is_guarded(step) && Sight::of_locks(asker).is_restricted()).then_some(user)
-}
-
-fn is_guarded(step: &Step<'_, '_, '_>) -> bool {
-    Version(step.scope.shared.version()).guards_sessions_and_channels()
+    (version.hides_sessions_and_channels() && Sight::of_locks(asker).is_restricted())
+        .then_some(user)
 }
 
 /// The session that a word of a write names, with its number, unless it is over or foreign.

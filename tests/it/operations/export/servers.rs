@@ -13,6 +13,8 @@ fn a_running_server_gets_all_data_and_loses_none_of_its_own() {
     needs!("redis-server");
     let cluster = Cluster::start();
     let (node, mut client) = (cluster.node(2), cluster.node(1).connect());
+    let own = cluster.node(3).client.to_string();
+    assert!(refused(node, &["export", &own, "--overwrite"]).contains("cluster that is exported"));
     for (number, server) in (1..).zip(Server::all()) {
         let mut redis = Redis::of_program(&server.program, &cluster, number, &[]);
         fill(&mut redis);

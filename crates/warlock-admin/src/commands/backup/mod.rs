@@ -10,6 +10,7 @@ mod summary;
 mod target;
 mod writer;
 
+use std::cell::Cell;
 use std::env;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ use warlock_rdb::write::Dialect;
 use warlock_wal::{FsFile, open_backup};
 
 use self::job::write;
-use self::sending::Receiver;
+use self::sending::{AFTER_A_PART, Receiver};
 use self::series::Series;
 use self::summary::{summary, unverified_records};
 use self::target::unwritten;
@@ -94,7 +95,7 @@ pub(super) async fn backup(
         })?;
         Ok(done.show(output, Some(&deleted.unwrap_or_default())))
     };
-    supervise("backup", client, output, work).await
+    supervise("backup", client, output, &Cell::new(false), work).await
 }
 
 /// Writes an RDB file, or copies the data into a running server.
@@ -106,11 +107,14 @@ pub(super) async fn export(
     let Export { file: name, overwrite, server, from, .. } = export;
     let dialect = server.map(Server::dialect);
     let order = Order { name, overwrite: *overwrite, dialect, from: from.as_deref(), keep: None };
+    let is_copying = Cell::new(false);
     let work = async {
         let Some(receiver) = Receiver::of(export).await? else {
             let order = Order { dialect: Some(dialect.unwrap_or_default()), ..order };
             return Ok(write(client, order, output).await?.show(output, None));
         };
+        let receiver =
+            if from.is_some() { receiver } else { receiver.require_other_than(client).await? };
         let directory = tempfile::tempdir().map_err(|error| unwritten(&env::temp_dir(), &error))?;
         let name = directory.path().join("export.rdb");
         let order = Order { name: &name, dialect: Some(receiver.dialect()), ..order };
@@ -119,10 +123,15 @@ pub(super) async fn export(
             let message = "there is no master, so the data may be incomplete; nothing was copied";
             return Err(Failure::new(ErrorCode::ClusterDown, message));
         }
+        is_copying.set(true);
         done.name = receiver.take(name, *output).await?.into();
+        if let Written::Rdb { export, .. } = &mut done.written {
+            // The format is that of this very server.
+            export.exported.padded_streams = 0;
+        }
         Ok(done.show(output, None))
     };
-    supervise("export", client, output, work).await
+    supervise("export", client, output, &is_copying, work).await
 }
 
 /// Ends `work` at a signal, and at the client's call timeout.
@@ -130,6 +139,7 @@ async fn supervise(
     noun: &str,
     client: &Client,
     output: &Output,
+    is_copying: &Cell<bool>,
     work: impl Future<Output = Result<ExitCode, Failure>>,
 ) -> Result<ExitCode, Failure> {
     // Their default action would leave the partial file behind.
@@ -140,11 +150,17 @@ async fn supervise(
         biased;
         result = timeout(limit, work) => result.unwrap_or_else(|_| {
             let message = format!("the {noun} is not complete after {limit:?}");
-            let next = "Allow more time with --timeout.";
+            let next = match is_copying.get() {
+                true => "The server has a part of the data. Raise --timeout, and add --overwrite.",
+                false => "Allow more time with --timeout.",
+            };
             Err(Failure::new(ErrorCode::TimedOut, message).advise(next))
         }),
         signal = signals.next() => {
-            let text = format!("interrupted: there is no {noun}");
+            let text = match is_copying.get() {
+                true => format!("interrupted. {AFTER_A_PART}"),
+                false => format!("interrupted: there is no {noun}"),
+            };
             output.remark(&text, &json!({ "interrupted": true }));
             Ok(ended_by(signal.as_raw()).into())
         }

@@ -6,15 +6,17 @@ use std::mem;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use warlock_client::Credentials;
+use warlock_client::{Client, Credentials};
 use warlock_errors::ErrorCode;
 use warlock_rdb::write::Dialect;
 use warlock_rdb::{Piece, read_pieces};
 use warlock_resp::Value;
 
+use super::series::Membership;
 use super::writer::on_thread;
 use crate::cli::export::Export;
 use crate::cluster::login::{password_in, with_files};
+use crate::cluster::query::describe;
 use crate::import::connection::{Connection, Requests, bytes};
 use crate::import::libraries;
 use crate::import::source::{Side, Source};
@@ -28,12 +30,16 @@ const STALL_MAX: Duration = Duration::from_secs(60);
 const BATCH_COMMANDS: usize = 256;
 const BATCH_BYTES: usize = 1 << 20;
 
+pub(super) const AFTER_A_PART: &str =
+    "The server may have a part of the data. Remove the cause, and export again with --overwrite.";
+
 /// The server that gets the data.
 pub(super) struct Receiver {
     server: Source,
     connection: Connection,
     dialect: Dialect,
     may_replace: bool,
+    is_warlock: bool,
     /// The commands that are not sent yet, and what each is about.
     batch: (Requests, Vec<String>),
     database: u64,
@@ -84,7 +90,10 @@ impl Receiver {
         let unfit = |what: &str, next| {
             failure(format!("{} {what}; nothing was copied", server.address), next)
         };
-        if has("redis_mode:sentinel") || has("server_mode:sentinel") || has("role:slave") {
+        // Every node of Warlock takes writes.
+        let is_warlock = info.contains("warlock_version:");
+        let is_replica = has("role:slave") && !is_warlock;
+        if has("redis_mode:sentinel") || has("server_mode:sentinel") || is_replica {
             return Err(unfit("is not a master", "Name the master."));
         } else if has("cluster_enabled:1") {
             let next = "Export into a single server, and use redis-cli --cluster import.";
@@ -103,9 +112,34 @@ impl Receiver {
             connection,
             dialect,
             may_replace,
+            is_warlock,
             batch: Default::default(),
             database: 0,
         })
+    }
+
+    /// Fails if the server may be a node of the source, whose newer writes the copy would undo.
+    pub(super) async fn require_other_than(mut self, source: &Client) -> Result<Self, Failure> {
+        if !self.is_warlock {
+            return Ok(self);
+        }
+        let own = describe::<Membership>(source, "MEMBERSHIP").await?.cluster_id;
+        on_thread(move || {
+            let reply = self.connection.call(&[b"WARLOCK", b"MEMBERSHIP"]);
+            let reply = reply.map_err(|error| self.server.lost(&error))?;
+            match serde_json::from_slice::<Membership>(bytes(&reply)) {
+                Ok(other) if other.cluster_id != own => Ok(self),
+                Ok(_) => Err(failure(
+                    format!("{} is a node of the cluster that is exported", self.server.address),
+                    "Name the cluster with --addr, and another server as the target.",
+                )),
+                Err(_) => Err(failure(
+                    format!("{} does not say which cluster it belongs to", self.server.address),
+                    "Allow its user WARLOCK MEMBERSHIP.",
+                )),
+            }
+        })
+        .await
     }
 
     /// The format that the server takes.
@@ -118,7 +152,7 @@ impl Receiver {
         on_thread(move || {
             let evicted = self.evicted()?;
             self.pass(Pass::Check, &file, output)?;
-            self.pass(Pass::Copy, &file, output)?;
+            self.pass(Pass::Copy, &file, output).map_err(|it| it.advise(AFTER_A_PART))?;
             if self.evicted()? != evicted {
                 let message = format!("{} has evicted keys meanwhile", self.server.address);
                 return Err(failure(
@@ -145,13 +179,13 @@ impl Receiver {
             self.add(pass, piece).map_err(Stop::Failed)?;
             count += 1;
             if self.batch.0.count() >= BATCH_COMMANDS || self.batch.0.length() >= BATCH_BYTES {
-                self.send(pass).map_err(Stop::Failed)?;
+                self.send().map_err(Stop::Failed)?;
                 output.progress(&format!("{} {verb}", counted(count, "key")));
             }
             Ok(())
         });
         match read {
-            Ok(()) => self.send(pass),
+            Ok(()) => self.send(),
             Err(Stop::Unreadable(error)) => Err(unreadable(&error)),
             Err(Stop::Failed(failure)) => Err(failure),
         }
@@ -182,7 +216,7 @@ impl Receiver {
                     self.batch.1.push(subject);
                 } else if !self.may_replace {
                     let own = libraries::list(&mut self.server)?
-                        .map_err(|why| self.refused(pass, &subject, &why))?;
+                        .map_err(|why| self.refused(&subject, &why))?;
                     if own.get(libraries::name(&code)).is_some_and(|own| *own != code) {
                         return Err(self.exists(&subject));
                     }
@@ -200,12 +234,12 @@ impl Receiver {
         }
     }
 
-    fn send(&mut self, pass: Pass) -> Result<(), Failure> {
+    fn send(&mut self) -> Result<(), Failure> {
         let (requests, subjects) = mem::take(&mut self.batch);
         let replies =
             self.connection.exchange(&requests).map_err(|error| self.server.lost(&error))?;
         replies.iter().zip(subjects).try_for_each(|(reply, subject)| match reply {
-            Value::Error(text) => Err(self.refused(pass, &subject, text)),
+            Value::Error(text) => Err(self.refused(&subject, text)),
             _ if *reply == Value::Integer(1) => Err(self.exists(&subject)),
             _ => Ok(()),
         })
@@ -224,18 +258,10 @@ impl Receiver {
             .advise("Empty the server, or pass --overwrite.")
     }
 
-    fn refused(&self, pass: Pass, subject: &str, reply: &str) -> Failure {
-        let message =
-            format!("{} refuses {subject}: {}", self.server.address, reply.escape_debug());
-        match pass {
-            Pass::Check => {
-                failure(message, "Nothing was copied. Remove the cause, and export again.")
-            }
-            Pass::Copy => failure(
-                message,
-                "It has a part of the data. Remove the cause, and export again with --overwrite.",
-            ),
-        }
+    fn refused(&self, subject: &str, reply: &str) -> Failure {
+        let reply = reply.replace(char::is_control, " ");
+        let message = format!("{} refuses {subject}: {reply}", self.server.address);
+        failure(message, "Nothing was copied. Remove the cause, and export again.")
     }
 }
 

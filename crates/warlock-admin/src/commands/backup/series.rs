@@ -28,8 +28,8 @@ pub(super) struct Series {
 }
 
 #[derive(Deserialize)]
-struct Membership {
-    cluster_id: Option<String>,
+pub(super) struct Membership {
+    pub(super) cluster_id: Option<String>,
 }
 
 impl Series {
@@ -77,7 +77,11 @@ impl Series {
         own.sort_unstable();
         let mut backups = (0..own.len()).rev().filter(|place| own[*place].1);
         own.truncate(backups.nth(keep.get() - 1).unwrap_or(0));
-        own.into_iter().map(|(path, _)| fs::remove_file(&path).map(|()| path)).collect()
+        let remove = |(path, _): (PathBuf, bool)| match fs::remove_file(&path) {
+            Ok(()) => Ok(path),
+            Err(error) => Err(io::Error::other(format!("{}: {error}", path.display()))),
+        };
+        own.into_iter().map(remove).collect()
     }
 
     fn ending(&self, name: &str) -> Option<&'static str> {

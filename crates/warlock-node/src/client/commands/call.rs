@@ -13,7 +13,7 @@ use super::migrate::Migrate;
 use crate::api::errands::Permit;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
-use crate::api::security::openness::Openness;
+use crate::api::security::openness::{Exposure, Openness};
 use crate::api::shared::Shared;
 use crate::api::status::Status;
 use crate::api::worker::ConnectionId;
@@ -83,8 +83,12 @@ impl Call<'_> {
                 _ = after.policy.set(name, value.as_bytes());
             }
         }
-        let admits = |access| Openness(access).admits_administrator(exposure);
-        admits(&before) && !admits(&after)
+        // Only the built-in certificates are known to name their user in every field.
+        let keeps_field = before.policy.certificate_user == after.policy.certificate_user;
+        let takes_certificates = exposure.takes_certificates && keeps_field;
+        let later = Exposure { takes_certificates, ..exposure.clone() };
+        Openness(&before).admits_administrator(exposure)
+            && !Openness(&after).admits_administrator(&later)
     }
 
     /// The entry of the audit trail for a command that does not go through the log.

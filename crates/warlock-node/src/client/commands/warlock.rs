@@ -120,7 +120,7 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let status = Status { feature_version, ..Status::clone(&call.node.status()) };
     let memory = MemoryStatus::of(call.node.shared, call.connection.login.account());
     let (warnings, certificates) =
-        (call.node.shared.warnings(), call.node.shared.certificate_notices());
+        (call.node.shared.warnings(), call.node.shared.certificate_notices(&status));
     json(&StatusReply { status, memory, warnings, certificates }, call)
 }
 

@@ -47,6 +47,14 @@ fn foreign_sessions_are_not_changed(make: &impl Fn() -> (Applier, Reader)) {
             }
         }
     }
+    for id in &sessions {
+        for line in
+            ["SET a:k v SESSION @", "LOCK.ACQUIRE a:l o SESSION @", "SESSION.ONCE @ 1 INCR a:n"]
+        {
+            let reply = bench.send(Way::Alone, &split(&line.replace('@', id)));
+            assert!(reply.starts_with("-NOPERM "), "{line}: {reply}");
+        }
+    }
 }
 
 fn an_abandoned_session_ends_by_the_right_to_all_it_holds(make: &impl Fn() -> (Applier, Reader)) {

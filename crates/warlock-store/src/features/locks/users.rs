@@ -19,6 +19,9 @@ use crate::keyspace::Keyspace;
 use crate::log::entry::User;
 use crate::value::item::Item;
 
+/// The first feature version in which a session of user 0 needs the right to what it holds.
+const HOLDINGS_JUDGED_SINCE: u32 = 3;
+
 /// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
 /// at once, so that none of them is granted, and the next batches remove them.
 pub(crate) fn withdraw_queued(keyspace: &mut Keyspace, is_allowed: impl Fn(&Claim) -> bool) {
@@ -47,22 +50,14 @@ impl Locks<'_, '_> {
     }
 
     /// The session with this number for a write, unless it is over. Refuses that of another user.
+    /// One of user 0 has no owner, so the user must be allowed to write all that it holds.
     pub(crate) fn own_session(&mut self, id: u64) -> Outcome<Option<Session>> {
-        match self.session(id)? {
-            Some(session) if !self.may_act_for(session.user) => Err(FOREIGN_SESSION),
-            session => Ok(session),
+        let Some(session) = self.session(id)? else { return Ok(None) };
+        if !self.may_act_for(session.user) {
+            return Err(FOREIGN_SESSION);
         }
-    }
-
-    /// The same to renew or close it. Everybody shares the sessions of user 0, so if they are
-    /// guarded, the user must also be allowed to write all that such a session holds.
-    pub(crate) fn controlled_session(
-        &mut self,
-        id: u64,
-        is_guarded: bool,
-    ) -> Outcome<Option<Session>> {
-        let Some(session) = self.own_session(id)? else { return Ok(None) };
-        if is_guarded && session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS {
+        let is_shared = session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS;
+        if is_shared && self.scope.shared.version() >= HOLDINGS_JUDGED_SINCE {
             let access = Arc::clone(&self.scope.state().access);
             let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
             if !account.has_all_keys() && !self.may_write_holdings(account, id)? {

@@ -5,6 +5,7 @@ use warlock_resp::Request;
 use warlock_store::access::{Change, Policy, UsersChange};
 
 use super::refusal;
+use crate::api::status::State;
 use crate::client::commands::call::{NodeView, shown};
 
 /// The password of `default`. Only its hash is kept, so `CONFIG GET` shows it as empty.
@@ -42,7 +43,9 @@ pub(super) fn change(
         require_certificates(node).map_err(|why| refusal(name, &why))?;
     }
     if policy.tls_peers.is_required() && !node.status().plain_peers().is_empty() {
-        return Err(refusal(name, "some peer links lack TLS: see `warlock-admin secure status`"));
+        let why = "some peer links lack TLS: run `warlock-admin secure init`, or set \
+                   tls.peer_ca_file on every node";
+        return Err(refusal(name, why));
     }
     Ok(Some(Change::Policy { name: name.to_owned(), value: shown(value) }))
 }
@@ -60,7 +63,7 @@ fn require_certificates(node: NodeView<'_>) -> Result<(), String> {
         id if member.lacks_certificate => {
             Err(format!("n{id} has no certificate, so nobody could connect to it: {REMEDY}"))
         }
-        id if member.version.is_empty() => {
+        id if member.version.is_empty() || member.state == State::Down => {
             Err(format!("n{id} is down, and may have no certificate: start or remove it first"))
         }
         _ => Ok(()),

@@ -63,8 +63,8 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
         longest_wait_ms: shared.longest_lock_wait(now).millis(),
     });
     let mut problems = problems(&status, &shared.warnings());
-    problems.extend(shared.certificate_notices().into_iter().map(|notice| Problem {
-        node: Some(status.local),
+    problems.extend(shared.certificate_notices(&status).into_iter().map(|notice| Problem {
+        node: notice.node.or(Some(status.local)),
         reason: notice.message,
         remedy: remedies::CERTIFICATE,
     }));
