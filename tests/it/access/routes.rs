@@ -1,4 +1,5 @@
 //! Every route of `/openapi.json` against foreign names, a revocation and a logout (A4, A5, G3).
+#![expect(clippy::wildcard_enum_match_arm, reason = "any other message is reported")]
 
 use std::collections::BTreeSet;
 

@@ -123,9 +123,10 @@ fn distrust(why: &CertificateError) -> String {
     if matches!(why, CertificateError::UnknownIssuer | CertificateError::BadSignature) {
         return "its certificate is not signed by a trusted CA".to_owned();
     }
-    let is_unusual = match why {
-        CertificateError::NotValidForNameContext { presented, .. } => presented.is_empty(),
-        other => matches!(other, CertificateError::Other(_)),
+    let is_unusual = if let CertificateError::NotValidForNameContext { presented, .. } = why {
+        presented.is_empty()
+    } else {
+        matches!(why, CertificateError::Other(_))
     };
     let remedy = " (if it is self-signed, of version 1 or without a subjectAltName, pass that very \
                   certificate as the CA)";

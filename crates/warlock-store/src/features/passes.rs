@@ -24,6 +24,7 @@ pub(crate) fn issue(
 ) -> Result<(), &'static str> {
     let date_us = keyspace.state.clock.date_us();
     let pass = Pass { bearer, expires_us: date_us + u64::from(ttl_ms) * 1000 };
+    let record = wincode::serialize(&pass).map_err(|_| "ERR the login cannot be stored")?;
     let passes = keyspace.shared.security.passes.read();
     let has_token = pass.is_token(&key) || bearer.token.is_none_or(|it| passes.get(&it).is_some());
     if !has_token || !bearer.is_backed_by(&keyspace.state.access) {
@@ -36,7 +37,7 @@ pub(crate) fn issue(
     }
     drop(passes);
     ending.iter().for_each(|key| _ = end(keyspace, key));
-    put(keyspace, &name(&key), &wincode::serialize(&pass).expect("a pass is small"));
+    put(keyspace, &name(&key), &record);
     keyspace.shared.security.passes.write().insert(key, pass);
     Ok(())
 }

@@ -73,14 +73,12 @@ fn fill(client: &mut Client, draw: &mut Draw) -> Vec<(String, &'static str)> {
 }
 
 fn read(client: &mut Client, (key, command): &(String, &str)) -> Vec<Value> {
-    match client.call(&words(command, key, "")).unwrap_or_else(|lost| panic!("{key}: {lost}")) {
-        Value::Array(all) if *command == "HGETALL" => {
-            let mut pairs = Vec::from_iter(all.chunks(2).map(|it| Value::Array(it.to_vec())));
-            pairs.sort_by_cached_key(warlock_tests::text);
-            pairs
-        }
-        reply => vec![reply],
-    }
+    let reply =
+        client.call(&words(command, key, "")).unwrap_or_else(|lost| panic!("{key}: {lost}"));
+    let (Value::Array(all), "HGETALL") = (&reply, *command) else { return vec![reply] };
+    let mut pairs = Vec::from_iter(all.chunks(2).map(|it| Value::Array(it.to_vec())));
+    pairs.sort_by_cached_key(warlock_tests::text);
+    pairs
 }
 
 #[test]

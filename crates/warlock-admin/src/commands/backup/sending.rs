@@ -238,11 +238,14 @@ impl Receiver {
         let (requests, subjects) = mem::take(&mut self.batch);
         let replies =
             self.connection.exchange(&requests).map_err(|error| self.server.lost(&error))?;
-        replies.iter().zip(subjects).try_for_each(|(reply, subject)| match reply {
-            Value::Error(text) => Err(self.refused(&subject, text)),
-            _ if *reply == Value::Integer(1) => Err(self.exists(&subject)),
-            _ => Ok(()),
-        })
+        for (reply, subject) in replies.iter().zip(subjects) {
+            if let Value::Error(text) = reply {
+                return Err(self.refused(&subject, text));
+            } else if *reply == Value::Integer(1) {
+                return Err(self.exists(&subject));
+            }
+        }
+        Ok(())
     }
 
     fn evicted(&mut self) -> Result<Option<String>, Failure> {
