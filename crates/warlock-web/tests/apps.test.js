@@ -140,6 +140,19 @@ test('messages reach other pages, and a newer version stops an older page', asyn
   assert.deepEqual(old.state, { items: [] });
 });
 
+test('a page without an operation stops, and a changed init leaves the past', async () => {
+  const [old, heard] = [follow('changes'), []];
+  old.on('disconnect', ({ code }) => heard.push(code));
+  await old.call('add', 'first');
+  const note = (state, text) => void (state.note = text);
+  const definition = { init: { items: ['other'] }, operations: { ...operations, note } };
+  apps.push(register('changes', definition, { urls: cluster.gateway(2), timeout: PATIENCE_MS }));
+  await apps.at(-1).call('note', 'kept');
+  assert.deepEqual(apps.at(-1).state, { items: ['first'], note: 'kept' });
+  await eventually(() => assert.ok(heard.includes('outdated')));
+  await assert.rejects(old.call('add', 'second'), { code: 'outdated' });
+});
+
 test('the queue example shows what people type as text', async () => {
   const [student, teacher] = await openExample('queue');
   await student.getByLabel('Your name').fill(MARKUP);

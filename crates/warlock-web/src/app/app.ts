@@ -87,7 +87,10 @@ export class App<State extends object, Operations extends Record<string, Operati
         'register() needs { init, operations }, and each operation is a function',
       );
     }
-    this.#history = new History(definition, (applied) => this.#settle(applied));
+    this.#history = new History(definition, {
+      awaits: (id) => this.#waiting.has(id),
+      settle: (applied) => this.#settle(applied),
+    });
     this.#shown = { text: this.#history.text, state: JSON.parse(this.#history.text) as State };
     this.#client = this.#connect(options);
     this.#client.catch((error: WarlockError) => this.#stop(error));

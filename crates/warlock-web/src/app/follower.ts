@@ -9,7 +9,7 @@ import { partsOf, type Entry, type History } from './history.js';
 const PING_MS = 150;
 
 const CREATE = `if redis.call('EXISTS', KEYS[1]) == 0 then
-  redis.call('XADD', KEYS[1], '*', 'start', '{}') end`;
+  redis.call('XADD', KEYS[1], '*', 'start', ARGV[1]) end`;
 
 type Message = { kind: 'entries'; entries: Entry[] } | { kind: 'synced' | 'pong' };
 
@@ -71,7 +71,8 @@ export class Follower<State extends object> {
       const detail = `${this.key} has lost entries that no checkpoint covers: delete it`;
       this.events.lost(new WarlockError('damaged', detail));
     } else if (message.kind === 'synced' && !this.history.last) {
-      const created = this.warlock.command('EVAL', CREATE, 1, this.key);
+      const start = `{"state":${this.history.initial}}`;
+      const created = this.warlock.command('EVAL', CREATE, 1, this.key, start);
       created.catch((error: WarlockError) => (this.events.lost(error), this.#socket.restart()));
     } else if (this.#isSynced && !this.history.hasGap) {
       this.events.current();

@@ -1,15 +1,13 @@
 /**
  * Turns the entries of an app's stream into its state.
  *
- * The ids of the entries are consecutive. The first one, `start`, stands for the initial state. A
+ * The ids of the entries are consecutive. The first one, `start`, has the initial state. A
  * `checkpoint` has the state after an earlier entry, so the entries up to that one can be trimmed.
  */
 
 import { WarlockError } from '../client/error.js';
 import { isRecord } from '../util.js';
-
-/** Characters of the state as JSON. A checkpoint must fit into a request. */
-const STATE_LENGTH_MAX = 2 * 1024 * 1024;
+import { AppState } from './state.js';
 
 /** Calls, and characters of them, after which a checkpoint is due. */
 const CHECKPOINT_CALLS = 500;
@@ -56,28 +54,40 @@ export interface Applied {
   isCheckpointDue: boolean;
 }
 
+/** The page as the source of calls. */
+export interface Caller {
+  awaits(id: string): boolean;
+  settle(applied: Applied): void;
+}
+
 export class History<State extends object> {
-  /** The state as JSON, which is all that a page that starts from a checkpoint would have. */
-  text: string;
   /** The last entry that the state has. */
   last: Entry | undefined;
   /** The entry up to which the last checkpoint has the state. */
   checkpointed: string | undefined;
-  readonly #initial: string;
+  /** The first state of a new stream, as JSON. */
+  readonly initial: string;
+  #state: AppState<State>;
   /** The entries behind a gap, which wait for a checkpoint. */
   #waiting: Entry[] = [];
   #since = { calls: 0, length: 0, overdue: 0 };
 
   constructor(
     private readonly definition: Definition<State, Record<string, Operation<State>>>,
-    private readonly applied: (applied: Applied) => void,
+    private readonly caller: Caller,
   ) {
     const { init } = definition;
     const state: unknown = typeof init === 'function' ? init() : init;
     if (typeof state !== 'object' || state === null) {
       throw new TypeError('init must be an object, or a function that returns one');
     }
-    this.text = this.#initial = JSON.stringify(state);
+    this.initial = JSON.stringify(state);
+    this.#state = new AppState(this.initial);
+  }
+
+  /** The state as JSON. */
+  get text(): string {
+    return this.#state.text;
   }
 
   get hasGap(): boolean {
@@ -93,7 +103,11 @@ export class History<State extends object> {
   take(entry: Entry): void {
     const [id, [name]] = entry;
     if (partsOf(id).number === 0) {
-      [this.text, this.checkpointed, this.#waiting] = [this.#initial, undefined, []];
+      // Release 0.2.0 stored no first state.
+      const state = this.#bodyOf(entry)?.['state'];
+      const isStored = typeof state === 'object' && state !== null;
+      this.#state = new AppState(isStored ? JSON.stringify(state) : this.initial);
+      [this.checkpointed, this.#waiting] = [undefined, []];
       this.#since = { calls: 0, length: 0, overdue: 0 };
     } else if (!follows(id, this.last?.[0])) {
       if (!follows(id, this.#waiting.at(-1)?.[0])) this.#waiting = [];
@@ -103,8 +117,7 @@ export class History<State extends object> {
     }
     const body = this.#bodyOf(entry);
     this.last = entry;
-    if (name === 'call' && body)
-      this.#apply(body as unknown as Call, (entry[1][1] as string).length);
+    if (name === 'call' && body) this.#apply(body as unknown as Call, entry[1][1] as string);
     if (name === 'checkpoint' && typeof body?.['through'] === 'string') {
       [this.checkpointed, this.#since] = [body['through'], { calls: 0, length: 0, overdue: 0 }];
     }
@@ -114,7 +127,7 @@ export class History<State extends object> {
     const { through, state } = this.#bodyOf(checkpoint) ?? {};
     const start = this.#waiting.findIndex(([id]) => follows(id, String(through)));
     if (start < 0 || typeof state !== 'object' || state === null) return;
-    [this.text, this.last] = [JSON.stringify(state), [String(through), []]];
+    [this.#state, this.last] = [new AppState(JSON.stringify(state)), [String(through), []]];
     this.#waiting
       .splice(0)
       .slice(start)
@@ -130,42 +143,38 @@ export class History<State extends object> {
       return undefined;
     }
     if (isRecord(body) && Number(body['version']) > (this.definition.version ?? 0)) {
-      throw new WarlockError('outdated', 'a newer version of this app is in use: reload the page');
+      throw outdated();
     }
     return isRecord(body) ? body : undefined;
   }
 
-  #apply({ id, time, operation, params }: Call, length: number): void {
+  #apply({ id, time, operation, version }: Call, text: string): void {
+    const { operations, version: own = 0 } = this.definition;
+    const isKnown = Object.hasOwn(operations, operation);
+    // To skip it would lose the call at this page's next checkpoint. Only a higher version may
+    // drop an operation.
+    if (!isKnown && typeof operation === 'string' && version === own) throw outdated();
+    const step = (state: State) => {
+      if (!isKnown) throw new TypeError('there is no such operation');
+      return operations[operation]!(state, (JSON.parse(text) as Call).params, { id, time });
+    };
+    const since = this.#since;
+    [since.calls, since.length] = [since.calls + 1, since.length + text.length];
+    const isOverdue = since.calls >= CHECKPOINT_CALLS || since.length >= CHECKPOINT_LENGTH;
+    const isCheckpointDue = isOverdue && since.overdue++ % CHECKPOINT_RETRY_CALLS === 0;
+    if (!this.caller.awaits(id)) return this.#state.replay(step);
     let outcome: Applied['outcome'];
     try {
-      outcome = { result: this.#run(operation, params, { id, time }) };
+      outcome = { result: this.#state.run(operation, step) };
     } catch (error) {
       outcome = { error };
     }
-    const since = this.#since;
-    [since.calls, since.length] = [since.calls + 1, since.length + length];
-    const isOverdue = since.calls >= CHECKPOINT_CALLS || since.length >= CHECKPOINT_LENGTH;
-    const isCheckpointDue = isOverdue && since.overdue++ % CHECKPOINT_RETRY_CALLS === 0;
-    this.applied({ id, outcome, isCheckpointDue });
+    this.caller.settle({ id, outcome, isCheckpointDue });
   }
+}
 
-  /** The operation gets a copy, so one that throws changes nothing. */
-  #run(operation: string, params: unknown, context: Context): unknown {
-    const { operations } = this.definition;
-    if (!Object.hasOwn(operations, operation)) throw new TypeError('there is no such operation');
-    const state = JSON.parse(this.text) as State;
-    const result = operations[operation]!(state, params, context);
-    const text = JSON.stringify(state);
-    const names = (it: object) => Object.keys(it).sort().join();
-    const isNewState = isRecord(result) && result !== state && names(result) === names(state);
-    if (result instanceof Promise || (isNewState && text === this.text)) {
-      throw new TypeError(`${operation} must change the state in place, and must not be async`);
-    } else if (text.length > STATE_LENGTH_MAX) {
-      throw new RangeError(`the state has at most ${STATE_LENGTH_MAX} characters of JSON`);
-    }
-    this.text = text;
-    return result;
-  }
+function outdated(): WarlockError {
+  return new WarlockError('outdated', 'a newer version of this app is in use: reload the page');
 }
 
 /** The first part of an id tells a stream from an earlier one with the same key. */
