@@ -11,6 +11,8 @@ use crate::problem::Problem;
 /// # Errors
 /// It is no JSON, is nested more deeply than [`JSON_DEPTH_MAX`], or is no `T`.
 pub fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Problem> {
+    // Editors and PowerShell on Windows write a byte order mark.
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     if is_too_deep(body) {
         let detail = format!("the body is nested more than {JSON_DEPTH_MAX} levels deep");
         return Err(Problem::new(HttpError::InvalidJson, detail));

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
 use utoipa::openapi::request_body::RequestBodyBuilder;
 use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaType, Type};
-use utoipa::openapi::{Content, Paths, Required};
+use utoipa::openapi::{Content, KnownFormat, Paths, Required, SchemaFormat};
 use utoipa_axum::router::UtoipaMethodRouter;
 use warlock_resp::units::{UnitError, parse_count, parse_duration};
 
@@ -206,7 +206,11 @@ impl Kind {
         match self {
             Self::Text | Self::Credential => of(&[Type::String]),
             Self::Flag => of(&[Type::Boolean]),
-            Self::Number(most) => of(&[Type::Integer]).minimum(Some(1)).maximum(Some(most)),
+            // Without a format, generated clients have 32 bits for a token.
+            Self::Number(most) => of(&[Type::Integer])
+                .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
+                .minimum(Some(1))
+                .maximum(Some(most)),
             Self::Time(..) => of(&[Type::String, Type::Number])
                 .pattern(Some("^([0-9]+([.][0-9]+)?(ms|s|m|h|d)?)+$"))
                 .examples(["1s"]),

@@ -103,7 +103,7 @@ async fn change_hyperty(
     Path(id): Path<String>,
     body: Bytes,
 ) -> Answer {
-    let members: Members = json::parse(&body)?;
+    let members: Members = if body.is_empty() { Members::new() } else { json::parse(&body)? };
     let fields = Fields::of_change(KIND, &members, options.expires_max);
     let write = Write::Change(fields.map_err(Refusal::invalid)?);
     let has_changed = store::write(&caller, (KIND, &id), None, write).await?;

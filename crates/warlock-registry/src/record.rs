@@ -53,6 +53,11 @@ impl Kind {
         }
     }
 
+    /// The fields that a record must have. In a change, null leaves one as it is.
+    fn required(self) -> impl Iterator<Item = &'static str> {
+        ["resources", "dataSchemes", "expires", "status"].iter().chain(self.texts()).copied()
+    }
+
     /// Whether only the registry sets this field.
     fn adds(self, name: &str) -> bool {
         ["startingTime", "lastModified", self.id_field()].contains(&name)
@@ -77,8 +82,8 @@ impl Fields {
         members: &Members,
         expires_max: u64,
     ) -> Result<Self, String> {
-        let required = ["resources", "dataSchemes", "expires", "status"].iter().chain(kind.texts());
-        let missing = Vec::from_iter(required.copied().filter(|it| !members.contains_key(*it)));
+        let is_missing = |name: &&str| members.get(*name).is_none_or(|it| it.get() == "null");
+        let missing = Vec::from_iter(kind.required().filter(is_missing));
         if !missing.is_empty() {
             return Err(format!("Required fields are missing: {}", missing.join(", ")));
         }
@@ -104,6 +109,7 @@ impl Fields {
             let wrong = |expected: &str| format!("{name} must be {expected}");
             let text = || serde_json::from_str::<String>(json).map_err(|_| wrong("a string"));
             match (name, kind) {
+                _ if json == "null" && kind.required().any(|it| it == name) => {}
                 ("status", _) => {
                     let status = STATUSES.into_iter().find(|it| text().is_ok_and(|is| is == *it));
                     fields.status =

@@ -41,7 +41,7 @@ pub(crate) enum Write {
 #[derive(Debug)]
 pub(crate) struct Updated {
     pub(crate) records: Vec<Record>,
-    /// The feed has dropped entries that nobody had read.
+    /// The feed has dropped entries that nobody had read, or the cluster was restored.
     pub(crate) has_missed: bool,
     /// The reply is full.
     pub(crate) has_more: bool,
@@ -60,6 +60,10 @@ pub(crate) async fn write(
         Write::Change(fields) => ("change", fields),
         Write::Delete => ("delete", Fields::default()),
     };
+    // Its change alone is too large, so it need not enter the log.
+    if fields.lines.len() > RECORD_BYTES {
+        return Err(too_large());
+    }
     let [record, status] = keys(kind, id);
     let owner = owner.map(quoted).unwrap_or_default();
     let words = [verb, kind.name(), id, &owner, fields.status.unwrap_or_default(), &fields.lines];
@@ -69,10 +73,7 @@ pub(crate) async fn write(
         "changed" => return Ok(true),
         "unchanged" => return Ok(false),
         "absent" => return Err(Refusal::NotFound),
-        "large" => (
-            StatusCode::PAYLOAD_TOO_LARGE,
-            format!("A record must have at most {RECORD_BYTES} bytes"),
-        ),
+        "large" => return Err(too_large()),
         "full" => (
             StatusCode::CONFLICT,
             format!("The user has {USER_HYPERTIES} hyperties already: delete some"),
@@ -84,6 +85,11 @@ pub(crate) async fn write(
         _ => return Err(unexpected()),
     };
     Err(Refusal::Registry(status, message))
+}
+
+fn too_large() -> Refusal {
+    let message = format!("A record must have at most {RECORD_BYTES} bytes");
+    Refusal::Registry(StatusCode::PAYLOAD_TOO_LARGE, message)
 }
 
 /// The record with this id.
@@ -117,10 +123,13 @@ pub(crate) async fn list(
 /// Takes the changes that no caller has taken yet, or again those that were taken with `receipt`.
 pub(crate) async fn updated(caller: &Caller, receipt: Option<&str>) -> Answer<Updated> {
     let receipt = receipt.map(|it| format!("registry:updated:{it}"));
-    let keys =
-        Vec::from_iter(["registry:updated", FEED, GONE].into_iter().chain(receipt.as_deref()));
+    let keys = ["registry:updated", FEED, GONE, "registry:cluster"];
+    let keys = Vec::from_iter(keys.into_iter().chain(receipt.as_deref()));
+    let greeting = caller.read(Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]));
+    let greeting = greeting.await.map_err(|problem| refusal(caller, problem))?;
+    let cluster = greeting.field("cluster_id").and_then(Reply::as_str).ok_or_else(unexpected)?;
     let limits = [REPLY_RECORDS, REPLY_BYTES, FEED_ENTRIES, RECEIPT_MS, RETENTION_MS];
-    let [missed, more, rows] = elements(eval(caller, &UPDATED, &keys, &[], &limits).await?)?;
+    let [missed, more, rows] = elements(eval(caller, &UPDATED, &keys, &[cluster], &limits).await?)?;
     let records = rows.into_array().ok_or_else(unexpected)?.into_iter().map(|row| {
         let [id, stored, status, kind] = elements(row)?;
         let is_hyperty = kind.as_str() == Some(Kind::Hyperty.name());

@@ -54,6 +54,29 @@ fn await_readers(resp: &mut Client, count: usize) {
 }
 
 #[test]
+fn positions_come_as_events_on_request_and_text_as_ascii() {
+    let cluster = one_node();
+    let (node, mut resp) = (cluster.node(1), cluster.node(1).connect());
+    create(&mut resp, "100");
+    let first = change(&mut follow(node.gateway(), "?position=1")).unwrap();
+    assert_eq!((&*first.event, &first.json()["position"]), ("position", &json!(first.id)));
+    let text = "Z\u{fc}rich\u{2028}";
+    resp.ok(&["SET", "app:city", text]);
+    let missed = change(&mut resume(node, &first.id)).unwrap();
+    assert!(missed.data.is_ascii() && missed.json()["value"] == text, "{missed:?}");
+}
+
+#[test]
+fn an_event_source_is_not_told_to_give_up_by_a_node_that_will_serve_later() {
+    let mut cluster = Cluster::builder().with_gateway().prepare();
+    cluster.node_mut(1).start();
+    let connect = || Http::connect(cluster.node(1).gateway_address()).map_err(|it| it.to_string());
+    eventually("the gateway listens", connect).get(FEED).assert_status(503);
+    let mut events = follow(connect().unwrap().with_header("Accept", "text/event-stream"), "");
+    assert_eq!(change(&mut events), None);
+}
+
+#[test]
 fn followers_share_a_reader_and_start_where_they_ask() {
     let cluster = one_node();
     let (node, mut resp) = (cluster.node(1), cluster.node(1).connect());

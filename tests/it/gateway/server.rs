@@ -57,6 +57,26 @@ fn foreign_pages_and_names_are_refused() {
 }
 
 #[test]
+fn a_header_that_changes_the_meaning_is_refused_where_it_is_not_honoured() {
+    let cluster = one_node().start();
+    let (mut http, command) = (cluster.node(1).gateway(), br#"["INCR", "k"]"#);
+    for (method, path, header) in [
+        ("POST", "/v1/command", ("Idempotency-Key", "1")),
+        ("POST", "/v1/command", ("If-Match", "*")),
+        ("POST", "/v1/command", ("X-HTTP-Method-Override", "GET")),
+        ("PUT", KEY, ("Content-Encoding", "gzip")),
+        ("PUT", KEY, ("Content-Range", "bytes 0-12/99")),
+        ("PUT", KEY, ("If-Unmodified-Since", "Thu, 01 Jan 2026 00:00:00 GMT")),
+    ] {
+        http.request(method, path, &[header], command).assert_problem(400, "invalid-request");
+    }
+    let marked = ["\u{feff}".as_bytes(), command].concat();
+    let response =
+        http.request("POST", "/v1/command", &[("Content-Encoding", "identity")], &marked);
+    assert_eq!(response.json()["result"], 1, "{response:?}");
+}
+
+#[test]
 fn a_client_that_has_stopped_sending_gets_its_response() {
     let cluster = one_node().start();
     for _ in 0..20 {

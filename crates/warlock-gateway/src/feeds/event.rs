@@ -1,9 +1,13 @@
 //! The text of an event stream. All data is one line of JSON, so no key can forge a field.
+//! It is ASCII, because some clients take a stream for Latin-1, or end lines at U+2028.
+
+use std::fmt::Write as _;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Serialize;
+use serde_json::json;
 use utoipa::ToSchema;
 
 use super::position::Position;
@@ -67,9 +71,41 @@ pub(super) fn reset(position: Position) -> Bytes {
     encode(position, &Change { key: Some(""), event: RESET, ..Change::default() })
 }
 
-/// Moves the position from which a client resumes. It has no data, and so is not an event.
-pub(super) fn bookmark(position: Position) -> Bytes {
-    format!("id: {position}\n\n").into()
+/// How a stream moves the position from which its client resumes, when there is no change to send.
+#[derive(Clone, Copy)]
+pub(super) enum Bookmarks {
+    /// By a message without data, which a script does not see and some clients drop.
+    Silent,
+    /// By the event `position`.
+    Events,
+}
+
+impl Bookmarks {
+    pub(super) fn at(self, position: Position) -> Bytes {
+        match self {
+            Self::Silent => format!("id: {position}\n\n").into(),
+            Self::Events => {
+                let data = json!({ "position": position.to_string() });
+                format!("event: position\nid: {position}\ndata: {data}\n\n").into()
+            }
+        }
+    }
+}
+
+/// The JSON of an event.
+pub(super) fn data(value: &impl Serialize) -> String {
+    let json = serde_json::to_string(value).expect("all names are strings");
+    if json.is_ascii() {
+        return json;
+    }
+    let mut ascii = String::with_capacity(2 * json.len());
+    for unit in json.encode_utf16() {
+        match u8::try_from(unit) {
+            Ok(byte @ ..0x80) => ascii.push(byte.into()),
+            Ok(_) | Err(_) => write!(ascii, "\\u{unit:04x}").expect("a string takes any text"),
+        }
+    }
+    ascii
 }
 
 /// A comment that says why the stream ends.
@@ -79,8 +115,7 @@ pub(super) fn farewell(problem: &Problem) -> Bytes {
 
 fn encode(position: Position, change: &Change<'_>) -> Bytes {
     let kind = if change.event == RESET { "event: reset\n" } else { "" };
-    let data = serde_json::to_string(change).expect("all names are strings");
-    format!("{kind}id: {position}\ndata: {data}\n\n").into()
+    format!("{kind}id: {position}\ndata: {}\n\n", data(change)).into()
 }
 
 fn text_or_base64(bytes: &[u8]) -> (Option<&str>, Option<String>) {
@@ -106,6 +141,16 @@ mod tests {
         assert_eq!(event.text, format!("id: 5-1\ndata: {data}\n\n"));
         assert!(
             event.passes(Some(&["set".to_owned()])) && !event.passes(Some(&["del".to_owned()]))
+        );
+    }
+
+    #[test]
+    fn any_text_is_sent_as_ascii() {
+        let text = "Z\u{fc}rich\u{85}\u{2028}\u{1f600}\\";
+        let json = data(&text);
+        assert!(
+            json.is_ascii() && serde_json::from_str::<String>(&json).unwrap() == text,
+            "{json}"
         );
     }
 

@@ -10,7 +10,7 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::cursor::{Cursor, Page};
-use super::event::{self, Event};
+use super::event::{self, Bookmarks, Event};
 use super::position::{Position, Window};
 use super::reader::{Reader, Readers, Tail};
 use crate::auth::Caller;
@@ -36,6 +36,7 @@ pub(super) struct Follower {
 struct Progress {
     /// The events that it has asked for, unless it wants all.
     names: Option<Vec<String>>,
+    bookmarks: Bookmarks,
     position: Position,
     /// The last position that its client has got. A filter makes it fall behind.
     told: Position,
@@ -48,6 +49,7 @@ impl Follower {
         name: Bytes,
         start: Option<Position>,
         names: Option<Vec<String>>,
+        bookmarks: Bookmarks,
     ) -> Result<Body, Problem> {
         let (place, pool) = (caller.stream_place()?, Arc::clone(caller.pool()));
         let mut cursor = Cursor::new(Arc::clone(&pool), name.clone(), None);
@@ -58,7 +60,7 @@ impl Follower {
         };
         let window = caller.noted(Window::read(&pool, &name).await)?;
         let (position, first) = match start {
-            None => (window.last, event::bookmark(window.last)),
+            None => (window.last, bookmarks.at(window.last)),
             Some(position) if window.resumes(position, is_entry) => (position, Bytes::new()),
             Some(_) => (window.last, event::reset(window.last)),
         };
@@ -68,7 +70,7 @@ impl Follower {
             readers,
             tail: reader.tail.clone(),
             cursor,
-            progress: Progress { names, position, told: position },
+            progress: Progress { names, bookmarks, position, told: position },
             _holds: (reader, place),
         };
         Ok(follower.into_body([OPENING, &first].concat().into()))
@@ -179,6 +181,6 @@ impl Progress {
     /// Also keeps the client's position within the history while the filter lets nothing pass.
     fn keep_alive(&mut self) -> Bytes {
         let is_told = std::mem::replace(&mut self.told, self.position) == self.position;
-        if is_told { Bytes::from_static(KEEP_ALIVE) } else { event::bookmark(self.position) }
+        if is_told { Bytes::from_static(KEEP_ALIVE) } else { self.bookmarks.at(self.position) }
     }
 }

@@ -12,9 +12,9 @@ use std::sync::Arc;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::HeaderName;
-use axum::http::header::CONTENT_TYPE;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::request::Parts;
+use axum::http::{HeaderName, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use percent_encoding::percent_decode_str;
@@ -22,8 +22,8 @@ use utoipa::OpenApi;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use self::event::Change;
-use self::follower::Follower;
+use self::event::{Bookmarks, Change};
+use self::follower::{Follower, OPENING};
 use self::position::Position;
 use self::reader::Readers;
 use crate::auth::{Caller, Gateway, TICKET};
@@ -43,6 +43,11 @@ const FOLLOW: &[Parameter] = &[
         name: "events",
         kind: Kind::Text,
         help: "The events to send, with commas between them. The default is all.",
+    },
+    Parameter {
+        name: "position",
+        kind: Kind::Flag,
+        help: "Send a position without a change as the event `position`, which has data.",
     },
     TICKET,
 ];
@@ -93,7 +98,24 @@ async fn follow_feed(
     let start = resumed.or_else(|| text("after")).as_deref().map_or(Ok(None), parse_start)?;
     let names = text("events").as_deref().map(parse_names).transpose()?;
     let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
-    Ok(event_stream(Follower::open((caller, readers), name, start, names).await?))
+    let bookmarks = if given.flag("position") { Bookmarks::Events } else { Bookmarks::Silent };
+    Ok(event_stream(Follower::open((caller, readers), name, start, names, bookmarks).await?))
+}
+
+/// Whether a request for a stream may be that of an `EventSource`.
+pub(crate) fn is_of_event_source<B>(request: &Request<B>) -> bool {
+    let path = request.uri().path();
+    (path.starts_with(PATH) || path == "/v1/watch")
+        && request.headers().get(ACCEPT).is_some_and(|it| it == "text/event-stream")
+}
+
+/// Replaces an error that will pass by a stream that ends. An `EventSource` reconnects after that,
+/// and gives up for good after any status but 200.
+pub(crate) fn keep_reconnecting(response: &mut Response) {
+    let problem = response.extensions().get::<Problem>();
+    if let Some(problem) = problem.filter(|_| response.status().is_server_error()) {
+        *response = event_stream([OPENING, &event::farewell(problem)].concat().into());
+    }
 }
 
 fn event_stream(body: Body) -> Response {

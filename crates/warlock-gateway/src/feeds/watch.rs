@@ -109,7 +109,7 @@ fn encode(push: &Reply) -> Option<String> {
         owner: rest.first().and_then(Reply::as_str),
         token: rest.get(1).and_then(Reply::as_integer),
     };
-    Some(format!("data: {}\n\n", serde_json::to_string(&change).ok()?))
+    Some(format!("data: {}\n\n", super::event::data(&change)))
 }
 
 fn gap(reason: &str) -> String {

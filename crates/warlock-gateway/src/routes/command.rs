@@ -29,9 +29,9 @@ use crate::parameters::{Given, ID_MAX, number};
 use crate::problem::Problem;
 use crate::text::{Text, shown};
 
-const PATH: &str = "/v1/command";
-const SESSION: &str = "warlock-session";
-const SERIAL: &str = "warlock-serial";
+pub(super) const PATH: &str = "/v1/command";
+pub(super) const SESSION: &str = "warlock-session";
+pub(super) const SERIAL: &str = "warlock-serial";
 
 /// The commands that can fail after they have written.
 const SCRIPTS: &str = "eval evalsha fcall";
@@ -77,17 +77,6 @@ enum Word {
 
 pub(super) fn router() -> OpenApiRouter<Gateway> {
     OpenApiRouter::default().routes(routes!(run_command))
-}
-
-/// Refuses the headers of an exactly-once call on a route that would not keep their promise.
-pub(crate) fn refuse_misplaced_serial(uri: &Uri, headers: &HeaderMap) -> Result<(), Problem> {
-    if uri.path() != PATH && headers.keys().any(|it| [SESSION, SERIAL].contains(&it.as_str())) {
-        return Err(invalid(format!(
-            "only POST {PATH} takes Warlock-Session and Warlock-Serial; to attach a key or a lock \
-             to a session, use ?session="
-        )));
-    }
-    Ok(())
 }
 
 /// Run a command or a transaction

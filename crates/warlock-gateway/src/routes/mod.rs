@@ -5,6 +5,7 @@
 mod command;
 mod conditions;
 mod description;
+mod headers;
 mod keys;
 mod listing;
 mod locks;
@@ -19,8 +20,8 @@ use serde::Serialize;
 use utoipa_axum::router::OpenApiRouter;
 
 pub use command::Treatment;
-pub(crate) use command::refuse_misplaced_serial;
 pub use description::description;
+pub(crate) use headers::refuse_unheeded_headers;
 pub(crate) use renewals::may_renew;
 
 use crate::auth::Gateway;

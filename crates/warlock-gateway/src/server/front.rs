@@ -22,8 +22,9 @@ use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::sites::{Sites, Visitor};
 use super::{Routers, Site, Standing, Wording};
+use crate::feeds;
 use crate::link::Peer;
-use crate::routes::{may_renew, refuse_misplaced_serial};
+use crate::routes::{may_renew, refuse_unheeded_headers};
 
 /// The header fields that a page of another origin may read. `*` is for those of applications.
 const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
@@ -70,6 +71,7 @@ impl<S: Site> Front<S> {
         seat: Arc<Seat>,
     ) -> Response<Outgoing> {
         let has_body = !request.body().is_end_stream();
+        let is_of_event_source = feeds::is_of_event_source(&request);
         let is_of_script = request.headers().contains_key(REQUESTED_WITH);
         let mut wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
         let (origin, answer) = match self.sites.judge(&request, peer.is_tls, &*self.site) {
@@ -102,6 +104,9 @@ impl<S: Site> Front<S> {
             }
             response
         });
+        if is_of_event_source && seat.refusal.is_none() {
+            feeds::keep_reconnecting(&mut response);
+        }
         if let Some(wording) = wording {
             wording.apply(&mut response);
         }
@@ -151,7 +156,7 @@ impl<S: Site> Front<S> {
             *request.body_mut() = bytes.into();
         }
         request.extensions_mut().insert(peer);
-        let Ok(response) = match refuse_misplaced_serial(request.uri(), request.headers()) {
+        let Ok(response) = match refuse_unheeded_headers(&request) {
             Ok(()) => router.clone().call(request).await,
             Err(problem) => Ok(problem.into_response()),
         };

@@ -2,9 +2,9 @@
 -- Returns whether changes were missed, whether there are more, and for each record that changed
 -- its id, the record, its status and its kind.
 
-local position_key, feed, gone, receipt_key = KEYS[1], KEYS[2], KEYS[3], KEYS[4]
-local count_left, bytes_left = tonumber(ARGV[1]), tonumber(ARGV[2])
-local entries_left, receipt_ms, retention_ms = tonumber(ARGV[3]), ARGV[4], ARGV[5]
+local position_key, feed, gone, cluster_key, receipt_key = unpack(KEYS)
+local cluster, count_left, bytes_left = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
+local entries_left, receipt_ms, retention_ms = tonumber(ARGV[4]), ARGV[5], ARGV[6]
 
 if redis.call('EXISTS', feed) == 0 then
   redis.call('FEED.CREATE', feed, 'PREFIX', 'registry:status:', 'VALUES')
@@ -17,6 +17,12 @@ if receipt then
 end
 
 local found, kinds, missed = {}, {}, 0
+-- A restored cluster has another id. The caller may have been told of changes that it has undone.
+local known, noticed_by = (redis.call('GET', cluster_key) or ''):match('^(%x+) (.*)')
+if known and known ~= cluster or receipt and noticed_by == receipt_key then
+  missed = 1
+end
+
 local function number(id)
   return tonumber(id:match('%-(%d+)'))
 end
@@ -79,6 +85,9 @@ if not receipt then
   end
   if receipt_key then
     redis.call('SET', receipt_key, start .. ' ' .. position, 'PX', receipt_ms)
+  end
+  if known ~= cluster then
+    redis.call('SET', cluster_key, cluster .. ' ' .. (known and receipt_key or ''))
   end
   redis.call('SET', position_key, position)
 end

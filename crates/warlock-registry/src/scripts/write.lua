@@ -96,6 +96,10 @@ elseif not old and owner ~= '' then
 end
 was = was or 'disconnected'
 status = status ~= '' and status or was
+if verb == 'change' and sent == '' then
+  -- A keep-alive adds no data. A script whose first write needs no memory runs on a full node.
+  plan('PEXPIRE', record_key, retention_ms)
+end
 if redis.call('EXISTS', feed) == 0 then
   plan('FEED.CREATE', feed, 'PREFIX', 'registry:status:', 'VALUES')
 end

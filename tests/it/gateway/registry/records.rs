@@ -1,7 +1,10 @@
 //! What becomes of records: unusual content, limits, and their end.
 
+use std::fs;
+use std::process::Command;
+
 use serde_json::json;
-use warlock_tests::{Client, Http, eventually};
+use warlock_tests::{Client, Cluster, Http, Process, done, eventually, warlockd};
 
 use super::{assert_message, data_object, encoded, hyperty, ids, registry};
 
@@ -52,6 +55,46 @@ fn any_id_and_any_field_is_kept_exactly() {
         assert_eq!(response.json()["a"][field], "a");
         assert_eq!(response.header("warlock-more"), more);
     }
+}
+
+#[test]
+fn a_full_node_takes_keep_alives_and_a_large_record_stays_out_of_the_log() {
+    let cluster = registry(1).start();
+    let (node, path) = (cluster.node(1), "/hyperty/user/u/a");
+    let (mut http, mut resp) = (node.gateway(), node.connect());
+    let large = hyperty(json!({"photo": "A".repeat(5_000_000)}));
+    assert_message(&http.json("PUT", path, &large), 413, "at most");
+    assert!(node.metric("warlock_wal_written_bytes_total").unwrap() < 1e6);
+    http.json("PUT", path, &hyperty(json!({}))).assert_status(200);
+    http.json("PUT", "/hyperty/url/a", &json!({"runtime": null, "guid": "g"})).assert_status(200);
+    resp.ok(&["SETRANGE", "other", "6000000", "x"]);
+    resp.ok(&["CONFIG", "SET", "maxmemory", "5mb"]);
+    assert_ne!(http.json("PUT", "/hyperty/user/u/b", &hyperty(json!({}))).status, 200);
+    http.request("PUT", "/hyperty/url/a", &[], b"").assert_status(200);
+    let found = http.get(path).json();
+    assert_eq!([&found["status"], &found["runtime"], &found["guid"]], ["live", "r", "g"]);
+}
+
+#[test]
+fn the_consumer_of_changes_is_told_of_a_restore_once() {
+    let mut cluster = registry(1).start();
+    let missed = |cluster: &Cluster, key| {
+        let headers = [("Idempotency-Key", key)];
+        let response = cluster.node(1).gateway().request("GET", "/registry/updated", &headers, b"");
+        response.assert_status(200).header("warlock-missed").is_some()
+    };
+    assert!(!missed(&cluster, "first"));
+    let backup = cluster.directory().join("backup").display().to_string();
+    let node = cluster.node_mut(1);
+    done(node, &["backup", &backup]);
+    node.terminate();
+    fs::remove_dir_all(&node.data).unwrap();
+    let mut restore = Command::new(warlockd());
+    let restored = Process::run(restore.args(["restore", &backup, "--config"]).arg(&node.settings));
+    assert_eq!(restored.code, Some(0), "{}", restored.log);
+    node.start();
+    cluster.await_ready();
+    assert_eq!(["a", "a", "b"].map(|key| missed(&cluster, key)), [true, true, false]);
 }
 
 #[test]
