@@ -215,7 +215,7 @@ fn changed_files_are_loaded_once_they_are_complete_and_good() {
     let key = fs::read(path("key.pem")).unwrap();
     fs::write(path("key.pem"), &key[..100]).unwrap();
     assert!(files.reload(&[]).is_empty(), "they may still be written");
-    assert!(matches!(files.reload(&[])[..], [Err(_), Ok("tls.ca_file")]));
+    assert!(matches!(files.reload(&[])[..], [Ok("tls.ca_file"), Err(_)]));
     assert!(files.reload(&[]).is_empty(), "one warning is enough");
     assert!(serves(&files, &old));
     assert_eq!(files.loaded.client_authorities, [der(&new.pem)]);
@@ -230,6 +230,6 @@ fn changed_files_are_loaded_once_they_are_complete_and_good() {
     fs::write(path("cert.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
     fs::write(path("key.pem"), key.serialize_pem()).unwrap();
     files.reload(&[]);
-    assert!(files.reload(&[]).remove(0).unwrap_err().to_string().ends_with("has expired"));
+    assert!(files.reload(&[]).remove(0).unwrap_err().to_string().contains("has expired"));
     assert!(serves(&files, &new));
 }

@@ -323,5 +323,7 @@ fn leaves_nothing(mut replica: Replica, engine: &dyn Engine, last: &str) {
     drop(replica.applier.take_replaced());
     replica.write_back().expect("it is written");
     let keys = engine.edition().keys(0..u128::MAX, 9);
-    assert!(matches!(keys[..], [0, _, _]), "only the root, version and settings stay: {keys:?}");
+    // The audit trail has its count, and the record of a flush.
+    let count = 3 + if last == "FLUSHALL" { 2 } else { 0 };
+    assert!(keys[0] == 0 && keys.len() == count, "only the root and settings stay: {keys:?}");
 }

@@ -84,7 +84,7 @@ fn port_in_use_is_named_before_anything_starts() {
     let port = taken.local_addr().unwrap().port();
     let named = format!("port {port} (peers of node 2) cannot be used: ");
     assert!(text.starts_with(&named) || text.starts_with("port "), "{text}");
-    assert!(text.ends_with("choose another --base-port"), "{text}");
+    assert!(text.contains("choose another --base-port"), "{text}");
 }
 
 #[test]

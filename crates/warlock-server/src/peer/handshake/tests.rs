@@ -262,7 +262,10 @@ fn encodings_are_those_of_the_releases() {
     assert_eq!(purposes, [2, 6, 7, 3, 5, 1, 1, 0, 4]);
     let replies: Vec<Vec<u8>> = replies().iter().map(Reply::encode).collect();
     let accept = [&[0][..], &id(5), &text("0.1.0"), &text("a:1"), &[2], &boots, &text("disk")];
-    assert_eq!(replies[0], accept.concat());
+    // Releases before 0.3.0 neither write nor read the last byte.
+    assert_eq!(replies[0], [accept.concat(), vec![1]].concat());
+    let released = Reply::decode(&accept.concat()).unwrap();
+    assert!(matches!(released, Reply::Accept(Accept { lacks_certificate: false, .. })));
     assert_eq!(replies[1], [&[1][..], &text("because"), &[0]].concat());
     assert_eq!(replies[4], [&[2, 1][..], &text("a:1")].concat());
     assert_eq!(replies[8], [&[3, 0][..], &id(5)].concat());
