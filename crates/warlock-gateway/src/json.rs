@@ -11,8 +11,7 @@ use crate::problem::Problem;
 /// # Errors
 /// It is no JSON, is nested more deeply than [`JSON_DEPTH_MAX`], or is no `T`.
 pub fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Problem> {
-    // Editors and PowerShell on Windows write a byte order mark.
-    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+    let body = without_mark(body);
     if is_too_deep(body) {
         let detail = format!("the body is nested more than {JSON_DEPTH_MAX} levels deep");
         return Err(Problem::new(HttpError::InvalidJson, detail));
@@ -20,6 +19,11 @@ pub fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Problem> {
     serde_json::from_slice(body).map_err(|error| {
         Problem::new(HttpError::InvalidJson, format!("the body is not the expected JSON: {error}"))
     })
+}
+
+/// Editors and PowerShell on Windows write a byte order mark.
+pub(crate) fn without_mark(body: &[u8]) -> &[u8] {
+    body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body)
 }
 
 /// The parser's own limit does not cover members that are ignored or kept as text.

@@ -96,7 +96,7 @@ async fn hyperty_by_url(caller: Caller, Path(id): Path<String>) -> Answer {
 
 /// Keep a hyperty alive with `{}`, or change the fields that are sent.
 #[utoipa::path(put, path = "/hyperty/url/{id}", tag = "registry", params(("id" = String, Path)),
-    request_body = Object, responses(Written))]
+    request_body = Option<Object>, responses(Written))]
 async fn change_hyperty(
     caller: Caller,
     Extension(options): Extension<Options>,

@@ -42,7 +42,8 @@ async fn register_data_object(
 
 /// Keep a data object alive with `{}`, or change the fields that are sent.
 #[utoipa::path(put, path = "/dataobject/url/{url}", tag = "registry",
-    params(("url" = String, Path)), request_body = Object, responses(Written))]
+    params(("url" = String, Path)), request_body = Option<Object>,
+    responses(Written))]
 async fn change_data_object(
     caller: Caller,
     Extension(options): Extension<Options>,

@@ -281,7 +281,7 @@ mod tests {
             let fields = checked(&format!(r#"{{"expires": {sent}}}"#)).unwrap();
             assert_eq!(fields.lines, format!("\"expires\"\t{kept}\n"));
         }
-        for sent in ["-1", "1.5", "null", "true", "[1]", "\"\"", "\"inf\"", "\"soon\""] {
+        for sent in ["-1", "1.5", "true", "[1]", "\"\"", "\"inf\"", "\"soon\""] {
             let error = checked(&format!(r#"{{"expires": {sent}}}"#)).unwrap_err();
             assert_eq!(error, "expires must be whole seconds, 0 or more");
         }
@@ -292,7 +292,7 @@ mod tests {
         for (json, error) in [
             (r#"{"resources": "chat"}"#, "resources must be an array of strings"),
             (r#"{"dataSchemes": [1]}"#, "dataSchemes must be an array of strings"),
-            (r#"{"runtime": null}"#, "runtime must be a string"),
+            (r#"{"runtime": 7}"#, "runtime must be a string"),
             (r#"{"guid": 7}"#, "guid must be a string"),
             (r#"{"status": "away"}"#, "status must be created, live or disconnected"),
         ] {

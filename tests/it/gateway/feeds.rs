@@ -72,8 +72,9 @@ fn an_event_source_is_not_told_to_give_up_by_a_node_that_will_serve_later() {
     cluster.node_mut(1).start();
     let connect = || Http::connect(cluster.node(1).gateway_address()).map_err(|it| it.to_string());
     eventually("the gateway listens", connect).get(FEED).assert_status(503);
-    let mut events = follow(connect().unwrap().with_header("Accept", "text/event-stream"), "");
-    assert_eq!(change(&mut events), None);
+    let response = connect().unwrap().with_header("Accept", "text/event-stream").get(FEED);
+    assert_eq!(response.assert_status(200).header("content-type"), Some("text/event-stream"));
+    assert!(response.text().starts_with("retry: 1000\n\n: {"), "{response:?}");
 }
 
 #[test]

@@ -53,7 +53,19 @@ pub(super) async fn join(
     operator.ask(&warlock("JOIN").arg(address).args(observer.then_some("OBSERVER"))).await?;
     let (article, seat) = if observer { ("an", "observer") } else { ("a", "voter") };
     loop {
-        let membership = operator.membership().await?;
+        let membership = match operator.membership().await {
+            // It has taken the users and the settings of the cluster.
+            Err(failure) if matches!(failure.code, ErrorCode::Denied | ErrorCode::NoAuth) => {
+                output.progress_end();
+                let text = format!(
+                    "the node was admitted, and becomes {article} {seat} by itself. It now needs a \
+                     login: follow it with `warlock-admin status`\n"
+                );
+                output.show(&json!({ "admitted": true }), &text);
+                return Ok(());
+            }
+            membership => membership?,
+        };
         let (node, view) = (membership.node, membership.view);
         if membership.seated(seat).contains(&node) && !membership.transitional {
             output.progress_end();

@@ -26,7 +26,7 @@ pub(crate) fn refuse_unheeded_headers<B>(request: &Request<B>) -> Result<(), Pro
                 "only /v1/keys/KEY takes If-Match and If-None-Match"
             }
             "if-unmodified-since" => "keys have no date of change: use If-Match",
-            "idempotency-key" if method == Method::POST => {
+            "idempotency-key" if method == Method::POST && path.starts_with("/v1/") => {
                 "Idempotency-Key is not supported here: send Warlock-Session and Warlock-Serial \
                  with a command, or name the owner of a lock"
             }

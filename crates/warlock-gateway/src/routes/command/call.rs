@@ -42,7 +42,7 @@ struct Elements<'a>(Vec<&'a RawValue>);
 
 impl<'a> Call<'a> {
     pub(super) fn parse(body: &'a [u8]) -> Result<Self, Problem> {
-        let list = match body.trim_ascii_start().first() {
+        let list = match json::without_mark(body).trim_ascii_start().first() {
             Some(b'[') => match json::parse::<Elements<'_>>(body)?.0 {
                 list if list.first().is_some_and(|it| is_array(it)) => list,
                 one => return words(&one).map(Self::One),
