@@ -83,7 +83,7 @@ impl Given {
             let limit = PARAMETERS_BYTES_MAX;
             return Err(invalid(format!("a body with parameters has at most {limit} bytes")));
         }
-        match body.trim_ascii() {
+        match json::without_mark(body).trim_ascii() {
             [b'{' | b'[' | b'"', ..] => given.add_json(body)?,
             // Any part of a form that is not encoded may be a part of a password.
             form if is_private => given.add_form(form).map_err(|problem| {
