@@ -58,6 +58,22 @@ fn a_large_session_is_over_at_once_and_taken_apart_in_steps() {
 }
 
 #[test]
+fn a_lock_is_handed_on_while_a_large_session_is_taken_apart() {
+    let mut trio = Trio::new();
+    let session = trio.ask(11, "SESSION.OPEN 1000");
+    for claim in 0..8 * CLAIMS {
+        let names = Vec::from_iter((0..31).map(|it| format!("n{claim}:{it}"))).join(" ");
+        trio.ask(11, &format!("LOCK.ACQUIRE n{claim} me SESSION {session} ALSO {names}"));
+    }
+    trio.ask(21, "LOCK.ACQUIRE b first PX 1005");
+    trio.ask(21, "LOCK.ACQUIRE b next PX 9000 QUEUE 0");
+    [1001, 10, 10].into_iter().for_each(|milliseconds| trio.pass(milliseconds));
+    let (holders, _) = super::line(&mut trio, "b");
+    assert!(holders.iter().map(|it| &it.0).eq(["next"]), "{holders:?}");
+    assert!(trio.replicas[0].applier.has_lock_work(), "the session is too small");
+}
+
+#[test]
 fn large_claims_that_expire_together_are_removed_in_steps() {
     let mut trio = Trio::new();
     crowd(&mut trio, "PX 1000");
