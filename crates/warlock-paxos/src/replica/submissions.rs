@@ -146,12 +146,11 @@ impl Submissions {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
             out.notify(Notice::Failed { ticket, fate: Fate::NotExecuted });
         }
-        if next(&self.waiting)? > origin.sequence {
-            return None;
-        }
+        let own = if next(&self.waiting)? == origin.sequence { self.pop() } else { None };
+        // One that has timed out also shows that the link works.
         self.resends = 0;
-        self.resend_at = (self.waiting.len() > 1).then(|| now.after(self.patience()));
-        self.pop().map(|submission| submission.ticket)
+        self.resend_at = (!self.waiting.is_empty()).then(|| now.after(self.patience()));
+        own.map(|submission| submission.ticket)
     }
 
     /// Fails all proposed submissions with an unknown outcome, because a snapshot has replaced
@@ -434,6 +433,20 @@ mod tests {
         out.clear();
         submissions.handle_timeout(at(1001), master, &mut out);
         assert_eq!(proposed(&mut out), [(1, 101, None), (1, 102, Some(101))]);
+    }
+
+    #[test]
+    fn a_proposal_that_is_applied_too_late_also_shortens_the_wait_for_a_resend() {
+        let (mut submissions, mut out) = (submissions(1), Vec::new());
+        let master = master(1, Slot::FIRST);
+        assert!(submissions.submit(2, Bytes::from_static(b"x"), at(9000)));
+        submissions.flush(at(0), master, Slot::FIRST, &mut out);
+        [500, 1500]
+            .into_iter()
+            .for_each(|now| submissions.handle_timeout(at(now), master, &mut out));
+        assert_eq!(submissions.next_timeout(), Some(at(3500)));
+        assert_eq!(submissions.applied(at(1600), origin(100), &mut out), None);
+        assert_eq!(submissions.next_timeout(), Some(at(2100)));
     }
 
     #[test]
