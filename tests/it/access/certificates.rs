@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-use warlock_tests::{Cluster, Http, Node, Process, eventually, operate, warlockd};
+use warlock_tests::{Cluster, Http, Node, Process, Secured, eventually, operate, warlockd};
 
 use super::reply;
 
@@ -133,4 +133,61 @@ fn tls_is_required_only_if_every_member_has_a_certificate() {
         let said = format!("{output:?}");
         said.contains("n3: the cluster requires TLS").then_some(()).ok_or(said)
     });
+}
+
+#[test]
+fn reset_admin_ends_the_earlier_certificates_of_the_administrator() {
+    let cluster = Cluster::builder().with_gateway().start();
+    let mut secured = Secured::new(cluster);
+    secured.exec("CONFIG SET tls-auth-clients-user CN");
+    let issue = |secured: &Secured, password: &str| {
+        let mut admin = secured.user(2, "admin", password);
+        let output = admin.args(["exec", "WARLOCK", "CERT", "ISSUE", "admin"]).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    secured.exec("ACL SETUSER admin >old");
+    let old = issue(&secured, "old");
+    secured.gateway(3, Some(&old)).get("/v1/keys").assert_status(200);
+    let mut reset = Command::new(warlockd());
+    let output = reset.args(["reset-admin", "--config"]).arg(&secured.cluster.node(1).settings);
+    let password = String::from_utf8(output.output().unwrap().stdout).unwrap();
+    let new = issue(&secured, password.trim());
+    for is_restarted in [false, true] {
+        if is_restarted {
+            secured.cluster.node_mut(3).terminate();
+            secured.cluster.node_mut(3).start();
+        }
+        secured.cluster.node(3).await_log("Ready to accept");
+        eventually("only the new certificate logs in", || {
+            let ca = fs::read_to_string(&secured.ca).unwrap();
+            let status = |identity: &str| {
+                let address = secured.cluster.node(3).gateway_address();
+                let mut http = Http::connect_tls(address, &ca, Some(identity)).ok()?;
+                http.try_request("GET", "/v1/keys", &[], b"").ok().map(|it| it.status)
+            };
+            let statuses = [status(&old), status(&new)];
+            (statuses == [Some(401), Some(200)]).then_some(()).ok_or(format!("{statuses:?}"))
+        });
+    }
+}
+
+#[test]
+fn the_field_of_certificates_stays_while_the_administrator_has_only_one_of_another_ca() {
+    let (mut cluster, authority) = (Cluster::builder().nodes(1).prepare(), Authority::new());
+    let [file, ca] = ["node.pem", "ca.pem"].map(|it| cluster.directory().join(it));
+    authority.issue(&file, cluster.node(1).client.ip(), [-HOUR, HOUR]);
+    fs::write(&ca, authority.0.pem()).unwrap();
+    let trust = ["--tls.ca_file", ca.to_str().unwrap()];
+    cluster.node_mut(1).start_with(&[&flags(&file)[..], &trust].concat());
+    cluster.await_ready();
+    let mut client = cluster.node(1).connect();
+    for line in [
+        "CONFIG SET tls-auth-clients-user CN",
+        "ACL SETUSER certified on ~* +@all",
+        "ACL SETUSER default -acl",
+    ] {
+        assert_eq!(reply(&mut client, line), "OK", "{line}");
+    }
+    let refusal = reply(&mut client, "CONFIG SET tls-auth-clients-user URI");
+    assert!(refusal.contains("administrator"), "{refusal}");
 }

@@ -69,3 +69,28 @@ fn the_own_port_is_no_way_into_a_foreign_database_and_secrets_are_not_logged() {
     assert!(reply(&mut client, &format!("MIGRATE {ip} {port} k 1 9000")).starts_with("-NOPERM"));
     assert_eq!(client.text(&["GET", "k"]), "v");
 }
+
+#[test]
+fn a_node_on_all_addresses_announces_the_one_that_its_client_has_reached() {
+    let mut cluster = Cluster::builder().nodes(1).prepare();
+    let host = cluster.node(1).client.ip();
+    let free = std::net::TcpListener::bind("0.0.0.0:0").unwrap().local_addr().unwrap();
+    cluster.node_mut(1).client = (host, free.port()).into();
+    cluster.node_mut(1).start_with(&["--client.listen", &free.to_string()]);
+    cluster.await_ready();
+    let mut client = cluster.node(1).connect();
+    for line in ["CLUSTER SLOTS", "CLUSTER NODES", "SENTINEL get-master-addr-by-name mymaster"] {
+        let reply = reply(&mut client, line);
+        assert!(reply.contains(&host.to_string()) && !reply.contains("0.0.0.0"), "{reply}");
+    }
+}
+
+#[test]
+fn a_backup_of_a_secured_cluster_without_a_majority_ends() {
+    let cluster = Cluster::builder().set("client.request_timeout_ms", "10000").start();
+    let mut secured = warlock_tests::Secured::new(cluster);
+    [2, 3].into_iter().for_each(|node| secured.cluster.node_mut(node).kill());
+    let file = secured.cluster.directory().join("backup");
+    let finished = warlock_tests::Process::run(secured.admin().arg("backup").arg(&file));
+    assert!(finished.code != Some(0) && !file.exists(), "{finished:?}");
+}

@@ -1,6 +1,7 @@
 //! `warlockd reset-admin`: makes an administrator for whoever owns a member's data directory (A9).
 //!
-//! The command writes a request into the directory: a name and the hash of a new password. The
+//! The command writes a request into the directory: a name, the hash of a new password, and the
+//! time before which certificates of that name become void. The
 //! running node proposes it, and removes the file when the log has applied it. The command holds a
 //! lock on the file, so a request whose password was lost with its command has no effect.
 
@@ -9,11 +10,11 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use sha2::{Digest, Sha256};
 use warlock_node::Shared;
-use warlock_store::access::{Act, Change, UsersChange};
+use warlock_store::access::{Act, Change, Users, UsersChange};
 
 use super::secrets::random;
 
@@ -36,7 +37,12 @@ pub(crate) fn request(directory: &Path, user: &str) -> Result<String, String> {
         return Err(format!("a name has 1 to {NAME_LENGTH_MAX} ASCII characters, and no spaces"));
     }
     let (password, path) = (hex::encode(random()?), directory.join(FILE));
-    let content = format!("{user} {}", hex::encode(Sha256::digest(&password)));
+    // Certificates have whole seconds. Within this one, earlier and later ones look alike.
+    let date = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let next_second = Duration::from_secs(date().as_secs() + 1);
+    thread::sleep(next_second.saturating_sub(date()));
+    let hash = hex::encode(Sha256::digest(&password));
+    let content = format!("{user} {hash} {}", next_second.as_secs());
     let _locked = place(directory, &content).map_err(|error| {
         let path = path.display();
         format!("cannot write {path}: {error}. Run this as root or as the user of the node")
@@ -90,7 +96,8 @@ impl Requests {
 
     /// Proposes the request, if there is one, or confirms it.
     pub(super) fn serve(&mut self, shared: &Shared) {
-        let Some(act) = read_if_locked(&self.path).as_deref().and_then(act) else { return };
+        let Some(request) = read_if_locked(&self.path) else { return };
+        let Some(act) = act(&request, &shared.store.access().users) else { return };
         if shared.store.audit(0, RECORDS_SEARCHED).iter().any(|it| it.text == act.text) {
             tracing::warn!("{}", act.text);
             let _ = fs::remove_file(&self.path);
@@ -102,12 +109,16 @@ impl Requests {
     }
 }
 
-fn act(request: &str) -> Option<Act> {
-    let (name, hash) = request.split_once(' ')?;
+fn act(request: &str, users: &Users) -> Option<Act> {
+    let mut words = request.split(' ');
+    let (name, hash) = words.next().zip(words.next())?;
+    // The command of release 0.2.0 names no time.
+    let revocation = words.next().and_then(|it| Some(users.revocation(name, it.parse().ok()?)));
     let id = hex::encode(&Sha256::digest(hash)[..8]);
     let reset = UsersChange::Set { name: name.to_owned(), rules: vec![b"reset".to_vec()] };
-    let changes = [reset, UsersChange::admin(name.to_owned(), hash)].map(Change::Users);
-    Some(Act::of_node(format!("warlockd reset-admin: user {name}, request {id}"), changes.into()))
+    let changes = [reset, UsersChange::admin(name.to_owned(), hash)].into_iter().chain(revocation);
+    let changes = changes.map(Change::Users).collect();
+    Some(Act::of_node(format!("warlockd reset-admin: user {name}, request {id}"), changes))
 }
 
 #[cfg(test)]

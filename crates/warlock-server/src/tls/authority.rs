@@ -35,7 +35,8 @@ pub(crate) enum IssueError {
 pub(crate) fn generate() -> Result<(Authority, String), IssueError> {
     let key = KeyPair::generate()?;
     // Verifiers look up an issuer by its name, so two authorities in one file must differ in it.
-    let name = format!("Warlock CA {}", hex::encode(&Sha256::digest(key.public_key_raw())[..8]));
+    let name = super::subject::AUTHORITY_NAME.to_owned()
+        + &hex::encode(&Sha256::digest(key.public_key_raw())[..8]);
     let mut params = parameters(&name, date(), AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages.extend([KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign]);

@@ -8,6 +8,11 @@ use warlock_node::client::CertificateNames;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
+use super::limits::CLOCK_SKEW_MAX;
+
+/// The start of the name of a built-in authority.
+pub(super) const AUTHORITY_NAME: &str = "Warlock CA ";
+
 /// The start of a URI that names a user. A user's name is usually no URI by itself, and strict
 /// parsers refuse a certificate with an invalid one.
 const USER_URI: &str = "urn:warlock:user:";
@@ -49,7 +54,11 @@ pub(super) fn names(certificate: &CertificateDer<'_>) -> Option<CertificateNames
         Some(user_of(uri).unwrap_or_else(|| (*uri).to_owned()))
     });
     let common_name = common_name.and_then(|name| name.as_str().ok()).map(str::to_owned);
-    Some(CertificateNames { common_name, uris: uris.collect() })
+    let begins = u64::try_from(certificate.validity().not_before.timestamp()).unwrap_or(0);
+    let mut issuers = certificate.issuer().iter_common_name().filter_map(|it| it.as_str().ok());
+    let is_backdated = issuers.any(|name| name.starts_with(AUTHORITY_NAME));
+    let issued = begins + if is_backdated { CLOCK_SKEW_MAX.as_secs() } else { 0 };
+    Some(CertificateNames { common_name, uris: uris.collect(), issued })
 }
 
 /// Whom a certificate names, and its first and last moment from the Unix epoch.

@@ -143,8 +143,8 @@ fn a_client_certificate_names_its_user_twice() {
     let (authority, key) = authority::generate().unwrap();
     for user in ["app", "spiffe://a/b", "100%41", "gr\u{fc}n#?"] {
         let (certificate, _) = authority::issue_client(&authority, &key, user, HOUR).unwrap();
-        let names = CertificateNames { common_name: Some(user.into()), uris: vec![user.into()] };
-        assert_eq!(subject::names(&der(&certificate)), Some(names));
+        let names = subject::names(&der(&certificate)).unwrap();
+        assert_eq!((names.common_name, names.uris), (Some(user.into()), vec![user.into()]));
     }
     assert_eq!(subject::uri_of("a%b\u{fc}"), "urn:warlock:user:a%25b%C3%BC");
 }

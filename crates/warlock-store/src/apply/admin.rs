@@ -134,7 +134,8 @@ impl Draft {
     ) -> Result<(), String> {
         let access = &mut self.access;
         match change {
-            Change::Users(change) if Version(keyspace.shared.version()).knows_apps() => {
+            Change::Users(mut change) if Version(keyspace.shared.version()).knows_apps() => {
+                access.users.keep_revocations(&mut change);
                 self.count = access.users.apply_keeping_hosts(change)?;
             }
             Change::Users(change) => self.count = access.users.apply(change)?,

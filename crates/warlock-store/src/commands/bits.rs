@@ -329,7 +329,10 @@ fn bitop(step: &mut Step<'_, '_, '_>) -> Outcome {
     let target = step.key(2);
     match result.is_empty() {
         true => drop(step.scope.remove(target)),
-        false => step.scope.put(target, Encoding::EditedString, value_of(&result), None),
+        false => {
+            step.scope.note_overwrite(target, Encoding::EditedString.kind());
+            step.scope.put(target, Encoding::EditedString, value_of(&result), None);
+        }
     }
     step.count(length)
 }

@@ -28,7 +28,7 @@ struct Differences {
     missing_commands: &'static [&'static str],
     /// Directives that it lacks, by their first word.
     missing_directives: &'static [&'static str],
-    /// Cluster settings and eviction policies that it lacks.
+    /// Cluster settings, eviction policies and notifications that it lacks.
     missing_settings: &'static [&'static str],
     /// Commands that have other options or results, with their implementation in this version.
     functions: &'static [(&'static str, Function)],
@@ -93,7 +93,7 @@ static EARLIER: &[Differences] = &[
         version: 2,
         missing_commands: &[],
         missing_directives: &[],
-        missing_settings: &[],
+        missing_settings: &["allkeys-lrm", "volatile-lrm", "overwritten"],
         functions: &[],
         lengths: &[],
         summaries: &[],
@@ -252,7 +252,8 @@ impl Version {
         self.0 > Self::SECOND.0
     }
 
-    /// Whether the state keeps the former hosts of apps, and limits their feeds.
+    /// Whether the state keeps revoked certificates and the former hosts of apps, and limits their
+    /// feeds.
     pub(crate) const fn knows_apps(self) -> bool {
         self.0 > Self::SECOND.0
     }

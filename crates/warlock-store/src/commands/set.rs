@@ -97,7 +97,7 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
     if deadline.is_some_and(|deadline| step.scope.moment.log.is_due(deadline)) {
         step.scope.remove(key);
     } else {
-        step.scope.put_string(key, step.arg(2), deadline);
+        step.scope.set_string(key, step.arg(2), deadline);
         if matches!(options.condition, Condition::Absent)
             || matches!(options.life, Life::Session(_))
         {
@@ -159,7 +159,7 @@ fn msetex(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
         let deadline =
             if matches!(options.life, Life::Keep) { step.scope.deadline(key)? } else { new };
-        step.scope.put_string(key, value, deadline);
+        step.scope.set_string(key, value, deadline);
         if wanted == Some(false) {
             step.scope.pin(key);
         }
@@ -174,7 +174,7 @@ fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let is_free = step.scope.get(key)?.is_none();
     if is_free {
-        step.scope.put_string(key, step.arg(2), None);
+        step.scope.set_string(key, step.arg(2), None);
         step.scope.pin(key);
     }
     step.count(usize::from(is_free))
@@ -183,7 +183,7 @@ fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn set_for(step: &mut Step<'_, '_, '_>, unit: Unit) -> Outcome {
     let expiry = Expiry { unit, is_date: false, amount: step.arg(2) };
     let deadline = expiry.deadline(step.scope)?;
-    step.scope.put_string(step.key(1), step.arg(3), Some(deadline));
+    step.scope.set_string(step.key(1), step.arg(3), Some(deadline));
     step.scope.notify(step.key(1), Notification::EXPIRE);
     step.ok()
 }

@@ -133,7 +133,7 @@ fn strlen(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn getset(step: &mut Step<'_, '_, '_>) -> Outcome {
     get(step)?;
-    step.scope.put_string(step.key(1), step.arg(2), None);
+    step.scope.set_string(step.key(1), step.arg(2), None);
     Ok(())
 }
 
@@ -314,7 +314,7 @@ fn put_all(step: &mut Step<'_, '_, '_>) -> Outcome {
     check_pairs(step)?;
     prefetch::keys(step.scope.shared, step.scope.db, step.args(1).rest().step_by(2));
     for (key, value) in step.args(1).pairs() {
-        step.scope.put_string(step.scope.hasher.key(key), value, None);
+        step.scope.set_string(step.scope.hasher.key(key), value, None);
     }
     Ok(())
 }

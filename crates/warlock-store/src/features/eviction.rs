@@ -45,14 +45,16 @@ pub(crate) fn evict(keyspace: &mut Keyspace, seed: u64, commands: u64, bytes_bef
             Policy::VolatileTtl => first_due(&mut scope).into_iter().collect(),
             Policy::VolatileRandom => any_volatile(&mut scope).into_iter().collect(),
             Policy::AllKeysRandom => any_keys(&mut scope, &mut passed),
-            Policy::VolatileLru | Policy::VolatileLfu => {
+            Policy::VolatileLru | Policy::VolatileLfu | Policy::VolatileLrm => {
                 let key = newcomer(&mut scope, &mut newcomers);
                 key.or_else(|| any_volatile(&mut scope)).into_iter().collect()
             }
-            Policy::AllKeysLru | Policy::AllKeysLfu => match newcomer(&mut scope, &mut newcomers) {
-                Some(key) => vec![key],
-                None => any_keys(&mut scope, &mut passed),
-            },
+            Policy::AllKeysLru | Policy::AllKeysLfu | Policy::AllKeysLrm => {
+                match newcomer(&mut scope, &mut newcomers) {
+                    Some(key) => vec![key],
+                    None => any_keys(&mut scope, &mut passed),
+                }
+            }
         };
         if victims.is_empty() {
             break;

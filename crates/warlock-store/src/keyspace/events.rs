@@ -262,6 +262,8 @@ impl Notification {
     pub(crate) const EXPIRED: Self = Self::new(Classes::of(b'x'), "expired");
     pub(crate) const EVICTED: Self = Self::new(Classes::of(b'e'), "evicted");
     pub(crate) const NEW: Self = Self::new(Classes::of(b'n'), "new");
+    pub(crate) const OVERWRITTEN: Self = Self::new(Classes::of(b'o'), "overwritten");
+    pub(crate) const TYPE_CHANGED: Self = Self::new(Classes::of(b'c'), "type_changed");
 
     /// Whether it names a change by itself.
     pub(crate) fn is_change(self) -> bool {
@@ -305,9 +307,10 @@ pub(crate) struct Classes(u16);
 impl Classes {
     pub(crate) const KEYSPACE: Self = Self::of(b'K');
     pub(crate) const KEYEVENT: Self = Self::of(b'E');
+    pub(crate) const OVERWRITES: Self = Self(Self::of(b'o').0 | Self::of(b'c').0);
 
     /// In the order in which Redis shows them; `A` stands for the first ten.
-    const LETTERS: &[u8] = b"g$lshzxetdnKEm";
+    const LETTERS: &[u8] = b"g$lshzxetdnocKEm";
     const ALL: Self = Self((1 << 10) - 1);
 
     const fn of(letter: u8) -> Self {
@@ -322,7 +325,7 @@ impl Classes {
         letters.iter().try_fold(Self(0), |classes, letter| match letter {
             b'A' => Ok(Self(classes.0 | Self::ALL.0)),
             _ if Self::LETTERS.contains(letter) => Ok(Self(classes.0 | Self::of(*letter).0)),
-            _ => Err("Invalid event class character. Use 'Ag$lshzxeKEtmdn'."),
+            _ => Err("Invalid event class character. Use 'Ag$lshzxeKEtmdnoc'."),
         })
     }
 

@@ -124,11 +124,17 @@ impl Settings {
         while let Some(name) = lines.next() {
             let name = Some(name).filter(|name| exists(name))?;
             self.set(name, lines.next()?.as_bytes()).ok()?;
-            if !exists(self.eviction.name()) {
+            if !self.has_only(&exists) {
                 return None;
             }
         }
         Some(self)
+    }
+
+    /// Whether the values `exist` that may be newer than their settings.
+    pub fn has_only(&self, exists: impl Fn(&str) -> bool) -> bool {
+        let tells_overwrites = self.notified.has(Classes::OVERWRITES);
+        exists(self.eviction.name()) && (!tells_overwrites || exists("overwritten"))
     }
 
     /// What eviction needs to know of the use of keys.
@@ -136,6 +142,7 @@ impl Settings {
         let Tuning { log_factor, decay_minutes, .. } = self.tuning;
         match self.eviction {
             Policy::VolatileLru | Policy::AllKeysLru => Ranking::Recency,
+            Policy::VolatileLrm | Policy::AllKeysLrm => Ranking::Change,
             Policy::VolatileLfu | Policy::AllKeysLfu => {
                 Ranking::Frequency { log_factor, decay_minutes }
             }
@@ -270,6 +277,9 @@ pub(crate) enum Policy {
     VolatileLfu,
     AllKeysLru,
     AllKeysLfu,
+    /// The one that was changed least recently.
+    VolatileLrm,
+    AllKeysLrm,
 }
 
 impl Policy {
@@ -283,10 +293,13 @@ impl Policy {
             Self::VolatileLfu,
             Self::AllKeysLru,
             Self::AllKeysLfu,
+            Self::VolatileLrm,
+            Self::AllKeysLrm,
         ];
         all.into_iter().find(|policy| name.eq_ignore_ascii_case(policy.name().as_bytes())).ok_or(
             "argument(s) must be one of the following: volatile-lru, volatile-lfu, \
-             volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction",
+             volatile-random, volatile-ttl, volatile-lrm, allkeys-lru, allkeys-lfu, \
+             allkeys-random, allkeys-lrm, noeviction",
         )
     }
 
@@ -300,17 +313,19 @@ impl Policy {
             Self::VolatileLfu => "volatile-lfu",
             Self::AllKeysLru => "allkeys-lru",
             Self::AllKeysLfu => "allkeys-lfu",
+            Self::VolatileLrm => "volatile-lrm",
+            Self::AllKeysLrm => "allkeys-lrm",
         }
     }
 
-    /// Whether the master names its victims, because they depend on reads.
+    /// Whether the master names its victims, because they depend on the records of use.
     pub(crate) const fn is_by_use(self) -> bool {
-        matches!(self, Self::VolatileLru | Self::VolatileLfu | Self::AllKeysLru | Self::AllKeysLfu)
+        !matches!(self, Self::None | Self::VolatileTtl | Self::VolatileRandom | Self::AllKeysRandom)
     }
 
     /// Whether it evicts keys without a deadline too.
     pub(crate) const fn takes_any_key(self) -> bool {
-        matches!(self, Self::AllKeysRandom | Self::AllKeysLru | Self::AllKeysLfu)
+        matches!(self, Self::AllKeysRandom | Self::AllKeysLru | Self::AllKeysLfu | Self::AllKeysLrm)
     }
 }
 

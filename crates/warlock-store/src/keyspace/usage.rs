@@ -26,6 +26,7 @@ impl Usage {
         let word = match ranking {
             Ranking::None => 0,
             Ranking::Recency => 1,
+            Ranking::Change => 2,
             Ranking::Frequency { log_factor, decay_minutes } => {
                 COUNTS | u64::from(log_factor) << u32::BITS | u64::from(decay_minutes)
             }
@@ -51,6 +52,7 @@ impl Usage {
         let ranking = match self.ranking.load(Relaxed) {
             0 => Ranking::None,
             1 => Ranking::Recency,
+            2 => Ranking::Change,
             word => Ranking::Frequency {
                 log_factor: ((word ^ COUNTS) >> u32::BITS) as u32,
                 decay_minutes: word as u32,
@@ -108,10 +110,10 @@ impl Sizing {
     fn wanted(shared: &Shared, ranking: Ranking) -> usize {
         let most = match ranking {
             Ranking::None => USE_BUCKETS_UNRANKED,
-            Ranking::Recency | Ranking::Frequency { .. } if shared.has_engine => {
+            Ranking::Recency | Ranking::Change | Ranking::Frequency { .. } if shared.has_engine => {
                 USE_BUCKETS_ON_DISK
             }
-            Ranking::Recency | Ranking::Frequency { .. } => USE_BUCKETS_MAX,
+            Ranking::Recency | Ranking::Change | Ranking::Frequency { .. } => USE_BUCKETS_MAX,
         };
         let keys: u64 = (0..DATABASES).map(|table| shared.keys(table)).sum();
         let buckets = usize::try_from(keys / KEYS_PER_BUCKET).unwrap_or(usize::MAX);

@@ -68,6 +68,29 @@ fn keys_and_fields_that_expire_are_published_under_the_number_of_their_database(
 }
 
 #[test]
+fn a_replaced_value_and_a_changed_type_are_published_in_the_order_of_redis() {
+    let mut trio = Trio::new();
+    trio.direct(31, Directive::Configure(b"notify-keyspace-events\nKg$soc\n"));
+    trio.restore();
+    trio.ask(21, "SUBSCRIBE __keyspace@0__:k");
+    trio.ask(11, "SADD s a");
+    trio.ask(11, "SET t v");
+    for (line, events) in [
+        ("SET k 1", "set"),
+        ("SET k 2", "overwritten set"),
+        ("INCR k", "incrby"),
+        ("APPEND k x", "append"),
+        ("SUNIONSTORE k s", "overwritten type_changed sunionstore"),
+        ("COPY s k REPLACE", "copy_to overwritten"),
+        ("RENAME t k", "rename_to overwritten type_changed"),
+    ] {
+        trio.ask(11, line);
+        let told = events.split(' ').map(|it| format!("21 [message __keyspace@0__:k {it}]"));
+        assert_eq!(trio.told(), Vec::from_iter(told), "{line}");
+    }
+}
+
+#[test]
 fn listeners_are_dismissed_when_their_node_has_no_room_for_a_message() {
     let mut trio = Trio::new();
     trio.ask(11, "SUBSCRIBE news");

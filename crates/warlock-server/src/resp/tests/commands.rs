@@ -59,7 +59,8 @@ fn errors_have_the_words_of_redis() {
             "CONFIG SET maxmemory-policy allkeys-mru",
             "-ERR CONFIG SET failed (possibly related to argument 'maxmemory-policy') - \
              argument(s) must be one of the following: volatile-lru, volatile-lfu, \
-             volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, noeviction",
+             volatile-random, volatile-ttl, volatile-lrm, allkeys-lru, allkeys-lfu, \
+             allkeys-random, allkeys-lrm, noeviction",
         ),
     ] {
         client.send(pipeline(&[command]));

@@ -164,7 +164,17 @@ pub(super) fn prepare(words: &[&[u8]], catalog: Catalog<'_>) -> Result<Vec<Vec<u
         let hashed = checked.map_err(|fault| RuleError::new(&word, fault))?;
         Ok(hashed.map_or(word, String::into_bytes))
     };
-    joined(words)?.into_iter().map(prepared).collect()
+    joined(words)?.into_iter().filter_map(without_absent_category).map(prepared).collect()
+}
+
+/// Drops the rules about `@array`. Redis 8.8 has that category, and Warlock none of its commands.
+fn without_absent_category(word: Vec<u8>) -> Option<Vec<u8>> {
+    let is_absent = |rule: &[u8]| matches!(&*rule.to_ascii_lowercase(), b"+@array" | b"-@array");
+    let [b'(', selector @ .., b')'] = &word[..] else {
+        return Some(word).filter(|it| !is_absent(it));
+    };
+    let rules = Vec::from_iter(selector.split(|it| *it == b' ').filter(|it| !is_absent(it)));
+    Some([b"(", &*rules.join(&b' '), b")"].concat())
 }
 
 /// The rules in `words`: the words of a selector become one, and empty words are dropped.

@@ -54,6 +54,10 @@ fn rules_are_shown_as_redis_shows_them() {
              -@all +get) (resetchannels -@all)",
         ),
         ("on >a ~a &a +get db=1 (+get) reset", "off sanitize-payload resetchannels -@all"),
+        (
+            "+@read -@Array (+@array +get)",
+            "off sanitize-payload resetchannels -@all +@read (resetchannels -@all +get)",
+        ),
         ("~a %R~* %W~*", "off sanitize-payload ~a %RW~* resetchannels -@all"),
         ("%RW~* ~a (+get) clearselectors", "off sanitize-payload %RW~* ~a resetchannels -@all"),
     ] {

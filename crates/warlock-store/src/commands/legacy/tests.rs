@@ -151,7 +151,8 @@ fn every_difference_names_something_that_exists() {
         }
         for name in differences.missing_settings {
             let is_policy = Policy::parse(name.as_bytes()).is_ok();
-            assert!(is_policy || crate::Settings::NAMES.contains(name), "{name}");
+            let is_event = *name == "overwritten";
+            assert!(is_policy || is_event || crate::Settings::NAMES.contains(name), "{name}");
         }
     }
     assert_eq!(EARLIER.len(), FEATURE_VERSION as usize);
@@ -211,4 +212,19 @@ fn version_1_trims_by_hundreds_and_knows_no_released_entries() {
     };
     assert_eq!(replies(1), (":100\r\n".to_owned(), true, false));
     assert_eq!(replies(FEATURE_VERSION), (":120\r\n".to_owned(), false, true));
+}
+
+#[test]
+fn version_2_refuses_the_newer_values_of_its_settings() {
+    for setting in [
+        "maxmemory-policy\nallkeys-lrm\n",
+        "maxmemory-policy\nvolatile-lrm\n",
+        "notify-keyspace-events\nEo\n",
+        "notify-keyspace-events\nEc\n",
+    ] {
+        let words = Directive::Configure(setting.as_bytes()).words();
+        let [old, new] = [2, FEATURE_VERSION]
+            .map(|version| text(at(version).apply_entry(Head::of(Kind::Directive), &words)));
+        assert!(old.starts_with('-') && !new.starts_with('-'), "{setting}: {old} {new}");
+    }
 }

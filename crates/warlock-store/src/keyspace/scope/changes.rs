@@ -4,6 +4,7 @@
 //! blocked clients, tracked keys, keyspace notifications or feeds themselves.
 
 mod feeding;
+mod overwrites;
 
 use warlock_resp::mutant;
 
@@ -24,7 +25,7 @@ use crate::value::hash::Hash;
 use crate::value::item::Item;
 use crate::value::string::value_of;
 use crate::value::tree::Tree;
-use crate::value::{Encoding, Value, View};
+use crate::value::{Encoding, Kind, Value, View};
 
 impl Scope<'_> {
     /// Whether `key` may have been touched in `slot` or later.
@@ -85,6 +86,13 @@ impl Scope<'_> {
         self.put(key, Encoding::String, value_of(string), deadline);
     }
 
+    /// The same as a new value, of which subscribers are told that it has overwritten the old one.
+    #[inline]
+    pub(crate) fn set_string(&mut self, key: Key<'_>, string: &[u8], deadline: Option<Deadline>) {
+        self.note_overwrite(key, Kind::String);
+        self.put_string(key, string, deadline);
+    }
+
     /// Gives `key` what was made for it, whatever it held; removes it if that is nothing.
     pub(crate) fn store<'v>(&mut self, key: Key<'_>, view: impl View<'v>) {
         if view.is_empty() {
@@ -93,14 +101,17 @@ impl Scope<'_> {
         }
         let (encoding, value) = view.into_value();
         self.note_work(value.long_bytes() / MOVED_BYTES);
+        self.note_overwrite(key, encoding.kind());
         self.put(key, encoding, value, None);
     }
 
     /// Gives `key` the value and the deadline of an item, whatever it held.
     pub(crate) fn put_item(&mut self, key: Key<'_>, item: Item) {
         let item = item.renamed(key.bytes).without_feed();
+        let kinds = self.overwritten_kind(key).map(|old| [old, item.kind()]);
         let change = self.change(key, |_| Some(item));
         self.announce(key, Change { differs: true, is_new: true, ..change }, self.notification);
+        self.tell_overwrite(key, kinds);
     }
 
     /// Changes what `key` holds, or something new of this type; the key goes if nothing is left.
@@ -188,6 +199,7 @@ impl Scope<'_> {
     ) {
         let known = self.recorded_use(source);
         let item = self.take(source).expect(SEEN).renamed(target.bytes);
+        let kinds = self.within(db, |it| it.overwritten_kind(target)).map(|old| [old, item.kind()]);
         self.within(db, |scope| {
             if scope.change(target, |_| Some(item)).has_expired {
                 scope.notify(target, Notification::EXPIRED);
@@ -197,6 +209,7 @@ impl Scope<'_> {
         self.announce(source, Change::OTHER, Notification::generic(from));
         self.within(db, |scope| {
             scope.announce(target, Change::OTHER, Notification::generic(to));
+            scope.tell_overwrite(target, kinds);
             scope.set_use(target, known.unwrap_or(Use::NEW));
         });
     }

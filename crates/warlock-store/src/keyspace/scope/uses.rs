@@ -6,7 +6,7 @@ use super::{Scope, WRITER};
 use crate::base::error::Outcome;
 use crate::base::limits::DATABASES;
 use crate::base::placement::Key;
-use crate::storage::uses::{Meter, Tag, Use, Uses};
+use crate::storage::uses::{Meter, Ranking, Tag, Use, Uses};
 
 /// Whether the keys that a scope accesses count as used.
 #[derive(Debug, Default)]
@@ -65,14 +65,22 @@ impl Scope<'_> {
         }
     }
 
-    /// Counts a use of `key`, which exists in the shard that has this lock.
+    /// Counts a read of `key`, which exists in the shard that has this lock.
     #[inline]
     pub(super) fn note_use(&self, lock: usize, key: Key<'_>) {
+        let meter = self.meter();
+        if meter.ranking != Ranking::Change {
+            self.count_use(lock, key, meter);
+        }
+    }
+
+    #[inline]
+    fn count_use(&self, lock: usize, key: Key<'_>, meter: Meter) {
         let (noting, tag) = (&self.noting, self.tag(key));
         if noting.is_on
             && self.table < DATABASES
             && noting.last.replace(Some(tag)) != Some(tag)
-            && self.uses(lock).note(tag, self.meter(), noting.is_news)
+            && self.uses(lock).note(tag, meter, noting.is_news)
         {
             self.shared.usage.note_news();
         }
@@ -91,7 +99,7 @@ impl Scope<'_> {
             self.uses(lock).set(self.tag(key), Use::NEW, self.meter());
             self.noting.last.set(Some(self.tag(key)));
         } else {
-            self.note_use(lock, key);
+            self.count_use(lock, key, self.meter());
         }
     }
 

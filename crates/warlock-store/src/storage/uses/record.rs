@@ -45,6 +45,8 @@ pub(crate) enum Ranking {
     /// Nothing. Only `OBJECT IDLETIME` asks, so that rough times will do.
     None,
     Recency,
+    /// The same, where a read is no use.
+    Change,
     Frequency {
         /// Each step of the count takes this many more uses than the one before.
         log_factor: u32,
@@ -71,7 +73,7 @@ impl Meter {
     pub(super) const fn ignores_use(self, record: Record) -> bool {
         match self.ranking {
             Ranking::None => record.age(self) < ROUGH_TICKS,
-            Ranking::Recency => record.age(self) == 0,
+            Ranking::Recency | Ranking::Change => record.age(self) == 0,
             Ranking::Frequency { .. } => false,
         }
     }
@@ -85,7 +87,7 @@ impl Meter {
                 let periods = self.ticks / period - self.ticks.saturating_sub(age) / period;
                 count.saturating_sub(u8::try_from(periods).unwrap_or(u8::MAX))
             }
-            Ranking::None | Ranking::Recency | Ranking::Frequency { .. } => count,
+            Ranking::None | Ranking::Recency | Ranking::Change | Ranking::Frequency { .. } => count,
         }
     }
 }

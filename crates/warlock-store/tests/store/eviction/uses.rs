@@ -132,6 +132,20 @@ fn keys_stay_however_and_wherever_they_are_used() {
 }
 
 #[test]
+fn under_lrm_only_changes_keep_a_key() {
+    for policy in ["allkeys-lrm", "volatile-lrm"] {
+        let mut cache = Cache::new(policy);
+        let kinds = ["read", "written"];
+        kinds.iter().for_each(|kind| cache.fill(kind, 0..3, 500));
+        cache.flood(|cache| {
+            cache.read(0, &format!("MGET {}", names("read", 0..3)));
+            (0..3).for_each(|key| drop(cache.write(&format!("SETRANGE written{key} 0 x"))));
+        });
+        assert_eq!(kinds.map(|it| cache.count(it, 0..3)), [0, 3], "{policy}");
+    }
+}
+
+#[test]
 fn a_new_master_knows_what_was_read_on_the_old_one() {
     let mut cache = Cache::new("allkeys-lfu");
     cache.fill("hot", 0..20, 500);

@@ -160,8 +160,7 @@ impl Plan {
             }
             Change::Cluster if has_setting(node, name) => {
                 self.add_setting(name, value).map_err(|why| refusal(name, why))?;
-                // An eviction policy may be newer than its setting.
-                if has_setting(node, &self.settings.get(name)) {
+                if self.settings.has_only(|value| has_setting(node, value)) {
                     return Ok(());
                 }
                 NOT_UPGRADED.to_owned()
