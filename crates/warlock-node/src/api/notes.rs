@@ -25,6 +25,10 @@ pub enum NoteKind {
     ReportWanted = 5,
     /// That report, as JSON.
     Report = 6,
+    /// An operator command for the master.
+    Operation = 7,
+    /// Its reply.
+    Outcome = 8,
 }
 
 /// One note.
@@ -58,6 +62,8 @@ impl Note {
             NoteKind::UsageRecalled,
             NoteKind::ReportWanted,
             NoteKind::Report,
+            NoteKind::Operation,
+            NoteKind::Outcome,
         ];
         let kind = kinds.into_iter().find(|it| *it as u8 == first)?;
         Some(Self { kind, body: bytes.slice(1..) })

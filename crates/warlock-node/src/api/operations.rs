@@ -19,6 +19,8 @@ pub enum Operation {
     Change(MembershipRequest),
     /// Transfer the leadership to this node, or to the best candidate.
     Transfer(Option<NodeId>),
+    /// One of those two, which the master is to get. These are the arguments of `WARLOCK`.
+    Relayed(Vec<String>),
     /// Join a cluster. This node must not belong to one yet.
     Join {
         /// The peer address of a member, as `host:port`.
@@ -97,6 +99,9 @@ impl OperatorError {
 impl Operation {
     /// Whether it takes `local`, the node that is asked, out of the cluster.
     pub(crate) fn removes(&self, local: NodeId) -> bool {
+        if let Self::Relayed(words) = self {
+            return Self::of_relayed(words).is_some_and(|it| it.removes(local));
+        }
         let Self::Change(MembershipRequest { edit, dry_run: false, .. }) = self else {
             return false;
         };
@@ -114,7 +119,11 @@ impl Operation {
     pub(crate) const fn is_audited(&self) -> bool {
         match self {
             Self::Change(request) => !request.dry_run,
-            Self::Transfer(_) | Self::FinishUpgrade | Self::Reset | Self::Backup => true,
+            Self::Transfer(_)
+            | Self::Relayed(_)
+            | Self::FinishUpgrade
+            | Self::Reset
+            | Self::Backup => true,
             // The member that admits a node records that.
             Self::Join { .. } | Self::Save | Self::BackupPart { .. } => false,
         }
@@ -147,6 +156,9 @@ impl MembershipEdit {
     }
 }
 
+/// The longest command that a node passes to the master. Its JSON must fit into a note.
+const RELAYED_BYTES_MAX: usize = 4096;
+
 const SYNTAX: &str = "ERR syntax error. Try WARLOCK HELP.";
 
 impl Operation {
@@ -158,6 +170,28 @@ impl Operation {
         let word = request.arg(1)?.to_ascii_uppercase();
         let rest: Vec<&[u8]> = (2..).map_while(|index| request.arg(index)).collect();
         operation(&word, &rest).transpose()
+    }
+
+    /// Has it passed to the master, if it needs one. `request` has asked for it.
+    pub(crate) fn relay(&mut self, request: Request<'_>) {
+        let words = (1..).map_while(|index| request.arg(index));
+        let is_short = words.clone().map(|it| it.len() + 1).sum::<usize>() <= RELAYED_BYTES_MAX;
+        if is_short && self.is_relayable() {
+            *self = Self::Relayed(words.map(|it| String::from_utf8_lossy(it).into()).collect());
+        }
+    }
+
+    /// The operation that the words of [`Self::Relayed`] stand for.
+    pub(crate) fn of_relayed(words: &[String]) -> Option<Self> {
+        let (verb, rest) = words.split_first()?;
+        let rest = Vec::from_iter(rest.iter().map(String::as_bytes));
+        operation(verb.to_ascii_uppercase().as_bytes(), &rest).ok()?.filter(Self::is_relayable)
+    }
+
+    /// `LEAVE` would mean another node on the master.
+    fn is_relayable(&self) -> bool {
+        matches!(self, Self::Transfer(_))
+            || matches!(self, Self::Change(it) if it.edit != MembershipEdit::Leave)
     }
 }
 

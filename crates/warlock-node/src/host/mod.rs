@@ -43,8 +43,7 @@ use crate::apply::runner::BatchRunner;
 use crate::apply::samples::Samples;
 use crate::apply::uploads::Uploads;
 use crate::apply::waits::{ReadTickets, Replication, Wait};
-use crate::cluster::operator::changes::PendingChanges;
-use crate::cluster::operator::reset::Reset;
+use crate::cluster::operator::Operations;
 use crate::cluster::queries::Queries;
 use crate::cluster::succession::Succession;
 use crate::health::capacity::Capacity;
@@ -124,8 +123,7 @@ pub struct Host {
     backups: Backups,
 
     succession: Succession,
-    changes: PendingChanges,
-    reset: Reset,
+    operations: Operations,
     queries: Queries,
 }
 
@@ -169,8 +167,7 @@ impl Host {
             transfers: Transfers::default(),
             backups: Backups::default(),
             succession: Succession::default(),
-            changes: PendingChanges::default(),
-            reset: Reset::default(),
+            operations: Operations::default(),
         }
     }
 
@@ -209,7 +206,8 @@ impl Host {
             }
             WorkerRequest::Forget { worker, connection } => {
                 self.queries.forget((worker, connection));
-                self.changes.forget((worker, connection));
+                self.operations.changes.forget((worker, connection));
+                self.operations.relay.forget((worker, connection));
                 out.extend(self.backups.forget((worker, connection)).map(Effect::Snapshot));
                 self.cancel_upload(now, worker, connection, out);
                 self.replication.forget(worker, connection);
@@ -298,6 +296,10 @@ impl Host {
             }
             NoteKind::ReportWanted => self.send_report(from, out),
             NoteKind::Report => self.note_report(now, from, &note.body),
+            NoteKind::Operation => self.serve_relayed(now, from, &note.body, out),
+            NoteKind::Outcome => {
+                operating::answer_relayed(self.operations.relay.take_reply(&note.body), out)
+            }
         }
     }
 
@@ -323,6 +325,7 @@ impl Host {
         self.learn_uses(now, out);
         self.sample_activity(now, out);
         self.give_up_reset(now, out);
+        operating::answer_relayed(self.operations.relay.expire(now), out);
         self.with_queries(now, out, Queries::handle_tick);
         answer_all(self.replication.take_due(now, &self.overview), out);
         self.follow_distance(now);

@@ -8,12 +8,14 @@ use warlock_store::Directive;
 use warlock_wal::ClusterId;
 
 use super::{Control, Effect, Fatal, Host};
+use crate::api::notes::{Note, NoteKind};
 use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Answer, Chunk};
 use crate::cluster::operator::admission::{judge_token, needs_no_token};
 use crate::cluster::operator::changes::{ChangeReply, JoinReply, JoinRequest};
 use crate::cluster::operator::checks::Checks;
+use crate::cluster::operator::relay::{self, Asker, Relay};
 
 impl Host {
     /// Handles an operator command. `client` gets its reply now or later.
@@ -26,6 +28,26 @@ impl Host {
     ) {
         if let Some(outcome) = self.start_operation(now, client, operation, out).transpose() {
             answer(client, outcome.map(Bytes::from), out);
+        }
+    }
+
+    /// Carries out a command that another member has passed on.
+    pub(super) fn serve_relayed(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        body: &[u8],
+        out: &mut Vec<Effect>,
+    ) {
+        let request = self.operations.relay.take_request(from, self.overview.master(), body);
+        let Some((asker, operation)) = request else { return };
+        let outcome = match operation {
+            Some(Operation::Transfer(to)) => self.transfer(now, to, out).map(Some),
+            Some(Operation::Change(change)) => self.change(asker, change, out).map(|()| None),
+            _ => Err(OperatorError::try_again(ErrorCode::MasterNotReady, "the master has changed")),
+        };
+        if let Some(outcome) = outcome.transpose() {
+            reply(asker, outcome.map(String::from), out);
         }
     }
 
@@ -43,7 +65,7 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        deliver(self.changes.judged(&checks, ticket, judged), out);
+        deliver(self.operations.changes.judged(&checks, ticket, judged), out);
     }
 
     /// Checks that a node may join (A11). Only the master judges a token, and only under its lease,
@@ -89,7 +111,7 @@ impl Host {
     ) {
         let vetted = self.vet_join(now, &request, out);
         let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        match vetted.and_then(|()| self.changes.join(&checks, question, request)) {
+        match vetted.and_then(|()| self.operations.changes.join(&checks, question, request)) {
             Ok((ticket, request)) => {
                 out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run: false }));
             }
@@ -105,7 +127,7 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        deliver(self.changes.decided(&checks, now, ticket, verdict), out);
+        deliver(self.operations.changes.decided(&checks, now, ticket, verdict), out);
     }
 
     /// Takes the log's answer to [`Self::ask_for_reset`] of any node.
@@ -123,7 +145,9 @@ impl Host {
             }
             return;
         }
-        let Some((client, permitted)) = self.reset.answered(now, is_granted) else { return };
+        let Some((client, permitted)) = self.operations.reset.answered(now, is_granted) else {
+            return;
+        };
         let outcome = permitted.and_then(|()| self.begin_reset(now, out));
         if let Some(client) = client {
             answer(client, outcome.map(|()| r#"{"reset":"begun"}"#.into()), out);
@@ -131,7 +155,7 @@ impl Host {
     }
 
     pub(super) fn give_up_reset(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        if let Some((client, error)) = self.reset.expire(now) {
+        if let Some((client, error)) = self.operations.reset.expire(now) {
             answer(client, Err(error), out);
         }
     }
@@ -146,10 +170,19 @@ impl Host {
     ) -> Result<Option<&'static str>, OperatorError> {
         let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
         match operation {
-            Operation::Transfer(to) => {
-                checks.transfer(to)?;
-                out.push(Effect::Leader(ToLeader::Transfer(to)));
-                return Ok(Some(r#"{"transfer":"begun"}"#));
+            Operation::Transfer(to) => return self.transfer(now, to, out).map(Some),
+            Operation::Relayed(words) => {
+                let can_relay = self.shared.store.feature_version() >= relay::FEATURE_VERSION;
+                let Some(master) =
+                    self.overview.master().filter(|it| it.node != self.node && can_relay)
+                else {
+                    let operation = Operation::of_relayed(&words).ok_or(OperatorError::NoMaster)?;
+                    return self.start_operation(now, client, operation, out);
+                };
+                let view = self.overview.membership().view();
+                let body = self.operations.relay.ask(now, client, (master, view), words);
+                let note = Note { kind: NoteKind::Operation, body };
+                out.push(Effect::SendNote { to: master.node, note });
             }
             Operation::FinishUpgrade => {
                 let newest = self.runner.supported();
@@ -167,13 +200,7 @@ impl Host {
                 out.push(Effect::Control(Control::Join { address, observer }));
                 return Ok(Some(r#"{"join":"begun"}"#));
             }
-            Operation::Change(MembershipRequest { edit, view, dry_run }) => {
-                let before = self.overview.membership().clone();
-                let change = edit.change(self.node, &before)?;
-                let request = ChangeRequest { view: view.unwrap_or(before.view()), change };
-                let ticket = self.changes.request(client, before);
-                out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run }));
-            }
+            Operation::Change(change) => self.change(Asker::Client(client), change, out)?,
             Operation::Reset => self.ask_for_reset(now, Some(client), out)?,
             Operation::Save => {
                 self.check_saving()?;
@@ -194,6 +221,31 @@ impl Host {
         Ok(None)
     }
 
+    fn transfer(
+        &self,
+        now: Instant,
+        to: Option<NodeId>,
+        out: &mut Vec<Effect>,
+    ) -> Result<&'static str, OperatorError> {
+        Checks::new(&self.overview, self.node, now, self.runner.recovered()).transfer(to)?;
+        out.push(Effect::Leader(ToLeader::Transfer(to)));
+        Ok(r#"{"transfer":"begun"}"#)
+    }
+
+    fn change(
+        &mut self,
+        asker: Asker,
+        MembershipRequest { edit, view, dry_run }: MembershipRequest,
+        out: &mut Vec<Effect>,
+    ) -> Result<(), OperatorError> {
+        let before = self.overview.membership().clone();
+        let change = edit.change(self.node, &before)?;
+        let request = ChangeRequest { view: view.unwrap_or(before.view()), change };
+        let ticket = self.operations.changes.request(asker, before);
+        out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run }));
+        Ok(())
+    }
+
     /// Asks the log for permission to reset this node.
     pub(super) fn ask_for_reset(
         &mut self,
@@ -203,7 +255,7 @@ impl Host {
     ) -> Result<(), OperatorError> {
         Checks::new(&self.overview, self.node, now, self.runner.recovered())
             .reset(self.log.start(), self.applied())?;
-        let deadline = self.reset.ask(now, client)?;
+        let deadline = self.operations.reset.ask(now, client)?;
         let chunk = Chunk::of(Directive::Reset(&self.node.number().to_le_bytes()));
         out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
         Ok(())
@@ -214,7 +266,7 @@ impl Host {
             .reset(self.log.start(), self.applied())?;
         let covered = self.write_backs.newest(self.log.covered()).max(self.log.start());
         let covered = Some(covered).filter(|_| !self.snapshots.is_running());
-        let below = self.reset.begin(safe, self.applied(), covered)?;
+        let below = self.operations.reset.begin(safe, self.applied(), covered)?;
         out.push(Effect::Fatal(Fatal::Reset(below)));
         Ok(())
     }
@@ -237,13 +289,34 @@ impl Host {
     }
 }
 
-fn deliver(reply: Option<ChangeReply>, out: &mut Vec<Effect>) {
-    match reply {
-        Some(ChangeReply::Operator(client, plan)) => answer(client, plan.map(Bytes::from), out),
+fn deliver(due: Option<ChangeReply>, out: &mut Vec<Effect>) {
+    match due {
+        Some(ChangeReply::Operator(asker, plan)) => reply(asker, plan, out),
         Some(ChangeReply::Joiner(question, reply)) => {
             out.push(Effect::Control(Control::Joined(question, reply)));
         }
         None => {}
+    }
+}
+
+fn reply(asker: Asker, outcome: Result<String, OperatorError>, out: &mut Vec<Effect>) {
+    match asker {
+        Asker::Client(client) => answer(client, outcome.map(Bytes::from), out),
+        Asker::Member(to, id) => {
+            let body = Relay::reply(id, outcome.map_err(|error| error.to_string()));
+            out.push(Effect::SendNote { to, note: Note { kind: NoteKind::Outcome, body } });
+        }
+    }
+}
+
+/// Gives clients the replies to the commands that were passed to the master.
+pub(super) fn answer_relayed(
+    replies: impl IntoIterator<Item = (Client, Result<String, String>)>,
+    out: &mut Vec<Effect>,
+) {
+    for ((worker, connection), outcome) in replies {
+        let answer = Answer::Operated { connection, outcome: outcome.map(Bytes::from) };
+        out.push(Effect::Answer { worker, answer });
     }
 }
 

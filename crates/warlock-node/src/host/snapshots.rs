@@ -207,7 +207,7 @@ impl Host {
             return self.snapshots.postpone(log, ballot);
         }
         let has_state = self.applied() > Slot::FIRST && self.runner.replay_end().is_none();
-        let is_discarded = self.reset.has_begun() || self.divergence.awaits_reset();
+        let is_discarded = self.operations.reset.has_begun() || self.divergence.awaits_reset();
         if !has_state || is_discarded || !self.snapshots.may_start(now) {
             return;
         }
@@ -237,7 +237,9 @@ impl Host {
             return;
         }
         let store = self.shared.store.clone();
-        let Some(_short) = store.keep_short().filter(|_| !self.reset.has_begun()) else { return };
+        let Some(_short) = store.keep_short().filter(|_| !self.operations.reset.has_begun()) else {
+            return;
+        };
         let meta = self.snapshot_meta(self.write_backs.ballot());
         let job = self.write_backs.begin(&meta, self.runner.machine().applier());
         self.snapshots.forget_work();

@@ -27,7 +27,12 @@ impl Pipeline {
         if needs.is_listed() {
             self.state.note_command(command.spec, request);
         }
-        let next = self.call(command, request, turn);
+        let mut next = self.call(command, request, turn);
+        if let Next::Operate { operation, .. } = &mut next
+            && self.state.login.origin().is_gateway
+        {
+            operation.relay(request);
+        }
         if self.state.is_monitor && matches!(next, Next::Continue) {
             // It may have logged in as another user.
             self.enforce_login(turn);
@@ -130,13 +135,14 @@ impl Pipeline {
         Step::Done
     }
 
-    /// Keeps the entry of the audit trail until the operation succeeds. A master that removes
+    /// Keeps the entry of the audit trail until the operation succeeds. A node that removes
     /// itself cannot propose anything then, so it records the request, once for all retries.
     fn prepare_record(&mut self, act: Option<Box<Act>>, operation: &Operation, turn: &mut Turn) {
         let local = NodeId::new(turn.front.identity.node);
         let is_master = turn.shared.lease.held(|| turn.now).is_some();
+        let may_succeed = is_master || matches!(operation, Operation::Relayed(_));
         match act {
-            Some(act) if is_master && operation.removes(local) => {
+            Some(act) if may_succeed && operation.removes(local) => {
                 if self.wait.requested.as_ref() != Some(&act) {
                     record(
                         &Act { text: format!("{} (requested)", act.text), ..*act.clone() },

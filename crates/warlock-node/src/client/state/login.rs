@@ -362,7 +362,8 @@ impl Login {
             CertificateField::CommonName => certificate.common_name.as_slice(),
             CertificateField::Uri => certificate.uris.as_slice(),
         };
-        names.iter().find_map(|name| self.enabled(name))
+        let is_valid = |name: &&String| !self.access.users.is_revoked(name, certificate.issued);
+        names.iter().filter(is_valid).find_map(|name| self.enabled(name))
     }
 
     fn enabled(&self, name: &str) -> Option<User> {

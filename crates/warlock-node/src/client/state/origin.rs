@@ -32,6 +32,8 @@ pub struct CertificateNames {
     pub common_name: Option<String>,
     /// The URIs among the subject's alternative names.
     pub uris: Vec<String>,
+    /// When it was issued, in seconds from the Unix epoch.
+    pub issued: u64,
 }
 
 impl Default for Origin {

@@ -10,6 +10,7 @@ use warlock_paxos::{
 use super::admission::Credential;
 use super::checks::Checks;
 use super::plan::Plan;
+use super::relay::Asker;
 use crate::api::operations::{Client, OperatorError};
 use crate::util::throttle::LogThrottle;
 
@@ -52,7 +53,7 @@ pub(crate) struct PendingChanges {
 #[derive(Debug)]
 enum Requester {
     /// An operator, with the membership at the time of the request.
-    Operator(Client, Membership),
+    Operator(Asker, Membership),
     /// A joining node, with the number that identifies its request.
     Joiner(Incarnation, u64),
 }
@@ -60,14 +61,14 @@ enum Requester {
 /// The reply to a request that has ended.
 pub(crate) enum ChangeReply {
     /// The plan as JSON, or the refusal.
-    Operator(Client, Result<String, OperatorError>),
+    Operator(Asker, Result<String, OperatorError>),
     /// The reply to the join request with this number.
     Joiner(u64, JoinReply),
 }
 
 impl PendingChanges {
     /// Records an operator's request to change `before`, and returns its ticket.
-    pub(crate) fn request(&mut self, client: Client, before: Membership) -> u64 {
+    pub(crate) fn request(&mut self, client: Asker, before: Membership) -> u64 {
         self.add(Requester::Operator(client, before))
     }
 
@@ -145,8 +146,9 @@ impl PendingChanges {
 
     /// Drops the requests of a client that has disconnected.
     pub(crate) fn forget(&mut self, gone: Client) {
-        self.requesters
-            .retain(|_, it| !matches!(it, Requester::Operator(from, _) if *from == gone));
+        self.requesters.retain(
+            |_, it| !matches!(it, Requester::Operator(from, _) if *from == Asker::Client(gone)),
+        );
     }
 
     fn add(&mut self, requester: Requester) -> u64 {

@@ -5,4 +5,13 @@ pub(crate) mod admission;
 pub(crate) mod changes;
 pub(crate) mod checks;
 mod plan;
+pub(crate) mod relay;
 pub(crate) mod reset;
+
+/// The operator commands that have begun, and have no reply yet.
+#[derive(Debug, Default)]
+pub(crate) struct Operations {
+    pub(crate) changes: changes::PendingChanges,
+    pub(crate) relay: relay::Relay,
+    pub(crate) reset: reset::Reset,
+}

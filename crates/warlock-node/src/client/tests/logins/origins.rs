@@ -11,7 +11,8 @@ fn remote() -> Origin {
 
 fn certified(user: &str) -> Origin {
     let uris = vec!["spiffe://other".to_owned(), format!("spiffe://{user}")];
-    let certificate = Some(CertificateNames { common_name: Some(user.to_owned()), uris });
+    let certificate =
+        Some(CertificateNames { common_name: Some(user.to_owned()), uris, issued: 0 });
     Origin { is_tls: true, certificate, ..remote() }
 }
 
