@@ -5,8 +5,11 @@
 
 mod apps;
 pub mod auth;
+mod budget;
 mod console;
 pub mod feeds;
+#[cfg(test)]
+mod fuzzing;
 pub mod json;
 pub mod limits;
 pub mod link;
@@ -18,6 +21,7 @@ pub mod sockets;
 mod text;
 
 pub use auth::{Caller, Gateway, Visit};
-pub use link::{Access, App, CertificateNames, Command, Node, Peer, Reply, Script};
+pub use budget::Budget;
+pub use link::{Access, App, AppPort, CertificateNames, Command, Node, Peer, Reply, Script};
 pub use problem::Problem;
 pub use warlock_errors::{ErrorCode, HttpError};

@@ -9,8 +9,14 @@ const MIB: usize = 1024 * KIB;
 /// Arrays and objects inside each other in a JSON body.
 pub const JSON_DEPTH_MAX: usize = 64;
 
+/// Bytes of a body, a reply or a message that the [`Budget`](crate::Budget) does not count.
+pub(crate) const UNCOUNTED_BYTES: usize = 16 * KIB;
+
+/// Bytes of the reply to a read beyond which it may not use the last quarter of that budget.
+pub(crate) const LARGE_READ_BYTES: usize = MIB;
+
 /// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
-/// may serve one request or one feed, and the rest is left for short requests.
+/// may serve a wait, seven eighths one request or one feed, and the rest is for short requests.
 pub const LINKS_MAX: usize = 2048;
 
 /// Shared connections of one caller, for reads and again for writes.
@@ -28,7 +34,8 @@ pub(crate) const EVICTION_WAIT_MAX: Duration = Duration::from_millis(100);
 /// Bytes of a request on a shared connection. A longer one gets a connection of its own.
 pub(crate) const SHARED_REQUEST_BYTES_MAX: usize = 64 * KIB;
 
-/// Bytes of all requests on shared connections that have no reply yet.
+/// Bytes of all requests on shared connections that have no reply yet. It is at most half as much
+/// as the budget.
 pub(crate) const QUEUED_BYTES_MAX: usize = 128 * MIB;
 
 /// How often a request is sent, if the node closes connections without executing it.
@@ -148,11 +155,8 @@ pub(crate) const SOCKET_PULSE: Duration = Duration::from_secs(10);
 /// A WebSocket ends if its client completes no message, or takes none, for so long.
 pub(crate) const SOCKET_SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// Bytes of a message that [`SOCKET_BYTES_MAX`] does not count.
-pub(crate) const SMALL_MESSAGE: usize = 32 * KIB;
-
-/// Bytes of all larger messages that are being received or sent.
-pub(crate) const SOCKET_BYTES_MAX: usize = 256 * MIB;
+/// Bytes of a frame that the gateway sends on a WebSocket.
+pub(crate) const FRAME_BYTES_MAX: usize = 32 * KIB;
 
 /// Bytes of the name of an object, a document, a stream or a topic.
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
@@ -180,11 +184,17 @@ pub(crate) const OBJECT_PERIOD: Duration = Duration::from_secs(7 * 24 * 3600);
 pub(crate) const STREAM_PAGE_BYTES: usize = MIB;
 pub(crate) const STREAM_PAGE_ENTRIES: usize = 1024;
 
-/// Bytes of a Yjs update.
-pub(crate) const UPDATE_BYTES_MAX: usize = 8 * MIB;
-
-/// Bytes of all stored updates of a document. Their merger must fit into one command.
+/// Bytes of a Yjs document, and of an update. It must fit into one command.
 pub(crate) const DOCUMENT_BYTES_MAX: usize = 24 * MIB;
+
+/// Bytes of the stored updates of a document that are not merged yet, deleted content included.
+pub(crate) const STORED_BYTES_MAX: usize = 3 * DOCUMENT_BYTES_MAX;
+
+/// Arrays and objects inside each other in a value of a document. Yjs reads them by recursion.
+pub(crate) const VALUE_DEPTH_MAX: usize = 1000;
+
+/// Authors of a document whose progress one WebSocket follows.
+pub(crate) const AUTHORS_KNOWN_MAX: usize = 65_536;
 
 /// Bytes of updates behind the last merged one, up to which a document is not compacted.
 pub(crate) const UNCOMPACTED_BYTES: usize = 64 * KIB;
@@ -192,12 +202,14 @@ pub(crate) const UNCOMPACTED_BYTES: usize = 64 * KIB;
 /// Documents that are loaded at a time.
 pub(crate) const DOCUMENT_LOADS_MAX: usize = 4;
 
+/// Bytes of the awareness of one Yjs client. A longer state is dropped.
+pub(crate) const AWARENESS_BYTES_MAX: usize = SIGNAL_BYTES_MAX / 2;
+
 /// Yjs clients whose awareness one WebSocket announces, and those that it knows of.
 pub(crate) const AWARENESS_OWN_MAX: usize = 16;
 pub(crate) const AWARENESS_KNOWN_MAX: usize = 4096;
 
-/// Time for the check of some updates, and for the merger of a document.
-pub(crate) const CHECK_TIME_MAX: Duration = Duration::from_secs(5);
+/// Time for the merger of a document.
 pub(crate) const MERGE_TIME_MAX: Duration = Duration::from_secs(20);
 
 /// The address space of a process that does this work, in bytes.

@@ -41,6 +41,8 @@ pub(crate) enum Kind {
     Flag,
     /// A whole number from 1 to this.
     Number(u64),
+    /// The same from 0 on.
+    Index(u64),
     /// A time from the first to the second. A number without a unit is in seconds.
     Time(Duration, Duration),
 }
@@ -96,6 +98,14 @@ impl Given {
             form => given.add_form(form)?,
         }
         Ok(given)
+    }
+
+    /// Reads the query, and skips the parameters that are not `known`.
+    pub(crate) fn among_others(known: &'static [Parameter], uri: &Uri) -> Result<Self, Problem> {
+        let mut given = Self { known, values: Vec::new() };
+        let is_known = |pair: &&str| known.iter().any(|it| pair.split('=').next() == Some(it.name));
+        let mut pairs = uri.query().unwrap_or_default().split('&').filter(is_known);
+        pairs.try_for_each(|pair| given.add_form(pair.as_bytes())).map(|()| given)
     }
 
     fn add_form(&mut self, form: &[u8]) -> Result<(), Problem> {
@@ -178,6 +188,9 @@ impl Kind {
                 _ => Err("is neither true nor false".to_owned()),
             },
             Self::Number(most) => number(text, most).map(Value::Number),
+            Self::Index(most) => (parse_count(text).ok().filter(|it| *it <= most))
+                .map(Value::Number)
+                .ok_or_else(|| format!("is not a whole number from 0 to {most}")),
             Self::Time(least, most) => {
                 let is_fraction = text.iter().all(|it| it.is_ascii_digit() || *it == b'.');
                 let text = [text, if is_fraction { b"s" } else { b"" }].concat();
@@ -211,6 +224,7 @@ impl Kind {
                 .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
                 .minimum(Some(1))
                 .maximum(Some(most)),
+            Self::Index(most) => of(&[Type::Integer]).minimum(Some(0)).maximum(Some(most)),
             Self::Time(..) => of(&[Type::String, Type::Number])
                 .pattern(Some("^([0-9]+([.][0-9]+)?(ms|s|m|h|d)?)+$"))
                 .examples(["1s"]),
@@ -227,7 +241,8 @@ pub(crate) fn number(text: &[u8], most: u64) -> Result<u64, String> {
     number.ok_or_else(|| format!("is not a whole number from 1 to {most}"))
 }
 
-/// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too.
+/// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too,
+/// unless they have another.
 pub(crate) fn taking<S>(
     known: &[Parameter],
     mut route: UtoipaMethodRouter<S>,
@@ -247,7 +262,7 @@ pub(crate) fn taking<S>(
             }
             body = body.property(*name, kind.schema(true).description(Some(*help)));
         }
-        if ["POST", "PATCH"].contains(&method) {
+        if ["POST", "PATCH"].contains(&method) && operation.request_body.is_none() {
             let body = RequestBodyBuilder::new()
                 .description(Some("The parameters that are not in the query."))
                 .content("application/json", Content::new(Some(body)));
@@ -329,6 +344,27 @@ mod tests {
             assert_eq!((given.text("owner"), given.flag("shared")), (Some(&b"a b&"[..]), true));
         }
         assert_eq!(parse("ttl=3600", "").unwrap().number("ttl"), Some(3_600_000));
+    }
+
+    #[test]
+    fn any_query_or_body_is_within_its_limits_or_a_mistake_of_the_client() {
+        let seeds = [
+            "ttl=1h0m0.5s&owner=a+b%26&shared&permits=9",
+            "ttl=18446744073709551615d&permits=18446744073709551616",
+            r#"{"ttl": 1.5e3, "owner": {"base64": "aw=="}, "shared": true, "permits": "9"}"#,
+        ];
+        crate::fuzzing::mutate(&seeds, |bytes| {
+            let text = String::from_utf8_lossy(bytes);
+            for given in [parse(&text, ""), Given::parse(KNOWN, &Uri::default(), bytes)] {
+                match given.map(|it| (it.number("ttl"), it.number("permits"))) {
+                    Ok((ttl, permits)) => {
+                        assert!(ttl.is_none_or(|it| (1..=3_600_000).contains(&it)));
+                        assert!(permits.is_none_or(|it| (1..=9).contains(&it)));
+                    }
+                    Err(problem) => assert_eq!(problem.status(), 400),
+                }
+            }
+        });
     }
 
     #[test]

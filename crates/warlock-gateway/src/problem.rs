@@ -13,6 +13,8 @@ use serde_json::{Map, Value};
 use utoipa::ToSchema;
 use warlock_errors::{ErrorCode, HttpError, split_reply};
 
+use crate::budget::{Purpose, Shortage};
+
 /// The media type of a [`Problem`].
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
@@ -140,6 +142,27 @@ impl Problem {
     /// The gateway has `limit` of `what`, and takes no more.
     pub(crate) fn busy(limit: usize, what: &str) -> Self {
         Self::new(HttpError::GatewayBusy, format!("the gateway is at its limit of {limit} {what}"))
+    }
+
+    /// The request was not executed, for lack of memory.
+    pub(crate) fn no_memory(shortage: Shortage) -> Self {
+        let (Shortage::Temporary(limit) | Shortage::Permanent(limit)) = shortage;
+        Self::busy(limit, "bytes for large transfers, which follows client.memory_max")
+    }
+
+    /// The reply to a request was dropped, for lack of memory.
+    pub(crate) fn no_memory_for_reply(shortage: Shortage, purpose: Purpose) -> Self {
+        match (purpose, shortage) {
+            (Purpose::Read, Shortage::Temporary(_)) => Self::no_memory(shortage),
+            (Purpose::Read, Shortage::Permanent(limit)) => Self::new(
+                HttpError::ReplyTooLarge,
+                format!("the reply takes more than {limit} bytes, which follows client.memory_max"),
+            ),
+            (Purpose::Other, _) => Self::new(
+                ErrorCode::Unknown,
+                "the request was executed, but client.memory_max leaves no room for its reply",
+            ),
+        }
     }
 
     fn of(code: Cow<'static, str>, status: StatusCode, detail: String) -> Self {

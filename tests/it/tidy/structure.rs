@@ -11,7 +11,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster output cli manual"),
     (
         "gateway",
-        "server console apps routes sockets feeds auth link parameters text json problem limits",
+        "server console apps routes sockets feeds auth link parameters text json problem budget \
+         limits fuzzing",
     ),
     ("node", "assembly host client cluster snapshot apply health api util"),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),

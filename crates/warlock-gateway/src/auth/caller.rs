@@ -26,6 +26,12 @@ pub(crate) const TICKET: Parameter = Parameter {
     help: "A ticket from POST /v1/tickets, in place of Authorization",
 };
 
+pub(crate) const DATABASE: Parameter = Parameter {
+    name: "db",
+    kind: Kind::Index(15),
+    help: "The number of the database. The default is 0.",
+};
+
 /// Whoever has sent a request. The node judges each of its commands.
 #[derive(Clone)]
 pub struct Caller {
@@ -94,7 +100,22 @@ impl Caller {
     /// A reply is missing.
     pub async fn wait(&self, commands: Vec<Command>) -> Result<Vec<Reply>, Problem> {
         self.visit.iter().for_each(|visit| visit.set_open_ended(true));
-        self.noted(self.pool.exclusive()?.send(Access::Write, &commands).await)
+        self.noted(self.pool.wait(&commands).await)
+    }
+
+    /// The same for commands that do not block, but may take long.
+    pub(crate) async fn send_alone(
+        &self,
+        access: Access,
+        commands: Vec<Command>,
+    ) -> Result<Vec<Reply>, Problem> {
+        self.visit.iter().for_each(|visit| visit.set_open_ended(true));
+        self.noted(self.pool.exclusive()?.send(access, &commands).await)
+    }
+
+    /// Whether the command with this name runs no script and changes nothing.
+    pub(crate) fn only_reads(&self, name: &[u8]) -> bool {
+        self.gateway.node().only_reads(name)
     }
 
     /// Runs a script, and sends its source only if the node lacks it.
@@ -141,6 +162,14 @@ impl Caller {
             Some(ticket) => Self::by_ticket(gateway, peer(parts)?, ticket).await,
             None => Self::from_request_parts(parts, gateway).await,
         }
+    }
+
+    /// The same caller, whose commands go to the [`DATABASE`] that is `given`.
+    pub(crate) fn in_database(mut self, given: &Given) -> Self {
+        if let Some(database) = given.number(DATABASE.name).filter(|it| *it > 0) {
+            self.pool = self.pool.of_database(database);
+        }
+        self
     }
 
     /// A place for one more event stream or WebSocket.

@@ -7,7 +7,8 @@ use tokio::sync::Semaphore;
 
 use super::gates::Gates;
 use super::tokens::Tokens;
-use crate::limits::{LINKS_MAX, STREAMS_MAX};
+use crate::budget::Budget;
+use crate::limits::STREAMS_MAX;
 use crate::link::{Links, Node};
 
 /// The state of the routers: the connections to the node, and the tokens that it has issued.
@@ -23,15 +24,11 @@ pub(super) struct Shared {
 }
 
 impl Gateway {
-    /// A gateway of `node`. It connects when a request needs it, on the runtime of that request.
-    pub fn new(node: Arc<dyn Node>) -> Self {
-        Self::with_links(node, LINKS_MAX)
-    }
-
-    /// The same with at most `links` connections to the node.
-    pub fn with_links(node: Arc<dyn Node>, links: usize) -> Self {
+    /// A gateway of `node`, with at most `links` connections to it. It connects when a request
+    /// needs it, on the runtime of that request.
+    pub fn new(node: Arc<dyn Node>, links: usize, budget: Arc<Budget>) -> Self {
         Self(Arc::new(Shared {
-            links: Arc::new(Links::new(node, links)),
+            links: Arc::new(Links::new(node, links, budget)),
             gates: Gates::default(),
             tokens: Tokens::new("warlock-token-"),
             tickets: Tokens::new("warlock-ticket-"),

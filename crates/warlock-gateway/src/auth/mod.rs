@@ -11,6 +11,6 @@ mod tests;
 mod tokens;
 
 pub use caller::{Caller, Visit};
-pub(crate) use caller::{TICKET, peer};
+pub(crate) use caller::{DATABASE, TICKET, peer};
 pub use gateway::Gateway;
 pub use routes::router;

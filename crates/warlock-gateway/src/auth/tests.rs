@@ -49,7 +49,7 @@ async fn greet(mut stream: tokio::net::UnixStream, greetings: Arc<Mutex<Vec<Stri
 fn gateway() -> (Gateway, Arc<Mutex<Vec<String>>>) {
     let node = Doorman::default();
     let greetings = Arc::clone(&node.0);
-    (Gateway::new(Arc::new(node)), greetings)
+    (Gateway::new(Arc::new(node), crate::limits::LINKS_MAX, crate::Budget::new(1 << 20)), greetings)
 }
 
 fn basic(pair: &str) -> String {

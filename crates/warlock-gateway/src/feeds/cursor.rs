@@ -86,15 +86,14 @@ impl Cursor {
 
     async fn read(&mut self, position: Position) -> Result<Reply, Problem> {
         let command = Command::new("XREAD").arg("COUNT").number(self.count);
-        let finish = |it: Command| [it.arg("STREAMS").arg(&self.name).number(position)];
-        let mut replies = match &mut self.connection {
+        let finish = |it: Command| it.arg("STREAMS").arg(&self.name).number(position);
+        let reply = match &mut self.connection {
             Some(connection) => {
                 let command = command.arg("BLOCK").number(FEED_BLOCK.as_millis());
-                connection.send(Access::Read, &finish(command)).await?
+                connection.watch(finish(command)).await?
             }
-            None => self.pool.send(Access::Read, &finish(command)).await?,
+            None => self.pool.send(Access::Read, &[finish(command)]).await?.swap_remove(0),
         };
-        let reply = replies.pop().unwrap_or(Reply::Null);
         // Any other refusal is best explained by the window: the feed may have been dropped.
         if let Reply::Error(text) = &reply
             && Problem::from_reply(text).status().is_server_error()
@@ -106,17 +105,26 @@ impl Cursor {
 
     /// The first entries that fill a page. The rest is read again later.
     fn encode(&mut self, entries: &[Reply]) -> Option<Vec<Event>> {
-        let (mut events, mut bytes) = (Vec::new(), 0);
+        let (mut events, mut bytes) = (Vec::<Event>::new(), 0);
         for entry in entries {
             let event = Event::of_entry(entry)?;
-            bytes += event.text.len();
-            events.push(event);
+            if let Some(last) = events.last_mut() {
+                last.is_last_of_step = last.slot != event.slot;
+            }
             if bytes >= FEED_PAGE_BYTES {
-                self.count = events.len();
+                self.count = events.len() + 1;
                 return Some(events);
             }
+            bytes += event.text.len();
+            events.push(event);
         }
-        self.count = self.count.max(2 * events.len()).min(FEED_PAGE_ENTRIES);
+        match &mut events[..] {
+            [.., last] if entries.len() < self.count => last.is_last_of_step = true,
+            // Only the next page tells whether its step goes on.
+            [_, _, ..] => _ = events.pop(),
+            [] | [_] => {}
+        }
+        self.count = self.count.max(2 * entries.len()).min(FEED_PAGE_ENTRIES);
         Some(events)
     }
 }

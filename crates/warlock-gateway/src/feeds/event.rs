@@ -21,6 +21,9 @@ const RESET: &str = "reset";
 pub(super) struct Event {
     pub(super) position: Position,
     name: Box<str>,
+    pub(super) slot: u64,
+    /// The next entry, if there is one, is not of the same transaction or script.
+    pub(super) is_last_of_step: bool,
     pub(super) text: Bytes,
 }
 
@@ -55,9 +58,10 @@ impl Event {
         let value = fields.field("value").and_then(Reply::as_bytes);
         let (value, value_base64) = value.map(text_or_base64).unwrap_or_default();
         let event = fields.field("event")?.as_str()?;
-        let slot = Some(fields.field("slot")?.as_str()?.parse().ok()?);
-        let change = Change { key, key_base64, event, slot, value, value_base64 };
-        Some(Self { position, name: event.into(), text: encode(position, &change) })
+        let slot = fields.field("slot")?.as_str()?.parse().ok()?;
+        let change = Change { key, key_base64, event, slot: Some(slot), value, value_base64 };
+        let text = encode(position, &change);
+        Some(Self { position, name: event.into(), slot, is_last_of_step: false, text })
     }
 
     /// Whether a follower that has asked for `names` gets it. Nobody may miss a reset.
@@ -69,6 +73,11 @@ impl Event {
 /// Says that entries up to `position` were missed.
 pub(super) fn reset(position: Position) -> Bytes {
     encode(position, &Change { key: Some(""), event: RESET, ..Change::default() })
+}
+
+/// Says that the changes so far leave no transaction or script unfinished.
+pub(super) fn commit(slot: u64) -> Bytes {
+    format!("event: commit\ndata: {}\n\n", json!({ "slot": slot })).into()
 }
 
 /// How a stream moves the position from which its client resumes, when there is no change to send.

@@ -32,11 +32,19 @@ pub(super) struct Follower {
     _holds: (Arc<Reader>, OwnedSemaphorePermit),
 }
 
+/// What a follower has asked for.
+pub(super) struct Wishes {
+    /// The events, unless it wants all.
+    pub(super) names: Option<Vec<String>>,
+    pub(super) bookmarks: Bookmarks,
+    pub(super) has_commits: bool,
+}
+
 /// How far a follower has come.
 struct Progress {
-    /// The events that it has asked for, unless it wants all.
-    names: Option<Vec<String>>,
-    bookmarks: Bookmarks,
+    wishes: Wishes,
+    /// It has got changes since the last commit.
+    is_in_step: bool,
     position: Position,
     /// The last position that its client has got. A filter makes it fall behind.
     told: Position,
@@ -48,8 +56,7 @@ impl Follower {
         (caller, readers): (Caller, Arc<Readers>),
         name: Bytes,
         start: Option<Position>,
-        names: Option<Vec<String>>,
-        bookmarks: Bookmarks,
+        wishes: Wishes,
     ) -> Result<Body, Problem> {
         let (place, pool) = (caller.stream_place()?, Arc::clone(caller.pool()));
         let mut cursor = Cursor::new(Arc::clone(&pool), name.clone(), None);
@@ -60,7 +67,7 @@ impl Follower {
         };
         let window = caller.noted(Window::read(&pool, &name).await)?;
         let (position, first) = match start {
-            None => (window.last, bookmarks.at(window.last)),
+            None => (window.last, wishes.bookmarks.at(window.last)),
             Some(position) if window.resumes(position, is_entry) => (position, Bytes::new()),
             Some(_) => (window.last, event::reset(window.last)),
         };
@@ -70,7 +77,7 @@ impl Follower {
             readers,
             tail: reader.tail.clone(),
             cursor,
-            progress: Progress { names, bookmarks, position, told: position },
+            progress: Progress { wishes, is_in_step: start.is_some(), position, told: position },
             _holds: (reader, place),
         };
         Ok(follower.into_body([OPENING, &first].concat().into()))
@@ -152,25 +159,33 @@ impl Progress {
     fn take<'a>(&mut self, events: impl Iterator<Item = &'a Event>, length: usize) -> Bytes {
         let (mut first, mut joined) = (Bytes::new(), Vec::new());
         for event in events {
-            self.position = event.position;
-            if !event.passes(self.names.as_deref()) {
-                continue;
-            }
-            self.told = event.position;
-            // A single event is the usual case, and is not copied.
-            if first.is_empty() {
-                first = event.text.clone();
-            } else {
-                if joined.is_empty() {
+            for text in self.pass(event).into_iter().flatten() {
+                // A single event is the usual case, and is not copied.
+                if first.is_empty() {
+                    first = text;
+                    continue;
+                } else if joined.is_empty() {
                     joined.extend_from_slice(&first);
                 }
-                joined.extend_from_slice(&event.text);
+                joined.extend_from_slice(&text);
             }
             if first.len().max(joined.len()) >= length {
                 break;
             }
         }
         if joined.is_empty() { first } else { joined.into() }
+    }
+
+    /// Moves over one event. Returns its text and the commit after it, if the follower gets them.
+    fn pass(&mut self, event: &Event) -> [Option<Bytes>; 2] {
+        self.position = event.position;
+        let is_wanted = event.passes(self.wishes.names.as_deref());
+        if is_wanted {
+            (self.told, self.is_in_step) = (event.position, true);
+        }
+        let ends_step = event.is_last_of_step && std::mem::take(&mut self.is_in_step);
+        let commit = (ends_step && self.wishes.has_commits).then(|| event::commit(event.slot));
+        [is_wanted.then(|| event.text.clone()), commit]
     }
 
     fn reset(&mut self, position: Position) -> Bytes {
@@ -181,6 +196,10 @@ impl Progress {
     /// Also keeps the client's position within the history while the filter lets nothing pass.
     fn keep_alive(&mut self) -> Bytes {
         let is_told = std::mem::replace(&mut self.told, self.position) == self.position;
-        if is_told { Bytes::from_static(KEEP_ALIVE) } else { self.bookmarks.at(self.position) }
+        if is_told {
+            Bytes::from_static(KEEP_ALIVE)
+        } else {
+            self.wishes.bookmarks.at(self.position)
+        }
     }
 }

@@ -23,7 +23,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use self::event::{Bookmarks, Change};
-use self::follower::{Follower, OPENING};
+use self::follower::{Follower, OPENING, Wishes};
 use self::position::Position;
 use self::reader::Readers;
 use crate::auth::{Caller, Gateway, TICKET};
@@ -48,6 +48,11 @@ const FOLLOW: &[Parameter] = &[
         name: "position",
         kind: Kind::Flag,
         help: "Send a position without a change as the event `position`, which has data.",
+    },
+    Parameter {
+        name: "commits",
+        kind: Kind::Flag,
+        help: "Send the event `commit` after changes that leave no transaction unfinished.",
     },
     TICKET,
 ];
@@ -99,7 +104,8 @@ async fn follow_feed(
     let names = text("events").as_deref().map(parse_names).transpose()?;
     let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
     let bookmarks = if given.flag("position") { Bookmarks::Events } else { Bookmarks::Silent };
-    Ok(event_stream(Follower::open((caller, readers), name, start, names, bookmarks).await?))
+    let wishes = Wishes { names, bookmarks, has_commits: given.flag("commits") };
+    Ok(event_stream(Follower::open((caller, readers), name, start, wishes).await?))
 }
 
 /// Whether a request for a stream may be that of an `EventSource`.

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use sha1::{Digest, Sha1};
 use warlock_resp::decimal;
 
+use crate::budget::Purpose;
+
 /// A command with its arguments, encoded as they are added.
 #[derive(Clone)]
 pub struct Command {
@@ -39,6 +41,17 @@ pub(super) struct Request {
     pub(super) commands: usize,
     /// Nothing is executed without its last command.
     pub(super) is_atomic: bool,
+    pub(super) access: Access,
+}
+
+impl Access {
+    /// What the memory for their replies is for.
+    pub(crate) const fn purpose(self) -> Purpose {
+        match self {
+            Self::Read => Purpose::Read,
+            Self::Write => Purpose::Other,
+        }
+    }
 }
 
 impl Command {
@@ -107,8 +120,13 @@ impl Script {
 }
 
 impl Request {
-    pub(super) fn new(commands: &[Command]) -> Self {
-        let mut bytes = Vec::with_capacity(commands.iter().map(|it| it.encoded.len() + 8).sum());
+    /// About the bytes of a request with these commands.
+    pub(super) fn length(commands: &[Command]) -> usize {
+        commands.iter().map(|it| it.encoded.len() + 12).sum()
+    }
+
+    pub(super) fn new(access: Access, commands: &[Command]) -> Self {
+        let mut bytes = Vec::with_capacity(Self::length(commands));
         for command in commands {
             header(b'*', command.words, &mut bytes);
             bytes.extend_from_slice(&command.encoded);
@@ -119,7 +137,7 @@ impl Request {
                 first.is(b"$5\r\nMULTI\r\n") && !between.iter().any(|it| it.is(b"$4\r\nEXEC\r\n"))
             }
         };
-        Self { bytes: bytes.into(), commands: commands.len(), is_atomic }
+        Self { bytes: bytes.into(), commands: commands.len(), is_atomic, access }
     }
 }
 

@@ -1,6 +1,7 @@
 //! One connection to the node, and what becomes of its requests when it ends.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -9,16 +10,14 @@ use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 
 use super::command::Request;
-use super::decoder::{Decoder, Malformed, Message};
+use super::decoder::{Decoder, Malformed, Message, READ_LENGTH};
 use super::reply::Reply;
+use crate::budget::{Budget, Reservation, Shortage};
 use crate::limits::{PUSH_BYTES_MAX, REPLY_BYTES_MAX};
 use crate::problem::Problem;
 
 /// The push with which the node says that it has executed nothing but what it has answered.
 const FAREWELL: &str = "farewell";
-
-/// Free bytes of the input buffer before a read.
-const READ_LENGTH: usize = 4096;
 
 /// Requests go out in the order of [`push`](Self::push). Each keeps its place until all its replies
 /// have come, whether or not anybody still waits for them.
@@ -28,6 +27,8 @@ pub(super) struct Connection {
     input: BytesMut,
     decoder: Decoder,
     pending: VecDeque<Pending>,
+    /// For the replies to the oldest of them.
+    memory: Reservation,
     /// Bytes that the socket has taken since it was opened.
     written: usize,
     may_write: bool,
@@ -43,12 +44,12 @@ pub(super) struct Connection {
 pub(super) struct Job {
     request: Request,
     since: Instant,
-    tx: oneshot::Sender<Outcome>,
+    tx: oneshot::Sender<(Outcome, Option<Reservation>)>,
     _memory: Option<OwnedSemaphorePermit>,
 }
 
 /// The other end of a [`Job`].
-pub(super) struct Receipt(oneshot::Receiver<Outcome>);
+pub(super) struct Receipt(oneshot::Receiver<(Outcome, Option<Reservation>)>);
 
 pub(super) type Outcome = Result<Vec<Reply>, Loss>;
 
@@ -63,6 +64,8 @@ pub(super) enum Loss {
     InDoubt,
     /// It was executed, and its replies are past a limit.
     TooLarge,
+    /// It was executed, and the budget has no room for its replies.
+    NoMemory(Shortage),
 }
 
 /// The connection has ended, and each of its requests has an outcome.
@@ -73,8 +76,24 @@ struct Pending {
     /// Where its bytes end among all those of the connection.
     end: usize,
     replies: Vec<Reply>,
-    /// The memory that further replies may take. `None` once one did not fit.
-    room: Option<usize>,
+    /// The memory that they take.
+    size: usize,
+    /// Why one of them was dropped.
+    loss: Option<Loss>,
+}
+
+impl Pending {
+    /// Whether its next reply may take `bytes`, which this reserves.
+    fn may_take(&mut self, bytes: usize, memory: &mut Reservation) -> bool {
+        let size = self.size.saturating_add(bytes);
+        if self.loss.is_none() && size > REPLY_BYTES_MAX {
+            self.loss = Some(Loss::TooLarge);
+        } else if self.loss.is_none() {
+            let outcome = memory.grow_to(size, self.job.request.access.purpose());
+            self.loss = outcome.err().map(Loss::NoMemory);
+        }
+        self.loss.is_none()
+    }
 }
 
 impl Job {
@@ -84,25 +103,35 @@ impl Job {
     }
 
     pub(super) fn finish(self, outcome: Outcome) {
+        self.finish_holding(outcome, None);
+    }
+
+    /// The `memory` of the replies stays reserved until their receiver runs.
+    fn finish_holding(self, outcome: Outcome, memory: Option<Reservation>) {
         // The client may have left.
-        _ = self.tx.send(outcome);
+        _ = self.tx.send((outcome, memory));
     }
 }
 
 impl Receipt {
     pub(super) async fn outcome(self) -> Outcome {
-        self.0.await.unwrap_or(Err(Loss::NotExecuted))
+        self.0.await.map_or(Err(Loss::NotExecuted), |(outcome, _)| outcome)
     }
 }
 
 impl Connection {
-    pub(super) fn new(stream: UnixStream, place: OwnedSemaphorePermit) -> Self {
+    pub(super) fn new(
+        stream: UnixStream,
+        place: OwnedSemaphorePermit,
+        budget: &Arc<Budget>,
+    ) -> Self {
         Self {
             stream,
             output: BytesMut::new(),
             input: BytesMut::new(),
             decoder: Decoder::default(),
             pending: VecDeque::new(),
+            memory: budget.reservation(),
             written: 0,
             may_write: true,
             has_farewell: false,
@@ -119,7 +148,7 @@ impl Connection {
         }
         self.output.extend_from_slice(&job.request.bytes);
         let (end, replies) = (self.written + self.output.len(), Vec::with_capacity(1));
-        self.pending.push_back(Pending { job, end, replies, room: Some(REPLY_BYTES_MAX) });
+        self.pending.push_back(Pending { job, end, replies, size: 0, loss: None });
     }
 
     /// Sends one request, and waits for its replies.
@@ -176,8 +205,11 @@ impl Connection {
 
     fn deliver(&mut self) -> Result<(), Malformed> {
         loop {
-            let room = self.pending.front().map_or(self.push_room, |it| it.room.unwrap_or(0));
-            let reply = match self.decoder.next(&mut self.input, room)? {
+            let may_take = |bytes| match self.pending.front_mut() {
+                Some(first) => first.may_take(bytes, &mut self.memory),
+                None => bytes <= self.push_room,
+            };
+            let reply = match self.decoder.next(&mut self.input, may_take)? {
                 None => return Ok(()),
                 Some(Message::Push(push)) if is_confirmation(&push) => Some((push, 0)),
                 Some(Message::Push(push)) => {
@@ -195,12 +227,15 @@ impl Connection {
                 Some(Message::TooLarge) => None,
             };
             let first = self.pending.front_mut().ok_or(Malformed)?;
-            first.room = reply.as_ref().map(|(_, size)| room - size);
+            match &reply {
+                Some((_, size)) => first.size += size,
+                None => _ = first.loss.get_or_insert(Loss::TooLarge),
+            }
             first.replies.push(reply.map_or(Reply::Null, |(reply, _)| reply));
             let is_complete = |it: &mut Pending| it.replies.len() == it.job.request.commands;
-            if let Some(Pending { job, replies, room, .. }) = self.pending.pop_front_if(is_complete)
+            if let Some(Pending { job, replies, loss, .. }) = self.pending.pop_front_if(is_complete)
             {
-                job.finish(room.map(|_| replies).ok_or(Loss::TooLarge));
+                job.finish_holding(loss.map_or(Ok(replies), Err), self.memory.take());
             }
         }
     }

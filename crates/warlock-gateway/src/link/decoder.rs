@@ -11,6 +11,12 @@ use warlock_resp::decimal;
 use super::reply::Reply;
 use crate::limits::REPLY_DEPTH_MAX;
 
+/// Free bytes of the input buffer before a read.
+pub(super) const READ_LENGTH: usize = 4096;
+
+/// Bytes of a string beyond which it is not copied.
+const LONG_STRING: usize = 256 * 1024;
+
 /// The reply that has begun to arrive.
 #[derive(Debug, Default)]
 pub(super) struct Decoder {
@@ -64,16 +70,18 @@ struct Head {
 }
 
 impl Decoder {
-    /// Consumes `input` up to the end of the next message, which may take `room` bytes of memory.
+    /// Consumes `input` up to the end of the next message. Before it takes more memory, it asks
+    /// whether the message `may_take` so many bytes in all.
     pub(super) fn next(
         &mut self,
         input: &mut BytesMut,
-        room: usize,
+        mut may_take: impl FnMut(usize) -> bool,
     ) -> Result<Option<Message>, Malformed> {
         loop {
             let skipped = self.skipped.min(input.len());
             input.advance(skipped);
             self.skipped -= skipped;
+            input.reserve(self.skipped.min(LONG_STRING));
             if self.is_dropped && self.missing == 0 && self.skipped == 0 {
                 let was_push = std::mem::take(self).is_push;
                 return Ok(Some(if was_push {
@@ -86,9 +94,9 @@ impl Decoder {
             let (length, elements) = (head.line + head.bytes, head.elements.unwrap_or(0));
             let size = self.size.saturating_add(length).saturating_add(size_of::<Reply>());
             let is_too_deep = head.elements.is_some() && self.open.len() == REPLY_DEPTH_MAX;
-            self.is_dropped |= size > room || is_too_deep;
+            self.is_dropped = self.is_dropped || is_too_deep || !may_take(size);
             if !self.is_dropped && input.len() < length {
-                input.reserve(length - input.len());
+                input.reserve(length - input.len() + READ_LENGTH);
                 return Ok(None);
             }
             self.is_push |= self.missing == 0 && head.kind == b'>';
@@ -99,8 +107,7 @@ impl Decoder {
                 self.skipped = length;
                 continue;
             }
-            let value = self.begin(head, &input[..length])?;
-            input.advance(length);
+            let value = self.take(head, input)?;
             if let Some(reply) = value.and_then(|value| self.place(value)) {
                 let (is_push, size) = (self.is_push, self.size);
                 (self.is_push, self.size) = (false, 0);
@@ -135,6 +142,20 @@ impl Decoder {
             b'|' => Head { elements: Some(length * 2 + 1), ..plain },
             _ => return Err(Malformed),
         }))
+    }
+
+    /// Consumes the value at the start of `input`. Returns it, unless it opens an aggregate.
+    fn take(&mut self, head: Head, input: &mut BytesMut) -> Result<Option<Reply>, Malformed> {
+        let length = head.line + head.bytes;
+        if head.kind == b'$' && head.bytes > LONG_STRING {
+            // The string keeps the buffer, which would otherwise stay this large.
+            let rest = BytesMut::from(&input[length..]);
+            let frame = std::mem::replace(input, rest).freeze();
+            return Ok(Some(Reply::Bulk(frame.slice(head.line..length - 2))));
+        }
+        let value = self.begin(head, &input[..length]);
+        input.advance(length);
+        value
     }
 
     /// The value in `frame`, unless it opens an aggregate.
@@ -213,7 +234,7 @@ mod tests {
             let (mut decoder, mut input, mut all) = (Decoder::default(), BytesMut::new(), vec![]);
             for part in bytes.chunks(step) {
                 input.extend_from_slice(part);
-                while let Some(mut message) = decoder.next(&mut input, room).unwrap() {
+                while let Some(mut message) = decoder.next(&mut input, |it| it <= room).unwrap() {
                     if let Message::Reply(_, size) = &mut message {
                         *size = 0;
                     }
@@ -277,9 +298,45 @@ mod tests {
     }
 
     #[test]
+    fn a_long_string_leaves_no_long_buffer() {
+        let text = "x".repeat(2 * LONG_STRING);
+        let mut input = BytesMut::from(&*format!("${}\r\n{text}\r\n:1", text.len()));
+        let message = Decoder::default().next(&mut input, |_| true).unwrap();
+        assert!(matches!(message, Some(Message::Reply(Reply::Bulk(it), _)) if it == text));
+        assert!(input == ":1" && input.capacity() < LONG_STRING);
+    }
+
+    #[test]
+    fn any_bytes_give_the_same_messages_however_they_are_cut() {
+        let seeds: [&[u8]; 3] = [
+            b"*3\r\n+OK\r\n$2\r\nab\r\n%1\r\n:1\r\n,1.5\r\n>1\r\n=5\r\ntxt:x\r\n",
+            b"|1\r\n+a\r\n#t\r\n~2\r\n_\r\n(12\r\n!3\r\nERR\r\n$-1\r\n-E\r\n",
+            b"%9223372036854775807\r\n$9223372036854775807\r\n|9223372036854775807\r\n",
+        ];
+        crate::fuzzing::mutate(&seeds, |bytes| {
+            let [whole, cut] = [bytes.len().max(1), 1].map(|step| {
+                let (mut decoder, mut input) = (Decoder::default(), BytesMut::new());
+                let mut all = Vec::new();
+                'parts: for part in bytes.chunks(step) {
+                    input.extend_from_slice(part);
+                    while let Some(next) = decoder.next(&mut input, |it| it <= 512).transpose() {
+                        // A NaN differs from itself.
+                        all.push(format!("{next:?}"));
+                        if next.is_err() {
+                            break 'parts;
+                        }
+                    }
+                }
+                all
+            });
+            assert_eq!(whole, cut);
+        });
+    }
+
+    #[test]
     fn what_is_not_resp_is_refused() {
         for bytes in ["\r\n", "HTTP/1.1 400\r\n", "$x\r\n", ":x\r\n", "?1\r\n"] {
-            assert_eq!(Decoder::default().next(&mut bytes.into(), 4096), Err(Malformed));
+            assert_eq!(Decoder::default().next(&mut bytes.into(), |_| true), Err(Malformed));
         }
     }
 }

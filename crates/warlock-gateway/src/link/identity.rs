@@ -34,6 +34,16 @@ pub struct App {
     pub files: String,
 }
 
+/// A further port, on which every request is one of an app. Devices that cannot resolve the app's
+/// name open it there by an IP address.
+#[derive(Clone, Debug)]
+pub struct AppPort {
+    /// Its number.
+    pub number: u16,
+    /// A host name of the app.
+    pub host: Arc<str>,
+}
+
 /// The fields of a client certificate that can name a user.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct CertificateNames {
@@ -41,6 +51,8 @@ pub struct CertificateNames {
     pub common_name: Option<String>,
     /// The URIs among the subject's alternative names.
     pub uris: Vec<String>,
+    /// When it was issued, in seconds from the Unix epoch.
+    pub issued: u64,
 }
 
 /// All that the node's verdicts on a request depend on. Equal identities share connections.
@@ -49,6 +61,7 @@ pub(crate) struct Identity {
     address: IpAddr,
     is_tls: bool,
     pub(crate) login: Arc<Login>,
+    pub(super) database: u64,
 }
 
 /// What a client has shown. Without anything it is user 0.
@@ -89,7 +102,7 @@ impl Peer {
 
 impl Identity {
     pub(crate) const fn new(peer: &Peer, login: Arc<Login>) -> Self {
-        Self { address: peer.address.ip().to_canonical(), is_tls: peer.is_tls, login }
+        Self { address: peer.address.ip().to_canonical(), is_tls: peer.is_tls, login, database: 0 }
     }
 
     /// The same for all identities that the node treats alike once they have logged in: of their
@@ -104,6 +117,13 @@ impl Identity {
     pub(super) fn peer(&self, port: u16) -> Peer {
         let (address, certificate) = ((self.address, port).into(), self.login.certificate.clone());
         Peer { address, is_tls: self.is_tls, certificate, app: self.login.app.clone() }
+    }
+}
+
+impl Login {
+    /// Whether it can end while its user keeps all rights. The log knows only the user.
+    pub(super) const fn can_end_alone(&self) -> bool {
+        self.password.is_some() || self.bearer.is_some()
     }
 }
 

@@ -80,7 +80,7 @@ impl Listener {
         &self,
         commands: &[Command],
     ) -> impl Future<Output = Result<Vec<Reply>, Problem>> + use<> {
-        let (job, receipt) = Job::new(Request::new(commands), None);
+        let (job, receipt) = Job::new(Request::new(Access::Read, commands), None);
         // A job that the task drops counts as not executed.
         _ = self.tx.send(job);
         async move {
@@ -127,7 +127,7 @@ async fn run(
 async fn connect(pool: &Pool) -> Result<Connection, Problem> {
     let mut connection = pool.connect().await?;
     connection.listen(2 * SIGNAL_BYTES_MAX);
-    let tracking = Request::new(&[Command::new("CLIENT").args(["TRACKING", "ON"])]);
+    let tracking = Request::new(Access::Read, &[Command::new("CLIENT").args(["TRACKING", "ON"])]);
     let replies =
         conclude(connection.exchange(tracking).await, Access::Read, &mut { ATTEMPTS_MAX });
     let replies = replies.expect("that was the last attempt")?;

@@ -16,7 +16,7 @@ use std::io;
 use std::os::unix::net::UnixStream;
 
 pub use command::{Access, Command, Script};
-pub use identity::{App, CertificateNames, Peer};
+pub use identity::{App, AppPort, CertificateNames, Peer};
 pub(crate) use identity::{Identity, Login, Password, User};
 pub(crate) use listener::{Interest, News};
 pub(crate) use pool::{Exclusive, Links, Pool};
@@ -30,6 +30,11 @@ pub trait Node: Send + Sync + 'static {
     /// # Errors
     /// The node is stopping, or has no file or room for another client.
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream>;
+
+    /// Whether the command with this name runs no script and changes nothing.
+    fn only_reads(&self, _name: &[u8]) -> bool {
+        false
+    }
 
     /// Whether slow commands of other clients are delaying requests.
     fn is_behind(&self) -> bool {

@@ -15,6 +15,7 @@ use super::lane::Lanes;
 use super::listener::{Interest, Listener};
 use super::reply::Reply;
 use super::weak_map::WeakMap;
+use crate::budget::{Budget, Purpose};
 use crate::limits::{
     ATTEMPTS_MAX, EVICTION_WAIT_MAX, PUSH_BYTES_MAX, QUEUED_BYTES_MAX, REPLY_BYTES_MAX,
     REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
@@ -34,9 +35,12 @@ pub(crate) struct Links {
     most: usize,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Semaphore>,
+    /// Fewer than those, so that waiters do not keep out the command that would end their wait.
+    waiting_places: Semaphore,
     /// For checks of passwords while there is no exclusive place, so that waits lock nobody out.
     login_places: Arc<Semaphore>,
     queued_bytes: Arc<Semaphore>,
+    budget: Arc<Budget>,
     /// Closes the connection that has been idle for the longest time.
     eviction: Notify,
 }
@@ -59,7 +63,7 @@ pub(crate) struct Exclusive {
 }
 
 impl Links {
-    pub(crate) fn new(node: Arc<dyn Node>, most: usize) -> Self {
+    pub(crate) fn new(node: Arc<dyn Node>, most: usize, budget: Arc<Budget>) -> Self {
         Self {
             node,
             pools: WeakMap::default(),
@@ -67,8 +71,10 @@ impl Links {
             most,
             places: Arc::new(Semaphore::new(most)),
             exclusive_places: Arc::new(Semaphore::new(exclusive(most))),
+            waiting_places: Semaphore::new(waiting(most)),
             login_places: Arc::new(Semaphore::new(most.div_ceil(16))),
-            queued_bytes: Arc::new(Semaphore::new(QUEUED_BYTES_MAX)),
+            queued_bytes: Arc::new(Semaphore::new(queued_bytes(&budget))),
+            budget,
             eviction: Notify::new(),
         }
     }
@@ -101,8 +107,8 @@ impl Links {
         option: &[&[u8]],
     ) -> Result<Reply, Problem> {
         let _place = self.login_place().await;
-        let request = Request::new(&[greeting(identity, true).args(option)]);
-        let (_, mut replies) = self.begin(&identity.peer(0), access, request).await?;
+        let request = Request::new(access, &[greeting(identity, true).args(option)]);
+        let (_, mut replies) = self.begin(&identity.peer(0), request).await?;
         replies.pop().unwrap_or(Reply::Null).into_result()
     }
 
@@ -117,14 +123,13 @@ impl Links {
     async fn begin(
         &self,
         peer: &Peer,
-        access: Access,
         request: Request,
     ) -> Result<(Connection, Vec<Reply>), Problem> {
         let mut attempts = 0;
         loop {
             let mut connection = self.connect(peer).await?;
             let outcome = connection.exchange(request.clone()).await;
-            if let Some(replies) = conclude(outcome, access, &mut attempts) {
+            if let Some(replies) = conclude(outcome, request.access, &mut attempts) {
                 return Ok((connection, replies?));
             }
         }
@@ -138,7 +143,7 @@ impl Links {
         is_verified: bool,
     ) -> Result<(Connection, User), Problem> {
         let (peer, request) = (identity.peer(port), hello(identity, is_verified));
-        let (connection, replies) = self.begin(&peer, Access::Read, request).await?;
+        let (connection, replies) = self.begin(&peer, request).await?;
         let user = greeted(replies);
         let is_refused = |it: &Problem| it.is(ErrorCode::NoAuth) || it.is(ErrorCode::WrongPass);
         let is_revoked = |expected| user.as_ref().map_or_else(is_refused, |user| user != expected);
@@ -160,7 +165,7 @@ impl Links {
             let detail = format!("the gateway cannot connect to its node: {error}");
             Problem::new(HttpError::NodeUnavailable, detail)
         })?;
-        Ok(Connection::new(stream, place))
+        Ok(Connection::new(stream, place, &self.budget))
     }
 
     async fn place(&self) -> Result<OwnedSemaphorePermit, Problem> {
@@ -187,31 +192,35 @@ impl Pool {
         access: Access,
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
-        let request = Request::new(commands);
-        if request.bytes.len() > SHARED_REQUEST_BYTES_MAX {
-            return self.exclusive()?.exchange(access, request).await;
+        if Request::length(commands) > SHARED_REQUEST_BYTES_MAX {
+            return self.exclusive()?.send(access, commands).await;
         }
         // The log judges a write by its user, not by its password. A login waits until this node
         // has all acknowledged changes of users, and so has closed the connections of a lost one.
-        let login = &self.identity.login;
-        if access == Access::Write && (login.password.is_some() || login.bearer.is_some()) {
-            greeted(self.share(Access::Read, hello(&self.identity, true)).await?)?;
+        if access == Access::Write && self.identity.login.can_end_alone() {
+            greeted(self.share(hello(&self.identity, true)).await?)?;
         }
-        self.share(access, request).await
+        self.share(Request::new(access, commands)).await
     }
 
-    async fn share(
+    /// Sends commands that may wait, on a connection of their own.
+    pub(crate) async fn wait(
         self: &Arc<Self>,
-        access: Access,
-        request: Request,
+        commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
+        let place = self.links.waiting_places.try_acquire();
+        let _place = place.map_err(|_| Problem::busy(waiting(self.links.most), "waits"))?;
+        self.exclusive()?.send(Access::Write, commands).await
+    }
+
+    async fn share(self: &Arc<Self>, request: Request) -> Result<Vec<Reply>, Problem> {
+        let (access, most) = (request.access, queued_bytes(&self.links.budget));
         let lanes = if access == Access::Read { &self.reads } else { &self.writes };
         let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
         let mut attempts = 0;
         loop {
             let memory = Arc::clone(&self.links.queued_bytes).try_acquire_many_owned(bytes);
-            let memory =
-                memory.map_err(|_| Problem::busy(QUEUED_BYTES_MAX, "bytes of waiting commands"))?;
+            let memory = memory.map_err(|_| Problem::busy(most, "bytes of waiting commands"))?;
             let (job, receipt) = Job::new(request.clone(), Some(memory));
             lanes.send(job, self);
             if let Some(result) = conclude(receipt.outcome().await, access, &mut attempts) {
@@ -260,6 +269,13 @@ impl Pool {
         Ok(Interest::new(listener))
     }
 
+    /// The pool of the same client in another database.
+    pub(crate) fn of_database(&self, database: u64) -> Arc<Self> {
+        let mut identity = self.identity.clone();
+        identity.database = database;
+        self.links.pool(identity, &self.identity.peer(self.port))
+    }
+
     /// Who the node now takes the identity for.
     pub(crate) async fn user(&self) -> Result<User, Problem> {
         Ok(self.links.open(&self.identity, self.port, true).await?.1)
@@ -269,8 +285,18 @@ impl Pool {
         &self.identity
     }
 
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.links.budget
+    }
+
     pub(super) async fn connect(&self) -> Result<Connection, Problem> {
-        Ok(self.links.open(&self.identity, self.port, true).await?.0)
+        let (mut connection, _) = self.links.open(&self.identity, self.port, true).await?;
+        if self.identity.database > 0 {
+            let select = [Command::new("SELECT").number(self.identity.database)];
+            let replies = connection.exchange(Request::new(Access::Read, &select)).await;
+            replies.map_err(|loss| explain(loss, Access::Read))?.swap_remove(0).into_result()?;
+        }
+        Ok(connection)
     }
 
     /// Completes when an idle connection has to make room.
@@ -286,14 +312,25 @@ impl Exclusive {
         access: Access,
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
-        self.exchange(access, Request::new(commands)).await
+        // The commands, the request and the connection's output each hold the bytes.
+        let memory = self.pool.budget().reserve(3 * Request::length(commands), Purpose::Other);
+        let _memory = memory.map_err(Problem::no_memory)?;
+        self.exchange(Request::new(access, commands)).await
+    }
+
+    /// Sends a read that waits for later writes. Its login may end meanwhile, so the reply counts
+    /// only if the node still answers the next command.
+    pub(crate) async fn watch(&mut self, read: Command) -> Result<Reply, Problem> {
+        let check = self.pool.identity.login.can_end_alone().then(|| Command::new("HELLO"));
+        let commands = Vec::from_iter([read].into_iter().chain(check));
+        Ok(self.send(Access::Read, &commands).await?.swap_remove(0))
     }
 
     /// Sends a command after which the node pushes, and keeps the pushes from its reply on.
     pub(crate) async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
         let mut connection = self.pool.connect().await?;
         connection.listen(PUSH_BYTES_MAX);
-        let outcome = connection.exchange(Request::new(&[command])).await;
+        let outcome = connection.exchange(Request::new(Access::Read, &[command])).await;
         let replies = outcome.map_err(|loss| explain(loss, Access::Read))?;
         replies.into_iter().try_for_each(|reply| reply.into_result().map(drop))?;
         self.connection = Some(connection);
@@ -308,7 +345,7 @@ impl Exclusive {
         }
     }
 
-    async fn exchange(&mut self, access: Access, request: Request) -> Result<Vec<Reply>, Problem> {
+    async fn exchange(&mut self, request: Request) -> Result<Vec<Reply>, Problem> {
         let mut attempts = 0;
         loop {
             let mut connection = match self.connection.take() {
@@ -317,7 +354,7 @@ impl Exclusive {
             };
             let outcome = connection.exchange(request.clone()).await;
             self.connection = outcome.is_ok().then_some(connection);
-            if let Some(result) = conclude(outcome, access, &mut attempts) {
+            if let Some(result) = conclude(outcome, request.access, &mut attempts) {
                 return result;
             }
         }
@@ -326,7 +363,16 @@ impl Exclusive {
 
 /// How many of `all` connections may serve one request or one feed.
 const fn exclusive(all: usize) -> usize {
+    all - all / 8
+}
+
+/// How many of them may serve a request that waits.
+const fn waiting(all: usize) -> usize {
     all - all / 4
+}
+
+fn queued_bytes(budget: &Budget) -> usize {
+    QUEUED_BYTES_MAX.min(budget.limit() / 2)
 }
 
 /// The result of a request after one more attempt, or `None` if it is to be sent again.
@@ -362,6 +408,7 @@ fn explain(loss: Loss, access: Access) -> Problem {
             ErrorCode::Unknown,
             "the node has closed the gateway's connection; the request may or may not take effect",
         ),
+        (Loss::NoMemory(shortage), _) => Problem::no_memory_for_reply(shortage, access.purpose()),
         (Loss::TooLarge, Access::Read) => {
             Problem::new(HttpError::ReplyTooLarge, format!("the reply has more than {}", limits()))
         }
@@ -374,7 +421,10 @@ fn explain(loss: Loss, access: Access) -> Problem {
 
 /// The login. The node does not throttle a password that `is_verified`.
 fn hello(identity: &Identity, is_verified: bool) -> Request {
-    Request::new(&[greeting(identity, is_verified).args(["IDENTIFY", "warlock-gateway"])])
+    Request::new(
+        Access::Read,
+        &[greeting(identity, is_verified).args(["IDENTIFY", "warlock-gateway"])],
+    )
 }
 
 /// With the option about a pass, it must fit the ten arguments that a request before a login has.

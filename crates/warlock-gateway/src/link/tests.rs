@@ -10,10 +10,12 @@ use warlock_errors::{ErrorCode, HttpError};
 
 use super::command::Request;
 use super::*;
+use crate::budget::{Budget, Purpose};
 use crate::limits::{REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX};
 use crate::problem::Problem;
 
 const FAREWELL: &str = ">1\r\n+farewell\r\n";
+const BUDGET: usize = 1 << 20;
 
 struct Door(UnboundedSender<std::os::unix::net::UnixStream>);
 
@@ -48,7 +50,7 @@ impl Stage {
             certificate: None,
             app: None,
         };
-        let links = Arc::new(Links::new(Arc::new(Door(tx)), most));
+        let links = Arc::new(Links::new(Arc::new(Door(tx)), most, Budget::new(BUDGET)));
         Self { pool: links.pool(Identity::new(&peer, Arc::default()), &peer), arrivals }
     }
 
@@ -71,7 +73,7 @@ impl Stage {
 
 impl End {
     async fn expect(&mut self, line: &str) {
-        let expected = Request::new(&commands(line)).bytes;
+        let expected = Request::new(Access::Read, &commands(line)).bytes;
         let mut found = vec![0; expected.len()];
         self.0.read_exact(&mut found).await.unwrap();
         assert_eq!(found.escape_ascii().to_string(), expected.escape_ascii().to_string());
@@ -110,7 +112,10 @@ async fn the_requests_of_one_turn_share_a_write_and_a_cancelled_one_shifts_no_re
     let [a, b, c] = ["GET a", "GET b; GET b", "GET c"].map(|it| stage.call(Access::Read, it));
     let mut bytes = [0; 1024];
     let length = end.0.read(&mut bytes).await.unwrap();
-    assert_eq!(bytes[..length], Request::new(&commands("GET a; GET b; GET b; GET c")).bytes);
+    assert_eq!(
+        bytes[..length],
+        Request::new(Access::Read, &commands("GET a; GET b; GET b; GET c")).bytes
+    );
     b.abort();
     yield_now().await;
     end.say(":1\r\n:2\r\n>1\r\n+other\r\n:2\r\n:3\r\n").await;
@@ -189,6 +194,40 @@ async fn an_oversized_reply_or_command_concerns_only_its_own_request() {
 }
 
 #[tokio::test]
+async fn a_reply_without_memory_is_dropped_and_a_small_one_is_not() {
+    let (mut stage, text) = (Stage::new(), "x".repeat(BUDGET / 8));
+    let _taken = stage.pool.budget().reserve(BUDGET, Purpose::Other).unwrap();
+    let mut ends = Vec::new();
+    for (access, status) in [(Access::Read, 503), (Access::Write, 504)] {
+        let [large, small] = ["GET large", "GET a"].map(|it| stage.call(access, it));
+        let mut end = stage.accept().await;
+        end.expect("GET large; GET a").await;
+        end.say(&format!("${}\r\n{text}\r\n:7\r\n", text.len())).await;
+        assert_eq!((problem(large).await.0, number(small).await), (status, 7));
+        ends.push(end);
+    }
+    let long = stage.call(Access::Write, &format!("SET a {text}"));
+    assert_eq!(problem(long).await, (503, "gateway-busy".to_owned()));
+    assert_eq!(stage.pool.budget().reserved(), BUDGET);
+}
+
+#[tokio::test]
+async fn waiters_leave_connections_for_other_commands() {
+    let mut stage = Stage::with_links(8);
+    let pool = Arc::clone(&stage.pool);
+    let wait = || {
+        let pool = Arc::clone(&pool);
+        tokio::spawn(async move { pool.wait(&commands("BLPOP a 0")).await })
+    };
+    let mut waiters = Vec::new();
+    for _ in 0..6 {
+        waiters.push((wait(), stage.accept().await));
+    }
+    assert_eq!(problem(wait()).await, (503, "gateway-busy".to_owned()));
+    assert!(pool.exclusive().is_ok());
+}
+
+#[tokio::test]
 async fn a_read_that_times_out_in_the_log_is_not_in_doubt() {
     let mut stage = Stage::new();
     let read = stage.call(Access::Read, "GET a");
@@ -201,7 +240,7 @@ async fn a_read_that_times_out_in_the_log_is_not_in_doubt() {
 #[tokio::test]
 async fn waits_are_limited_and_a_dropped_one_closes_its_connection() {
     let mut stage = Stage::new();
-    let mut all: Vec<_> = (0..300).map(|_| stage.pool.exclusive().unwrap()).collect();
+    let mut all: Vec<_> = (0..350).map(|_| stage.pool.exclusive().unwrap()).collect();
     assert!(stage.pool.exclusive().is_err_and(|it| it.is(HttpError::GatewayBusy)));
     let mut last = all.pop().unwrap();
     let wait = tokio::spawn(async move { last.send(Access::Write, &commands("BLPOP a 0")).await });

@@ -7,7 +7,7 @@ mod call;
 mod outcome;
 mod treatment;
 
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
 use utoipa::{IntoParams, ToSchema};
@@ -22,10 +22,10 @@ use self::call::{Call, Words};
 use self::outcome::Outcome;
 pub use self::treatment::Treatment;
 use self::treatment::{innermost, is_among};
-use super::{invalid, respond};
-use crate::auth::{Caller, Gateway};
+use super::{invalid, respond_at_length};
+use crate::auth::{Caller, DATABASE, Gateway};
 use crate::link::{Access, Command, Reply};
-use crate::parameters::{Given, ID_MAX, number};
+use crate::parameters::{Given, ID_MAX, number, taking};
 use crate::problem::Problem;
 use crate::text::{Text, shown};
 
@@ -76,7 +76,7 @@ enum Word {
 }
 
 pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default().routes(routes!(run_command))
+    OpenApiRouter::default().routes(taking(&[DATABASE], routes!(run_command)))
 }
 
 /// Run a command or a transaction
@@ -97,7 +97,7 @@ async fn run_command(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    Given::parse(&[], &uri, b"")?;
+    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, b"")?);
     let mut call = Call::parse(&body)?;
     let once = Once::of_headers(&headers)?.or_else(|| Once::take_from(&mut call));
     let reply = send(&caller, &call, once).await?;
@@ -110,7 +110,7 @@ async fn run_command(
         (Call::List(_), Some(replies)) => Outcome::of_list(replies),
         _ => Outcome::of_one(&reply),
     };
-    Ok(respond(StatusCode::OK, &outcome))
+    respond_at_length(&caller, access_of(&caller, &call, once), &outcome)
 }
 
 impl Once {
@@ -142,7 +142,7 @@ impl Once {
 
 /// The reply to the command, or to `EXEC`.
 async fn send(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Reply, Problem> {
-    let is_alone = admit(call)? == Treatment::Alone;
+    let (treatment, access) = (admit(call)?, access_of(caller, call, once));
     let plain = |words: &Words<'_>| Command::new(&words[0]).args(&words[1..]);
     let last = |words: &Words<'_>| match once {
         Some(it) => Command::new("SESSION.ONCE").number(it.session).number(it.serial).args(words),
@@ -159,9 +159,10 @@ async fn send(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Re
                 .collect()
         }
     };
-    let mut replies = match is_alone {
-        true => caller.wait(commands).await?,
-        false => caller.pipeline(Access::Write, commands).await?,
+    let mut replies = match treatment {
+        Treatment::Shared => caller.pipeline(access, commands).await?,
+        Treatment::Alone => caller.send_alone(access, commands).await?,
+        Treatment::Waiting | Treatment::Refused => caller.wait(commands).await?,
     };
     let reply = replies.pop().ok_or_else(|| Problem::unexpected("the command"))?;
     // The node aborts a transaction if it has refused a command, or `MULTI` itself.
@@ -172,6 +173,11 @@ async fn send(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Result<Re
         })?;
     }
     Ok(reply)
+}
+
+fn access_of(caller: &Caller, call: &Call<'_>, once: Option<Once>) -> Access {
+    let only_reads = call.commands().iter().all(|words| caller.only_reads(&words[0]));
+    if only_reads && once.is_none() { Access::Read } else { Access::Write }
 }
 
 /// The strictest treatment that a command of the call needs, unless one is refused.

@@ -17,7 +17,7 @@ use warlock_errors::{ErrorCode, HttpError};
 
 use super::conditions::{Conditions, Expected, Tag};
 use super::invalid;
-use crate::auth::{Caller, Gateway};
+use crate::auth::{Caller, DATABASE, Gateway};
 use crate::limits::{CONDITIONAL_ATTEMPTS_MAX, TTL_MAX};
 use crate::link::{Command, Reply, Script};
 use crate::parameters::{Given, ID_MAX, Kind, Parameter, taking};
@@ -34,6 +34,7 @@ const PUT: &[Parameter] = &[
         kind: Kind::Number(ID_MAX),
         help: "Delete the key when this session ends.",
     },
+    DATABASE,
 ];
 
 /// Runs a command on a key if the SHA-1 of its value is the first argument.
@@ -67,9 +68,8 @@ struct Conditional {
     forbidden: Option<String>,
 }
 
-/// Describes a value.
-#[expect(dead_code, reason = "it only describes the routes")]
-struct Value;
+/// Describes a value. utoipa would take a type with the name `Value` for any JSON.
+struct Stored;
 
 /// A write to one key.
 enum Change<'a> {
@@ -79,14 +79,14 @@ enum Change<'a> {
 
 pub(super) fn router() -> OpenApiRouter<Gateway> {
     OpenApiRouter::default()
-        .routes(routes!(get_key, head_key, delete_key))
+        .routes(taking(&[DATABASE], routes!(get_key, head_key, delete_key)))
         .routes(taking(PUT, routes!(put_key)))
         .route("/v1/keys/", any(async || invalid("the key is empty; GET /v1/keys lists keys")))
 }
 
 /// Read a key
 #[utoipa::path(get, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional), responses(
-    (status = 200, description = "The value.", body = inline(Value),
+    (status = 200, description = "The value.", body = inline(Stored),
         content_type = "application/octet-stream", headers(("ETag" = String))),
     (status = 304, description = "The value matches `If-None-Match`."),
     (status = 404, description = "The key does not exist."),
@@ -99,7 +99,7 @@ async fn get_key(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    Given::parse(&[], &uri, &body)?;
+    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, &body)?);
     let conditions = Conditions::parse(&headers)?;
     let value = read(&caller, &name_in(&uri)?).await?.ok_or_else(missing)?;
     let tag = Tag::of(&value);
@@ -135,7 +135,7 @@ async fn head_key(
 ///
 /// The key loses its earlier time to live and session.
 #[utoipa::path(put, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional),
-    request_body(content = inline(Value), content_type = "application/octet-stream"),
+    request_body(content = inline(Stored), content_type = "application/octet-stream"),
     responses(
         (status = 201, description = "The key was created, as `If-None-Match: *` asks.",
             headers(("ETag" = String))),
@@ -152,6 +152,7 @@ async fn put_key(
     value: Bytes,
 ) -> Result<Response, Problem> {
     let (given, conditions) = (Given::parse(PUT, &uri, b"")?, Conditions::parse(&headers)?);
+    let caller = caller.in_database(&given);
     if headers.contains_key(CONTENT_RANGE) {
         return Err(invalid("PUT replaces the whole value: remove Content-Range"));
     }
@@ -182,7 +183,7 @@ async fn delete_key(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, Problem> {
-    Given::parse(&[], &uri, &body)?;
+    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, &body)?);
     Change::Delete.make(&caller, &name_in(&uri)?, &Conditions::parse(&headers)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
@@ -274,9 +275,9 @@ impl Change<'_> {
     }
 }
 
-impl ToSchema for Value {}
+impl ToSchema for Stored {}
 
-impl PartialSchema for Value {
+impl PartialSchema for Stored {
     fn schema() -> RefOr<Schema> {
         let format = SchemaFormat::KnownFormat(KnownFormat::Binary);
         ObjectBuilder::new().schema_type(Type::String).format(Some(format)).into()

@@ -8,7 +8,7 @@
 
 use std::mem;
 
-use axum::http::{StatusCode, Uri};
+use axum::http::Uri;
 use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,10 +18,10 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::{invalid, respond};
-use crate::auth::{Caller, Gateway};
+use super::{invalid, respond_at_length};
+use crate::auth::{Caller, DATABASE, Gateway};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
-use crate::link::{Command, Reply};
+use crate::link::{Access, Command, Reply};
 use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::Problem;
 use crate::text::{Text, shown};
@@ -31,12 +31,14 @@ const AFTER: u8 = b'k';
 
 const LIST: &[Parameter] = &[
     Parameter { name: "prefix", kind: Kind::Text, help: "Only keys that start with these bytes." },
+    Parameter { name: "match", kind: Kind::Text, help: "Only keys that match this glob pattern." },
     Parameter { name: "cursor", kind: Kind::Text, help: "The `cursor` of the previous page." },
     Parameter {
         name: "limit",
         kind: Kind::Number(PAGE_KEYS_MAX as u64),
         help: "The most keys of the page. The default is 1,000.",
     },
+    DATABASE,
 ];
 
 /// Some keys.
@@ -47,6 +49,13 @@ struct KeyPage {
     /// Where the next page starts. Only the last page has null.
     #[schema(required)]
     cursor: Option<String>,
+}
+
+/// Which keys are listed.
+#[derive(Clone, Copy)]
+enum Filter<'a> {
+    Prefix(&'a [u8]),
+    Pattern(&'a [u8]),
 }
 
 /// A page in the making.
@@ -74,28 +83,37 @@ pub(super) fn router() -> OpenApiRouter<Gateway> {
 ))]
 async fn list_keys(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let given = Given::parse(LIST, &uri, &body)?;
-    let prefix = given.text("prefix").unwrap_or_default();
+    let caller = caller.in_database(&given);
+    let filter = match (given.text("prefix"), given.text("match")) {
+        (Some(_), Some(_)) => return Err(invalid("a listing has a prefix or a match, not both")),
+        (None, Some(pattern)) => Filter::Pattern(pattern),
+        (prefix, None) => Filter::Prefix(prefix.unwrap_or_default()),
+    };
     let limit = given.number("limit").and_then(|it| usize::try_from(it).ok()).unwrap_or(PAGE_KEYS);
     let cursor = given.text("cursor").unwrap_or_default();
     let unknown = || invalid(format!("cursor {} is not that of a page", shown(cursor)));
-    let page = match cursor {
-        [] => scan(&caller, prefix, 0, limit).await?,
-        [AFTER, last @ ..] => {
+    let page = match (cursor, filter) {
+        ([], _) => scan(&caller, filter, 0, limit).await?,
+        ([AFTER, last @ ..], Filter::Prefix(prefix)) => {
             let last = URL_SAFE_NO_PAD.decode(last).map_err(|_| unknown())?;
             list_in_order(&caller, prefix, Some(&last), limit).await?
         }
-        _ => scan(&caller, prefix, parse_cursor(cursor).ok_or_else(unknown)?, limit).await?,
+        _ => scan(&caller, filter, parse_cursor(cursor).ok_or_else(unknown)?, limit).await?,
     };
-    Ok(respond(StatusCode::OK, &page))
+    respond_at_length(&caller, Access::Read, &page)
 }
 
 async fn scan(
     caller: &Caller,
-    prefix: &[u8],
+    filter: Filter<'_>,
     start: u64,
     limit: usize,
 ) -> Result<KeyPage, Problem> {
-    let (pattern, mut search) = (pattern(prefix), Search::new(start, limit));
+    let pattern = match filter {
+        Filter::Prefix(prefix) => pattern(prefix),
+        Filter::Pattern(pattern) => pattern.to_vec(),
+    };
+    let mut search = Search::new(start, limit);
     let mut is_first = start == 0;
     while let Some((cursor, count)) = search.next_step() {
         let scan = Command::new("SCAN").number(cursor).arg("MATCH").arg(&pattern);
@@ -104,6 +122,7 @@ async fn scan(
         // The user may lack the right to the other listing, and a backing Redis lacks the command.
         if mem::take(&mut is_first)
             && found.len() > limit
+            && let Filter::Prefix(prefix) = filter
             && let Ok(page) = list_in_order(caller, prefix, None, limit).await
         {
             return Ok(page);

@@ -186,7 +186,7 @@ async fn inspect_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
         let detail = format!("token {token} does not hold the lock");
         return Err(Problem::new(ErrorCode::Fenced, detail));
     }
-    Ok(respond(StatusCode::OK, &lock))
+    super::respond_at_length(&caller, crate::link::Access::Read, &lock)
 }
 
 /// Extend a lock

@@ -24,8 +24,9 @@ pub use description::description;
 pub(crate) use headers::refuse_unheeded_headers;
 pub(crate) use renewals::may_renew;
 
-use crate::auth::Gateway;
-use crate::problem::invalid;
+use crate::auth::{Caller, Gateway};
+use crate::link::Access;
+use crate::problem::{Problem, invalid};
 
 /// All routes of this module but the description.
 pub fn router() -> OpenApiRouter<Gateway> {
@@ -40,9 +41,23 @@ pub fn router() -> OpenApiRouter<Gateway> {
     parts.into_iter().fold(OpenApiRouter::default(), |all, part| all.merge(part()))
 }
 
-/// A response with a line of JSON.
+/// A response with a short line of JSON.
 fn respond(status: StatusCode, body: &impl Serialize) -> Response {
-    let mut body = serde_json::to_vec(body).expect("all names are strings");
+    line_of(status, serde_json::to_vec(body).expect("all names are strings"))
+}
+
+/// A 200 with JSON of any length, about commands that had this `access`.
+fn respond_at_length(
+    caller: &Caller,
+    access: Access,
+    body: &impl Serialize,
+) -> Result<Response, Problem> {
+    let json = caller.pool().budget().encode(body, access.purpose());
+    let json = json.map_err(|it| Problem::no_memory_for_reply(it, access.purpose()))?;
+    Ok(line_of(StatusCode::OK, json))
+}
+
+fn line_of(status: StatusCode, mut body: Vec<u8>) -> Response {
     body.push(b'\n');
     (status, [(CONTENT_TYPE, HeaderValue::from_static("application/json"))], body).into_response()
 }

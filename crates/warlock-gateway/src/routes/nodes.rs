@@ -15,7 +15,7 @@ use utoipa_axum::routes;
 use super::respond;
 use crate::auth::{Caller, Gateway, peer};
 use crate::limits::NODES_WAIT_MAX;
-use crate::link::Command;
+use crate::link::{AppPort, Command};
 use crate::parameters::Given;
 use crate::problem::Problem;
 
@@ -54,7 +54,11 @@ async fn list_nodes(
         }
     };
     let scheme = if peer.is_tls { "https" } else { "http" };
-    let gateways = addresses.iter().map(|address| format!("{scheme}://{address}")).collect();
+    let url = |address: &String| match parts.extensions.get().zip(address.rsplit_once(':')) {
+        Some((AppPort { number, .. }, (host, _))) => format!("{scheme}://{host}:{number}"),
+        None => format!("{scheme}://{address}"),
+    };
+    let gateways = addresses.iter().map(url).collect();
     let prefix = peer.app.as_ref().map_or("", |app| &app.prefix);
     Ok(respond(StatusCode::OK, &Nodes { gateways, prefix }))
 }

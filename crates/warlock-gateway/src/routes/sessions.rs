@@ -91,7 +91,7 @@ async fn inspect_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Respon
     let id = named(&uri, &body)?;
     let reply = caller.read(Command::new("SESSION.INFO").number(id)).await?;
     let session = Session::parse(id, &reply).ok_or_else(|| Problem::unexpected("SESSION.INFO"))?;
-    Ok(respond(StatusCode::OK, &session))
+    super::respond_at_length(&caller, crate::link::Access::Read, &session)
 }
 
 /// Renew a session

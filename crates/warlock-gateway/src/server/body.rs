@@ -39,9 +39,7 @@ pub(super) async fn read(mut body: Incoming, seat: &Seat) -> Result<Bytes, Refus
         if length > held {
             held = length.next_multiple_of(SMALL_BODY);
             seat.activity().enter(Phase::Upload);
-            if !seat.hold_input(held) {
-                return Err(Refusal::NoMemory(limits.held_bytes));
-            }
+            seat.hold_input(held).map_err(Refusal::NoMemory)?;
         }
         bytes.extend_from_slice(&data);
     }

@@ -25,7 +25,7 @@ use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::stream::Watched;
 use crate::auth::Visit;
-use crate::link::Peer;
+use crate::link::{AppPort, Peer};
 
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -33,6 +33,7 @@ const TLS_HANDSHAKE: u8 = 0x16;
 pub(super) async fn run<S: Site>(
     stream: TcpStream,
     address: SocketAddr,
+    port: Option<AppPort>,
     seat: Seat,
     front: Arc<Front<S>>,
 ) {
@@ -45,14 +46,14 @@ pub(super) async fn run<S: Site>(
     let mut peer =
         Peer { address, is_tls: first[0] == TLS_HANDSHAKE, certificate: None, app: None };
     if !peer.is_tls {
-        return serve(stream, peer, Arc::new(seat), front).await;
+        return serve(stream, peer, port, Arc::new(seat), front).await;
     }
     // The state of TLS is large, and a plain connection shall not carry room for it.
     let encrypted = Box::pin(async move {
         let handshake = timeout_at(deadline, front.site.shake_hands(stream, address)).await;
         if let Ok(Some((stream, certificate))) = handshake {
             peer.certificate = certificate;
-            serve(stream, peer, Arc::new(seat), front).await;
+            serve(stream, peer, port, Arc::new(seat), front).await;
         }
     });
     encrypted.await;
@@ -61,6 +62,7 @@ pub(super) async fn run<S: Site>(
 async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
     stream: T,
     peer: Peer,
+    port: Option<AppPort>,
     seat: Arc<Seat>,
     front: Arc<Front<S>>,
 ) {
@@ -69,6 +71,9 @@ async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
     let stream = Watched::new(stream, Arc::clone(&seat), visit.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(visit.clone());
+        if let Some(port) = &port {
+            request.extensions_mut().insert(port.clone());
+        }
         own.activity().phase = Phase::Running;
         let (front, peer, seat, visit) =
             (Arc::clone(&front), peer.clone(), Arc::clone(&own), visit.clone());
@@ -142,7 +147,7 @@ async fn part(
 ) -> io::Result<()> {
     if let Some(refusal) = refusal {
         let (status, response) = refusal.encode();
-        seat.count(status);
+        seat.statistics().count(status);
         stream.write_all(response.as_bytes()).await?;
         stream.shutdown().await?;
     } else if !seat.activity().has_unread_input {

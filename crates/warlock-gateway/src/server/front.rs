@@ -14,6 +14,7 @@ use axum::http::header::{
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use axum::response::IntoResponse as _;
 use hyper::body::{Body as _, Incoming};
+use tokio::time::Instant;
 use tower::Service as _;
 
 use super::body::{self, Outgoing};
@@ -21,6 +22,7 @@ use super::limits::SMALL_BODY;
 use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::sites::{Sites, Visitor};
+use super::statistics::Route;
 use super::{Routers, Site, Standing, Wording};
 use crate::feeds;
 use crate::link::Peer;
@@ -70,6 +72,7 @@ impl<S: Site> Front<S> {
         peer: Peer,
         seat: Arc<Seat>,
     ) -> Response<Outgoing> {
+        let (began, mut route) = (Instant::now(), Route::of(request.uri().path()));
         let has_body = !request.body().is_end_stream();
         let is_of_event_source = feeds::is_of_event_source(&request);
         let is_of_script = request.headers().contains_key(REQUESTED_WITH);
@@ -85,6 +88,9 @@ impl<S: Site> Front<S> {
                     Visitor::FromApp(app) => (&self.routers.of_app_pages, Some(app)),
                 };
                 wording.take_if(|_| app.is_some());
+                if app.is_some() && !request.uri().path().starts_with("/v1/") {
+                    route = Route::APPS;
+                }
                 (origin, self.route(router, request, Peer { app, ..peer }, &seat).await)
             }
             // A node that is starting does not know the hosts of the apps yet.
@@ -117,7 +123,8 @@ impl<S: Site> Front<S> {
         headers.insert(NODE, self.node.clone());
         finish(headers, origin);
         let status = response.status();
-        seat.count(status.as_u16());
+        seat.statistics().count(status.as_u16());
+        seat.statistics().time(route, began.elapsed());
         response.map(|body| Outgoing::new(body, seat, status == StatusCode::SWITCHING_PROTOCOLS))
     }
 

@@ -5,9 +5,12 @@ use std::time::Duration;
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
-/// Bytes of a body that [`Limits::held_bytes`] does not count, so that no amount of large bodies
-/// keeps a small one out.
-pub(super) const SMALL_BODY: usize = 16 * KIB;
+/// Bytes of a body that the budget does not count.
+pub(super) const SMALL_BODY: usize = crate::limits::UNCOUNTED_BYTES;
+
+/// Bytes that the kernel keeps of a response besides those on their way. With its default of some
+/// megabytes, a slow download would show no progress for many seconds.
+pub(super) const UNSENT_BYTES: u32 = 128 * 1024;
 
 /// Bytes that hyper buffers in each direction of a connection.
 pub(super) const BUFFER_LENGTH: usize = 64 * KIB;
@@ -33,10 +36,10 @@ pub struct Limits {
     pub body_time: Duration,
     /// Time without a byte of a body.
     pub body_pause: Duration,
-    /// Bytes of all large request bodies and unread responses together.
-    pub held_bytes: usize,
-    /// Time without progress after which such bytes give way to a new body.
+    /// Time without progress after which an upload or a stream gives its memory to a new request.
     pub stall_time: Duration,
+    /// The same for a large response, whose progress shows in larger steps.
+    pub download_stall_time: Duration,
     /// Time in which a client takes no byte of a response.
     pub unread_time: Duration,
     /// Time between two requests. It is longer than the 60 s of most load balancers, so that they
@@ -57,8 +60,8 @@ impl Limits {
         body_bytes: 8 * MIB,
         body_time: Duration::from_secs(30),
         body_pause: Duration::from_secs(10),
-        held_bytes: 256 * MIB,
         stall_time: Duration::from_secs(1),
+        download_stall_time: Duration::from_secs(10),
         unread_time: Duration::from_secs(30),
         idle_time: Duration::from_secs(75),
         linger_time: Duration::from_secs(5),
@@ -73,4 +76,3 @@ impl Limits {
 }
 
 const _: () = assert!(Limits::DEFAULT.head_bytes <= BUFFER_LENGTH);
-const _: () = assert!(Limits::DEFAULT.body_bytes <= Limits::DEFAULT.held_bytes);

@@ -8,14 +8,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Waker;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
+use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
 use super::{Limits, Statistics};
+use crate::budget::{Budget, Purpose, Reservation, Shortage};
 
 /// How many connections without a running request are compared to find an old one.
 const CANDIDATES: usize = 64;
@@ -37,9 +40,8 @@ struct Rooms {
     /// The search for a connection that gives way goes round, and goes on at this number.
     hand: u64,
     by_address: HashMap<IpAddr, usize>,
-    /// The bytes of the connections that hold any, and their sum.
-    holders: BTreeMap<u64, usize>,
-    held: usize,
+    /// The memory of the connections that hold any.
+    holders: BTreeMap<u64, Reservation>,
     /// The tasks that tell their clients that there is no room, the oldest first.
     refusals: VecDeque<AbortHandle>,
 }
@@ -93,9 +95,13 @@ pub(super) struct Seat {
 }
 
 impl Lobby {
-    pub(super) fn new(limits: Limits, statistics: Arc<Statistics>) -> Self {
+    pub(super) fn new(limits: Limits, statistics: Arc<Statistics>) -> Arc<Self> {
         let (is_stopping, departures, rooms) = Default::default();
-        Self { limits, statistics, is_stopping, departures, rooms }
+        let lobby = Arc::new(Self { limits, statistics, is_stopping, departures, rooms });
+        let weak = Arc::downgrade(&lobby);
+        let reclaim = move || weak.upgrade().is_some_and(|it| it.evict_stalled(limits.stall_time));
+        lobby.budget().reclaim_by(reclaim);
+        lobby
     }
 
     /// Starts the task of a new connection. Returns whether another was ended for it.
@@ -148,6 +154,31 @@ impl Lobby {
         }
     }
 
+    fn budget(&self) -> &Arc<Budget> {
+        &self.statistics.budget
+    }
+
+    /// Closes the holder of memory that has been stalled for longest. Returns whether there is one.
+    /// Only a download has more time than `patience`.
+    fn evict_stalled(&self, patience: Duration) -> bool {
+        let mut rooms = self.rooms.lock();
+        let due = |number: &u64| {
+            let activity = rooms.guests.get(number)?.activity.lock();
+            let due = match activity.blocked {
+                Some(since) if activity.response_bytes > BUFFER_LENGTH => {
+                    since + self.limits.download_stall_time
+                }
+                Some(since) => since + patience,
+                None if activity.phase == Phase::Upload => activity.since + self.limits.stall_time,
+                None => return None,
+            };
+            Some((due, *number))
+        };
+        let first = rooms.holders.keys().filter_map(due).min();
+        let stalled = first.filter(|(due, _)| *due <= Instant::now());
+        stalled.map(|(_, number)| self.evict(&mut rooms, number)).is_some()
+    }
+
     fn evict(&self, rooms: &mut Rooms, number: u64) {
         if let Some(guest) = self.remove(rooms, number) {
             tracing::debug!(client = %guest.address, "closing an HTTP connection to make room");
@@ -157,7 +188,7 @@ impl Lobby {
     }
 
     fn remove(&self, rooms: &mut Rooms, number: u64) -> Option<Guest> {
-        rooms.release(number);
+        rooms.holders.remove(&number);
         let guest = rooms.guests.remove(&number)?;
         let own = rooms.by_address.entry(guest.address).or_insert(1);
         *own -= 1;
@@ -181,20 +212,6 @@ impl Rooms {
         let hand = &mut self.hand;
         let compared = resting.take(CANDIDATES).inspect(|(_, number)| *hand = number + 1);
         compared.min().map(|(_, number)| number)
-    }
-
-    /// The holder of bytes that has made no progress for longest, and since when.
-    fn stalled(&self) -> Option<(Instant, u64)> {
-        let since = |number: &u64| {
-            let activity = self.guests.get(number)?.activity.lock();
-            let upload = (activity.phase == Phase::Upload).then_some(activity.since);
-            Some((activity.blocked.or(upload)?, *number))
-        };
-        self.holders.keys().filter_map(since).min()
-    }
-
-    fn release(&mut self, number: u64) {
-        self.held -= self.holders.remove(&number).unwrap_or(0);
     }
 
     /// Keeps the task of a refusal. Returns whether the oldest was ended for it.
@@ -229,29 +246,30 @@ impl Activity {
 }
 
 impl Seat {
-    /// Counts `bytes` of a request's body in place of what the connection held. Returns whether
-    /// there is room for them.
-    pub(super) fn hold_input(&self, bytes: usize) -> bool {
-        let stalled_before = Instant::now().checked_sub(self.limits().stall_time);
-        let fits = self.hold(bytes, |since| Some(since) <= stalled_before);
-        if !fits {
-            self.release();
-        }
-        fits
+    /// Counts `bytes` of a request's body in place of what the connection held.
+    pub(super) fn hold_input(&self, bytes: usize) -> Result<(), Shortage> {
+        self.release();
+        let memory = self.lobby.budget().reserve(bytes, Purpose::Other)?;
+        self.lobby.rooms.lock().holders.insert(self.number, memory);
+        Ok(())
     }
 
-    /// The same for a response that the client does not take. It exists already, so it stays.
+    /// The same for a response that the client has not taken yet. It exists already, so it stays.
     pub(super) fn hold_output(&self, bytes: usize) {
-        self.hold(bytes, |_| true);
+        self.release();
+        let budget = self.lobby.budget();
+        let mut memory = budget.reservation();
+        memory.set(bytes);
+        while budget.reserved() > budget.limit() && self.lobby.evict_stalled(Duration::ZERO) {}
+        self.lobby.rooms.lock().holders.insert(self.number, memory);
     }
 
     pub(super) fn release(&self) {
-        self.lobby.rooms.lock().release(self.number);
+        self.lobby.rooms.lock().holders.remove(&self.number);
     }
 
-    pub(super) fn count(&self, status: u16) {
-        let class = usize::from(status / 100).clamp(1, 5);
-        self.lobby.statistics.responses[class - 1].fetch_add(1, Ordering::Relaxed);
+    pub(super) fn statistics(&self) -> &Statistics {
+        &self.lobby.statistics
     }
 
     pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
@@ -264,20 +282,6 @@ impl Seat {
 
     pub(super) fn is_stopping(&self) -> bool {
         self.lobby.is_stopping.load(Ordering::Relaxed)
-    }
-
-    /// Makes room by closing stalled connections for whose last progress `gives_way` holds.
-    fn hold(&self, bytes: usize, gives_way: impl Fn(Instant) -> bool) -> bool {
-        let mut rooms = self.lobby.rooms.lock();
-        rooms.release(self.number);
-        while rooms.held + bytes > self.limits().held_bytes
-            && let Some((_, number)) = rooms.stalled().filter(|(since, _)| gives_way(*since))
-        {
-            self.lobby.evict(&mut rooms, number);
-        }
-        rooms.holders.insert(self.number, bytes);
-        rooms.held += bytes;
-        rooms.held <= self.limits().held_bytes
     }
 }
 

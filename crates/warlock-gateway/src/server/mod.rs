@@ -11,18 +11,20 @@ mod limits;
 mod lobby;
 mod refusal;
 mod sites;
+mod statistics;
 mod stream;
 mod wording;
 
 #[cfg(test)]
 mod tests;
 
+use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use axum::Router;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -32,10 +34,10 @@ use self::front::Front;
 pub use self::limits::Limits;
 use self::lobby::Lobby;
 use self::sites::Sites;
+pub use self::statistics::{Statistics, Times};
 pub use self::wording::Wording;
 use crate::auth::{self, Gateway};
-use crate::link::{App, CertificateNames};
-use crate::sockets::WorkerCommand;
+use crate::link::{App, AppPort, CertificateNames};
 use crate::{apps, feeds, routes, sockets};
 
 /// How long to wait after an error that the next `accept` would meet again.
@@ -112,19 +114,8 @@ pub struct Options {
     pub wordings: Vec<Wording>,
     /// The limits on connections and requests.
     pub limits: Limits,
-    /// Where it counts.
+    /// Where it counts, and its budget of memory.
     pub statistics: Arc<Statistics>,
-}
-
-/// The counts of a gateway.
-#[derive(Debug, Default)]
-pub struct Statistics {
-    /// Responses by the first digit of their status, from 1 to 5.
-    pub responses: [AtomicU64; 5],
-    /// Connections that are open.
-    pub connections: AtomicU64,
-    /// Connections that were closed to make room for others.
-    pub evictions: AtomicU64,
 }
 
 /// The routes for each kind of request.
@@ -139,14 +130,14 @@ pub struct Routers {
     pub of_app_pages: Router,
 }
 
-/// The gateway's own routes, and those of `applications`. `worker` starts a process for Yjs.
+/// The gateway's own routes, and those of `applications`.
 pub fn routers(
     gateway: Gateway,
     applications: Vec<OpenApiRouter<Gateway>>,
-    worker: WorkerCommand,
+    merger: sockets::Merger,
     voters: sockets::Voters,
 ) -> Routers {
-    let api = routes::router().merge(feeds::router()).merge(sockets::router(worker, voters));
+    let api = routes::router().merge(feeds::router()).merge(sockets::router(merger, voters));
     let own =
         applications.into_iter().fold(api.clone().merge(auth::router()), OpenApiRouter::merge);
     let api = Router::from(api);
@@ -160,16 +151,22 @@ pub fn routers(
 /// Serves `routers` until the gateway has stopped. It needs a runtime with a single thread.
 pub async fn serve<S: Site>(
     listener: TcpListener,
+    of_app: Option<(TcpListener, AppPort)>,
     site: Arc<S>,
     routers: Routers,
     options: Options,
     mut stage: watch::Receiver<Stage>,
 ) {
     let Options { node, hosts, origins, wordings, limits, statistics } = options;
-    let lobby = Arc::new(Lobby::new(limits, statistics));
+    let lobby = Lobby::new(limits, statistics);
     let front = Arc::new(Front::new(node, site, routers, Sites::new(hosts, origins), wordings));
+    let accept_for_app = async {
+        let Some((listener, port)) = of_app else { return pending().await };
+        accept(listener, Some(port), &lobby, &front).await;
+    };
     tokio::select! {
-        () = accept(listener, &lobby, &front) => {}
+        () = accept(listener, None, &lobby, &front) => {}
+        () = accept_for_app => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
     }
     lobby.stop();
@@ -180,13 +177,21 @@ pub async fn serve<S: Site>(
 }
 
 /// Never returns: no error of one connection, and no lack of files, ends the gateway.
-async fn accept<S: Site>(listener: TcpListener, lobby: &Arc<Lobby>, front: &Arc<Front<S>>) {
+async fn accept<S: Site>(
+    listener: TcpListener,
+    port: Option<AppPort>,
+    lobby: &Arc<Lobby>,
+    front: &Arc<Front<S>>,
+) {
+    // Accepted sockets inherit it. Without it, slow downloads only give way sooner.
+    _ = SockRef::from(&listener).set_tcp_notsent_lowat(limits::UNSENT_BYTES);
     loop {
         match listener.accept().await {
             Ok((stream, address)) => {
-                let front = Arc::clone(front);
-                let made_room =
-                    lobby.admit(address.ip(), |seat| connection::run(stream, address, seat, front));
+                let (port, front) = (port.clone(), Arc::clone(front));
+                let made_room = lobby.admit(address.ip(), |seat| {
+                    connection::run(stream, address, port, seat, front)
+                });
                 if made_room {
                     // The connection that gave way closes its socket when its task runs.
                     tokio::task::yield_now().await;

@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response};
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::limits::{HEADERS_MAX, Limits, SMALL_BODY};
+use crate::budget::Shortage;
 use crate::problem::{MEDIA_TYPE, Problem};
 
 /// Each has the limit that was passed, or what the client has sent.
@@ -15,7 +16,7 @@ use crate::problem::{MEDIA_TYPE, Problem};
 pub(super) enum Refusal {
     Crowded(usize),
     Greedy(usize),
-    NoMemory(usize),
+    NoMemory(Shortage),
     Starting,
     /// With the setting that says so.
     NeedsTls(&'static str),
@@ -96,7 +97,7 @@ impl Refusal {
         match self {
             Self::Crowded(most) => format!("all {most} connections are in use: try another node"),
             Self::Greedy(own) => format!("this address has {own} connections in use: close some"),
-            Self::NoMemory(most) => format!("other bodies take up all {most} bytes: try again"),
+            Self::NoMemory(shortage) => Problem::no_memory(*shortage).detail().to_owned(),
             Self::Starting => "this node is starting: try again, or use another node".to_owned(),
             Self::NeedsTls(setting) => {
                 format!("{setting} is required in this cluster: use https:// on the same port")

@@ -11,7 +11,7 @@ use axum::http::{HeaderValue, Request, Version};
 
 use super::Site;
 use super::refusal::Refusal;
-use crate::link::App;
+use crate::link::{App, AppPort};
 
 pub(super) struct Sites {
     hosts: Vec<String>,
@@ -44,6 +44,9 @@ impl Sites {
         site: &impl Site,
     ) -> Result<(Option<HeaderValue>, Visitor), Refusal> {
         let own = target(request)?;
+        if let Some(port) = request.extensions().get() {
+            return self.judge_at(port, request, own.map_or("localhost", |it| it.0), site);
+        }
         let visitor = match own.map(|(host, _)| (host, site.app(host))) {
             Some((_, Some(app))) => Visitor::OfApp(app),
             Some((host, None)) if site.is_of_former_app(host) => {
@@ -74,6 +77,32 @@ impl Sites {
         Ok((Some(origin.clone()), visitor))
     }
 
+    /// The same for a request to `host` at the port of an app. A page that another machine has
+    /// served at this port may fail over to it.
+    fn judge_at<B>(
+        &self,
+        port: &AppPort,
+        request: &Request<B>,
+        host: &str,
+        site: &impl Site,
+    ) -> Result<(Option<HeaderValue>, Visitor), Refusal> {
+        let app = site.app(&port.host).ok_or_else(|| Refusal::FormerApp(port.host.to_string()))?;
+        let is_of_app = |host| site.app(host).is_some_and(|it| it == app);
+        if !self.is_host(host) && !is_of_app(host) {
+            return Err(Refusal::ForeignHost(host.to_owned()));
+        }
+        let mut origins = request.headers().get_all(ORIGIN).iter();
+        let Some(origin) = origins.next() else { return Ok((None, Visitor::OfApp(app))) };
+        let text = origin.to_str().unwrap_or_default();
+        let is_page = split_origin(text).is_some_and(|(_, (other, number))| {
+            is_of_app(other) || (number == Some(port.number) && is_near(host, other))
+        });
+        match (is_page || self.is_origin(text)) && origins.next().is_none() {
+            true => Ok((Some(origin.clone()), Visitor::OfApp(app))),
+            false => Err(Refusal::ForeignOrigin(text.to_owned())),
+        }
+    }
+
     fn is_host(&self, host: &str) -> bool {
         host.starts_with('[')
             || host.parse::<Ipv4Addr>().is_ok()
@@ -100,6 +129,16 @@ fn target<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
         (Some(host), None, None) => host.to_str().ok(),
     };
     text.and_then(split_authority).map(Some).ok_or(Refusal::BadHost)
+}
+
+/// Whether `other` is the same host, or a machine of the local network. Such a machine could also
+/// announce the name of an app.
+fn is_near(host: &str, other: &str) -> bool {
+    let is_in_network = |own: Ipv4Addr, other: Ipv4Addr| {
+        own.octets()[..2] == other.octets()[..2] || (own.is_private() && other.is_private())
+    };
+    let addresses = host.parse().ok().zip(other.parse().ok());
+    is_equal(host, other) || addresses.is_some_and(|(own, other)| is_in_network(own, other))
 }
 
 fn split_authority(text: &str) -> Option<Authority<'_>> {
@@ -169,6 +208,31 @@ mod tests {
         assert_eq!(visitor("b.local", "http://a.local"), None);
         assert_eq!(visitor("a.local", "http://other.test"), None);
         assert_eq!(visitor("other.test", "http://a.local"), None);
+    }
+
+    #[test]
+    fn the_port_of_an_app_serves_only_it_and_only_pages_of_the_local_network() {
+        let visitor = |host, origin| {
+            let mut request = request(&[("host", host), ("origin", origin)]);
+            request.extensions_mut().insert(AppPort { number: 81, host: "a.local".into() });
+            let sites = Sites::new(Vec::new(), Vec::new());
+            sites.judge(&request, false, &Plain::open()).ok().map(|(_, visitor)| visitor)
+        };
+        for (host, origin, is_served) in [
+            ("192.0.2.1:81", "http://192.0.2.1:81", true),
+            ("192.0.2.1:81", "http://192.0.3.7:81", true),
+            ("10.1.0.1:81", "http://10.2.0.1:81", true),
+            ("localhost:81", "http://localhost:81", true),
+            ("192.0.2.1:81", "http://a.local", true),
+            ("192.0.2.1:81", "http://192.0.2.1", false),
+            ("192.0.2.1:81", "http://203.0.113.1:81", false),
+            ("192.0.2.1:81", "http://b.local:81", false),
+            ("b.local:81", "http://b.local:81", false),
+            ("other.test:81", "http://other.test:81", false),
+        ] {
+            let expected = Plain::open().app("a.local").filter(|_| is_served).map(Visitor::OfApp);
+            assert_eq!(visitor(host, origin), expected, "{origin} to {host}");
+        }
     }
 
     #[test]

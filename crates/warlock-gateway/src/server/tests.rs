@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::body::{Body, Bytes};
 use axum::extract::{Path, Request};
@@ -76,6 +76,10 @@ async fn echo_after_upgrade(request: Request) -> StatusCode {
 
 impl Server {
     async fn start(limits: Limits) -> Self {
+        Self::with_budget(limits, 8 * LARGE).await
+    }
+
+    async fn with_budget(limits: Limits, bytes: usize) -> Self {
         let events = || stream::iter([Ok::<_, Infallible>("first\n")]).chain(stream::pending());
         let router = Router::new()
             .route("/", get(async || "ok").put(async |body: Bytes| body.len().to_string()))
@@ -83,7 +87,8 @@ impl Server {
             .route("/stream", get(move || async move { Body::from_stream(events()) }))
             .route("/upgrade", get(echo_after_upgrade));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, statistics) = (listener.local_addr().unwrap(), Arc::default());
+        let (address, statistics) =
+            (listener.local_addr().unwrap(), Arc::new(Statistics::new(crate::Budget::new(bytes))));
         let (hosts, origins) = (Vec::new(), vec!["https://app.test".to_owned()]);
         let options = Options {
             node: 1,
@@ -96,7 +101,7 @@ impl Server {
         let site = Arc::new(Plain::open());
         let (stage, stages) = watch::channel(Stage::Serving);
         let routers = Routers { own: router, ..Routers::default() };
-        let task = tokio::spawn(serve(listener, Arc::clone(&site), routers, options, stages));
+        let task = tokio::spawn(serve(listener, None, Arc::clone(&site), routers, options, stages));
         Self { address, site, statistics, stage, task }
     }
 
@@ -288,28 +293,24 @@ async fn only_connections_in_use_keep_others_out() {
 
 #[tokio::test]
 async fn bodies_and_unread_responses_share_their_memory() {
-    let limits = Limits { held_bytes: LARGE + 64 * KIB, unread_time: PATIENCE, ..Limits::DEFAULT };
-    for (stall_time, gives_way) in [(PATIENCE, false), (Duration::ZERO, true)] {
-        let server = Server::start(Limits { stall_time, ..limits }).await;
-        let mut deaf = Vec::new();
-        for _ in 0..2 {
-            let mut client = server.open(&format!("GET /zeros/{LARGE}"), "\r\n").await;
-            client.0.fill_buf().await.unwrap();
-            deaf.push(client);
-        }
-        assert!(deaf[0].rest().await.len() < LARGE);
+    let limits = Limits { unread_time: PATIENCE, ..Limits::DEFAULT };
+    for (download_stall_time, gives_way) in [(PATIENCE, false), (Duration::ZERO, true)] {
+        let limits = Limits { download_stall_time, ..limits };
+        let server = Server::with_budget(limits, LARGE + 64 * KIB).await;
+        let mut deaf = server.open(&format!("GET /zeros/{LARGE}"), "\r\n").await;
+        deaf.0.fill_buf().await.unwrap();
         assert_eq!(server.answer("PUT /", &body(64 * KIB)).await.0, 200);
         let answer = server.answer("PUT /", &body(64 * KIB + 1)).await;
         if gives_way {
             assert_eq!(answer.0, 200);
-            assert!(deaf[1].rest().await.len() < LARGE);
+            assert!(deaf.rest().await.len() < LARGE);
         } else {
             assert_problem(answer, 503, "gateway-busy");
-            assert_eq!(deaf[1].response().await.0, 200);
+            assert_eq!(deaf.response().await.0, 200);
             assert_eq!(server.answer("PUT /", &body(KIB * KIB)).await.0, 200);
         }
     }
-    let server = Server::start(Limits { held_bytes: 0, ..Limits::DEFAULT }).await;
+    let server = Server::with_budget(Limits::DEFAULT, 0).await;
     assert_eq!(server.answer("PUT /", &body(limits::SMALL_BODY)).await.0, 200);
     assert_eq!(server.answer("PUT /", &body(limits::SMALL_BODY + 1)).await.0, 503);
 }

@@ -16,7 +16,6 @@ use hyper::upgrade::OnUpgrade;
 use sha1::{Digest as _, Sha1};
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::metered::Memory;
 use super::socket::Socket;
 use crate::auth::{Caller, Gateway};
 use crate::parameters::Given;
@@ -36,7 +35,6 @@ pub(super) struct Handshake {
     upgrade: OnUpgrade,
     headers: HeaderMap,
     caller: Caller,
-    memory: Memory,
     place: OwnedSemaphorePermit,
 }
 
@@ -71,8 +69,7 @@ impl Handshake {
             }
         }
         let caller = Caller::of_stream(gateway, &mut parts, given).await?;
-        let memory = parts.extensions.remove().expect("the router has this layer");
-        Ok(Self { upgrade, headers, place: caller.stream_place()?, caller, memory })
+        Ok(Self { upgrade, headers, place: caller.stream_place()?, caller })
     }
 
     /// Runs `serve` on the socket, whose client may send messages of up to `bytes_max`.
@@ -84,10 +81,10 @@ impl Handshake {
     where
         F: Future<Output = ()> + Send,
     {
-        let Self { upgrade, headers, caller, memory, place } = self;
+        let Self { upgrade, headers, caller, place } = self;
         tokio::spawn(async move {
             if let Ok(stream) = upgrade.await {
-                serve(Socket::new(stream, caller, memory, bytes_max).await).await;
+                serve(Socket::new(stream, caller, bytes_max).await).await;
             }
             drop(place);
         });

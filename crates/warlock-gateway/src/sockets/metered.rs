@@ -1,39 +1,26 @@
-//! Counts the large messages of all WebSockets against one limit (G5).
+//! Counts the large messages of a WebSocket against the budget (G5).
 
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::limits::SMALL_MESSAGE;
+use crate::budget::{Purpose, Reservation};
 
-/// The bytes that are left for large messages.
-#[derive(Clone)]
-pub(super) struct Memory(pub(super) Arc<Semaphore>);
-
-/// A stream whose reads take from [`Memory`] until their message is complete. Only what has come
-/// counts, so to announce a message takes nothing from others.
+/// A stream whose reads reserve memory until their message is complete. Only what has come counts,
+/// so to announce a message takes nothing from others.
 pub(super) struct Metered {
     inner: TokioIo<Upgraded>,
-    pub(super) memory: Memory,
     received: usize,
-    held: Vec<OwnedSemaphorePermit>,
-}
-
-impl Memory {
-    pub(super) fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0).try_acquire_many_owned(u32::try_from(bytes).ok()?).ok()
-    }
+    memory: Reservation,
 }
 
 impl Metered {
-    pub(super) fn new(stream: Upgraded, memory: Memory) -> Self {
-        Self { inner: TokioIo::new(stream), memory, received: 0, held: Vec::new() }
+    pub(super) fn new(stream: Upgraded, memory: Reservation) -> Self {
+        Self { inner: TokioIo::new(stream), received: 0, memory }
     }
 
     /// Takes back bytes that belong to no message.
@@ -46,9 +33,9 @@ impl Metered {
     }
 
     /// Starts to count the next message. Returns the memory of the last one.
-    pub(super) fn end_message(&mut self) -> Vec<OwnedSemaphorePermit> {
+    pub(super) fn end_message(&mut self) -> Option<Reservation> {
         self.received = 0;
-        std::mem::take(&mut self.held)
+        self.memory.take()
     }
 }
 
@@ -60,11 +47,9 @@ impl AsyncRead for Metered {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.inner).poll_read(context, buffer))?;
-        self.received += buffer.filled().len() - before;
-        while self.received > (self.held.len() + 1) * SMALL_MESSAGE {
-            let more = self.memory.take(SMALL_MESSAGE).ok_or(io::ErrorKind::OutOfMemory)?;
-            self.held.push(more);
-        }
+        let received = self.received + buffer.filled().len() - before;
+        self.received = received;
+        self.memory.grow_to(received, Purpose::Other).map_err(|_| io::ErrorKind::OutOfMemory)?;
         Poll::Ready(Ok(()))
     }
 }

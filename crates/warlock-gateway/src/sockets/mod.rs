@@ -20,19 +20,16 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::response::Response;
 use bytes::Bytes;
-use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use self::handshake::Handshake;
-use self::metered::Memory;
 pub use self::rooms::{Record, Voters};
-use self::yjs::Workers;
-pub use self::yjs::{WorkerCommand, work};
+pub use self::yjs::{Merger, WorkerCommand, work};
 use crate::auth::{Gateway, TICKET};
 use crate::limits::{
-    NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX, SIGNAL_BYTES_MAX,
-    SOCKET_BYTES_MAX, UPDATE_BYTES_MAX,
+    DOCUMENT_BYTES_MAX, NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX,
+    SIGNAL_BYTES_MAX,
 };
 use crate::parameters::{Given, Kind, Parameter, taking};
 use crate::problem::{Problem, invalid};
@@ -50,7 +47,7 @@ const FOLLOW: &[Parameter] = &[
 ];
 
 /// The routes of this module.
-pub(crate) fn router(worker: WorkerCommand, voters: Voters) -> OpenApiRouter<Gateway> {
+pub(crate) fn router(merger: Merger, voters: Voters) -> OpenApiRouter<Gateway> {
     OpenApiRouter::default()
         .routes(taking(LOGIN, routes!(share_objects)))
         .routes(taking(LOGIN, routes!(edit_document)))
@@ -58,8 +55,7 @@ pub(crate) fn router(worker: WorkerCommand, voters: Voters) -> OpenApiRouter<Gat
         .routes(taking(FOLLOW, routes!(follow_stream)))
         .routes(taking(LOGIN, routes!(vote_in_room)))
         .layer(Extension(Arc::new(voters)))
-        .layer(Extension(Memory(Arc::new(Semaphore::new(SOCKET_BYTES_MAX)))))
-        .layer(Extension(Arc::new(Workers::new(worker))))
+        .layer(Extension(Arc::new(merger)))
 }
 
 /// Share sets and counters
@@ -77,12 +73,13 @@ async fn share_objects(State(gateway): State<Gateway>, parts: Parts) -> Result<R
     responses((status = 101, description = "A WebSocket with the protocol of y-websocket")))]
 async fn edit_document(
     State(gateway): State<Gateway>,
-    Extension(workers): Extension<Arc<Workers>>,
+    Extension(merger): Extension<Arc<Merger>>,
     parts: Parts,
 ) -> Result<Response, Problem> {
-    let (given, key) = (Given::parse(LOGIN, &parts.uri, &[])?, key_in(&parts)?);
+    // The option `params` of y-websocket adds parameters that are meant for other servers.
+    let (given, key) = (Given::among_others(LOGIN, &parts.uri)?, key_in(&parts)?);
     let handshake = Handshake::new(&gateway, parts, &given).await?;
-    Ok(handshake.accept(UPDATE_BYTES_MAX, |socket| yjs::serve(socket, key, workers)))
+    Ok(handshake.accept(DOCUMENT_BYTES_MAX, |socket| yjs::serve(socket, key, merger)))
 }
 
 /// Introduce WebRTC peers to each other

@@ -9,7 +9,6 @@ use hyper::upgrade::Upgraded;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::io::AsyncWriteExt as _;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, timeout};
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::protocol::frame::Frame;
@@ -18,10 +17,11 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig
 use tokio_tungstenite::tungstenite::{Error, Message};
 use warlock_errors::HttpError;
 
-use super::metered::{Memory, Metered};
+use super::metered::Metered;
 use crate::auth::Caller;
+use crate::budget::{Purpose, Reservation, Shortage};
 use crate::json;
-use crate::limits::{SMALL_MESSAGE, SOCKET_BYTES_MAX, SOCKET_PULSE, SOCKET_SILENCE_MAX};
+use crate::limits::{FRAME_BYTES_MAX, SOCKET_PULSE, SOCKET_SILENCE_MAX};
 use crate::link::{Interest, News};
 use crate::problem::Problem;
 
@@ -45,7 +45,7 @@ pub(super) struct Socket {
     /// Pulses since the last message of the client.
     silent_pulses: u32,
     /// The memory of the messages that are being handled.
-    held: Vec<OwnedSemaphorePermit>,
+    held: Vec<Reservation>,
 }
 
 /// Why a socket ends.
@@ -70,15 +70,10 @@ impl From<Problem> for End {
 }
 
 impl Socket {
-    pub(super) async fn new(
-        stream: Upgraded,
-        caller: Caller,
-        memory: Memory,
-        bytes_max: usize,
-    ) -> Self {
+    pub(super) async fn new(stream: Upgraded, caller: Caller, bytes_max: usize) -> Self {
         let config = WebSocketConfig::default().read_buffer_size(READ_BYTES);
         let config = config.max_message_size(Some(bytes_max)).max_frame_size(Some(bytes_max));
-        let stream = Metered::new(stream, memory);
+        let stream = Metered::new(stream, caller.pool().budget().reservation());
         let stream = WebSocketStream::from_raw_socket(stream, Role::Server, Some(config)).await;
         let mut pulse = interval_at(Instant::now() + SOCKET_PULSE, SOCKET_PULSE);
         pulse.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -119,16 +114,16 @@ impl Socket {
 
     /// Queues a text message.
     pub(super) async fn send_json(&mut self, message: &impl Serialize) -> Result<(), End> {
-        let text = serde_json::to_vec(message).expect("all names are strings");
+        let text = self.caller.pool().budget().encode(message, Purpose::Read).map_err(no_memory)?;
         self.send(Data::Text, text.into()).await
     }
 
     /// Queues a message. A large one goes in parts, because the buffer of a socket never shrinks.
     pub(super) async fn send(&mut self, mut kind: Data, mut message: Bytes) -> Result<(), End> {
-        let counted = message.len().saturating_sub(SMALL_MESSAGE);
-        let _memory = self.stream.get_ref().memory.take(counted).ok_or_else(no_memory)?;
+        let memory = self.caller.pool().budget().reserve(message.len(), Purpose::Read);
+        let _memory = memory.map_err(no_memory)?;
         loop {
-            let part = message.split_to(message.len().min(SMALL_MESSAGE));
+            let part = message.split_to(message.len().min(FRAME_BYTES_MAX));
             let frame = Frame::message(part, OpCode::Data(kind), message.is_empty());
             patiently(self.stream.feed(Message::Frame(frame))).await?;
             if message.is_empty() {
@@ -178,7 +173,9 @@ impl Socket {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other errors are mistakes of the client")]
     fn take(&mut self, frame: Option<Result<Message, Error>>) -> Result<Option<Bytes>, End> {
         let message = frame.ok_or(End::Left)?.map_err(|error| match error {
-            Error::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => no_memory().into(),
+            Error::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {
+                no_memory(Shortage::Temporary(self.caller.pool().budget().limit())).into()
+            }
             Error::Io(_) | Error::ConnectionClosed | Error::AlreadyClosed => End::Left,
             Error::Capacity(_) => {
                 let detail =
@@ -216,8 +213,8 @@ pub(super) fn malformed(detail: impl ToString) -> Problem {
     Problem::new(HttpError::InvalidMessage, detail.to_string())
 }
 
-fn no_memory() -> Problem {
-    Problem::busy(SOCKET_BYTES_MAX, "bytes of large messages")
+fn no_memory(shortage: Shortage) -> Problem {
+    Problem::no_memory_for_reply(shortage, Purpose::Read)
 }
 
 async fn patiently(write: impl Future<Output = Result<(), Error>>) -> Result<(), End> {

@@ -49,7 +49,7 @@ impl Tail {
             let range = Command::new("XRANGE").arg(&self.key).arg(&start).args(["+", "COUNT"]);
             let commands = [Command::new("EXISTS").arg(&self.key), range.number(self.count)];
             match interest.read(&self.key, &commands).await {
-                Err(problem) if problem.is(HttpError::ReplyTooLarge) && self.count > 1 => {
+                Err(problem) if is_for_length(&problem) && self.count > 1 => {
                     self.count = 1;
                 }
                 replies => break replies?,
@@ -70,6 +70,11 @@ impl Tail {
         }
         Ok(Page { entries, is_last, is_gone })
     }
+}
+
+/// Whether a shorter page may succeed.
+fn is_for_length(problem: &Problem) -> bool {
+    problem.is(HttpError::ReplyTooLarge) || problem.is(HttpError::GatewayBusy)
 }
 
 impl Entry {

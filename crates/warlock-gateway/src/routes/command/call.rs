@@ -177,6 +177,19 @@ mod tests {
     }
 
     #[test]
+    fn any_body_is_a_call_or_a_mistake_of_the_client() {
+        let seeds = [
+            r#"["SET", {"base64": "aw=="}, "\u00e9\ud83d\ude00", -1.5e3]"#,
+            r#"{"commands": [["SET", "k", 1], ["GET", "k"]]}"#,
+            r#"{"command": "SET", "args": ["k", 1.50]}"#,
+        ];
+        crate::fuzzing::mutate(&seeds, |body| match Call::parse(body) {
+            Ok(call) => assert!(call.commands().iter().all(|words| !words.is_empty())),
+            Err(problem) => assert!(problem.is(HttpError::InvalidJson)),
+        });
+    }
+
+    #[test]
     fn words_are_limited_in_a_command_and_in_a_list() {
         for element in ["1", "[1]", "[1,1]"] {
             let is_taken = |count| {

@@ -74,7 +74,10 @@ impl Serialize for Json<'_> {
             Reply::Double(number) if number.is_finite() => out.serialize_f64(*number),
             Reply::Double(number) => out.serialize_str(&number.to_string().to_lowercase()),
             Reply::Boolean(truth) => out.serialize_bool(*truth),
-            Reply::Bulk(bytes) => Text::new(bytes).serialize(out),
+            Reply::Bulk(bytes) => match str::from_utf8(bytes) {
+                Ok(text) => out.serialize_str(text),
+                Err(_) => Text::new(bytes).serialize(out),
+            },
             Reply::Array(elements) => out.collect_seq(elements.iter().map(Self)),
             Reply::Map(pairs) if is_object(pairs) => {
                 out.collect_map(pairs.iter().map(|(key, value)| (Self(key), Self(value))))

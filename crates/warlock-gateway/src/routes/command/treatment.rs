@@ -12,15 +12,15 @@ const REFUSED: &str = "asking auth discard exec hello host: monitor multi post p
 /// The subcommands of `CLIENT` that set nothing on their own connection.
 const OF_CLIENT: &str = "help kill list pause unblock unpause";
 
-/// They may wait, take long, or concern the node.
-const ALONE: &str = "acl bgrewriteaof bgsave blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax \
-    bzpopmin client cluster command config debug info key.prefix key.range keys lastsave latency \
-    lock.force lock.list lolwut memory migrate module randomkey role save sentinel session.close \
-    session.list shutdown slowlog wait waitaof warlock";
+/// They may wait for other clients.
+const WAITING: &str = "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin wait waitaof";
+const WAITING_WITH_BLOCK: &str = "lock.acquire xread xreadgroup";
 
-/// The same with this option.
-const ALONE_WITH: &[(&str, &str)] =
-    &[("lock.acquire xread xreadgroup", "block"), ("hscan scan sscan zscan", "count")];
+/// They may take long, or concern the node.
+const ALONE: &str = "acl bgrewriteaof bgsave client cluster command config debug info key.prefix \
+    key.range keys lastsave latency lock.force lock.list lolwut memory migrate module randomkey \
+    role save sentinel session.close session.list shutdown slowlog warlock";
+const ALONE_WITH_COUNT: &str = "hscan scan sscan zscan";
 
 /// They run the command that follows their two arguments.
 const WRAPPERS: &str = "lock.guard session.once";
@@ -33,6 +33,8 @@ pub enum Treatment {
     Shared,
     /// On a connection that is closed afterwards.
     Alone,
+    /// The same, and it counts towards the limit on waits.
+    Waiting,
     /// Not at all.
     Refused,
 }
@@ -49,8 +51,10 @@ impl Treatment {
         if is_among(name, REFUSED) || sets_client || watches {
             return Self::Refused;
         }
-        let is_alone = is_among(name, ALONE)
-            || ALONE_WITH.iter().any(|(names, option)| is_among(name, names) && has(option));
+        if is_among(name, WAITING) || (is_among(name, WAITING_WITH_BLOCK) && has("block")) {
+            return Self::Waiting;
+        }
+        let is_alone = is_among(name, ALONE) || (is_among(name, ALONE_WITH_COUNT) && has("count"));
         if is_alone { Self::Alone } else { Self::Shared }
     }
 }
@@ -79,9 +83,9 @@ mod tests {
             ("XREAD STREAMS s 0", Treatment::Shared),
             ("LOCK.GUARD auth 1 GET k", Treatment::Shared),
             ("LOCK.GUARD a 1", Treatment::Shared),
-            ("xread Block 0 STREAMS s 0", Treatment::Alone),
+            ("xread Block 0 STREAMS s 0", Treatment::Waiting),
             ("CLIENT list", Treatment::Alone),
-            ("SESSION.ONCE 1 1 BLPOP k 0", Treatment::Alone),
+            ("SESSION.ONCE 1 1 BLPOP k 0", Treatment::Waiting),
             ("SeLeCt 1", Treatment::Refused),
             ("CLIENT REPLY OFF", Treatment::Refused),
             ("CLIENT NEWER", Treatment::Refused),

@@ -1,9 +1,9 @@
 //! Passes awareness among the sockets of a document, over the channel `DOC:awareness`.
 //!
 //! Nothing is stored. Each socket remembers the states of its own client, and repeats them when a
-//! newcomer publishes an empty message.
+//! newcomer publishes an empty message. The other sockets pass no state to their clients twice.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use bytes::Bytes;
@@ -22,15 +22,17 @@ pub(super) struct Awareness {
     own: BTreeMap<u64, State>,
     /// The clocks of the states that were passed to the client, which sends each of them back.
     known: BTreeMap<u64, u64>,
+    /// The clients whose known state the client has, and has not asked for again.
+    told: BTreeSet<u64>,
     unpublished: BTreeMap<u64, State>,
     has_query: bool,
 }
 
 impl Awareness {
     pub(super) fn new(document: &[u8]) -> Self {
-        let (own, known, unpublished) = Default::default();
+        let (own, known, told, unpublished) = Default::default();
         let channel = [document, b":awareness"].concat().into();
-        Self { channel, is_on: false, own, known, unpublished, has_query: true }
+        Self { channel, is_on: false, own, known, told, unpublished, has_query: true }
     }
 
     /// A user without the channel can use the document all the same.
@@ -60,29 +62,37 @@ impl Awareness {
         }
     }
 
-    pub(super) const fn query(&mut self) {
+    pub(super) fn query(&mut self) {
+        self.told.clear();
         self.has_query = true;
     }
 
-    /// Takes a message of the channel. Returns the states for the client.
-    pub(super) fn hear(&mut self, message: &Bytes) -> Option<Vec<State>> {
+    /// Takes a message of the channel. Returns the states that are new to the client.
+    pub(super) fn hear(&mut self, message: &[u8]) -> Vec<State> {
         if message.is_empty() {
             self.unpublished.extend(self.own.clone());
-            return None;
         }
-        let states = State::parse_all(message.clone())?;
-        for state in &states {
-            if self.known.len() == AWARENESS_KNOWN_MAX {
-                self.known.clear();
-            }
-            let clock = self.known.entry(state.client).or_default();
-            *clock = state.clock.max(*clock);
-            // That client has a socket of its own, or a newer one.
-            if self.own.get(&state.client).is_some_and(|own| own.clock < state.clock) {
-                self.own.remove(&state.client);
-            }
+        let mut states = State::parse_all(message).unwrap_or_default();
+        states.retain(|state| self.note(state));
+        states
+    }
+
+    /// Returns whether the state is new to the client.
+    fn note(&mut self, state: &State) -> bool {
+        if self.known.len() == AWARENESS_KNOWN_MAX {
+            (self.known, self.told) = Default::default();
         }
-        Some(states)
+        // That client has a socket of its own, or a newer one.
+        if self.own.get(&state.client).is_some_and(|own| own.clock < state.clock) {
+            self.own.remove(&state.client);
+        }
+        let clock = self.known.entry(state.client).or_default();
+        let is_newer = mem::replace(clock, state.clock.max(*clock)) < state.clock;
+        if state.json == State::GONE {
+            self.told.remove(&state.client);
+            return true;
+        }
+        self.told.insert(state.client) || is_newer
     }
 
     /// Has the next [`Self::publish`] tell the others that the client is gone.

@@ -12,9 +12,10 @@ use bytes::Bytes;
 use tokio::time::Instant;
 use warlock_errors::{ErrorCode, HttpError};
 
-use super::worker::Workers;
+use super::worker::Merger;
 use crate::auth::Caller;
-use crate::limits::{DOCUMENT_BYTES_MAX, MERGE_TIME_MAX, UNCOMPACTED_BYTES};
+use crate::budget::{Purpose, Reservation};
+use crate::limits::{DOCUMENT_BYTES_MAX, MERGE_TIME_MAX, STORED_BYTES_MAX, UNCOMPACTED_BYTES};
 use crate::link::{Access, Command, Interest, Reply};
 use crate::problem::Problem;
 use crate::sockets::tail::{Entry, Page, Tail};
@@ -31,12 +32,40 @@ const COMPACTION_PAUSE: Duration = Duration::from_secs(1);
 /// The document as one socket knows it.
 pub(super) struct Document {
     tail: Tail,
-    caller: Caller,
-    workers: Arc<Workers>,
+    source: Source,
     size: Size,
     /// The ids of the entries of this client that the socket has yet to read.
     own: VecDeque<Bytes>,
     compaction_due: Instant,
+}
+
+/// Where a document is, and who reads it.
+#[derive(Clone)]
+struct Source {
+    key: Bytes,
+    caller: Caller,
+    merger: Arc<Merger>,
+}
+
+/// All entries of a document.
+struct Contents {
+    updates: Vec<Bytes>,
+    last_id: Option<Bytes>,
+    size: Size,
+    _memory: Reservation,
+}
+
+/// An entry that another client or a compaction has added.
+pub(super) struct Added {
+    pub(super) update: Bytes,
+    pub(super) is_merged: bool,
+}
+
+/// Why updates were not stored.
+pub(super) enum Refusal {
+    Full,
+    /// With the node's reason.
+    Denied(String),
 }
 
 /// What a client gets in answer to its state vector.
@@ -54,27 +83,30 @@ struct Size {
 }
 
 impl Document {
-    pub(super) fn new(key: Bytes, caller: Caller, workers: Arc<Workers>) -> Self {
-        let (tail, size, own) = (Tail::new(key, None), Size::default(), VecDeque::new());
-        Self { tail, caller, workers, size, own, compaction_due: Instant::now() }
+    pub(super) fn new(key: Bytes, caller: Caller, merger: Arc<Merger>) -> Self {
+        let (tail, size, own) = (Tail::new(key.clone(), None), Size::default(), VecDeque::new());
+        let source = Source { key, caller, merger };
+        Self { tail, source, size, own, compaction_due: Instant::now() }
     }
 
     /// Reads the document for a client that has the state vector `known`.
     pub(super) async fn load(
         &mut self,
         interest: &mut Interest,
-        known: Bytes,
+        known: &[u8],
     ) -> Result<Loaded, Problem> {
-        let _turn = self.workers.loads.acquire().await;
-        (self.tail, self.size) = (Tail::new(self.tail.key.clone(), None), Size::default());
+        let Source { key, merger, .. } = &self.source;
+        let _turn = merger.loads.acquire().await;
+        self.tail = Tail::new(key.clone(), None);
         self.own.clear();
-        let entries = read_all(&mut self.tail, interest, &mut self.size).await?;
-        let mut updates = Vec::from_iter(entries.into_iter().map(|(_, update)| update));
-        Ok(match self.workers.merge(known, &updates).await {
+        let Contents { mut updates, size, _memory, .. } =
+            self.source.read_from(&mut self.tail, interest).await?;
+        self.size = size;
+        Ok(match merger.merge(known, &updates).await {
             Ok([last, state_vector]) => Loaded { earlier: Vec::new(), last, state_vector },
             // The client can merge them itself.
             Err(reason) => {
-                let document = self.tail.key.escape_ascii();
+                let document = key.escape_ascii();
                 tracing::warn!(%document, %reason, "a Yjs document cannot be merged");
                 let last = updates.pop().unwrap_or(super::EMPTY_UPDATE.into());
                 Loaded { earlier: updates, last, state_vector: NOTHING.into() }
@@ -82,74 +114,99 @@ impl Document {
         })
     }
 
-    /// The updates of others that were stored since the last call.
-    pub(super) async fn follow(&mut self, interest: &mut Interest) -> Result<Vec<Bytes>, Problem> {
+    /// What the document would have beyond `known` with these `updates`, and its state vector.
+    /// `None` if it cannot be merged.
+    pub(super) async fn try_merge(
+        &self,
+        known: &[u8],
+        updates: &[Bytes],
+    ) -> Result<Option<[Bytes; 2]>, Problem> {
+        let _turn = self.source.merger.loads.acquire().await;
+        let mut contents = self.source.read().await?;
+        contents.updates.extend_from_slice(updates);
+        Ok(self.source.merger.merge(known, &contents.updates).await.ok())
+    }
+
+    /// The entries of others that were stored since the last call.
+    pub(super) async fn follow(&mut self, interest: &mut Interest) -> Result<Vec<Added>, Problem> {
         let Page { entries, is_last, is_gone } = self.tail.page(interest).await?;
         if is_gone {
             return Err(deleted());
         } else if !is_last {
             interest.revisit(&self.tail.key);
         }
-        let mut updates = Vec::new();
+        let mut all = Vec::new();
         for entry in entries {
-            let (id, update) = self.size.count(entry)?;
-            match self.own.iter().position(|own| *own == id) {
+            let added = self.size.count(&entry)?;
+            match self.own.iter().position(|own| *own == entry.id) {
                 Some(place) => drop(self.own.drain(..=place)),
-                None => updates.push(update),
+                None => all.push(added),
             }
         }
-        Ok(updates)
+        Ok(all)
     }
 
-    /// Checks and stores updates. Returns the reason if this client may not change the document.
-    ///
-    /// # Errors
-    /// An update is malformed, in which case those before it are stored, or the outcome is unknown.
+    /// Stores valid updates. Those without blocks only delete, and a full document takes them too.
     pub(super) async fn append(
         &mut self,
-        mut updates: Vec<Bytes>,
-    ) -> Result<Option<String>, Problem> {
+        updates: &[Bytes],
+        have_blocks: bool,
+    ) -> Result<Option<Refusal>, Problem> {
         if updates.is_empty() {
             return Ok(None);
         }
-        let fault = self.workers.keep_valid(&mut updates).await?;
         let bytes =
             self.size.merged + self.size.updates + updates.iter().map(Bytes::len).sum::<usize>();
-        self.compact_if_due();
-        if bytes > DOCUMENT_BYTES_MAX {
-            return Ok(Some(format!("a document has at most {DOCUMENT_BYTES_MAX} bytes")));
+        let may_be_full = bytes > DOCUMENT_BYTES_MAX;
+        let is_full =
+            bytes > STORED_BYTES_MAX || (may_be_full && have_blocks && !self.fits(updates).await?);
+        let refusal = if is_full { Some(Refusal::Full) } else { self.add(updates).await? };
+        if self.size.is_due() || (may_be_full && refusal.is_none()) || bytes > STORED_BYTES_MAX {
+            self.start_compaction(may_be_full);
         }
+        Ok(refusal)
+    }
+
+    async fn fits(&self, updates: &[Bytes]) -> Result<bool, Problem> {
+        let merged = self.try_merge(NOTHING, updates).await?;
+        Ok(merged.is_some_and(|[whole, _]| whole.len() <= DOCUMENT_BYTES_MAX))
+    }
+
+    async fn add(&mut self, updates: &[Bytes]) -> Result<Option<Refusal>, Problem> {
         let add = |update: &Bytes| {
             let command = Command::new("XADD").arg(&self.tail.key);
             // An update is of no use without the entries that it builds on.
             let command = command.args(self.tail.has_begun().then_some("NOMKSTREAM"));
             command.arg("*").arg(UPDATE).arg(update)
         };
-        for reply in self.caller.pipeline(Access::Write, updates.iter().map(add).collect()).await? {
+        let commands = updates.iter().map(add).collect();
+        for reply in self.source.caller.pipeline(Access::Write, commands).await? {
             match reply.into_result() {
                 Ok(Reply::Bulk(id)) => self.own.push_back(id),
                 Ok(_) => return Err(deleted()),
-                Err(it) if it.is(ErrorCode::NoPerm) => return Ok(Some(it.detail().to_owned())),
+                Err(it) if it.is(ErrorCode::NoPerm) => {
+                    return Ok(Some(Refusal::Denied(it.detail().to_owned())));
+                }
                 Err(problem) => return Err(problem),
             }
         }
         self.own.drain(..self.own.len().saturating_sub(2 * super::BATCH_MAX));
-        fault.map_or(Ok(None), Err)
+        Ok(None)
     }
 
     /// Only a client that writes does this, because it needs the same rights.
-    fn compact_if_due(&mut self) {
-        if !self.size.is_due() || Instant::now() < self.compaction_due {
+    fn start_compaction(&mut self, is_urgent: bool) {
+        if Instant::now() < self.compaction_due {
             return;
         }
         self.compaction_due = Instant::now() + COMPACTION_PAUSE;
-        let (key, caller) = (self.tail.key.clone(), self.caller.clone());
-        let workers = Arc::clone(&self.workers);
+        let source = self.source.clone();
         tokio::spawn(async move {
-            if let Err(problem) = compact(&key, &caller, &workers).await
-                && workers.may_warn()
+            if let Err(problem) = source.compact(is_urgent).await
+                && source.merger.may_warn()
             {
-                let (document, reason) = (key.escape_ascii(), problem.detail().escape_debug());
+                let document = source.key.escape_ascii();
+                let reason = problem.detail().escape_debug();
                 tracing::warn!(%document, %reason, "a Yjs document cannot be compacted");
             }
         });
@@ -157,8 +214,7 @@ impl Document {
 }
 
 impl Size {
-    /// The id and the update of an entry.
-    fn count(&mut self, entry: Entry) -> Result<(Bytes, Bytes), Problem> {
+    fn count(&mut self, entry: &Entry) -> Result<Added, Problem> {
         match &entry.fields[..] {
             [name, _] if name == UPDATE => self.updates += entry.bytes(),
             [name, _] if name == MERGED => *self = Self { merged: entry.bytes(), updates: 0 },
@@ -167,7 +223,7 @@ impl Size {
                 return Err(Problem::new(HttpError::InvalidRequest, detail));
             }
         }
-        Ok((entry.id, entry.fields[1].clone()))
+        Ok(Added { update: entry.fields[1].clone(), is_merged: entry.fields[0] == MERGED })
     }
 
     /// Every reader gets the merger, so it is made only when the updates are as long as the last.
@@ -177,48 +233,69 @@ impl Size {
     }
 }
 
-async fn read_all(
-    tail: &mut Tail,
-    interest: &mut Interest,
-    size: &mut Size,
-) -> Result<Vec<(Bytes, Bytes)>, Problem> {
-    let (mut all, mut bytes) = (Vec::new(), 0);
-    loop {
-        let Page { entries, is_last, is_gone } = tail.page(interest).await?;
-        bytes += entries.iter().map(Entry::bytes).sum::<usize>();
-        if is_gone {
-            return Err(deleted());
-        } else if bytes > 4 * DOCUMENT_BYTES_MAX {
-            let detail = "the stream is too long to be a document";
-            return Err(Problem::new(HttpError::ReplyTooLarge, detail));
-        }
-        for entry in entries {
-            all.push(size.count(entry)?);
-        }
-        if is_last {
-            return Ok(all);
-        }
+impl Source {
+    async fn read(&self) -> Result<Contents, Problem> {
+        let mut interest = self.caller.pool().interest()?;
+        self.read_from(&mut Tail::new(self.key.clone(), None), &mut interest).await
     }
-}
 
-async fn compact(key: &Bytes, caller: &Caller, workers: &Workers) -> Result<(), Problem> {
-    let _turn = workers.loads.acquire().await;
-    let lock = [key, &b":compaction"[..]].concat();
-    let owner = format!("gateway-{:016x}", getrandom::u64().unwrap_or_default());
-    let acquire = Command::new("LOCK.ACQUIRE").arg(&lock).arg(owner).arg("PX");
-    let grant = caller.write(acquire.number(2 * MERGE_TIME_MAX.as_millis())).await?;
-    let Some(token) = grant.as_integer() else { return Ok(()) };
-    let (mut tail, mut size) = (Tail::new(key.clone(), None), Size::default());
-    let entries = read_all(&mut tail, &mut caller.pool().interest()?, &mut size).await?;
-    let (ids, updates): (Vec<_>, Vec<_>) = entries.into_iter().unzip();
-    if let Some(next) = ids.last().filter(|_| size.is_due()).and_then(|id| id_after(id)) {
-        // After a failure the lock stays until it expires, which paces the next attempts.
-        let merged = workers.merge(NOTHING.into(), &updates).await;
-        let [merged, _] = merged.map_err(|reason| Problem::new(HttpError::Internal, reason))?;
-        let add = Command::new("LOCK.GUARD").arg(&lock).number(token).arg("XADD").arg(key);
-        caller.write(add.args(["NOMKSTREAM", "MINID", &next, "*"]).arg(MERGED).arg(merged)).await?;
+    async fn read_from(
+        &self,
+        tail: &mut Tail,
+        interest: &mut Interest,
+    ) -> Result<Contents, Problem> {
+        let (mut updates, mut size, mut last_id, mut bytes) =
+            (Vec::new(), Size::default(), None, 0);
+        let mut memory = self.caller.pool().budget().reservation();
+        loop {
+            let Page { entries, is_last, is_gone } = tail.page(interest).await?;
+            bytes += entries.iter().map(Entry::bytes).sum::<usize>();
+            if is_gone {
+                return Err(deleted());
+            } else if bytes > STORED_BYTES_MAX + DOCUMENT_BYTES_MAX {
+                let detail = "the stream is too long to be a document";
+                return Err(Problem::new(HttpError::ReplyTooLarge, detail));
+            }
+            memory.grow_to(bytes, Purpose::Other).map_err(Problem::no_memory)?;
+            for entry in entries {
+                updates.push(size.count(&entry)?.update);
+                last_id = Some(entry.id);
+            }
+            if is_last {
+                return Ok(Contents { updates, last_id, size, _memory: memory });
+            }
+        }
     }
-    caller.write(Command::new("LOCK.RELEASE").arg(&lock).number(token)).await.map(drop)
+
+    /// Unless it `is_urgent`, it does nothing if another gateway has just done it.
+    async fn compact(&self, is_urgent: bool) -> Result<(), Problem> {
+        let Self { key, caller, merger } = self;
+        let _turn = merger.loads.acquire().await;
+        let lock = [key, &b":compaction"[..]].concat();
+        let owner = format!("gateway-{:016x}", getrandom::u64().unwrap_or_default());
+        let acquire = Command::new("LOCK.ACQUIRE").arg(&lock).arg(owner).arg("PX");
+        let grant = caller.write(acquire.number(2 * MERGE_TIME_MAX.as_millis())).await?;
+        let Some(token) = grant.as_integer() else { return Ok(()) };
+        // After a failure the lock stays until it expires, which paces the next attempts.
+        if let Some((merged, next)) = self.merge_if_due(is_urgent).await? {
+            let add = Command::new("LOCK.GUARD").arg(&lock).number(token).arg("XADD").arg(key);
+            let add = add.args(["NOMKSTREAM", "MINID", &next, "*"]).arg(MERGED).arg(merged);
+            caller.write(add).await?;
+        }
+        caller.write(Command::new("LOCK.RELEASE").arg(&lock).number(token)).await.map(drop)
+    }
+
+    /// The merger of all entries, and the first id that it does not cover.
+    async fn merge_if_due(&self, is_urgent: bool) -> Result<Option<(Bytes, String)>, Problem> {
+        let Contents { updates, last_id, size, _memory } = self.read().await?;
+        let is_due = size.is_due() || (is_urgent && updates.len() > 1);
+        let Some(next) = last_id.filter(|_| is_due).and_then(|id| id_after(&id)) else {
+            return Ok(None);
+        };
+        let merged = self.merger.merge(NOTHING, &updates).await;
+        let [merged, _] = merged.map_err(|reason| Problem::new(HttpError::Internal, reason))?;
+        Ok(Some((merged, next)))
+    }
 }
 
 fn id_after(id: &[u8]) -> Option<String> {

@@ -4,47 +4,68 @@
 //! no client sees an update that could still be lost.
 
 mod awareness;
+mod block;
+mod delivery;
 mod document;
+mod encoding;
 mod merge;
 mod protocol;
+mod update;
 mod worker;
 
 use std::convert::Infallible;
+use std::mem;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
 
 use self::awareness::Awareness;
-use self::document::{Document, Loaded};
+use self::delivery::Delivery;
+use self::document::{Added, Document, Loaded, Refusal};
 use self::protocol::{Incoming, Outgoing};
-pub(super) use self::worker::Workers;
-pub use self::worker::{WorkerCommand, work};
-use super::socket::{End, Socket, Turn};
-use crate::limits::UPDATE_BYTES_MAX;
+use self::update::{StateVector, Summary};
+pub use self::worker::{Merger, WorkerCommand, work};
+use super::socket::{End, Socket, Turn, malformed};
+use crate::budget::{Purpose, Reservation};
+use crate::limits::DOCUMENT_BYTES_MAX;
 use crate::link::{Interest, News};
+use crate::problem::Problem;
 
-/// Messages that are handled before their updates are stored together.
+/// Messages that are handled before their updates are stored together, and their bytes.
 const BATCH_MAX: usize = 256;
+const BATCH_BYTES: usize = 1 << 20;
 
 /// An update that changes nothing, with which a client answers if it has nothing new.
 const EMPTY_UPDATE: &[u8] = &[0, 0];
 
+/// The memory of a state vector for each client, in bytes.
+const AUTHOR_BYTES: usize = 32;
+
 struct Session<'s> {
     socket: &'s mut Socket,
     interest: Interest,
+    merger: Arc<Merger>,
     document: Document,
     awareness: &'s mut Awareness,
     /// The updates of this turn.
-    unstored: Vec<Bytes>,
-    /// An update was refused. The later ones depend on it, so none of them is stored either.
-    is_read_only: bool,
+    unstored: Vec<Upload>,
+    /// The stored document shows at least these changes.
+    shown: StateVector,
+    shown_memory: Reservation,
+    delivery: Delivery,
 }
 
-pub(super) async fn serve(mut socket: Socket, key: Bytes, workers: Arc<Workers>) {
+struct Upload {
+    update: Bytes,
+    summary: Summary,
+    /// It answers a state vector.
+    is_answer: bool,
+}
+
+pub(super) async fn serve(mut socket: Socket, key: Bytes, merger: Arc<Merger>) {
     let (mut awareness, caller) = (Awareness::new(&key), socket.caller.clone());
-    let document = Document::new(key, caller.clone(), workers);
-    let Err(end) = run(&mut socket, document, &mut awareness).await;
+    let Err(end) = run(&mut socket, key, merger, &mut awareness).await;
     awareness.leave();
     // Without this message, the others drop the client's state after 30 seconds.
     _ = tokio::join!(socket.close(end), awareness.publish(&caller));
@@ -52,18 +73,22 @@ pub(super) async fn serve(mut socket: Socket, key: Bytes, workers: Arc<Workers>)
 
 async fn run(
     socket: &mut Socket,
-    document: Document,
+    key: Bytes,
+    merger: Arc<Merger>,
     awareness: &mut Awareness,
 ) -> Result<Infallible, End> {
     let mut interest = socket.caller.pool().interest()?;
     awareness.join(&mut interest).await?;
     let mut session = Session {
+        document: Document::new(key, socket.caller.clone(), Arc::clone(&merger)),
+        shown_memory: socket.caller.pool().budget().reservation(),
         socket,
         interest,
-        document,
+        merger,
         awareness,
         unstored: Vec::new(),
-        is_read_only: false,
+        shown: StateVector::default(),
+        delivery: Delivery::default(),
     };
     loop {
         session.awareness.publish(&session.socket.caller).await?;
@@ -75,9 +100,13 @@ async fn run(
                 outcome?;
             }
             Turn::News(news) => session.pass_on(news).await?,
-            // The client takes 30 seconds without a message for a dead connection.
-            Turn::Pulse => session.send(Outgoing::Awareness(&[])).await?,
+            Turn::Pulse => {
+                session.delivery.note_pulse();
+                // The client takes 30 seconds without a message for a dead connection.
+                session.send(Outgoing::Awareness(&[])).await?;
+            }
         }
+        session.settle().await?;
     }
 }
 
@@ -86,7 +115,7 @@ impl Session<'_> {
         let mut bytes = first.len();
         self.handle(&first).await?;
         for _ in 1..BATCH_MAX {
-            let next = if bytes < UPDATE_BYTES_MAX { self.socket.arrived()? } else { None };
+            let next = if bytes < BATCH_BYTES { self.socket.arrived()? } else { None };
             let Some(message) = next else { break };
             bytes += message.len();
             self.handle(&message).await?;
@@ -95,25 +124,34 @@ impl Session<'_> {
     }
 
     async fn handle(&mut self, message: &Bytes) -> Result<(), End> {
-        match Incoming::parse(message)? {
-            Incoming::StateVector(known) => self.sync(known).await?,
-            Incoming::Update(update) if update == EMPTY_UPDATE || self.is_read_only => {}
-            Incoming::Update(update) => self.unstored.push(update),
+        let refusal = |fault| malformed(format!("this is no message of y-websocket: {fault}"));
+        match Incoming::parse(message).map_err(refusal)? {
+            Incoming::StateVector(known) => self.sync(&known).await?,
+            Incoming::Update(update) => self.receive(update, false).await?,
+            Incoming::Missing(update) => {
+                self.receive(update, true).await?;
+                // It may lift a refusal, which decides about the updates behind it.
+                self.store().await?;
+            }
             Incoming::Awareness(states) => self.awareness.announce(states),
             Incoming::QueryAwareness => self.awareness.query(),
             Incoming::Saved(number) => {
                 self.store().await?;
-                self.send(Outgoing::Saved { number, is_saved: !self.is_read_only }).await?;
+                self.delivery.note_question(number);
+                self.settle().await?;
             }
+            Incoming::Other => {}
         }
         Ok(())
     }
 
     /// Sends what the client lacks, and asks for what the document lacks.
-    async fn sync(&mut self, known: Bytes) -> Result<(), End> {
+    async fn sync(&mut self, known: &[u8]) -> Result<(), End> {
         let Loaded { earlier, last, state_vector } =
             self.document.load(&mut self.interest, known).await?;
+        self.learn(&state_vector)?;
         // In this order, a client that counts as synced has sent all that it has.
+        self.delivery.note_asked();
         self.send(Outgoing::StateVector(&state_vector)).await?;
         for update in &earlier {
             self.send(Outgoing::Update(update)).await?;
@@ -121,25 +159,91 @@ impl Session<'_> {
         self.send(Outgoing::Missing(&last)).await
     }
 
+    async fn receive(&mut self, update: Bytes, is_answer: bool) -> Result<(), Problem> {
+        let summary = self.merger.summarize(&update).await;
+        let summary = summary.map_err(|it| malformed(format!("the update is malformed: {it}")))?;
+        match self.delivery.admits(is_answer) {
+            true => self.unstored.push(Upload { update, summary, is_answer }),
+            false => self.delivery.note_dropped(is_answer, summary.has_deletions),
+        }
+        Ok(())
+    }
+
     async fn store(&mut self) -> Result<(), End> {
-        let updates = std::mem::take(&mut self.unstored);
-        let Some(reason) = self.document.append(updates).await? else { return Ok(()) };
-        self.is_read_only = true;
+        let uploads = mem::take(&mut self.unstored);
+        let updates = uploads.iter().map(|it| it.update.clone()).filter(|it| it != EMPTY_UPDATE);
+        let have_blocks = uploads.iter().any(|it| it.summary.has_blocks());
+        let reason = match self.document.append(&Vec::from_iter(updates), have_blocks).await? {
+            None => return Ok(self.note_stored(uploads).await?),
+            Some(Refusal::Full) => {
+                self.delivery.note_full();
+                format!("a document has at most {DOCUMENT_BYTES_MAX} bytes")
+            }
+            Some(Refusal::Denied(reason)) => {
+                self.delivery.note_denied();
+                reason
+            }
+        };
+        for Upload { summary, is_answer, .. } in uploads {
+            self.delivery.note_dropped(is_answer, summary.has_deletions);
+        }
         self.send(Outgoing::Denied(&reason)).await
+    }
+
+    async fn note_stored(&mut self, uploads: Vec<Upload>) -> Result<(), Problem> {
+        for Upload { summary, is_answer, .. } in uploads {
+            let is_shown = self.shown.advance(&summary);
+            self.delivery.note_stored(is_answer, is_shown);
+            // An answer also has the updates of others that the client itself cannot show yet.
+            if is_answer
+                && !is_shown
+                && let Some([_, shown]) = self.document.try_merge(&self.shown.encode(), &[]).await?
+            {
+                self.learn(&shown)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn learn(&mut self, state_vector: &[u8]) -> Result<(), Problem> {
+        self.shown = StateVector::parse(state_vector).unwrap_or_default();
+        self.count_shown()
+    }
+
+    fn count_shown(&mut self) -> Result<(), Problem> {
+        let bytes = self.shown.0.len() * AUTHOR_BYTES;
+        self.shown_memory.grow_to(bytes, Purpose::Read).map_err(Problem::no_memory)
+    }
+
+    /// Asks the client for missing changes, and replies to its requests to confirm.
+    async fn settle(&mut self) -> Result<(), End> {
+        self.count_shown()?;
+        if self.delivery.should_ask() {
+            self.delivery.note_asked();
+            self.send(Outgoing::StateVector(&self.shown.encode())).await?;
+        }
+        let (numbers, is_saved) = self.delivery.take_replies();
+        for number in numbers {
+            self.send(Outgoing::Saved { number, is_saved }).await?;
+        }
+        Ok(())
     }
 
     async fn pass_on(&mut self, news: News) -> Result<(), End> {
         if !news.keys.is_empty() {
-            for update in self.document.follow(&mut self.interest).await? {
+            for Added { update, is_merged } in self.document.follow(&mut self.interest).await? {
                 self.send(Outgoing::Update(&update)).await?;
+                self.delivery.note_change_of_other();
+                if !is_merged && let Ok(summary) = self.merger.summarize(&update).await {
+                    self.shown.advance(&summary);
+                }
             }
         }
-        for (_, message) in &news.messages {
-            if let Some(states) = self.awareness.hear(message) {
-                self.send(Outgoing::Awareness(&states)).await?;
-            }
+        let states = news.messages.iter().flat_map(|(_, message)| self.awareness.hear(message));
+        match &Vec::from_iter(states)[..] {
+            [] => Ok(()),
+            states => self.send(Outgoing::Awareness(states)).await,
         }
-        Ok(())
     }
 
     async fn send(&mut self, message: Outgoing<'_>) -> Result<(), End> {

@@ -1,15 +1,10 @@
 //! The messages of y-websocket. Each begins with its type, and numbers have a variable length.
 
 use bytes::Bytes;
-use serde::de::IgnoredAny;
-use warlock_errors::HttpError;
-use yrs::encoding::read::{Cursor, Read as _};
-use yrs::encoding::write::Write as _;
 
-use crate::json;
-use crate::limits::SIGNAL_BYTES_MAX;
-use crate::problem::Problem;
-use crate::sockets::socket::malformed;
+use super::encoding::{Fault, Reader, write_bytes, write_count, write_number};
+use super::update::StateVector;
+use crate::limits::{AWARENESS_BYTES_MAX, AWARENESS_KNOWN_MAX};
 
 const SYNC: u8 = 0;
 const AWARENESS: u8 = 1;
@@ -27,11 +22,15 @@ const UPDATE: u8 = 2;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Incoming {
     StateVector(Bytes),
+    /// The answer to a state vector: all that the client has beyond it.
+    Missing(Bytes),
     Update(Bytes),
     Awareness(Vec<State>),
     QueryAwareness,
     /// Asks for an answer with this number, once all earlier updates are stored.
     Saved(u64),
+    /// A type that is meant for other servers.
+    Other,
 }
 
 pub(super) enum Outgoing<'a> {
@@ -57,29 +56,24 @@ pub(super) struct State {
     pub(super) json: Bytes,
 }
 
-/// The rest of a message. It reads lengths itself, because yrs trusts them.
-struct Reader(Bytes);
-
 impl Incoming {
-    pub(super) fn parse(message: &Bytes) -> Result<Self, Problem> {
-        if message.first() == Some(&AWARENESS) && message.len() > SIGNAL_BYTES_MAX / 2 {
-            let detail = format!("awareness has at most {} bytes", SIGNAL_BYTES_MAX / 2);
-            return Err(Problem::new(HttpError::MessageTooLarge, detail));
-        }
-        let mut reader = Reader(message.slice(message.len().min(1)..));
-        let parsed = match message.first().copied() {
-            Some(SYNC) => match reader.number().and_then(|it| u8::try_from(it).ok()) {
-                Some(STEP_1) => reader.bytes().filter(is_state_vector).map(Self::StateVector),
-                Some(STEP_2 | UPDATE) => reader.bytes().map(Self::Update),
-                _ => None,
+    pub(super) fn parse(message: &Bytes) -> Result<Self, Fault> {
+        let mut reader = Reader(message);
+        let parsed = match reader.byte()? {
+            SYNC => match (reader.byte()?, message.slice_ref(reader.bytes()?)) {
+                (STEP_1, vector) => {
+                    StateVector::read(&vector, |_, _| {}).map(|()| Self::StateVector(vector))?
+                }
+                (STEP_2, update) => Self::Missing(update),
+                (UPDATE, update) => Self::Update(update),
+                _ => return Err("it has an unknown step"),
             },
-            Some(AWARENESS) => reader.bytes().and_then(State::parse_all).map(Self::Awareness),
-            Some(QUERY_AWARENESS) => Some(Self::QueryAwareness),
-            Some(SAVED) => reader.number().map(Self::Saved),
-            _ => None,
+            AWARENESS => Self::Awareness(State::parse_all(reader.bytes()?)?),
+            QUERY_AWARENESS => Self::QueryAwareness,
+            SAVED => Self::Saved(reader.number()?),
+            _ => return Ok(Self::Other),
         };
-        let parsed = parsed.filter(|_| reader.0.is_empty());
-        parsed.ok_or_else(|| malformed("this is no message of y-websocket, or it is cut short"))
+        reader.finish().map(|()| parsed)
     }
 }
 
@@ -87,7 +81,7 @@ impl Outgoing<'_> {
     pub(super) fn encode(&self) -> Bytes {
         let with = |head: &[u8], payload: &[u8]| {
             let mut message = head.to_vec();
-            message.write_buf(payload);
+            write_bytes(payload, &mut message);
             message
         };
         Bytes::from(match *self {
@@ -98,7 +92,7 @@ impl Outgoing<'_> {
             Self::Denied(reason) => with(&[AUTH, 0], reason.as_bytes()),
             Self::Saved { number, is_saved } => {
                 let mut message = vec![SAVED];
-                message.write_var(number);
+                write_number(number, &mut message);
                 message.push(is_saved.into());
                 message
             }
@@ -109,49 +103,28 @@ impl Outgoing<'_> {
 impl State {
     pub(super) const GONE: &[u8] = b"null";
 
-    pub(super) fn parse_all(bytes: Bytes) -> Option<Vec<Self>> {
-        let mut reader = Reader(bytes);
-        let states = (0..reader.number()?).map(|_| {
-            let state =
-                Self { client: reader.number()?, clock: reader.number()?, json: reader.bytes()? };
-            let is_json = str::from_utf8(&state.json).is_ok()
-                && json::parse::<IgnoredAny>(&state.json).is_ok();
-            is_json.then_some(state)
-        });
-        states.collect::<Option<_>>().filter(|_| reader.0.is_empty())
+    /// It leaves out the states that are too long, or too many.
+    pub(super) fn parse_all(bytes: &[u8]) -> Result<Vec<Self>, Fault> {
+        let (mut reader, mut states) = (Reader(bytes), Vec::new());
+        for _ in 0..reader.number()? {
+            let (client, clock, json) = (reader.number()?, reader.number()?, reader.json()?);
+            if json.len() <= AWARENESS_BYTES_MAX && states.len() < AWARENESS_KNOWN_MAX {
+                states.push(Self { client, clock, json: Bytes::copy_from_slice(json.as_bytes()) });
+            }
+        }
+        reader.finish().map(|()| states)
     }
 
     pub(super) fn encode_all(states: &[Self]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        bytes.write_var(states.len());
+        write_count(states.len(), &mut bytes);
         for Self { client, clock, json } in states {
-            bytes.write_var(*client);
-            bytes.write_var(*clock);
-            bytes.write_buf(json);
+            write_number(*client, &mut bytes);
+            write_number(*clock, &mut bytes);
+            write_bytes(json, &mut bytes);
         }
         bytes
     }
-}
-
-impl Reader {
-    /// JavaScript takes no number of more than 53 bits.
-    fn number(&mut self) -> Option<u64> {
-        let length = self.0.iter().take(8).position(|byte| *byte < 0x80)? + 1;
-        let number: u64 = Cursor::new(&self.0.split_to(length)).read_var().ok()?;
-        (number < 1 << 53).then_some(number)
-    }
-
-    fn bytes(&mut self) -> Option<Bytes> {
-        let length = usize::try_from(self.number()?).ok().filter(|it| *it <= self.0.len())?;
-        Some(self.0.split_to(length))
-    }
-}
-
-fn is_state_vector(bytes: &Bytes) -> bool {
-    let mut reader = Reader(bytes.clone());
-    let Some(clients) = reader.number() else { return false };
-    let mut entry = || reader.number().and(reader.number()).is_some_and(|it| it <= u32::MAX.into());
-    (0..clients).all(|_| entry()) && reader.0.is_empty()
 }
 
 #[cfg(test)]
@@ -159,11 +132,22 @@ mod tests {
     use super::*;
 
     #[test]
+    fn awareness_that_is_taken_can_be_passed_on() {
+        let seeds: [&[u8]; 3] =
+            [b"\x01\x0d\x02\x07\x01\x02{}\x08\x01\x04null", b"\0\0\x03\x01\x07\x09", b"\x66\x07"];
+        crate::fuzzing::mutate(&seeds, |bytes| {
+            if let Ok(Incoming::Awareness(states)) = Incoming::parse(&bytes.to_vec().into()) {
+                assert_eq!(State::parse_all(&State::encode_all(&states)), Ok(states));
+            }
+        });
+    }
+
+    #[test]
     fn only_a_whole_message_is_taken() {
         let state = State { client: 1 << 40, clock: 300, json: "{\"a\":1}".into() };
         let messages = [
             (Outgoing::StateVector(&[1, 7, 9]), Incoming::StateVector(vec![1, 7, 9].into())),
-            (Outgoing::Missing(b"ab"), Incoming::Update("ab".into())),
+            (Outgoing::Missing(b"ab"), Incoming::Missing("ab".into())),
             (
                 Outgoing::Awareness(std::slice::from_ref(&state)),
                 Incoming::Awareness(vec![state.clone()]),

@@ -1,8 +1,7 @@
-//! Runs yrs in processes of its own.
+//! Merges Yjs documents in a process of its own.
 //!
-//! An update comes from a web page. It may make yrs panic, overflow the stack, take all memory or
-//! never finish, and any of these would end a node. A worker keeps no state, so its end costs only
-//! the request that it was working on.
+//! A document of many small blocks takes ten times its size in memory, and seconds of CPU. A worker
+//! keeps no state, so if it exceeds its limits, only the request that it was working on is lost.
 //!
 //! A request and a reply are lists of byte strings on a pipe. The list and each string begin with
 //! their length as a little-endian `u32`.
@@ -12,94 +11,82 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader, BufWriter};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::{Mutex, Semaphore};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
-use warlock_errors::HttpError;
 
-use super::merge;
-use crate::limits::{CHECK_TIME_MAX, DOCUMENT_LOADS_MAX, MERGE_TIME_MAX};
-use crate::problem::Problem;
-use crate::sockets::socket::malformed;
+use super::encoding::Fault;
+use super::merge::Changes;
+use super::update::{self, StateVector, Summary};
+use crate::limits::{DOCUMENT_LOADS_MAX, MERGE_TIME_MAX};
 
 /// Makes the command that starts a process of the gateway, such as one that calls [`work`].
 pub type WorkerCommand = fn() -> std::process::Command;
 
-/// The first string of a request. That of a reply is empty, or says what is wrong.
-const CHECK: &[u8] = b"check";
-const MERGE: &[u8] = b"merge";
+/// The first string of a request says what becomes of deleted content. That of a reply is empty, or
+/// says what is wrong.
+const DROP: &[u8] = b"drop";
+const KEEP: &[u8] = b"keep";
+
+/// Bytes of an update beyond which it is read on another thread.
+const LONG_UPDATE: usize = 64 * 1024;
 
 /// The time between two warnings about compaction.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
-/// The two workers of a gateway. Each is started when it is first needed.
-pub(in crate::sockets) struct Workers {
+/// Does the long work on the Yjs documents of a gateway.
+#[derive(Debug)]
+pub struct Merger {
     command: WorkerCommand,
-    /// Checks have their own worker, so that typing never waits for a large document.
-    checker: Mutex<Option<Worker>>,
-    merger: Mutex<Option<Worker>>,
+    drops_deleted: bool,
+    /// It is started when it is first needed.
+    worker: Mutex<Option<Worker>>,
     /// Documents that are in memory as a whole.
     pub(super) loads: Semaphore,
+    /// Long updates are read one at a time, so that the node keeps its processors.
+    long_read: Mutex<()>,
     warned: parking_lot::Mutex<Option<Instant>>,
 }
 
 /// It is killed when it is dropped, and exits when the node does.
+#[derive(Debug)]
 struct Worker {
-    input: ChildStdin,
+    input: BufWriter<ChildStdin>,
     output: BufReader<ChildStdout>,
     _process: Child,
 }
 
-/// Why a request has no result.
-enum Failure {
-    /// The request is at fault.
-    Input(String),
-    Start(io::Error),
-}
-
-impl Workers {
-    pub(in crate::sockets) fn new(command: WorkerCommand) -> Self {
-        let (checker, merger, warned) = Default::default();
-        Self { command, checker, merger, loads: Semaphore::new(DOCUMENT_LOADS_MAX), warned }
+impl Merger {
+    /// `command` starts a process that calls [`work`].
+    #[must_use]
+    pub fn new(command: WorkerCommand, drops_deleted: bool) -> Self {
+        let ((worker, long_read, warned), loads) =
+            (Default::default(), Semaphore::new(DOCUMENT_LOADS_MAX));
+        Self { command, drops_deleted, worker, loads, long_read, warned }
     }
 
-    /// Drops the first malformed update and all behind it, and returns what is wrong with it.
-    ///
-    /// # Errors
-    /// No worker can be started.
-    pub(super) async fn keep_valid(
-        &self,
-        updates: &mut Vec<Bytes>,
-    ) -> Result<Option<Problem>, Problem> {
-        for (place, update) in updates.iter().enumerate() {
-            match self.ask(&self.checker, &[CHECK, update], CHECK_TIME_MAX).await {
-                Ok(_) => {}
-                Err(Failure::Input(reason)) => {
-                    updates.truncate(place);
-                    return Ok(Some(malformed(format!("the update is malformed: {reason}"))));
-                }
-                Err(Failure::Start(error)) => {
-                    let detail = format!("the process that checks updates cannot start: {error}");
-                    return Err(Problem::new(HttpError::GatewayBusy, detail));
-                }
-            }
+    /// Checks an update.
+    pub(super) async fn summarize(&self, update: &Bytes) -> Result<Summary, Fault> {
+        if update.len() <= LONG_UPDATE {
+            return Summary::of(update);
         }
-        Ok(None)
+        let (_turn, update) = (self.long_read.lock().await, update.clone());
+        spawn_blocking(move || Summary::of(&update)).await.unwrap_or(Err("the gateway is stopping"))
     }
 
     /// What `updates` have beyond the state vector `known`, and their own state vector.
     pub(super) async fn merge(
         &self,
-        known: Bytes,
+        known: &[u8],
         updates: &[Bytes],
     ) -> Result<[Bytes; 2], String> {
-        let request =
-            Vec::from_iter([MERGE, &known].into_iter().chain(updates.iter().map(|it| &**it)));
-        match self.ask(&self.merger, &request, MERGE_TIME_MAX).await {
-            Ok(parts) => parts.try_into().map_err(|_| "the reply is incomplete".to_owned()),
-            Err(Failure::Input(reason)) => Err(reason),
-            Err(Failure::Start(error)) => Err(error.to_string()),
+        let head = [if self.drops_deleted { DROP } else { KEEP }, known];
+        let request = Vec::from_iter(head.into_iter().chain(updates.iter().map(|it| &**it)));
+        match &self.ask(&request).await?[..] {
+            [_, missing, vector] => Ok([missing.clone(), vector.clone()]),
+            reply => Err(String::from_utf8_lossy(&reply.concat()).into_owned()),
         }
     }
 
@@ -110,30 +97,23 @@ impl Workers {
         is_due
     }
 
-    async fn ask(
-        &self,
-        place: &Mutex<Option<Worker>>,
-        request: &[&[u8]],
-        patience: Duration,
-    ) -> Result<Vec<Bytes>, Failure> {
-        let mut place = place.lock().await;
+    async fn ask(&self, request: &[&[u8]]) -> Result<Vec<Bytes>, String> {
+        let mut place = self.worker.lock().await;
         loop {
             // A worker that does not finish this exchange is not used again.
             let (was_running, running) = (place.is_some(), place.take());
-            let start = || Worker::start(self.command).map_err(Failure::Start);
-            let mut worker = running.map_or_else(start, Ok)?;
-            let mut reply = match timeout(patience, worker.exchange(request)).await {
-                Ok(Ok(reply)) if !reply.is_empty() => reply,
+            let worker = running.map_or_else(|| Worker::start(self.command), Ok);
+            let mut worker = worker.map_err(|it| format!("its process cannot start: {it}"))?;
+            match timeout(MERGE_TIME_MAX, worker.exchange(request)).await {
+                Ok(Ok(reply)) => {
+                    *place = Some(worker);
+                    return Ok(reply);
+                }
                 // Somebody may have killed it while it was idle.
-                Ok(_) if was_running => continue,
-                Ok(_) => return Err(Failure::Input("yrs fails on it".to_owned())),
-                Err(_) => return Err(Failure::Input(format!("it takes more than {patience:?}"))),
-            };
-            *place = Some(worker);
-            return match reply.remove(0) {
-                fault if fault.is_empty() => Ok(reply),
-                fault => Err(Failure::Input(String::from_utf8_lossy(&fault).into_owned())),
-            };
+                Ok(Err(_)) if was_running => {}
+                Ok(Err(_)) => return Err("its process has ended".to_owned()),
+                Err(_) => return Err(format!("it takes more than {MERGE_TIME_MAX:?}")),
+            }
         }
     }
 }
@@ -145,11 +125,16 @@ impl Worker {
         let mut process = command.process_group(0).kill_on_drop(true).spawn()?;
         let pipes = process.stdin.take().zip(process.stdout.take());
         let (input, output) = pipes.expect("both are pipes");
-        Ok(Self { input, output: BufReader::new(output), _process: process })
+        Ok(Self { input: BufWriter::new(input), output: BufReader::new(output), _process: process })
     }
 
     async fn exchange(&mut self, request: &[&[u8]]) -> io::Result<Vec<Bytes>> {
-        self.input.write_all(&encode(request)?).await?;
+        self.input.write_all(&encode_length(request.len())?).await?;
+        for part in request {
+            self.input.write_all(&encode_length(part.len())?).await?;
+            self.input.write_all(part).await?;
+        }
+        self.input.flush().await?;
         let mut reply = Vec::new();
         for _ in 0..self.output.read_u32_le().await? {
             let mut part = vec![0; self.output.read_u32_le().await? as usize];
@@ -170,18 +155,27 @@ pub fn work(mut input: impl Read, mut output: impl Write) -> io::Result<()> {
             let mut part = vec![0; read_length(&mut input)?];
             input.read_exact(&mut part).map(|()| part)
         });
-        let result = match &parts.collect::<io::Result<Vec<_>>>()?[..] {
-            [verb, update] if verb == CHECK => merge::check(update).map(|()| Vec::new()),
-            [_, known, updates @ ..] => merge::merge(known, updates).map(Vec::from),
-            _ => Err("the request is incomplete".into()),
+        let reply = match merge(&parts.collect::<io::Result<Vec<_>>>()?) {
+            Ok([missing, vector]) => vec![Vec::new(), missing, vector],
+            Err(fault) => vec![fault.into()],
         };
-        let reply = match result {
-            Ok(parts) => [vec![Vec::new()], parts].concat(),
-            Err(fault) => vec![fault.to_string().into_bytes()],
-        };
-        output.write_all(&encode(&reply)?)?;
+        output.write_all(&encode_length(reply.len())?)?;
+        for part in reply {
+            output.write_all(&encode_length(part.len())?)?;
+            output.write_all(&part)?;
+        }
         output.flush()?;
     }
+}
+
+fn merge(request: &[Vec<u8>]) -> Result<[Vec<u8>; 2], Fault> {
+    let [deleted, known, updates @ ..] = request else { return Err("the request is incomplete") };
+    let changes = Changes::of(updates, deleted == DROP)?;
+    let vector = changes.state_vector().encode();
+    let missing = changes.into_update(&StateVector::parse(known)?);
+    // The result may replace the updates in the store.
+    update::read(&missing, drop)?;
+    Ok([missing, vector])
 }
 
 fn read_length(input: &mut impl Read) -> io::Result<usize> {
@@ -189,13 +183,6 @@ fn read_length(input: &mut impl Read) -> io::Result<usize> {
     input.read_exact(&mut length).map(|()| u32::from_le_bytes(length) as usize)
 }
 
-fn encode(parts: &[impl AsRef<[u8]>]) -> io::Result<Vec<u8>> {
-    let length =
-        |length: usize| u32::try_from(length).map(u32::to_le_bytes).map_err(io::Error::other);
-    let mut bytes = length(parts.len())?.to_vec();
-    for part in parts.iter().map(AsRef::as_ref) {
-        bytes.extend(length(part.len())?);
-        bytes.extend_from_slice(part);
-    }
-    Ok(bytes)
+fn encode_length(length: usize) -> io::Result<[u8; 4]> {
+    u32::try_from(length).map(u32::to_le_bytes).map_err(io::Error::other)
 }
