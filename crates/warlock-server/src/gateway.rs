@@ -19,11 +19,12 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use warlock_gateway::limits::{LINKS_MAX, WORKER_BYTES_MAX};
 use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Statistics};
-use warlock_gateway::sockets::Voters;
-use warlock_gateway::{App, CertificateNames, Gateway, Node, Peer};
+use warlock_gateway::sockets::{Merger, Voters};
+use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::api::security::openness::{Openness, Port};
 use warlock_node::api::status::State;
+use warlock_store::{Class, CommandSpec};
 
 use self::announcer::Announcer;
 use self::apps::Apps;
@@ -32,7 +33,7 @@ use crate::resp::{BACKLOG, FrontHandle, Relay};
 use crate::settings::{BackendKind, Settings};
 use crate::tls::Certificates;
 
-/// Makes this program the process in which the gateway checks and merges Yjs updates.
+/// Makes this program the process in which the gateway merges Yjs updates.
 pub(crate) const WORKER_FLAG: &str = "--yjs-worker";
 
 /// Files of the runtime, the listener, the workers, mDNS, and connections that are being refused.
@@ -67,9 +68,10 @@ struct Share {
 }
 
 impl GatewayServer {
-    /// Starts serving on `listener`, for a node that is still starting.
+    /// Starts serving on `listener` and on the port of an app, for a node that is still starting.
     pub(crate) fn start(
         listener: TcpListener,
+        of_app: Option<TcpListener>,
         settings: &Settings,
         certificates: Arc<Certificates>,
     ) -> io::Result<Self> {
@@ -78,14 +80,21 @@ impl GatewayServer {
         let share = Share::of(files::of_gateway(room, clients, wanted));
         let (address, Share { connections, links }) = (listener.local_addr()?, share);
         tracing::info!(%address, connections, links, "the gateway listens");
-        listener.set_nonblocking(true)?;
-        rustix::net::listen(&listener, BACKLOG)?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let listener = {
+        let adopt = |listener: TcpListener| {
+            listener.set_nonblocking(true)?;
+            rustix::net::listen(&listener, BACKLOG)?;
             let _entered = runtime.enter();
-            tokio::net::TcpListener::from_std(listener)?
+            tokio::net::TcpListener::from_std(listener)
         };
-        let (node, apps, announced, statistics) = Default::default();
+        let port = settings.gateway.port_of_app.as_ref().map(|(number, app)| AppPort {
+            number: *number,
+            host: format!("{app}.localhost").into(),
+        });
+        let (listener, of_app) = (adopt(listener)?, of_app.map(adopt).transpose()?.zip(port));
+        let (node, apps, announced) = Default::default();
+        let budget = Budget::new(settings.client.memory_max);
+        let statistics = Arc::new(Statistics::new(Arc::clone(&budget)));
         let host = Arc::new(Host { certificates, node, apps, announced });
         let registry = settings.registry.is_enabled.then(|| {
             let expires_max = settings.registry.expires_max.as_secs();
@@ -105,10 +114,11 @@ impl GatewayServer {
             runtime.spawn(announcer.run(stages.clone()));
         }
         let voters = Voters::new(voter::command, settings.gateway.rooms_max);
+        let merger = Merger::new(worker, settings.gateway.drops_deleted_content);
         let serve = async move {
-            let gateway = Gateway::with_links(Arc::<Host>::clone(&site), links);
-            let routers = server::routers(gateway, Vec::from_iter(registry), worker, voters);
-            server::serve(listener, site, routers, options, stages).await;
+            let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
+            let routers = server::routers(gateway, Vec::from_iter(registry), merger, voters);
+            server::serve(listener, of_app, site, routers, options, stages).await;
         };
         let thread = std::thread::Builder::new().name("gateway".into());
         let thread = Some(thread.spawn(move || runtime.block_on(serve))?);
@@ -198,9 +208,15 @@ impl Node for Host {
             peer.certificate.as_ref().map(|it| warlock_node::client::CertificateNames {
                 common_name: it.common_name.clone(),
                 uris: it.uris.clone(),
+                issued: it.issued,
             });
         let app_user = peer.app.as_ref().map(|app| app.user.clone());
         relay.connect(peer.address, peer.is_tls, certificate, app_user)
+    }
+
+    fn only_reads(&self, name: &[u8]) -> bool {
+        let is_read = |it: &CommandSpec| it.class == Class::Read && it.subcommands.is_empty();
+        warlock_store::lookup(name).is_some_and(|it| is_read(it) && !it.runs_script())
     }
 
     fn is_behind(&self) -> bool {
@@ -250,7 +266,11 @@ impl Site for Host {
         let stream =
             handshake.inspect_err(|it| self.certificates.note_failure(address, it)).ok()?;
         let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
-        let names = names.map(|it| CertificateNames { common_name: it.common_name, uris: it.uris });
+        let names = names.map(|it| CertificateNames {
+            common_name: it.common_name,
+            uris: it.uris,
+            issued: it.issued,
+        });
         Some((stream, names))
     }
 

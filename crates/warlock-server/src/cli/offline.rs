@@ -112,8 +112,7 @@ pub(super) fn reset_admin(
     complain(&format!(
         "{user} is an administrator. Put its password into WARLOCK_PASSWORD, and run\n  \
          warlock-admin --addr {login} status\n\
-         If tls-auth-clients-user is set, an earlier certificate for {user} still logs in. To end \
-         that, repeat this command with --user and a new name, and delete {user}."
+         Earlier passwords, tokens and certificates of {user} no longer log in."
     ));
     print(format!("{password}\n").as_bytes())
 }

@@ -83,7 +83,11 @@ pub(super) async fn start_gateway(
     let Some(address) = settings.gateway.listen else { return Ok(None) };
     let bind = async |address| TcpListener::bind(address);
     let listener = listen("gateway.listen", address, bind).await?;
-    let gateway = GatewayServer::start(listener, settings, Arc::clone(certificates))?;
+    let mut of_app = None;
+    if let Some((port, _)) = settings.gateway.port_of_app {
+        of_app = Some(listen("gateway.port_of_app", (address.ip(), port).into(), bind).await?);
+    }
+    let gateway = GatewayServer::start(listener, of_app, settings, Arc::clone(certificates))?;
     http.show_gateway(gateway.statistics());
     Ok(Some(gateway))
 }

@@ -106,7 +106,7 @@ impl Announcer {
             &name,
             host,
             peer,
-            &record.properties(),
+            &record.properties(peer.ip()),
         )?)?;
         if self.record.replace(record).is_none() {
             tracing::info!(%host, "announcing this node by mDNS");

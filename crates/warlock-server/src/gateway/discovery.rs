@@ -35,20 +35,23 @@ impl Record {
         hex::encode(&fingerprint[..AUTHORITY_DIGITS / 2])
     }
 
-    pub(super) fn properties(&self) -> [(&'static str, String); 5] {
+    pub(super) fn properties(&self, ip: IpAddr) -> [(&'static str, String); 6] {
         [
             ("cluster", self.cluster.clone()),
             ("name", self.name.clone()),
             ("ca", self.authority.clone()),
             ("node", self.node.to_string()),
             ("claim", self.claim.to_string()),
+            ("ip", ip.to_string()),
         ]
     }
 
     /// The record of a service, with the peer address of its node.
     fn of_service(service: &ResolvedService) -> Option<(Self, SocketAddr)> {
-        let ip = service.get_addresses().iter().map(|it| it.to_ip_addr()).min()?;
         let text = |name| service.get_property_val_str(name);
+        // A cache also has the earlier addresses of a host. Release 0.2.0 announces no `ip`.
+        let of_host = || service.get_addresses().iter().map(|it| it.to_ip_addr()).min();
+        let ip = text("ip").and_then(|it| it.parse().ok()).or_else(of_host)?;
         let record = Self {
             cluster: text("cluster")?.to_owned(),
             name: text("name")?.to_owned(),

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
-use warlock_gateway::server::Statistics;
+use warlock_gateway::server::{Statistics, Times};
 use warlock_node::api::status::{NodeStatus, State, Status};
 use warlock_node::{DenialKind, Shared};
 
@@ -88,6 +88,21 @@ impl Collector for GatewayCollector {
         for (class, count) in ["1xx", "2xx", "3xx", "4xx", "5xx"].into_iter().zip(&it.responses) {
             ConstCounter::new(read(count)).encode(family.encode_family(&[("status", class)])?)?;
         }
+        let help = "Time until the head of a response, by group of routes";
+        let name = "gateway_latency_seconds";
+        let mut family = out.0.encode_descriptor(name, help, None, MetricType::Histogram)?;
+        for (route, Times { counts, micros }) in it.routes() {
+            let bounds = Times::BOUNDS.into_iter().chain([f64::MAX]);
+            let buckets = Vec::from_iter(bounds.zip(counts.iter().map(read)));
+            let count = buckets.iter().map(|(_, count)| count).sum();
+            let sum = Duration::from_micros(read(micros)).as_secs_f64();
+            let labels = [("route", route)];
+            family
+                .encode_family(&labels)?
+                .encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
+        }
+        let help = "Memory that large requests, replies and messages hold, of client.memory_max";
+        out.gauge("gateway_memory_bytes", help, it.budget.reserved())?;
         out.gauge("gateway_connections_open", "Open HTTP connections", read(&it.connections))?;
         let help = "Idle or stalled HTTP connections that were closed to make room for others";
         out.counters(&[("gateway_evictions", help, &it.evictions)])

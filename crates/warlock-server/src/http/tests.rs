@@ -393,7 +393,7 @@ const SECTIONS: &[(&str, &str)] = &[
 #[test]
 fn metrics_reference_is_current() {
     let Node { server, address, shared, mut applier, tls } = Node::running();
-    server.show_gateway(Arc::default());
+    server.show_gateway(Arc::new(Statistics::new(warlock_gateway::Budget::new(0))));
     tls.add_authority(&mut applier);
     let mut status = status();
     let own = &mut status.nodes[0];

@@ -28,6 +28,7 @@ pub(super) fn relations(values: &Values, is_member: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     if !is_member {
         membership(values, &mut problems);
+        port_of_app(values, &mut problems);
     }
     listeners(values, &mut problems);
     problems.extend(security::relations(values));
@@ -87,6 +88,14 @@ pub(super) fn cautions(values: &Values) -> Vec<String> {
 fn lacks_unit(values: &Values, path: &'static str) -> Option<String> {
     let number = plain(values.origin(path).0).filter(|it| (1..MEMORY_DOUBTFUL).contains(it))?;
     Some(format!("a number without a unit is bytes; did you mean {number}mb?"))
+}
+
+fn port_of_app(values: &Values, problems: &mut Vec<Problem>) {
+    let app = warlock_client::internal::App::new(values.text("gateway.app"), &[]);
+    if values.small("gateway.port_of_app") > 0 && app.is_err() {
+        let complaint = "must be the name of an app, because gateway.port_of_app is set".to_owned();
+        problems.push(values.problem("gateway.app", complaint));
+    }
 }
 
 fn membership(values: &Values, problems: &mut Vec<Problem>) {

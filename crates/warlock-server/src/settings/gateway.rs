@@ -26,8 +26,12 @@ pub struct GatewaySettings {
     pub origins: Vec<String>,
     /// The node announces itself and the apps by mDNS.
     pub announces: bool,
+    /// A further port, and the name of the app that it serves.
+    pub port_of_app: Option<(u16, String)>,
     /// The rooms in which it votes at a time.
     pub rooms_max: usize,
+    /// The merger of a Yjs document leaves out what was deleted.
+    pub drops_deleted_content: bool,
 }
 
 /// Section `[registry]`.
@@ -46,7 +50,13 @@ impl GatewaySettings {
             hosts: values.list("gateway.hosts"),
             origins: values.list("gateway.origins"),
             announces: values.text("gateway.announce") == "true",
+            port_of_app: Some((
+                values.small("gateway.port_of_app"),
+                values.text("gateway.app").into(),
+            ))
+            .filter(|(port, _)| *port > 0),
             rooms_max: values.size("gateway.rooms_max"),
+            drops_deleted_content: values.text("gateway.yjs_gc") == "true",
         }
     }
 
@@ -59,8 +69,11 @@ impl GatewaySettings {
     pub(super) fn doubt(&self) -> Option<&'static str> {
         let mut names = self.hosts.iter().chain(&self.origins);
         match self.listen {
-            None => (self.announces || self.rooms_max > 0 || names.next().is_some())
-                .then_some("[gateway] has no effect without gateway.listen"),
+            None => (self.announces
+                || self.port_of_app.is_some()
+                || self.rooms_max > 0
+                || names.next().is_some())
+            .then_some("[gateway] has no effect without gateway.listen"),
             Some(_) => names.any(|it| it == "*").then_some(
                 "with \"*\" in gateway.hosts or gateway.origins, any web page can use the gateway \
                  from a browser that reaches it: require a login",

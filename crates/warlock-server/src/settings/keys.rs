@@ -372,10 +372,28 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("false"),
     },
     Key {
+        path: "gateway.app",
+        comment: "The app that gateway.port_of_app serves.",
+        kind: Kind::Text,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "gateway.port_of_app",
+        comment: "A further port, at which devices open that app by an IP address. 0 means none.",
+        kind: Kind::Number(0, 65_535),
+        standard: Standard::Default("0"),
+    },
+    Key {
         path: "gateway.rooms_max",
         comment: "Rooms in which this node votes at a time, 0 to 64. Each takes up to 128 MiB.",
         kind: Kind::Number(0, 64),
         standard: Standard::Default("0"),
+    },
+    Key {
+        path: "gateway.yjs_gc",
+        comment: "Whether Yjs documents drop deleted content. Snapshots of Yjs need false.",
+        kind: Kind::Switch,
+        standard: Standard::Default("true"),
     },
     Key {
         path: "registry.enabled",

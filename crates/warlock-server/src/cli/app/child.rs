@@ -1,5 +1,6 @@
 //! The node of a local app, as a child process that ends with its parent.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
@@ -21,8 +22,14 @@ use crate::settings::redis::setting_of;
 use crate::settings::{Layers, keys};
 
 /// Settings that the node gets from its machine, besides those of a development cluster.
-const FURTHER_OWN: [&str; 4] =
-    ["cluster.token_file", "gateway.announce", "security.protected", "security.password"];
+const FURTHER_OWN: [&str; 6] = [
+    "cluster.token_file",
+    "gateway.announce",
+    "gateway.app",
+    "gateway.port_of_app",
+    "security.protected",
+    "security.password",
+];
 
 /// A laptop need not reserve hundreds of megabytes for its log.
 const DEFAULTS: [(&str, &str); 2] =
@@ -46,11 +53,13 @@ pub(super) enum Exit {
 }
 
 impl Child {
-    /// Starts the node. With the peer address of a `member`, it joins.
+    /// Starts the node. With the peer address of a `member`, it joins. It also looks for other
+    /// members at the addresses in `moved`.
     pub(super) fn start(
         machine: &Machine,
         place: &Place,
         member: Option<&str>,
+        moved: &BTreeMap<u16, SocketAddr>,
         given: &Flags,
     ) -> Result<Self, Failure> {
         let mut settings = settings(machine, place, given);
@@ -60,6 +69,10 @@ impl Child {
                 ("cluster.join".into(), member.into()),
                 ("cluster.token_file".into(), token),
             ]);
+        }
+        if !moved.is_empty() {
+            let pairs = Vec::from_iter(moved.iter().map(|(node, it)| format!("{node}={it}")));
+            settings.push(("cluster.initial_members".into(), pairs.join(",")));
         }
         let path = machine.home().join("node.log");
         let log = File::options().create(true).append(true).open(&path)?;
@@ -170,6 +183,8 @@ fn settings(machine: &Machine, place: &Place, given: &Flags) -> Flags {
         ("http.listen", place.http().to_string()),
         ("gateway.listen", place.gateway().to_string()),
         ("gateway.announce", place.is_on_network().to_string()),
+        ("gateway.app", machine.name().to_owned()),
+        ("gateway.port_of_app", place.port_by_address.unwrap_or(0).to_string()),
         ("security.protected", "on".to_owned()),
     ];
     let is_left = |(path, _): &(&str, &str)| given.iter().all(|(flag, _)| flag != path);

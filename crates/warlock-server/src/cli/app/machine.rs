@@ -90,6 +90,8 @@ impl Machine {
     /// Records that the node is a voter, with this priority and this way back.
     pub(super) fn note_member(&mut self, priority: u32, own_token: String) -> io::Result<()> {
         (self.memory.is_member, self.memory.priority) = (true, Some(priority));
+        self.tokens.retain(|it| Some(it.expose()) != self.memory.own_token);
+        self.tokens.extend(parse_token(&own_token).ok());
         self.memory.own_token = Some(own_token);
         self.save()
     }
@@ -109,8 +111,12 @@ impl Machine {
     }
 
     /// Sets the data directory aside, because a node that was removed can never use it again.
+    /// That of an unfinished join does not take the place of the earlier one.
     pub(super) fn note_left(&mut self, others: Vec<String>) -> io::Result<()> {
         let left = self.home.join("node.left");
+        if !self.memory.is_member && left.exists() {
+            return fs::remove_dir_all(self.data_dir());
+        }
         fs::remove_dir_all(&left)
             .or_else(|error| if left.exists() { Err(error) } else { Ok(()) })?;
         fs::rename(self.data_dir(), left)?;

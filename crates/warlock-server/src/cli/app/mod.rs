@@ -5,6 +5,8 @@ mod child;
 mod machine;
 mod network;
 mod operator;
+mod upkeep;
+mod view;
 
 use std::io::{self, Write as _};
 use std::net::IpAddr;
@@ -18,7 +20,9 @@ use warlock_client::internal::{App, AppFiles, Existing};
 use self::child::{Child, Exit};
 use self::machine::Machine;
 use self::network::{Finder, Place};
-use self::operator::{Operator, View};
+use self::operator::Operator;
+use self::upkeep::{Need, Upkeep};
+use self::view::View;
 use super::{Failure, Flags};
 use crate::process::shutdown::Shutdown;
 
@@ -57,7 +61,8 @@ pub(super) struct AppOptions {
     #[arg(id = "app_port", long = "port", value_name = "PORT")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
-    /// The client port of the node. Its peer port is 100 higher
+    /// The client port of the node. Its peer port is 100 higher, and the app opens by IP address at
+    /// the port that is 400 higher
     #[arg(long, value_name = "PORT", default_value_t = 7501)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..=65_235))]
     base_port: u16,
@@ -75,7 +80,16 @@ struct Server {
     finder: Finder,
     settings: Flags,
     operator: Operator,
+    upkeep: Upkeep,
     child: Option<Child>,
+}
+
+/// Why a node is not looked after any longer.
+enum Change {
+    Exit(Exit),
+    Need(Need),
+    /// The machine has this address now.
+    Address(IpAddr),
 }
 
 /// Serves the app until the operator stops it.
@@ -95,8 +109,9 @@ pub(super) fn run(options: &AppOptions, settings: Flags) -> Result<(), Failure> 
     runtime.block_on(async {
         let mut shutdown = Shutdown::install().and_then(Shutdown::with_terminal)?;
         let finder = Finder::start(&place, options.via.clone());
-        let (operator, child) = (Operator::new(&place, &machine), None);
-        let mut server = Server { app, files, machine, place, finder, settings, operator, child };
+        let (operator, upkeep, child) = (Operator::new(&place, &machine), Upkeep::new(), None);
+        let mut server =
+            Server { app, files, machine, place, finder, settings, operator, upkeep, child };
         let outcome = tokio::select! {
             outcome = server.serve() => outcome,
             _ = shutdown.next() => Ok(()),
@@ -113,23 +128,86 @@ impl Server {
         if self.machine.is_new() && self.machine.is_founder() {
             self.finder.refuse_namesake(self.app.name()).await?;
         }
-        while !self.start().await? {}
-        self.operator.settle(&mut self.machine, &self.place).await?;
-        self.deploy().await?;
-        say(&self.introduction());
-        let (child, mut told) = (self.child.as_mut().expect("it has started"), String::new());
         loop {
-            if let Some(summary) = self.operator.view().await.as_ref().map(View::summary)
-                && summary != told
-            {
-                say(&summary);
-                told = summary;
-            }
-            self.finder.warn_of_namesakes(&self.machine);
-            if let Ok(exit) = timeout(5 * POLL, child.exit()).await {
-                return Err(child.explain(&exit).into());
+            if self.start().await? {
+                self.operator.settle(&mut self.machine).await?;
+                self.deploy().await?;
+                say(&self.introduction());
+                self.look_after().await?;
             }
         }
+    }
+
+    /// Returns when the node has to be started again.
+    async fn look_after(&mut self) -> Result<(), Failure> {
+        let mut told = String::new();
+        let change = loop {
+            match self.watch(5 * POLL).await {
+                Ok(view) => {
+                    if let Some(summary) = view.map(|it| it.summary()).filter(|it| *it != told) {
+                        say(&summary);
+                        told = summary;
+                    }
+                }
+                Err(change) => break change,
+            }
+        };
+        match change {
+            Change::Exit(exit) if !self.upkeep.was_away() => Err(self.explain(&exit)),
+            change @ (Change::Exit(_) | Change::Need(_) | Change::Address(_)) => {
+                self.follow(change).await
+            }
+        }
+    }
+
+    /// Waits for a `pause`, and does the upkeep. There is no view while the node does not answer.
+    async fn watch(&mut self, pause: Duration) -> Result<Option<View>, Change> {
+        let Self { child: Some(child), operator, place, finder, .. } = self else {
+            return Ok(None);
+        };
+        if let Ok(exit) = timeout(pause, child.exit()).await {
+            return Err(Change::Exit(exit));
+        } else if let Some(ip) = place.new_address() {
+            return Err(Change::Address(ip));
+        }
+        finder.warn_of_namesakes(&self.machine);
+        let Some(view) = operator.view().await else { return Ok(None) };
+        // Only a machine that has been a member can ask the others, or join again.
+        let need = self.upkeep.tend(&view, operator, place, finder).await;
+        let need = need.filter(|_| self.machine.can_return());
+        need.map_or(Ok(Some(view)), |need| Err(Change::Need(need)))
+    }
+
+    /// Prepares the next start of the node, unless there can be none.
+    async fn follow(&mut self, change: Change) -> Result<(), Failure> {
+        if let Some(child) = &mut self.child {
+            child.stop().await;
+        }
+        match change {
+            Change::Exit(Exit::Removed) | Change::Need(Need::Rejoin) => {
+                say("The others went on without this machine. It joins again.");
+                self.upkeep.moved.clear();
+                self.machine.note_left(Vec::new())?;
+            }
+            Change::Exit(Exit::NotAdmitted)
+                if self.machine.has_to_join() && self.machine.try_next_token() => {}
+            // It may have just learned of its removal, and says so at its next start.
+            Change::Exit(Exit::Orderly) => sleep(POLL).await,
+            Change::Exit(exit @ (Exit::NotAdmitted | Exit::Failed(_))) => {
+                return Err(self.explain(&exit));
+            }
+            Change::Need(Need::Restart) => say("Other machines have new addresses."),
+            Change::Address(ip) => {
+                say(&format!("This machine has the new address {ip}."));
+                self.place.ip = ip;
+                self.finder.follow(&self.place);
+            }
+        }
+        Ok(())
+    }
+
+    fn explain(&self, exit: &Exit) -> Failure {
+        self.child.as_ref().map(|child| child.explain(exit)).unwrap_or_default().into()
     }
 
     /// Files that this machine has deployed before must not undo a later deployment of another.
@@ -154,39 +232,34 @@ impl Server {
             true => Some(self.finder.find(&self.machine).await?),
             false => None,
         };
-        let child = Child::start(&self.machine, &self.place, member.as_deref(), &self.settings)?;
-        let (child, began) = (self.child.insert(child), Instant::now());
+        let Self { machine, place, upkeep, settings, .. } = self;
+        self.child =
+            Some(Child::start(machine, place, member.as_deref(), &upkeep.moved, settings)?);
+        upkeep.note_start();
+        let (began, own) = (Instant::now(), place.peer().to_string());
         let mut report = began + REPORTED_EVERY;
-        let exit = loop {
-            if let Ok(exit) = timeout(POLL, child.exit()).await {
-                break exit;
-            }
-            let view = self.operator.view().await;
-            if view.as_ref().is_some_and(View::is_serving) {
+        let change = loop {
+            let view = match self.watch(POLL).await {
+                Ok(view) => view,
+                Err(change) => break change,
+            };
+            let is_at_address = |it: &View| it.membership.address(it.node()) == Some(&own);
+            if view.as_ref().is_some_and(|it| it.is_serving() && is_at_address(it)) {
                 return Ok(true);
             } else if member.is_some()
                 && began.elapsed() > JOIN_PATIENCE
-                && !view.as_ref().is_some_and(View::has_master)
+                && view.as_ref().is_none_or(|it| it.status.master.is_none())
             {
-                child.stop().await;
-                return Ok(false);
+                break Change::Exit(Exit::Orderly);
             } else if Instant::now() > report {
                 report += REPORTED_EVERY;
-                let reason = view.and_then(View::obstacle).unwrap_or("the node is starting".into());
+                let reason =
+                    view.map_or(Some("the node is starting".into()), |it| it.status.unready);
+                let reason = reason.unwrap_or("the others are yet to accept this machine".into());
                 complain(&format!("not ready yet: {reason}"));
             }
         };
-        match exit {
-            // The others have removed this machine while it was away.
-            Exit::Removed => self.machine.note_left(Vec::new())?,
-            Exit::NotAdmitted if member.is_some() && self.machine.try_next_token() => {}
-            // It has just learned of that, and says so at its next start.
-            Exit::Orderly => sleep(POLL).await,
-            exit @ (Exit::NotAdmitted | Exit::Failed(_)) => {
-                return Err(child.explain(&exit).into());
-            }
-        }
-        Ok(false)
+        self.follow(change).await.map(|()| false)
     }
 
     /// Leaves the cluster unless this is its last machine, and stops the node.
@@ -218,7 +291,7 @@ impl Server {
     fn introduction(&self) -> String {
         let (name, place) = (self.app.name(), &self.place);
         format!(
-            "{name} is served at {}\n\n  \
+            "{name} is served at {}\n{}\n  \
              To add a machine, run this there within {}:\n    \
              warlockd app --name {name}{} --join {}\n\n  \
              Data and log: {}\n  \
@@ -226,6 +299,7 @@ impl Server {
              Commands:     warlock-admin --addr {} status\n  \
              Ctrl-C stops this machine.\n",
             place.url(name),
+            place.url_by_address(),
             self.machine.invitation_left(),
             place.shared_flags(),
             self.machine.invitation(),

@@ -1,5 +1,6 @@
 //! Where a machine of a local app listens, and how it finds the others.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
@@ -35,6 +36,10 @@ pub(super) struct Place {
     pub(super) client_port: u16,
     /// That of the app.
     pub(super) port: u16,
+    /// The one at which devices open the app by an IP address, unless it is taken.
+    pub(super) port_by_address: Option<u16>,
+    /// The operator has chosen `ip`, so it does not follow the network.
+    is_fixed: bool,
 }
 
 /// Finds a machine that serves the app.
@@ -42,6 +47,8 @@ pub(super) struct Finder {
     responder: Option<Responder>,
     /// Peer addresses, the next one to try first.
     candidates: Vec<String>,
+    /// The last record from each peer address, the newest last.
+    announced: Vec<(Record, SocketAddr)>,
 }
 
 impl Place {
@@ -51,8 +58,13 @@ impl Place {
         if ip.is_unspecified() || TcpListener::bind((ip, 0)).is_err() {
             return Err(Failure::usage(&format!("--address {ip} is no address of this machine")));
         }
-        let mut place =
-            Self { ip, client_port: options.base_port, port: options.port.unwrap_or(HTTP_PORT) };
+        let mut place = Self {
+            ip,
+            client_port: options.base_port,
+            port: options.port.unwrap_or(HTTP_PORT),
+            port_by_address: None,
+            is_fixed: options.address.is_some(),
+        };
         if let Err(error) = TcpListener::bind(place.gateway())
             && options.port.is_none()
             && is_founder
@@ -73,7 +85,19 @@ impl Place {
             let taken = |error| format!("{address} cannot be used: {error}; pass --base-port");
             TcpListener::bind(address).map_err(taken)?;
         }
+        let further = options.base_port.checked_add(4 * PORT_SPAN).filter(|it| *it != port);
+        place.port_by_address =
+            further.filter(|it| TcpListener::bind((place.gateway().ip(), *it)).is_ok());
+        if place.port_by_address.is_none() {
+            complain("the port of --base-port + 400 cannot be used, so the app opens only by name");
+        }
         Ok(place)
+    }
+
+    /// The address that the network has given this machine in place of its own, if it has.
+    pub(super) fn new_address(&self) -> Option<IpAddr> {
+        let is_gone = !self.is_fixed && TcpListener::bind((self.ip, 0)).is_err();
+        is_gone.then(own_address)?.ok()
     }
 
     /// Whether other machines can reach it.
@@ -105,12 +129,23 @@ impl Place {
         format!("http://{name}.{domain}{port}")
     }
 
+    /// The line of the introduction with the URL for devices that cannot resolve the name.
+    pub(super) fn url_by_address(&self) -> String {
+        let address = self.port_by_address.map(|port| SocketAddr::new(self.ip, port));
+        address.map(|it| format!("If that name does not open: http://{it}/\n")).unwrap_or_default()
+    }
+
     /// The flags that a further machine needs.
     pub(super) fn shared_flags(&self) -> String {
         let port = (self.port != HTTP_PORT).then(|| format!(" --port {}", self.port));
         let via = (!self.is_on_network()).then(|| format!(" --via {}", self.peer()));
         port.into_iter().chain(via).collect()
     }
+}
+
+/// The client address of the machine with this peer address.
+pub(super) fn client_address(peer: SocketAddr) -> String {
+    SocketAddr::new(peer.ip(), peer.port().saturating_sub(PORT_SPAN)).to_string()
 }
 
 impl Finder {
@@ -120,7 +155,18 @@ impl Finder {
             complain(&format!("cannot use mDNS: {error}"));
             None
         });
-        Self { responder, candidates: Vec::from_iter(via) }
+        Self { responder, candidates: Vec::from_iter(via), announced: Vec::new() }
+    }
+
+    /// Goes on in the network of a new address.
+    pub(super) fn follow(&mut self, place: &Place) {
+        self.responder = Self::start(place, None).responder;
+    }
+
+    /// The peer addresses that the nodes of a cluster have last announced, by their ids.
+    pub(super) fn addresses(&self, cluster: &str) -> BTreeMap<u16, SocketAddr> {
+        let own = self.announced.iter().filter(|(record, _)| record.cluster == cluster);
+        own.map(|(record, address)| (record.node, *address)).collect()
     }
 
     /// Refuses to start a second cluster under a name that is in use on this network.
@@ -128,7 +174,9 @@ impl Finder {
         let end = Instant::now() + LISTENING;
         while self.responder.is_some() && Instant::now() < end {
             sleep(POLL).await;
-            if let Some((_, other)) = self.heard().find(|(record, _)| record.name == name) {
+            if let Some((_, other)) =
+                self.heard().into_iter().find(|(record, _)| record.name == name)
+            {
                 return Err(Failure::from(format!(
                     "{} serves {name}.local already: run the line that it has printed, or pass \
                      --name",
@@ -158,7 +206,9 @@ impl Finder {
     pub(super) async fn find(&mut self, machine: &Machine) -> Result<String, Failure> {
         let mut report = Instant::now() + REPORTED_EVERY;
         loop {
-            let heard = self.heard().filter(|(record, _)| machine.is_invited_by(&record.authority));
+            self.heard();
+            let all = self.announced.iter().cloned();
+            let heard = all.filter(|(record, _)| machine.is_invited_by(&record.authority));
             let (records, heard): (Vec<_>, Vec<_>) = heard.unzip();
             if let Some(Record { name, .. }) = records.first().filter(|_| machine.is_new())
                 && !records.iter().any(|record| record.name == machine.name())
@@ -192,8 +242,15 @@ impl Finder {
         }
     }
 
-    fn heard(&mut self) -> impl Iterator<Item = (Record, SocketAddr)> {
-        self.responder.iter_mut().flat_map(Responder::heard)
+    /// The records that have arrived since the last call.
+    fn heard(&mut self) -> Vec<(Record, SocketAddr)> {
+        let heard = self.responder.as_mut().map(Responder::heard).unwrap_or_default();
+        for (record, address) in &heard {
+            self.announced.retain(|(_, other)| other != address);
+            self.announced.push((record.clone(), *address));
+        }
+        self.announced.drain(..self.announced.len().saturating_sub(CANDIDATES_MAX));
+        heard
     }
 }
 

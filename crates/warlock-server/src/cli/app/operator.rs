@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::env;
 use std::time::Duration;
 
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_client::{Client, Command, Credentials, Error, FromValue, Options};
@@ -16,6 +15,7 @@ use warlock_store::access::Token;
 use super::POLL;
 use super::machine::{INVITATION_TIME, Machine};
 use super::network::Place;
+use super::view::{Membership, View};
 use crate::cli::Failure;
 
 /// That of the first machine. Each further one gets the next lower.
@@ -37,42 +37,19 @@ pub(super) struct Operator {
     plain: Client,
     /// With the certificate of this machine, for a cluster that has been given a password since.
     certified: Option<Client>,
+    credentials: Option<Credentials>,
     is_denied: Cell<bool>,
-}
-
-/// The cluster as the node of this machine sees it.
-pub(super) struct View {
-    node: u16,
-    status: Status,
-}
-
-#[derive(Deserialize)]
-struct Status {
-    master: Option<u16>,
-    unready: Option<String>,
-    nodes: Vec<Member>,
-}
-
-#[derive(Deserialize)]
-struct Member {
-    id: u16,
-    addr: String,
-    peer: String,
-    role: String,
-    state: String,
-    #[serde(default)]
-    priority: u32,
 }
 
 impl Operator {
     pub(super) fn new(place: &Place, machine: &Machine) -> Self {
         let options = Options::new([place.local(place.client_port).to_string()]);
-        let certified = Credentials::read(machine.credentials_file()).ok();
-        let certified = certified.and_then(|it| connect(options.clone(), &it).ok());
+        let credentials = Credentials::read(machine.credentials_file()).ok();
+        let certified = credentials.as_ref().and_then(|it| connect(options.clone(), it).ok());
         let mut login = Credentials::default();
         login.password = env::var("WARLOCK_PASSWORD").ok().filter(|it| !it.is_empty());
         let plain = connect(options, &login).expect("a password alone has no mistake");
-        Self { plain, certified, is_denied: Cell::new(false) }
+        Self { plain, certified, credentials, is_denied: Cell::new(false) }
     }
 
     pub(super) fn client(&self) -> &Client {
@@ -81,20 +58,43 @@ impl Operator {
 
     /// `None` while the node does not answer.
     pub(super) async fn view(&self) -> Option<View> {
-        let membership: serde_json::Value = self.describe(&["MEMBERSHIP"]).await.ok()?;
-        let node = u16::try_from(membership["node"].as_u64()?).ok()?;
-        Some(View { node, status: self.describe(&["STATUS"]).await.ok()? })
+        let membership = self.describe(&["MEMBERSHIP"]).await.ok()?;
+        Some(View { membership, status: self.describe(&["STATUS"]).await.ok()? })
+    }
+
+    /// Gives the cluster the peer address of this node. It takes several calls if this node is the
+    /// master, because only another one can check the address.
+    pub(super) async fn readdress(&self, view: &View, address: &str) {
+        let words = ["READDRESS", &view.node().to_string(), address];
+        if view.is_master() && view.voters().count() > 1 {
+            _ = self.ask(&["TRANSFER"]).await;
+        } else if view.is_master() {
+            _ = self.ask(&words).await;
+        } else {
+            // A node that the others cannot reach does not hear which of them is the master.
+            for other in view.others().filter(|it| !it.addr.is_empty()) {
+                _ = self.ask_other(&other.addr, &words).await;
+            }
+        }
+    }
+
+    /// Whether the member with this client address knows that this node was removed.
+    pub(super) async fn is_removed(&self, view: &View, address: &str) -> bool {
+        let text = self.ask_other(address, &["MEMBERSHIP"]).await.unwrap_or_default();
+        serde_json::from_str(&text).is_ok_and(|it: Membership| it.has_dropped(&view.membership))
+    }
+
+    /// Removes a member, unless the membership is no longer that of `view`.
+    pub(super) async fn remove_absent(&self, view: &View, node: u16) -> Result<(), Error> {
+        let words = ["REMOVE", &node.to_string(), "VIEW", &view.membership.view.to_string()];
+        self.ask(&words).await.map(drop)
     }
 
     /// Does what a machine needs once its node is a voter. Each step can be repeated.
-    pub(super) async fn settle(
-        &mut self,
-        machine: &mut Machine,
-        place: &Place,
-    ) -> Result<(), Failure> {
+    pub(super) async fn settle(&mut self, machine: &mut Machine) -> Result<(), Failure> {
         let end = Instant::now() + SETTLE_PATIENCE;
         loop {
-            match self.try_to_settle(machine, place).await {
+            match self.try_to_settle(machine).await {
                 Err(_) if Instant::now() < end => sleep(POLL).await,
                 outcome => return outcome,
             }
@@ -121,17 +121,14 @@ impl Operator {
         Err(reason)
     }
 
-    async fn try_to_settle(&mut self, machine: &mut Machine, place: &Place) -> Result<(), Failure> {
+    async fn try_to_settle(&mut self, machine: &mut Machine) -> Result<(), Failure> {
         let view = self.view().await.ok_or("the node does not answer")?;
-        let (node, address) = (view.node.to_string(), place.peer().to_string());
-        // A machine that is alone may have been carried to another network.
-        if view.status.nodes.len() == 1 && view.status.nodes[0].peer != address {
-            self.ask(&["READDRESS", &node, &address]).await?;
-        }
+        let node = view.node().to_string();
         self.secure().await?;
         let credentials = self.issue(CERTIFICATE_SECONDS).await?;
         credentials.write(machine.credentials_file())?;
         self.certified = Some(connect(self.plain.options().clone(), &credentials)?);
+        self.credentials = Some(credentials);
         let lowest = view.status.nodes.iter().map(|it| it.priority).filter(|it| *it > 0).min();
         let priority =
             machine.priority().unwrap_or(lowest.map_or(FIRST_PRIORITY, |it| (it - 1).max(1)));
@@ -175,7 +172,7 @@ impl Operator {
         others: &mut Vec<String>,
         master: &mut Option<(Client, u16)>,
     ) -> Result<bool, Error> {
-        let Some(View { node, status }) = self.view().await else {
+        let Some((node, status)) = self.view().await.map(|it| (it.node(), it.status)) else {
             // A node stops when it is removed, which may be before the reply arrives.
             let (client, node) = master.as_ref().ok_or(Error::Usage("the node does not answer"))?;
             return remove(client, *node).await.map(|()| true);
@@ -228,40 +225,16 @@ impl Operator {
         FromValue::from_value(reply?)
     }
 
+    /// Asks another machine, with the certificate that this one has kept.
+    async fn ask_other(&self, address: &str, words: &[&str]) -> Result<String, Error> {
+        let credentials = self.credentials.as_ref().ok_or(Error::Usage("there is no login"))?;
+        let (client, command) =
+            (connect(Options::new([address]), credentials)?, Command::new("WARLOCK").args(words));
+        FromValue::from_value(client.call_within(&command, CALL_PATIENCE).await?)
+    }
+
     async fn describe<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, Error> {
         serde_json::from_str(&self.ask(words).await?).map_err(|it| Error::Mismatch(it.to_string()))
-    }
-}
-
-impl View {
-    pub(super) fn is_serving(&self) -> bool {
-        let is_voter = |it: &Member| it.id == self.node && it.role != "observer";
-        self.status.unready.is_none() && self.status.nodes.iter().any(is_voter)
-    }
-
-    pub(super) const fn has_master(&self) -> bool {
-        self.status.master.is_some()
-    }
-
-    pub(super) fn obstacle(self) -> Option<String> {
-        self.status.unready
-    }
-
-    /// One line on who serves, and what the app survives.
-    pub(super) fn summary(&self) -> String {
-        let voters = || self.status.nodes.iter().filter(|it| it.role != "observer");
-        let (all, up) = (voters().count(), voters().filter(|it| it.state != "down").count());
-        let host = |it: &Member| it.peer.rsplit_once(':').map_or("", |it| it.0).to_owned();
-        let master = match voters().find(|it| Some(it.id) == self.status.master) {
-            Some(master) if master.id == self.node => "this one is the master".to_owned(),
-            Some(master) => format!("{} is the master", host(master)),
-            None => return format!("{up} of {all} machines up, and no master: calls wait"),
-        };
-        let spare = match up.saturating_sub(all / 2 + 1) {
-            0 => "none may fail".to_owned(),
-            spare => format!("{spare} may fail"),
-        };
-        format!("{up} of {all} machines up, {master}, {spare}")
     }
 }
 
