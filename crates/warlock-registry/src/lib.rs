@@ -17,6 +17,7 @@
 //! | [`schema`] | the bodies, for the OpenAPI description |
 
 mod answer;
+mod changes;
 mod hyperties;
 mod limits;
 mod objects;

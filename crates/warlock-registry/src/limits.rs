@@ -13,6 +13,11 @@ pub(crate) const REPLY_BYTES: usize = 16 << 20;
 pub(crate) const USER_HYPERTIES: usize = REPLY_RECORDS;
 /// The most entries of the feed that one request for changes reads: all that it has by default.
 pub(crate) const FEED_ENTRIES: usize = 100_000;
+/// The entries and the bytes of records that it reads in one step, during which writes wait.
+pub(crate) const STEP_ENTRIES: usize = 500;
+pub(crate) const STEP_BYTES: usize = 1 << 20;
+/// How often it begins again because another caller has taken the changes first.
+pub(crate) const TAKE_ATTEMPTS: usize = 32;
 /// How long a disconnected record is kept.
 pub(crate) const RETENTION_MS: usize = 24 * 60 * 60 * 1000;
 /// How long a request for changes can be repeated under its `Idempotency-Key`.

@@ -11,7 +11,7 @@ use warlock_gateway::{Caller, Gateway};
 use crate::answer::{self, Answer, Refusal};
 use crate::limits::ID_BYTES;
 use crate::schema::Message;
-use crate::{record, store};
+use crate::{changes, record, store};
 
 pub(crate) fn router() -> OpenApiRouter<Gateway> {
     OpenApiRouter::new().routes(routes!(registry_updated)).routes(routes!(registry_live))
@@ -40,7 +40,7 @@ async fn registry_updated(caller: Caller, method: Method, headers: HeaderMap) ->
         let message = format!("Idempotency-Key must have 1 to {ID_BYTES} ASCII characters");
         return Err(Refusal::invalid(message));
     }
-    let updated = store::updated(&caller, receipt).await?;
+    let updated = changes::take(&caller, receipt).await?;
     let mut response = answer::ok(record::map(&updated.records));
     for (name, is) in [("warlock-more", updated.has_more), ("warlock-missed", updated.has_missed)] {
         if is {

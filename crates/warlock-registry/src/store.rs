@@ -14,20 +14,15 @@ use axum::http::StatusCode;
 use warlock_gateway::{Access, Caller, Command, ErrorCode, Problem, Reply, Script};
 
 use crate::answer::{Answer, Refusal};
-use crate::limits::{
-    FEED_ENTRIES, RECEIPT_MS, RECORD_BYTES, REPLY_BYTES, REPLY_RECORDS, RETENTION_MS,
-    USER_HYPERTIES,
-};
+use crate::limits::{RECORD_BYTES, REPLY_BYTES, REPLY_RECORDS, RETENTION_MS, USER_HYPERTIES};
 use crate::record::{Fields, Kind, Record, quoted};
 
-const FEED: &str = "registry:changes";
-const GONE: &str = "registry:gone";
+pub(crate) const FEED: &str = "registry:changes";
+pub(crate) const GONE: &str = "registry:gone";
 
 static WRITE: LazyLock<Script> = LazyLock::new(|| Script::new(include_str!("scripts/write.lua")));
 static LIST: LazyLock<Script> =
     LazyLock::new(|| Script::read_only(include_str!("scripts/list.lua")));
-static UPDATED: LazyLock<Script> =
-    LazyLock::new(|| Script::new(include_str!("scripts/updated.lua")));
 
 /// What becomes of a record.
 #[derive(Debug)]
@@ -35,16 +30,6 @@ pub(crate) enum Write {
     Replace(Fields),
     Change(Fields),
     Delete,
-}
-
-/// The records whose status has changed.
-#[derive(Debug)]
-pub(crate) struct Updated {
-    pub(crate) records: Vec<Record>,
-    /// The feed has dropped entries that nobody had read, or the cluster was restored.
-    pub(crate) has_missed: bool,
-    /// The reply is full.
-    pub(crate) has_more: bool,
 }
 
 /// Changes a record, unless it belongs to another user than `owner`. Returns whether its status
@@ -120,25 +105,6 @@ pub(crate) async fn list(
     rows.into_iter().map(|row| record(kind, elements(row)?)).collect()
 }
 
-/// Takes the changes that no caller has taken yet, or again those that were taken with `receipt`.
-pub(crate) async fn updated(caller: &Caller, receipt: Option<&str>) -> Answer<Updated> {
-    let receipt = receipt.map(|it| format!("registry:updated:{it}"));
-    let keys = ["registry:updated", FEED, GONE, "registry:cluster"];
-    let keys = Vec::from_iter(keys.into_iter().chain(receipt.as_deref()));
-    let greeting = caller.read(Command::new("HELLO").args(["3", "IDENTIFY", "warlock-gateway"]));
-    let greeting = greeting.await.map_err(|problem| refusal(caller, problem))?;
-    let cluster = greeting.field("cluster_id").and_then(Reply::as_str).ok_or_else(unexpected)?;
-    let limits = [REPLY_RECORDS, REPLY_BYTES, FEED_ENTRIES, RECEIPT_MS, RETENTION_MS];
-    let [missed, more, rows] = elements(eval(caller, &UPDATED, &keys, &[cluster], &limits).await?)?;
-    let records = rows.into_array().ok_or_else(unexpected)?.into_iter().map(|row| {
-        let [id, stored, status, kind] = elements(row)?;
-        let is_hyperty = kind.as_str() == Some(Kind::Hyperty.name());
-        record(if is_hyperty { Kind::Hyperty } else { Kind::DataObject }, [id, stored, status])
-    });
-    let [has_missed, has_more] = [missed, more].map(|it| it.as_integer() == Some(1));
-    Ok(Updated { records: records.collect::<Answer<_>>()?, has_missed, has_more })
-}
-
 /// The number of hyperties, and the lines of `CLUSTER NODES`.
 pub(crate) async fn census(caller: &Caller) -> Answer<(i64, String)> {
     let commands =
@@ -157,7 +123,7 @@ fn keys(kind: Kind, id: &str) -> [String; 2] {
 }
 
 /// Runs a script whose arguments are `words` and then `limits`.
-async fn eval(
+pub(crate) async fn eval(
     caller: &Caller,
     script: &Script,
     keys: &[&str],
@@ -172,21 +138,21 @@ async fn eval(
 }
 
 /// Where callers without a login may only read, a write asks for a login.
-fn refusal(caller: &Caller, problem: Problem) -> Refusal {
+pub(crate) fn refusal(caller: &Caller, problem: Problem) -> Refusal {
     let needs_login = problem.is(ErrorCode::NoPerm) && caller.is_anonymous();
     let detail = "log in with a password, a bearer token or a client certificate";
     if needs_login { Problem::new(ErrorCode::NoAuth, detail) } else { problem }.into()
 }
 
-fn record(kind: Kind, [id, stored, status]: [Reply; 3]) -> Answer<Record> {
+pub(crate) fn record(kind: Kind, [id, stored, status]: [Reply; 3]) -> Answer<Record> {
     let id = id.as_str().ok_or_else(unexpected)?.to_owned();
     Ok(Record { kind, id, stored: stored.into_bytes(), status: status.into_bytes() })
 }
 
-fn elements<const N: usize>(reply: Reply) -> Answer<[Reply; N]> {
+pub(crate) fn elements<const N: usize>(reply: Reply) -> Answer<[Reply; N]> {
     reply.into_array().and_then(|elements| elements.try_into().ok()).ok_or_else(unexpected)
 }
 
-fn unexpected() -> Refusal {
+pub(crate) fn unexpected() -> Refusal {
     Problem::unexpected("a command of the registry").into()
 }

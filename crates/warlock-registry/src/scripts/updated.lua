@@ -1,10 +1,11 @@
--- Reads the feed from the position that all callers share, and moves that position.
--- Returns whether changes were missed, whether there are more, and for each record that changed
--- its id, the record, its status and its kind.
+-- Reads a page of the feed, from the position that all callers share or from a cursor behind it.
+-- Returns whether changes were missed, whether there are more, whether the request was answered
+-- before, whether the cluster is known, the shared position, the end of the page, and a row for
+-- each entry that matters. A row has the position before its entry. Unless the entry is a flush,
+-- the kind, the id, the record, its status and whether that is a change follow.
 
 local position_key, feed, gone, cluster_key, receipt_key = unpack(KEYS)
-local cluster, count_left, bytes_left = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3])
-local entries_left, receipt_ms, retention_ms = tonumber(ARGV[4]), ARGV[5], ARGV[6]
+local cluster, cursor, count, bytes_left = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
 
 if redis.call('EXISTS', feed) == 0 then
   redis.call('FEED.CREATE', feed, 'PREFIX', 'registry:status:', 'VALUES')
@@ -16,79 +17,48 @@ if receipt then
   start, stop = receipt:match('(.+) (.+)')
 end
 
-local found, kinds, missed = {}, {}, 0
 -- A restored cluster has another id. The caller may have been told of changes that it has undone.
 local known, noticed_by = (redis.call('GET', cluster_key) or ''):match('^(%x+) (.*)')
-if known and known ~= cluster or receipt and noticed_by == receipt_key then
-  missed = 1
-end
+local missed = known and known ~= cluster or receipt and noticed_by == receipt_key
 
 local function number(id)
   return tonumber(id:match('%-(%d+)'))
 end
 
--- Returns false if the entry must wait for the next reply.
-local function take(entry)
+local function row_of(entry, before)
   local key, event = entry[2][2], entry[2][4]
   if event == 'reset' then
-    -- A flush has taken the position too, so what came before may have been reported.
-    found, kinds, missed = {}, {}, 1
-  end
-  if event ~= 'set' and event ~= 'del' and event ~= 'expired' then
-    return true
+    return {before}
   end
   local kind, id = key:match('^registry:status:(%a+):(.*)')
-  if not id or kinds[id] then
-    -- A reply has one place for a hyperty and a data object with the same id.
-    return kinds[id] == kind
+  if not id or event ~= 'set' and event ~= 'del' and event ~= 'expired' then
+    return nil
   end
   local record, status = unpack(redis.call('MGET', 'registry:' .. kind .. ':' .. id, key))
   local origin = record and tonumber(record:match('^%d+ %d+ (%d+)'))
   -- A registration is a change only for a caller who was told that the record is disconnected.
   local is_first = origin == number(entry[1])
     and redis.call('HEXISTS', gone, kind .. ':' .. id) == 0
-  if event == 'set' and (not record or is_first) then
-    -- A deleted record has a later entry.
-    return true
-  end
-  count_left, bytes_left = count_left - 1, bytes_left - #(record or id)
-  if count_left < 0 or bytes_left < 0 then
-    return false
-  end
-  kinds[id], found[#found + 1] = kind, {id, record, status, kind}
-  return true
+  -- A deleted record has a later entry.
+  local is_change = event ~= 'set' or record and not is_first
+  bytes_left = bytes_left - #(record or id)
+  return {before, kind, id, record, status, is_change and 1 or 0}
 end
 
-local position, more = start, 0
-while more == 0 and position ~= stop do
-  local entries = redis.call('XRANGE', feed, '(' .. position, stop, 'COUNT', 1000)
-  if #entries == 0 then
+local position, rows = cursor ~= '' and cursor or start, {}
+local entries = position == stop and {}
+  or redis.call('XRANGE', feed, '(' .. position, stop, 'COUNT', count)
+local more = #entries == count
+missed = missed or entries[1] and number(entries[1][1]) ~= number(position) + 1
+for _, entry in ipairs(entries) do
+  if bytes_left < 0 then
+    more = true
     break
-  elseif number(entries[1][1]) ~= number(position) + 1 then
-    missed = 1
   end
-  for _, entry in ipairs(entries) do
-    entries_left = entries_left - 1
-    if entries_left < 0 or not take(entry) then
-      more = 1
-      break
-    end
-    position = entry[1]
-  end
+  rows[#rows + 1], position = row_of(entry, position), entry[1]
 end
 
-if not receipt then
-  for _, row in ipairs(found) do
-    if not row[3] then
-      redis.call('HSETEX', gone, 'PX', retention_ms, 'FIELDS', 1, row[4] .. ':' .. row[1], '')
-    end
-  end
-  if receipt_key then
-    redis.call('SET', receipt_key, start .. ' ' .. position, 'PX', receipt_ms)
-  end
-  if known ~= cluster then
-    redis.call('SET', cluster_key, cluster .. ' ' .. (known and receipt_key or ''))
-  end
-  redis.call('SET', position_key, position)
+local function flag(is)
+  return is and 1 or 0
 end
-return {missed, more, found}
+return {flag(missed), flag(more), flag(receipt), flag(known == cluster), start, position, rows}
