@@ -59,9 +59,9 @@ test('the successor of a killed master is shown, and Live loses nothing silently
   await Promise.all([page, live, own].map((it) => it.context().close()));
 });
 
-test('a change of the membership shows its dry run, and names its view', async (t) => {
+test('a change of the membership on any node shows its dry run, and names its view', async (t) => {
   const [cluster, master, node, third, fourth] = await start(t, '--nodes', 4);
-  const page = await open(browser, cluster.gateway(master), 'cluster');
+  const page = await open(browser, cluster.gateway(node), 'cluster');
   await press(page, 'Take a snapshot');
   await confirm(page, 'Take it');
   await sees(page, 'is taking a snapshot');
@@ -79,14 +79,22 @@ test('a change of the membership shows its dry run, and names its view', async (
   await confirm(page, 'Transfer');
   await sees(page, `n${node} is the master`);
   await press(page, `Make master: n${master}`);
-  await page.getByRole('link', { name: `Open the console of n${node}` }).waitFor();
+  await confirm(page, 'Transfer');
+  await sees(page, `n${master} is the master`);
+  await eventually(async () =>
+    assert.match(
+      JSON.stringify(await cluster.ask('WARLOCK AUDIT', { node })),
+      /remove.*transfer|transfer.*remove/i,
+    ),
+  );
   assert.deepEqual(page.faults, []);
   await page.context().close();
 });
 
 test('the stuck lock of the demo is found and freed', async (t) => {
   const [cluster] = await start(t, '--demo');
-  const page = await open(browser, /^console (\S+)\/ui\//m.exec(cluster.output)[1], 'locks');
+  const page = await open(browser, /^console (\S+)\/ui\//m.exec(cluster.output)[1], 'cluster');
+  await sees(page, 'Long waits for locks');
   await page.getByRole('link', { name: 'demo:report' }).first().click();
   await sees(page, 'If the holder hangs, force it to release');
   await press(page, 'Force release: nightly-report');

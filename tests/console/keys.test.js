@@ -76,6 +76,45 @@ for (const backend of ['memory', 'ordered', 'disk', 'redis']) {
   });
 }
 
+test('other databases, patterns, and the way back in a list', async (t) => {
+  const cluster = await Cluster.start('--nodes', 1);
+  t.after(() => cluster.stop());
+  const inThird = (...words) =>
+    fetch(`${cluster.gateway(1)}/v1/command?db=3`, { method: 'POST', body: JSON.stringify(words) })
+      .then((response) => response.json())
+      .then(({ result }) => result);
+  await cluster.ask('SET a:cache:1 kept');
+  await inThird('MSET', 'a:cache:1', 'third', 'b:cache:2', 'x', 'b:other', 'x');
+  await inThird('RPUSH', 'list', ...Array.from({ length: 350 }, (_, place) => `element ${place}`));
+  const page = await open(browser, cluster.gateway(1), 'keys');
+  await page.getByLabel('Database').selectOption('Database 3');
+  await sees(page, 'The scan is complete: 4 keys');
+  await page.getByLabel('Prefix or pattern').fill('*:cache:?');
+  await page.keyboard.press('Enter');
+  await sees(page, 'The scan is complete: 2 keys');
+  await page.getByRole('link', { name: 'a:cache:1' }).click();
+  await sees(page, 'third');
+  await press(page, 'Delete');
+  await confirm(page, 'Delete');
+  await sees(page, 'No such key');
+  assert.deepEqual(
+    [await inThird('GET', 'a:cache:1'), await cluster.ask('GET a:cache:1')],
+    [null, 'kept'],
+  );
+  await visit(page, 'keys/list?db=3');
+  for (const [link, first] of [
+    ['Next', 100],
+    ['Next', 200],
+    ['Previous', 100],
+    ['Previous', 0],
+  ]) {
+    await page.getByRole('link', { name: link }).click();
+    await page.getByText(`element ${first}`, { exact: true }).waitFor();
+  }
+  assert.deepEqual(page.faults, []);
+  await page.context().close();
+});
+
 test('with 1 M keys, 100,000 locks and a value of 100 MiB, every reply is small', async (t) => {
   const cluster = await Cluster.start('--nodes', 1);
   t.after(() => cluster.stop());

@@ -4,7 +4,7 @@ import { connection } from './lib/api.js';
 import { plain } from './lib/bytes.js';
 import { h } from './lib/dom.js';
 import { empty, heading } from './lib/parts.js';
-import { parseAddress } from './lib/view.js';
+import { parseAddress, word } from './lib/view.js';
 import { loginPage } from './login.js';
 import { accessPage } from './pages/access.js';
 import { clusterPage } from './pages/cluster.js';
@@ -58,6 +58,7 @@ function showPage() {
   leave();
   const { page, subject, query } = parseAddress(location.hash);
   const [title, list, single] = PAGES.get(page || 'cluster') ?? ['Not found', missingPage];
+  connection.database = page === 'keys' ? word(query.db) : '';
   const render = subject === undefined ? list : (single ?? missingPage);
   const wasSearching = document.activeElement?.closest('.search');
   const noteFresh = shell.open(page || 'cluster');

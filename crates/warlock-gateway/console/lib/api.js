@@ -25,6 +25,8 @@ export class Problem extends Error {
 export const connection = {
   /** The node that has answered last. */
   node: '',
+  /** The database of the page that is open, unless it is 0. */
+  database: '',
   /** Called when the gateway wants a login. */
   onLoginNeeded() {},
 };
@@ -70,12 +72,18 @@ function unanswered() {
 export const json = async (route, options) =>
   (await request(route, options)).json().catch(unanswered);
 
+/** A route with the database of the page. @param {string} route */
+export const inDatabase = (route) =>
+  connection.database
+    ? `${route}${route.includes('?') ? '&' : '?'}db=${encodeURIComponent(connection.database)}`
+    : route;
+
 /**
  * Runs one command, and returns its reply.
  * @param {Command} words
  */
 export async function command(...words) {
-  const { result, error } = await json('v1/command', { method: 'POST', body: words });
+  const { result, error } = await json(inDatabase('v1/command'), { method: 'POST', body: words });
   if (error) throw new Problem(400, error.code, error.detail);
   return result;
 }
@@ -98,7 +106,7 @@ export async function readAll(commands) {
   if (commands.length === 0) return [];
   if (denied.size === 0) {
     try {
-      const { results } = await json('v1/command', { method: 'POST', body: commands });
+      const { results } = await json(inDatabase('v1/command'), { method: 'POST', body: commands });
       return results.map((/** @type {any} */ it) => (it?.error ? undefined : it));
     } catch (error) {
       if (!(error instanceof Problem) || error.status !== 403) throw error;

@@ -128,6 +128,25 @@ export function table(titles, rows) {
   );
 }
 
+/** The address of the page before each one that a link has led to. @type {Map<string, string>} */
+const earlierPages = new Map();
+
+/**
+ * The links of a list that is read with cursors, which lead only forward.
+ * @param {string} from The cursor of this page, which is empty for the first.
+ * @param {string | null} next
+ * @param {(cursor: string) => string} at
+ * @returns {Array<[string, string | false]>}
+ */
+export function pageLinks(from, next, at) {
+  if (next !== null) earlierPages.set(at(next), at(from));
+  return [
+    ['First', Boolean(from) && at('')],
+    ['Previous', (from && earlierPages.get(at(from))) || false],
+    ['Next', next !== null && at(next)],
+  ];
+}
+
 /**
  * The foot of a card with pages.
  * @param {Child} text

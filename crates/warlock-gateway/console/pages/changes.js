@@ -5,36 +5,9 @@ import { act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { counted } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
-import { cluster } from '../shell.js';
 
 /** @param {number[]} ids */
 const list = (ids) => ids.map((id) => `n${id}`).join(', ') || 'none';
-
-/**
- * A plan that leads to the master, unless this is its console.
- * @param {any} status
- * @param {string} line The arguments with which warlock-admin does the same.
- */
-function unlessMaster(status, line) {
-  if (`${status.master}` === connection.node) return null;
-  const href = cluster.consoles.get(status.master);
-  return {
-    effect: [
-      h('p', null, `Only the master can do this, and this is the console of n${connection.node}.`),
-      href &&
-        h(
-          'p',
-          null,
-          h(
-            'a.button.primary',
-            { href: `${href}#/cluster` },
-            `Open the console of n${status.master}`,
-          ),
-        ),
-      h('p', null, 'In a terminal, run ', h('code', null, `warlock-admin ${line}`), '.'),
-    ],
-  };
-}
 
 /** @param {any} node @param {any} status */
 export const transfer = (node, status) =>
@@ -42,38 +15,34 @@ export const transfer = (node, status) =>
     title: `Make n${node.id} the master`,
     verb: 'Transfer',
     isHarmless: true,
-    plan: () =>
-      unlessMaster(status, `transfer-master n${node.id}`) ?? {
-        effect: [
-          facts([
-            ['Master now', `n${status.master}`],
-            ['Afterwards', `n${node.id}, which is ${counted(node.lag, 'slot')} behind`],
-            ['Clients', 'Writes pause for a moment. Locks and sessions stay.'],
-          ]),
-          status.nodes.some((/** @type {any} */ it) => (it.priority ?? 0) > (node.priority ?? 0)) &&
-            notice(
-              'info',
-              'Another voter has a higher priority',
-              'It takes over again after about 10 seconds, if it is healthy.',
-            ),
-        ],
-        async run() {
-          await command('WARLOCK', 'TRANSFER', node.id);
-          return `n${status.master} has handed over to n${node.id}.`;
-        },
+    plan: () => ({
+      effect: [
+        facts([
+          ['Master now', `n${status.master}`],
+          ['Afterwards', `n${node.id}, which is ${counted(node.lag, 'slot')} behind`],
+          ['Clients', 'Writes pause for a moment. Locks and sessions stay.'],
+        ]),
+        status.nodes.some((/** @type {any} */ it) => (it.priority ?? 0) > (node.priority ?? 0)) &&
+          notice(
+            'info',
+            'Another voter has a higher priority',
+            'It takes over again after about 10 seconds, if it is healthy.',
+          ),
+      ],
+      async run() {
+        await command('WARLOCK', 'TRANSFER', node.id);
+        return `n${status.master} has handed over to n${node.id}.`;
       },
+    }),
   });
 
 /**
  * A change of the membership. It names the view of its dry run, and is refused in any other.
  * @param {'PROMOTE' | 'REMOVE'} verb
  * @param {any} node
- * @param {any} status
  * @returns {Promise<import('../lib/dialog.js').Plan>}
  */
-async function planChange(verb, node, status) {
-  const elsewhere = unlessMaster(status, `${verb.toLowerCase()} n${node.id}`);
-  if (elsewhere) return elsewhere;
+async function planChange(verb, node) {
   const { before, after, quorum_at_risk: isRisky } = await warlock(verb, node.id, 'DRYRUN');
   const change = (/** @type {(members: any) => string} */ of) =>
     `${of(before)} \u2192 ${of(after)}`;
@@ -104,21 +73,21 @@ async function planChange(verb, node, status) {
   };
 }
 
-/** @param {any} node @param {any} status */
-export const promote = (node, status) =>
+/** @param {any} node */
+export const promote = (node) =>
   act({
     title: `Give n${node.id} a vote`,
     verb: 'Promote',
     isHarmless: true,
-    plan: () => planChange('PROMOTE', node, status),
+    plan: () => planChange('PROMOTE', node),
   });
 
-/** @param {any} node @param {any} status */
-export const remove = (node, status) =>
+/** @param {any} node */
+export const remove = (node) =>
   act({
     title: `Remove n${node.id} from the cluster`,
     verb: 'Remove',
-    plan: () => planChange('REMOVE', node, status),
+    plan: () => planChange('REMOVE', node),
   });
 
 export const snapshot = () =>

@@ -1,5 +1,6 @@
 // The page Cluster: whether it is well, its nodes and links, and what has happened to it.
 
+import { command } from '../lib/api.js';
 import { name, plain } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { ago, count, counted, latency, rate, size } from '../lib/format.js';
@@ -20,6 +21,7 @@ import {
 import { live, sentence } from '../lib/view.js';
 import { cluster, verdict } from '../shell.js';
 import { promote, remove, snapshot, transfer } from './changes.js';
+import { LONG_WAIT_MS, contended } from './locks.js';
 import { cutLinks, topology } from './topology.js';
 
 /** @type {Record<string, import('../lib/parts.js').Tone>} */
@@ -36,11 +38,24 @@ const TONES = {
 
 const NONE = muted('\u2013');
 
+const WAITS_SHOWN = 5;
+
 /** @param {import('../lib/view.js').Page} page */
 export function clusterPage(page) {
+  let [waits, waitsDue] = [/** @type {import('./locks.js').Lock[]} */ ([]), 0];
   const load = async () => {
     await cluster.known;
     if (cluster.error) throw cluster.error;
+    const hasLongWait = cluster.overview.locks?.longest_wait_ms > LONG_WAIT_MS;
+    if (!hasLongWait) waits = [];
+    else if (performance.now() >= waitsDue) {
+      // The page must not wait for a master, and the user may lack the right.
+      waitsDue = Infinity;
+      longWaits().then(
+        (found) => ([waits, waitsDue] = [found, performance.now() + 1000]),
+        (error) => (waitsDue = error.status === 403 ? Infinity : 0),
+      );
+    }
     return cluster.overview;
   };
   return [
@@ -51,16 +66,24 @@ export function clusterPage(page) {
     ),
     live(
       { ...page, noteFresh: () => page.noteFresh(cluster.readAt) },
-      { load, render, every: 250 },
+      { load, render: (overview) => render(overview, waits), every: 250 },
     ),
   ];
 }
 
-/** @param {any} overview */
-function render(overview) {
+/** The locks for which a request has waited longest, if that is long. */
+async function longWaits() {
+  const [, locks] = await command('LOCK.SCAN', 0, 'WITHINFO', 'COUNT', WAITS_SHOWN, 'WAITING');
+  return locks.filter((/** @type {any} */ it) => it.waiters[0]?.age > LONG_WAIT_MS);
+}
+
+/** @param {any} overview @param {import('./locks.js').Lock[]} waits */
+function render(overview, waits) {
   return [
     summary(overview),
     h('div.stack.trouble', null, problems(overview)),
+    waits.length > 0 &&
+      card('Long waits for locks', link('#/locks', 'All locks'), contended(waits)),
     figures(overview),
     h(
       'div.columns',
@@ -190,7 +213,7 @@ function nodes(overview) {
 /** @param {any} node @param {any} overview */
 function actions(node, { status }) {
   if (status.master === null) return null;
-  const offer = (/** @type {string} */ text, /** @type {typeof remove} */ action) =>
+  const offer = (/** @type {string} */ text, /** @type {typeof transfer} */ action) =>
     button(text, () => action(node, status), { label: `${text}: n${node.id}` });
   return [
     node.role === 'follower' && node.state === 'up' && offer('Make master', transfer),

@@ -12,13 +12,14 @@ import {
   heading,
   link,
   muted,
+  pageLinks,
   pager,
   table,
   tiles,
 } from '../lib/parts.js';
-import { address, live, word } from '../lib/view.js';
+import { live, word } from '../lib/view.js';
 import { deleteKey, editElement, editString, expire, removeElement } from './edits.js';
-import { crumbs, describe, ttlOf } from './keys.js';
+import { crumbs, describe, keysAddress, ttlOf } from './keys.js';
 import { PAGE_BYTES, TYPES, unitOf } from './values.js';
 
 /**
@@ -38,7 +39,7 @@ export function keyPage(page) {
   const key = page.subject ?? '';
   const [from, as, large] = [page.query.from, page.query.as, page.query.large].map(word);
   const at = (/** @type {Record<string, string>} */ changed) =>
-    address('keys', key, { from, as, large, ...changed });
+    keysAddress(key, { from, as, large, ...changed });
   /** @returns {Promise<Seen>} */
   const load = async () => {
     const [{ type = await command('TYPE', key), bytes, ttl }] = await describe([key]);
@@ -115,10 +116,7 @@ function render(seen, as, from, at) {
           page.text === undefined
             ? `${counted(page.rows?.length ?? 0, 'row')} of ${count(length)}`
             : `From byte ${count(Number(from))} of ${count(length)}`,
-          [
-            ['First', Boolean(from) && at({ from: '' })],
-            ['Next', page.next !== null && at({ from: page.next })],
-          ],
+          pageLinks(from, page.next, (cursor) => at({ from: cursor })),
         ),
     ),
   ];

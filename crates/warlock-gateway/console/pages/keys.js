@@ -1,6 +1,7 @@
-// The page Keys: the keys under a prefix, grouped by the next part of their names.
+// The page Keys: the keys under a prefix, grouped by the next part of their names, or those that
+// match a pattern.
 
-import { json, readAll } from '../lib/api.js';
+import { connection, inDatabase, json, readAll } from '../lib/api.js';
 import { bytesOf, isEditable, name, textOf, toUrl } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration, size } from '../lib/format.js';
@@ -16,7 +17,7 @@ import {
   search,
   table,
 } from '../lib/parts.js';
-import { address, live, refresh } from '../lib/view.js';
+import { address, live, refresh, word } from '../lib/view.js';
 
 /** @typedef {import('../lib/bytes.js').Text} Text */
 
@@ -31,7 +32,17 @@ const [REQUESTS_AT_ONCE, SCAN_MS] = [5, 300];
 /** Beyond so many keys the browser keeps no more, and the prefix has to be longer. */
 const KEPT_MAX = 100_000;
 
-/** The keys of a prefix that a scan has found so far. */
+const DATABASES = 16;
+
+/**
+ * The address of a key or a list, in the database that is open.
+ * @param {Text | undefined} key
+ * @param {Record<string, Text | undefined>} [query]
+ */
+export const keysAddress = (key, query) =>
+  address('keys', key, { db: connection.database, ...query });
+
+/** The keys of a prefix or a pattern that a scan has found so far. */
 class Scan {
   /** @type {string | null} */
   cursor = '';
@@ -41,17 +52,17 @@ class Scan {
   folders = new Map();
   found = 0;
 
-  /** @param {Text} prefix */
-  constructor(prefix) {
-    this.prefix = prefix;
-    this.length = bytesOf(prefix).length;
+  /** @param {Text} prefix @param {string} pattern If it is not empty, there are no folders. */
+  constructor(prefix, pattern) {
+    this.filter = pattern ? `match=${toUrl(pattern)}` : `prefix=${toUrl(prefix)}`;
+    this.length = pattern ? Infinity : bytesOf(prefix).length;
   }
 
   async advance() {
     const end = performance.now() + SCAN_MS;
     for (let sent = 0; sent < REQUESTS_AT_ONCE && this.cursor !== null; sent += 1) {
       const cursor = this.cursor && `&cursor=${encodeURIComponent(this.cursor)}`;
-      const page = await json(`v1/keys?limit=${PAGE_KEYS}&prefix=${toUrl(this.prefix)}${cursor}`);
+      const page = await json(inDatabase(`v1/keys?limit=${PAGE_KEYS}&${this.filter}${cursor}`));
       page.keys.forEach((/** @type {Text} */ key) => this.add(key));
       this.cursor = page.cursor ?? null;
       if (performance.now() > end) return;
@@ -118,10 +129,13 @@ export function crumbs(text) {
   return h(
     'span.crumbs',
     null,
-    link('#/keys', 'All keys'),
+    link(
+      keysAddress(undefined),
+      connection.database ? ['Database ', name(connection.database)] : 'All keys',
+    ),
     ends.map((end, place) =>
       link(
-        address('keys', undefined, { prefix: textOf(bytes.subarray(0, end + 1)) }),
+        keysAddress(undefined, { prefix: textOf(bytes.subarray(0, end + 1)) }),
         name(textOf(bytes.subarray(place > 0 ? ends[place - 1] + 1 : 0, end + 1))),
       ),
     ),
@@ -130,8 +144,8 @@ export function crumbs(text) {
 
 /** @param {import('../lib/view.js').Page} page */
 export function keysPage(page) {
-  const prefix = page.query.prefix ?? '';
-  let [scan, wantsMore, shownRows] = [new Scan(prefix), true, ROWS];
+  const [prefix, match] = [page.query.prefix ?? '', word(page.query.match)];
+  let [scan, wantsMore, shownRows] = [new Scan(prefix, match), true, ROWS];
   /** @type {Array<{id: string, key?: Text, folder?: {prefix: Text, keys: Set<string>}}>} */
   let rows = [];
   const load = async () => {
@@ -154,10 +168,10 @@ export function keysPage(page) {
   };
   const render = (/** @type {Awaited<ReturnType<typeof load>>} */ details) =>
     card(
-      prefix === '' ? 'All keys' : name(prefix),
+      match || prefix !== '' ? name(match || prefix) : 'All keys',
       button(
         'Scan again',
-        then(() => ([scan, wantsMore] = [new Scan(prefix), true])),
+        then(() => ([scan, wantsMore] = [new Scan(prefix, match), true])),
       ),
       rows.length > 0 ? list(rows.slice(0, shownRows), details, scan) : none(scan),
       h(
@@ -183,25 +197,39 @@ export function keysPage(page) {
       ),
     );
   const go = (/** @type {string} */ text) =>
-    address('keys', undefined, { prefix: text.replace(/\*$/, '') });
+    /[*?[]/.test(text.replace(/\*$/, ''))
+      ? keysAddress(undefined, { match: text })
+      : keysAddress(undefined, { prefix: text.replace(/\*$/, '') });
   return [
     heading(
       'Keys',
-      prefix === '' ? 'The keys of database 0.' : crumbs(prefix),
-      search('Prefix of keys', isEditable(prefix) ? prefix : '', go),
+      prefix === ''
+        ? ['The keys of database ', name(connection.database || '0'), '.']
+        : crumbs(prefix),
+      databases((db) => keysAddress(undefined, { db, prefix, match })),
+      search('Prefix or pattern', match || (isEditable(prefix) ? prefix : ''), go),
     ),
     live(page, { load, render, every: 3000 }),
   ];
+}
+
+/** Chooses a database. @param {(database: string) => string} addressOf */
+function databases(addressOf) {
+  const options = Array.from({ length: DATABASES }, (_, number) => {
+    const value = number > 0 ? `${number}` : '';
+    return h('option', { value, selected: value === connection.database }, `Database ${number}`);
+  });
+  const onchange = (/** @type {Event} */ { target }) => {
+    location.hash = addressOf(/** @type {HTMLSelectElement} */ (target).value);
+  };
+  return h('select', { 'aria-label': 'Database', onchange }, options);
 }
 
 /** @param {Scan} scan */
 function none(scan) {
   if (scan.cursor !== null) return empty('None found so far', 'Scan more to look at further keys.');
   return scan.length > 0
-    ? empty(
-        'No key starts with this',
-        'The field takes a prefix, not a pattern. Try a shorter one.',
-      )
+    ? empty('No key matches', 'Type the start of a name, or a pattern such as *:cache:*.')
     : empty('No keys', ['Write one with ', h('code', null, 'SET greeting hello'), '.']);
 }
 
@@ -231,7 +259,7 @@ function list(rows, details, scan) {
     ['Name', 'Type', '>Size', '>TTL'],
     rows.map(({ id, key = '', folder }) => {
       if (folder) {
-        const href = address('keys', undefined, { prefix: folder.prefix });
+        const href = keysAddress(undefined, { prefix: folder.prefix });
         const keys = `${least}${count(folder.keys.size)} key${folder.keys.size === 1 ? '' : 's'}`;
         const cells = [
           h('a.entry', { href }, icon('folder'), name(folder.prefix)),
@@ -245,7 +273,7 @@ function list(rows, details, scan) {
       return {
         key: id,
         cells: [
-          h('a.entry', { href: address('keys', key) }, icon('keys'), name(key)),
+          h('a.entry', { href: keysAddress(key) }, icon('keys'), name(key)),
           type && badge('plain', type === 'none' ? 'deleted' : name(type)),
           typeof bytes === 'number' && size(bytes),
           ttl !== undefined && ttlOf(ttl),

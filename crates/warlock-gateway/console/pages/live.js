@@ -177,17 +177,21 @@ function changes(rows) {
         return { key: row.number, kind: 'gap', cells };
       }
       const isLock = row.kind === 'lock';
-      const isLinked = isLock || (row.kind === 'key' && row.database === 0);
+      const isLinked = row.kind !== 'database';
       const subject = row.kind === 'database' ? muted('all keys') : name(row.name);
       return {
         key: row.number,
         cells: [
-          isLinked ? link(address(isLock ? 'locks' : 'keys', row.name), subject) : subject,
+          isLinked
+            ? link(address(isLock ? 'locks' : 'keys', row.name, { db: row.database }), subject)
+            : subject,
           badge(
             isLock ? (LOCK_TONES[row.event] ?? 'info') : 'plain',
             `${isLock ? 'lock ' : ''}${plain(row.event)}`,
           ),
-          isLock ? name(row.owner ?? '') : !isLinked && `database ${row.database}`,
+          isLock
+            ? name(row.owner ?? '')
+            : (!isLinked || row.database !== 0) && `database ${row.database}`,
           h('span.name', null, row.slot),
           time,
         ],

@@ -11,6 +11,7 @@ import {
   heading,
   link,
   muted,
+  pageLinks,
   pager,
   search,
   table,
@@ -137,10 +138,7 @@ function none(filter, next) {
  */
 export const pages = (next, from, at) =>
   Boolean(next || from) &&
-  pager(next ? 'The scan has not finished.' : 'This is the last page.', [
-    ['First', Boolean(from) && at('')],
-    ['Next', next !== null && at(next)],
-  ]);
+  pager(next ? 'The scan has not finished.' : 'This is the last page.', pageLinks(from, next, at));
 
 function totals() {
   const locks = cluster.overview?.locks;
@@ -172,7 +170,7 @@ function holder(lock) {
 }
 
 /** @param {Lock[]} locks */
-function contended(locks) {
+export function contended(locks) {
   /** Another of these locks for which a holder of `lock` waits. @param {Lock} lock */
   const cause = (lock) =>
     locks.find(
