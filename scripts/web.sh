@@ -8,9 +8,10 @@
 #   scripts/web.sh --lint          without the tests
 #   scripts/web.sh --fix           lets prettier rewrite the sources, and then the same
 #   scripts/web.sh --build [NAME]  only builds the package, and all examples or one
-#   scripts/web.sh --pack DIR      writes an archive for `npm install` into DIR
+#   scripts/web.sh --pack DIR      writes an archive for `npm install` into DIR; with
+#                                  --without-rooms after DIR, it needs no WebAssembly compiler
 #   scripts/web.sh --record COMMIT records a release: see docs/internals/releases.md
-#   scripts/web.sh --bench [NAME]  runs the benchmarks, or one of objects, apps and traffic
+#   scripts/web.sh --bench [NAME]  runs the benchmarks, or one: objects, apps, traffic, backlogs
 #   scripts/web.sh --bench-rooms   what `scripts/bench rooms [--quick]` runs
 #
 # WARLOCKD names the program to test; the default is a debug build, or a release build for --bench.
@@ -74,9 +75,12 @@ record() { # commit
     isolated node $PACKAGE/tests/releases/record.js "$1" "$SOURCES"
 }
 
-pack() { # directory
-    local name
-    name=$(cd $PACKAGE && npm pack --silent --pack-destination "$1") || return
+pack() { # directory, optionally --without-rooms
+    local name options=()
+    if [[ ${2:-} == --without-rooms ]]; then
+        npm run --silent --prefix $PACKAGE build && options=(--ignore-scripts)
+    fi
+    name=$(cd $PACKAGE && npm pack --silent --pack-destination "$1" "${options[@]}") || return
     echo "$1/$name"
 }
 
@@ -88,7 +92,7 @@ case "${1:-}:$#" in
     --lint:1) build; lint --check ;;
     --fix:1) build; lint --write ;;
     --build:[12]) build "${@:2}" ;;
-    --pack:2) pack "$(cd "$CALLER" && mkdir --parents "$2" && realpath "$2")" ;;
+    --pack:[23]) pack "$(cd "$CALLER" && mkdir --parents "$2" && realpath "$2")" "${@:3}" ;;
     --record:2) record "$2" ;;
     --bench-rooms:[12])
         build chat

@@ -69,8 +69,11 @@ export function saved(provider: Provider): Promise<void> {
       if (refusal === undefined) resolve();
       else reject(new WarlockError('not-saved', refusal));
     });
-    if (provider.synced) ask(provider, number);
-    else if (!provider.shouldConnect) requests.get(number)?.(reasonOf(provider));
+    // An observer of a type runs before the provider has sent the change.
+    queueMicrotask(() => {
+      if (provider.synced) ask(provider, number);
+      else if (!provider.shouldConnect) requests.get(number)?.(reasonOf(provider));
+    });
   });
 }
 

@@ -8,7 +8,7 @@ import { after, afterEach, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { register } from '../dist/app/index.js';
 import { Stage, visit } from './browser.js';
-import { eventually, killMaster, PATIENCE_MS, range, whole } from './harness.js';
+import { eventually, killMaster, PATIENCE_MS, range, Relay, whole } from './harness.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -159,6 +159,8 @@ test('the queue example shows what people type as text', async () => {
   await student.getByLabel('Your question').fill(MARKUP);
   await student.keyboard.press('Enter');
   await teacher.locator('#waiting').getByText(MARKUP).last().waitFor();
+  // A reopened tab has a new session.
+  await student.evaluate(() => sessionStorage.clear());
   await student.reload();
   await student.getByText('You are number 1.').waitFor();
   await teacher.getByRole('button', { name: 'Call the next' }).click();
@@ -181,4 +183,48 @@ test('the shopping example shares its list, counter and note', async () => {
   });
   await second.getByRole('button', { name: 'Bought' }).click();
   await first.getByText('The list is empty.').waitFor();
+});
+
+/** Opens an example through a relay. The page finds no other node, so a cut is an outage. */
+async function openBehindRelay(name) {
+  const [witness] = await openExample(name);
+  const relay = await Relay.start(cluster.gateway(1));
+  const page = await visit(stage.browser, 'about:blank');
+  await page.context().route('**/v1/nodes', async (route) => {
+    if (relay.isCut) return route.abort();
+    return route.fulfill({ json: { gateways: [], prefix: `app:${name}:` } });
+  });
+  await page.goto(relay.url.replace('127.0.0.1', `${name}.localhost`));
+  const shows = (text) =>
+    eventually(async () => assert.match(await page.textContent('#status'), text));
+  return { page, witness, relay, shows };
+}
+
+test('the shopping example says that a note is unsaved, and keeps it through a reload', async () => {
+  const { page, witness, relay, shows } = await openBehindRelay('shopping');
+  await shows(/^Saved/);
+  await page.evaluate(() => navigator.serviceWorker.ready);
+  relay.cut();
+  await page.getByLabel('Note').fill('written offline');
+  await shows(/1 unsaved/);
+  await page.reload();
+  await shows(/^Offline, 1 unsaved/);
+  assert.equal(await page.getByLabel('Note').inputValue(), 'written offline');
+  relay.isCut = false;
+  await shows(/^Saved/);
+  await witness.reload();
+  const note = witness.getByLabel('Note');
+  await eventually(async () => assert.equal(await note.inputValue(), 'written offline'));
+});
+
+test('the queue example says that a call is unsaved until it is', async () => {
+  const { page, witness, relay, shows } = await openBehindRelay('queue');
+  await shows(/^Connected$/);
+  relay.cut();
+  await page.getByLabel('Your name').fill('during the outage');
+  await page.keyboard.press('Enter');
+  await shows(/^Reconnecting, 1 unsaved$/);
+  relay.isCut = false;
+  await shows(/^Connected$/);
+  await witness.getByText('during the outage').waitFor();
 });

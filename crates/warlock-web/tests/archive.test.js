@@ -75,6 +75,10 @@ test('the whiteboard of the manual works under the development server of Vite', 
   await second.waitForFunction(
     () => document.querySelector('canvas').getContext('2d').getImageData(20, 30, 1, 1).data[3],
   );
+  await second.close();
+  await first.getByText('1 here').waitFor();
+  await first.reload();
+  await first.getByText('1 here').waitFor();
   assert.deepEqual([...first.faults, ...second.faults], []);
 });
 

@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { backlogs } from './bench-backlogs.js';
 import { siteFiles, Stage, visit } from './browser.js';
 import { eventually, range } from './harness.js';
 import { Network } from './network.js';
@@ -202,7 +203,12 @@ async function table() {
   }
 }
 
-const cases = { objects, apps: () => takeover(3).then(() => takeover(5)), traffic: table };
+const cases = {
+  objects,
+  apps: () => takeover(3).then(() => takeover(5)),
+  traffic: table,
+  backlogs,
+};
 for (const name of process.argv[2] ? [process.argv[2]] : Object.keys(cases)) {
   if (!Object.hasOwn(cases, name))
     throw new Error(`the cases are ${Object.keys(cases).join(', ')}`);

@@ -12,6 +12,7 @@ import { eventually, size } from './harness.js';
 import { Network } from './network.js';
 
 const QUEUE = fileURLToPath(new URL('../examples/queue/dist', import.meta.url));
+const CHAT = fileURLToPath(new URL('../examples/chat/dist', import.meta.url));
 const PARTIAL_ANSWER = fileURLToPath(new URL('partial-answer.js', import.meta.url));
 
 let network, servers, browser, pages, names;
@@ -106,6 +107,94 @@ describe('three machines', () => {
   });
 });
 
+describe('machines that move and walk out', () => {
+  before(() => furnish(4, 0));
+  after(() => network.close());
+
+  const haveMembers = (members) =>
+    eventually(async () => {
+      const expected = members.map(({ address }) => address).sort();
+      for (const member of members) assert.deepEqual(await member.members(), expected);
+    });
+
+  const openByAddress = async (server) => {
+    pages.push(await visit(browser, [...server.output.matchAll(/open: (\S+)/g)].at(-1)[1]));
+    await pages.at(-1).getByText('Connected').waitFor();
+    return pages.at(-1);
+  };
+
+  test('the port of the app has the rights of its name', async () => {
+    const url = `http://${servers[0].address}:7901`;
+    const status = (path) =>
+      browser.machine.run('curl', '-so/dev/null', '-w%{http_code}', url + path);
+    const paths = ['/', '/ui/', '/v1/keys/secret', '/v1/keys/app:queue:none'];
+    assert.deepEqual(await Promise.all(paths.map(status)), ['200', '404', '403', '404']);
+  });
+
+  test('two walk out one after the other, a page opened by address goes on, and both return', async () => {
+    const page = await openByAddress(servers[0]);
+    await enqueue(await openByAddress(servers[0]));
+    await allShowEachOnce();
+    servers[0].unplug();
+    await haveMembers(servers.slice(1));
+    servers[3].unplug();
+    await enqueue(page);
+    await allShowEachOnce();
+    [servers[0], servers[3]].forEach((server) => server.plug());
+    await haveMembers(servers);
+    await servers[0].app.said(/joins again[^]*Ctrl-C stops/);
+  });
+
+  test('a running master gets a new address', async () => {
+    // The machines that have returned come last in the line of succession.
+    const master = servers[1];
+    await eventually(async () => assert.ok(await master.isMaster()));
+    await master.move('198.51.100.99');
+    await haveMembers(servers);
+    await master.app.said(/open: http:..198.51.100.99:/);
+    await enqueue(await openByAddress(master));
+    await allShowEachOnce();
+  });
+
+  test('all lose power, and return with new addresses, two of them swapped', async () => {
+    await Promise.all(pages.splice(0).map((page) => page.close()));
+    servers.forEach((server) => server.crash());
+    const addresses = ['198.51.100.50', servers[2].address, servers[1].address, '198.51.100.51'];
+    for (const [place, server] of servers.entries()) await server.move(addresses[place]);
+    await Promise.all(servers.map((server) => server.serve()));
+    await haveMembers(servers);
+    await enqueue(await openByAddress(servers[1]));
+    await allShowEachOnce();
+  });
+});
+
+describe('the chat', () => {
+  before(() => (network = new Network()));
+  after(() => network.close());
+
+  /** Chromium offers no WebRTC candidate without a default route, which DHCP would set. */
+  async function routedDevice() {
+    const device = await network.device();
+    await device.machine.run('ip', 'route', 'add', 'default', 'via', '198.51.100.254');
+    return device;
+  }
+
+  test('two devices talk at chat.local, where browsers have no crypto.subtle', async () => {
+    await network.serve(CHAT, 1, '--gateway.rooms_max', '4');
+    const first = await visit(await routedDevice(), 'http://chat.local');
+    assert.equal(await first.evaluate(() => crypto.subtle), undefined);
+    await first.locator('#open button').click();
+    await first.getByText('Tab 1 is master').waitFor();
+    const second = await visit(await routedDevice(), first.url());
+    await second.locator('#line').fill('hello from afar');
+    await second.keyboard.press('Enter');
+    await first.getByText('hello from afar').waitFor();
+    await second.reload();
+    await second.getByText('hello from afar').waitFor();
+    assert.deepEqual([...first.faults, ...second.faults], []);
+  });
+});
+
 describe('one machine', () => {
   before(() => (network = new Network()));
   after(() => network.close());
@@ -121,6 +210,16 @@ describe('one machine', () => {
     await server.serve();
     const page = await server.run('curl', '-sHHost:queue.local:8080', `${server.address}:8080`);
     assert.equal(page, 'a later version');
+  });
+
+  test('a restart works after the cluster has been given a password', async () => {
+    const [server] = network.machines;
+    const redis = (...words) => server.run('redis-cli', '-e', '-p', '7501', ...words);
+    await redis('CONFIG', 'SET', 'requirepass', 'secret');
+    assert.equal(await server.stop(), 0);
+    assert.match(server.output, /This was the last machine/);
+    await server.serve();
+    await redis('-a', 'secret', 'CONFIG', 'SET', 'requirepass', '');
   });
 
   test('a machine joins although the first answer by mDNS has no TXT record', async () => {
@@ -145,6 +244,17 @@ describe('one machine', () => {
     await other.start(process.env.WARLOCKD, 'app', QUEUE).said(/Ctrl-C stops/);
     other.plug();
     await network.machines[0].app.said(/198.51.100.3 serves queue.local too/);
+  });
+
+  test('a name that another device has is left to it', async () => {
+    const [[server], device] = [network.machines, await network.machine()];
+    const settings = join(network.directory, 'printer.conf');
+    writeFileSync(settings, '[server]\nhost-name=printer\nuse-ipv6=no\nenable-dbus=no\n');
+    const options = ['--no-chroot', '--no-drop-root', '--no-rlimits', '-f', settings];
+    await device.start('avahi-daemon', ...options).said(/startup complete/);
+    await server.admin('app', 'deploy', 'printer', QUEUE);
+    const log = join(server.home, 'warlock/apps/queue/node.log');
+    await eventually(() => assert.match(readFileSync(log, 'utf8'), /has the name printer.local/));
   });
 });
 

@@ -149,6 +149,21 @@ class Machine {
     ip('link', 'set', this.link, 'nomaster');
   }
 
+  /** Gives it another address, as DHCP may. */
+  async move(address) {
+    await this.run('ip', 'address', 'delete', `${this.address}/24`, 'dev', 'eth0');
+    this.address = address;
+    await this.run('ip', 'address', 'add', `${address}/24`, 'dev', 'eth0');
+  }
+
+  /** The peer addresses of all members, as its node knows them. */
+  async members() {
+    const { members } = JSON.parse(
+      await this.run('redis-cli', '-p', '7501', 'WARLOCK', 'MEMBERSHIP'),
+    );
+    return members.map(({ peer }) => peer.split(':')[0]).sort();
+  }
+
   admin(...words) {
     const program = join(dirname(process.env.WARLOCKD), 'warlock-admin');
     return this.run(program, '--addr', '127.0.0.1:7501', ...words);

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { clientId, Cluster, eventually, openSocket, range } from './harness.js';
+import { clientId, Cluster, eventually, openSocket, range, seeded, size } from './harness.js';
 
 let cluster;
 
@@ -48,6 +48,38 @@ test('a malformed message ends its connection with an error, and loses nothing',
   assert.equal(await cluster.ask('EXISTS set'), 0);
   await bystander.next(({ value }) => value === mistakes.length);
   bystander.close();
+});
+
+test('a mutated message is handled or refused as a mistake of its client', async () => {
+  const ops = { kind: 'ops', object: 'fuzz', client: clientId(2), from: 1, type: 'set' };
+  const seeds = [
+    ['/v1/objects', { ...ops, list: [{ add: 'x', seen: { [clientId(3)]: 1 } }, { remove: 'y' }] }],
+    ['/v1/objects', { kind: 'hello', since: { fuzz: null, other: '0123456789abcdef' } }],
+    ['/v1/signal', { type: 'subscribe', topics: ['a', 'b'] }],
+    ['/v1/signal', { type: 'publish', topic: 'a', data: [1.5, '\u{1f642}'] }],
+    ['/v1/streams/fuzz:stream', { kind: 'ping' }],
+  ];
+  const values = ['-1', '1e400', '18446744073709551616', 'null', '[]', '{}', '""', '"\\ud800"'];
+  const ends = new Set();
+  for (const seed of range(size(300, 20_000))) {
+    const draw = seeded(seed);
+    const [path, message] = seeds[draw(seeds.length)];
+    const tokens = JSON.stringify(message).match(/"[^"]*"|[\w.]+|./gu);
+    const [place, other] = [draw(tokens.length), tokens[draw(tokens.length)]];
+    tokens[place] = [values[draw(values.length)], other, tokens[place].repeat(2)][draw(3)];
+    const socket = await open(path);
+    socket.send(tokens.join(''));
+    socket.send(path === '/v1/signal' ? { type: 'ping' } : { kind: 'ping' });
+    const end = await socket.next('pong').then(
+      () => 'pong',
+      () => socket.closed,
+    );
+    assert.match(end, /^(pong|44\d\d)/, tokens.join(''));
+    ends.add(end.slice(0, 4));
+    socket.close();
+  }
+  assert.ok(ends.has('pong') && ends.has('4400'));
+  assert.deepEqual(await cluster.ask('PING'), 'PONG');
 });
 
 test('a socket needs a login and an allowed origin, and ends with its user', async () => {

@@ -20,6 +20,7 @@ import {
   size,
   whole,
 } from './harness.js';
+import { load, updateMessage } from './yjs-wire.js';
 
 let stage, cluster;
 const providers = [];
@@ -43,13 +44,6 @@ async function edit(name, node = 1, protocols = []) {
 
 const shows = (provider, text) =>
   eventually(() => assert.equal(provider.doc.getText().toString(), text));
-
-function updateMessage(update) {
-  const length = [0, 7, 14, 21].map(
-    (shift) => ((update.length >> shift) & 127) | (shift < 21 ? 128 : 0),
-  );
-  return Buffer.concat([Uint8Array.of(0, 2, ...length), update]);
-}
 
 test('O8: clients on different nodes converge through kills, and so does a newcomer', async () => {
   // The second tab has both providers, and the third only y-webrtc.
@@ -110,8 +104,8 @@ test('O8: a malformed or oversized update ends only its own connection', async (
     [updateMessage(Uint8Array.of(255, 255, 255, 255, 15)), /^4400 invalid-message/],
     [Uint8Array.of(0, 0, 5, 255, 255, 255, 255, 15), /^4400 invalid-message/],
     [Uint8Array.of(1, 5, 1, 1, 1, 1, 123), /^4400 invalid-message/],
-    [Uint8Array.of(77), /^4400 invalid-message/],
-    [updateMessage(Buffer.alloc(9 << 20)), /^4413 message-too-large/],
+    [Uint8Array.of(0, 77, 0), /^4400 invalid-message/],
+    [updateMessage(Buffer.alloc(25 << 20)), /^4413 message-too-large/],
   ];
   for (const [message, expected] of mistakes) {
     const socket = await openSocket(cluster.gateway(2), '/v1/yjs/malformed');
@@ -142,20 +136,25 @@ test('whatever mutated update the gateway stores, Yjs can load the document', as
     }
     const socket = await openSocket(cluster.gateway(1), `/v1/yjs/fuzz:${seed}`);
     socket.send(updateMessage(update));
+    // The answer to the state vector that a gap would bring.
+    socket.send(Uint8Array.of(0, 1, 2, 0, 0));
     socket.send(Uint8Array.of(102, 1));
     const isStored = await socket.next(([type]) => type === 102).then(Boolean, () => false);
     counts[isStored ? 'stored' : 'refused'] += 1;
     socket.close();
-    if (isStored) assert.doesNotThrow(() => Y.applyUpdate(new Y.Doc(), update), `seed ${seed}`);
-    else assert.match(await socket.closed, /^4400/, `seed ${seed}`);
+    if (!isStored) assert.match(await socket.closed, /^4400/, `seed ${seed}`);
+    for (const it of isStored ? [update, await load(cluster.gateway(1), `fuzz:${seed}`)] : []) {
+      assert.doesNotThrow(() => Y.applyUpdate(new Y.Doc(), it), `seed ${seed}`);
+    }
   }
   assert.ok(counts.stored > 0 && counts.refused > 0, JSON.stringify(counts));
 });
 
-test('what yrs reads differently from Yjs is refused, and a subdocument is not', async () => {
+test('content is refused exactly if Yjs cannot read it', async () => {
   const [TYPE, XML_HOOK, SUBDOCUMENT, NULL, OBJECT] = [7, 5, 9, 126, 118];
   const cases = [
     [false, TYPE, XML_HOOK],
+    [true, TYPE, XML_HOOK, 1, 104],
     [false, SUBDOCUMENT, 1, 103, NULL],
     [true, SUBDOCUMENT, 1, 103, OBJECT, 0],
   ];
@@ -206,4 +205,88 @@ test('openDocument moves to another node', async () => {
   await warlock.close();
   provider.doc.destroy();
   await shows(await edit(encodeURIComponent('a b/c?')), 'moved');
+});
+
+test('saved() also covers the update of another tab that the own ones build on', async () => {
+  const [author, otherTab] = [await edit('gap'), new Y.Doc()];
+  otherTab.getText().insert(0, 'A');
+  // A provider does not upload what it gets over the BroadcastChannel.
+  Y.applyUpdate(author.doc, Y.encodeStateAsUpdate(otherTab), author);
+  author.text.insert(1, 'n hour of work');
+  await saved(author);
+  assert.equal((await edit('gap', 2)).text.toString(), 'An hour of work');
+});
+
+test('an update that nobody can show keeps no other client from saving', async () => {
+  const [stranger, updates] = [new Y.Doc(), []];
+  stranger.on('update', (update) => updates.push(update));
+  ['lost', 'orphan'].forEach((word) => stranger.getText().insert(0, word));
+  const socket = await openSocket(cluster.gateway(1), '/v1/yjs/orphan');
+  socket.send(updateMessage(updates[1]));
+  await socket.next(([type, step]) => type === 0 && step === 0);
+  socket.close();
+  const author = await edit('orphan');
+  author.disconnect();
+  author.text.insert(0, 'offline');
+  author.connect();
+  await saved(author);
+  const before = await cluster.ask('XLEN orphan');
+  author.text.insert(0, 'online ');
+  await saved(author);
+  assert.equal(await cluster.ask('XLEN orphan'), before + 1);
+  assert.equal((await edit('orphan', 2)).text.toString(), 'online offline');
+});
+
+test('offline work of any size is uploaded, and a full document can be emptied', async () => {
+  const author = await edit('album');
+  const pictures = author.doc.getMap('pictures');
+  author.disconnect();
+  range(2).forEach((it) => pictures.set(`${it}`, new Uint8Array(11 << 20)));
+  author.connect();
+  await saved(author);
+  pictures.set('too much', new Uint8Array(3 << 20));
+  await assert.rejects(saved(author), { code: 'not-saved' });
+  pictures.delete('0');
+  await saved(author);
+  const { doc: seen } = await edit('album', 2);
+  assert.deepEqual([...seen.getMap('pictures').keys()].sort(), ['1', 'too much']);
+  await eventually(async () => assert.ok((await cluster.ask('MEMORY USAGE album')) < 20 << 20));
+  await cluster.ask('DEL album');
+});
+
+test('parameters, messages and awareness that are meant for other servers end nothing', async () => {
+  const [author, reader] = [await edit('habits?name=ana&x=%'), await edit('habits', 2)];
+  const { ws } = author;
+  ws.send(Uint8Array.of(77, 1, 2));
+  author.awareness.setLocalState({ picture: 'A'.repeat(40_000) });
+  author.text.insert(0, 'link', { title: 'Party \u{1f389}'.slice(0, 7) });
+  await shows(reader, 'link');
+  assert.equal(author.ws, ws);
+});
+
+test('a crowd joins with at most twice the messages of the reference server', async (test) => {
+  const [crowd, count] = [[], size(12, 50)];
+  // The reference server sends each state, and each renewal of it, once to every client.
+  let [messages, reference] = [0, 0];
+  class Counting extends WebSocket {
+    constructor(...parameters) {
+      super(...parameters);
+      this.on('message', (data) => {
+        const [type, , states] = new Uint8Array(data);
+        messages += type === 1 && states > 0;
+      });
+    }
+  }
+  while (crowd.length < count) {
+    const options = { WebSocketPolyfill: Counting, disableBc: true };
+    const address = url(1 + (crowd.length % 3), '/v1/yjs');
+    providers.push(new WebsocketProvider(address, 'crowd', new Y.Doc(), options));
+    const { awareness } = providers.at(-1);
+    awareness.setLocalState({ name: crowd.length });
+    reference += crowd.push(awareness);
+    awareness.on('update', (_, origin) => (reference += origin === 'local' ? crowd.length : 0));
+    await eventually(() => assert.ok(crowd.every((it) => it.getStates().size === crowd.length)));
+  }
+  test.diagnostic(`${count} clients: ${messages} messages; the reference sends ${reference}`);
+  assert.ok(messages <= 2 * reference);
 });

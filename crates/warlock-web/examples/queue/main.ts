@@ -6,16 +6,19 @@ import { init, operations, type Queue, type Ticket } from './queue.js';
 const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 
 const app = register('queue', { init, operations });
-const device =
-  sessionStorage.getItem('device') ?? crypto.getRandomValues(new Uint32Array(2)).join();
-sessionStorage.setItem('device', device);
+const device = localStorage.getItem('device') ?? crypto.getRandomValues(new Uint32Array(2)).join();
+localStorage.setItem('device', device);
+
+/** Calls that the cluster has not confirmed. A reload would lose them. */
+let unsaved = 0;
 
 app.on('state', render);
-app.on('connect', () => showStatus('Connected', false));
+app.on('connect', showStatus);
 app.on('disconnect', ({ code }) => {
   if (code === 'outdated') location.reload();
-  showStatus('Reconnecting', true);
+  showStatus();
 });
+onbeforeunload = (event) => (unsaved > 0 && !app.isConnected ? event.preventDefault() : undefined);
 
 byId('join').onsubmit = (event) => {
   event.preventDefault();
@@ -56,10 +59,16 @@ function describe({ name, question }: Ticket): HTMLElement[] {
 
 function report(call: Promise<void>): void {
   byId('error').textContent = '';
-  call.catch((error: Error) => (byId('error').textContent = error.message));
+  unsaved += 1;
+  showStatus();
+  void call
+    .catch((error: Error) => (byId('error').textContent = error.message))
+    .then(() => ((unsaved -= 1), showStatus()));
 }
 
-function showStatus(text: string, isOffline: boolean): void {
-  byId('status').textContent = text;
-  byId('status').classList.toggle('offline', isOffline);
+function showStatus(): void {
+  const parts = [app.isConnected ? 'Connected' : 'Reconnecting'];
+  if (unsaved > 0) parts.push(`${unsaved} unsaved`);
+  byId('status').textContent = parts.join(', ');
+  byId('status').classList.toggle('offline', !app.isConnected);
 }

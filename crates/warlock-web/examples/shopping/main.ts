@@ -1,10 +1,8 @@
 /** A shopping list with a counter and a note. Start it with `scripts/example shopping`. */
 
 import { connect } from 'warlock-web';
-import { openDocument } from 'warlock-web/yjs';
-import { WebsocketProvider } from 'y-websocket';
-import * as Y from 'yjs';
-import { bind } from './note.js';
+import { bind } from './binding.js';
+import { Note } from './note.js';
 
 const byId = <T extends HTMLElement>(id: string) => document.getElementById(id) as T;
 
@@ -15,9 +13,11 @@ async function start(): Promise<void> {
   const warlock = await connect(undefined, { group: `${PREFIX}tabs` });
   const items = await warlock.objects.set(`${PREFIX}items`);
   const guests = await warlock.objects.counter(`${PREFIX}guests`);
+  const note = await Note.open(warlock, `${PREFIX}note`);
 
   const showStatus = () => {
-    const [unsaved, { peers }] = [items.unsaved + guests.unsaved, warlock.objects];
+    const unsaved = items.unsaved + guests.unsaved + Number(!note.isSaved);
+    const { peers } = warlock.objects;
     const saving = unsaved === 0 ? 'Saved' : `${unsaved} unsaved`;
     const parts = [items.isOnline ? saving : `Offline, ${saving.toLowerCase()}`];
     if (peers > 0) parts.push(`${peers} other ${peers === 1 ? 'tab' : 'tabs'}`);
@@ -54,10 +54,20 @@ async function start(): Promise<void> {
   byId('more').onclick = () => guests.increment();
   byId('fewer').onclick = () => guests.decrement();
 
-  const note = new Y.Doc();
-  await openDocument(warlock, WebsocketProvider, `${PREFIX}note`, note);
-  bind(byId<HTMLTextAreaElement>('note'), note.getText('note'));
+  note.onChange = showStatus;
+  note.onRefusal = fail;
+  bind(byId<HTMLTextAreaElement>('note'), note.text);
   document.querySelector('main')!.hidden = false;
+  await keepFiles();
+}
+
+/** Lets the page load without a node. A browser allows that only on `https://` and `localhost`. */
+async function keepFiles(): Promise<void> {
+  if (!isSecureContext || navigator.serviceWorker.controller) return;
+  const files = [...document.querySelectorAll('script[src], link[rel=stylesheet]')];
+  const urls = files.map((file) => file.getAttribute('src') ?? file.getAttribute('href')!);
+  await (await caches.open('files')).addAll([location.pathname, ...urls]);
+  await navigator.serviceWorker.register('/offline.js');
 }
 
 function fail(error: Error): void {

@@ -1,35 +1,48 @@
-/**
- * Keeps a text area and a Yjs text equal. An editor such as CodeMirror has a binding of its own.
- */
+/** A Yjs text that the browser keeps until the cluster has it, and that knows whether it has. */
 
-import type * as Y from 'yjs';
+import type { Warlock } from 'warlock-web';
+import { openDocument, saved } from 'warlock-web/yjs';
+import { IndexeddbPersistence } from 'y-indexeddb';
+import { WebsocketProvider } from 'y-websocket';
+import * as Y from 'yjs';
 
-export function bind(area: HTMLTextAreaElement, text: Y.Text): void {
-  area.value = text.toJSON();
-  area.oninput = () => {
-    // Whole characters are compared, so that no emoji is cut in two.
-    const [before, after] = [[...text.toJSON()], [...area.value]];
-    const shorter = Math.min(before.length, after.length);
-    let [head, tail] = [0, 0];
-    while (head < shorter && before[head] === after[head]) head += 1;
-    while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail += 1;
-    const middle = (all: string[]) => all.slice(head, all.length - tail).join('');
-    const start = before.slice(0, head).join('').length;
-    text.doc!.transact(() => {
-      text.delete(start, middle(before).length);
-      text.insert(start, middle(after));
-    });
-  };
-  text.observe(({ delta, transaction }) => {
-    if (transaction.local) return;
-    let at = 0;
-    for (const { retain = 0, insert, delete: deleted = 0 } of delta) {
-      const added = typeof insert === 'string' ? insert : '';
-      at += retain;
-      area.setRangeText(added, at, at + deleted, 'preserve');
-      at += added.length;
-    }
-    // A text area changes some line endings, which shifts the positions.
-    if (area.value !== text.toJSON()) area.value = text.toJSON();
-  });
+export class Note {
+  onChange: () => void = () => undefined;
+  onRefusal: (error: Error) => void = () => undefined;
+  /** Edits of this tab, and how many of them the cluster has confirmed. */
+  #edits = 0;
+  #confirmed = 0;
+
+  private constructor(
+    readonly text: Y.Text,
+    private readonly provider: WebsocketProvider,
+    /** The key in `localStorage` that tells a later visit of unsaved edits. */
+    private readonly mark: string,
+  ) {
+    text.observe(({ transaction }) => transaction.local && this.#confirm());
+    if (localStorage.getItem(mark)) this.#confirm();
+  }
+
+  static async open(warlock: Warlock, name: string): Promise<Note> {
+    const doc = new Y.Doc();
+    await new IndexeddbPersistence(name, doc).whenSynced;
+    const provider = await openDocument(warlock, WebsocketProvider, name, doc);
+    return new Note(doc.getText('note'), provider, `unsaved ${name}`);
+  }
+
+  get isSaved(): boolean {
+    return this.#confirmed === this.#edits;
+  }
+
+  #confirm(): void {
+    const edit = ++this.#edits;
+    localStorage.setItem(this.mark, 'yes');
+    this.onChange();
+    const noteSaved = () => {
+      this.#confirmed = Math.max(this.#confirmed, edit);
+      if (this.isSaved) localStorage.removeItem(this.mark);
+      this.onChange();
+    };
+    saved(this.provider).then(noteSaved, (error: Error) => this.onRefusal(error));
+  }
 }

@@ -1,5 +1,8 @@
 /** The link of a room, and the keys that follow from its secret. No server gets the fragment. */
 
+import { gcm } from '@noble/ciphers/aes.js';
+import { hkdf } from '@noble/hashes/hkdf.js';
+import { sha256 } from '@noble/hashes/sha2.js';
 import { fromBase64, toBase64, urlSafe } from '../client/words.js';
 import { concat, hex, utf8 } from '../util.js';
 
@@ -46,25 +49,31 @@ export function parseLink(link: string): Invitation {
 
 /** Encrypts with AES-GCM. `purpose` keeps what was sealed for one use from serving another. */
 export class Cipher {
-  private constructor(private readonly key: CryptoKey) {}
+  private constructor(private readonly key: CryptoKey | Bytes) {}
 
+  /** A page without TLS has no `crypto.subtle`, and uses a library. */
   static async of(key: Bytes): Promise<Cipher> {
     const uses: KeyUsage[] = ['encrypt', 'decrypt'];
-    return new Cipher(await crypto.subtle.importKey('raw', key, 'AES-GCM', false, uses));
+    const subtle = crypto.subtle as SubtleCrypto | undefined;
+    return new Cipher((await subtle?.importKey('raw', key, 'AES-GCM', false, uses)) ?? key);
   }
 
   async seal(purpose: string, plain: Bytes): Promise<Bytes> {
     const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
-    const algorithm = { name: 'AES-GCM', iv, additionalData: utf8(purpose) };
-    return concat([iv, new Uint8Array(await crypto.subtle.encrypt(algorithm, this.key, plain))]);
+    return concat([iv, await this.#run('encrypt', iv, purpose, plain)]);
   }
 
   /** Undefined if it was not sealed with this key. */
   async open(purpose: string, sealed: Bytes): Promise<Bytes | undefined> {
-    const iv = sealed.subarray(0, NONCE_BYTES);
-    const algorithm = { name: 'AES-GCM', iv, additionalData: utf8(purpose) };
-    const plain = crypto.subtle.decrypt(algorithm, this.key, sealed.subarray(NONCE_BYTES));
-    return plain.then((it) => new Uint8Array(it)).catch(() => undefined);
+    const [iv, rest] = [sealed.subarray(0, NONCE_BYTES), sealed.subarray(NONCE_BYTES)];
+    return this.#run('decrypt', iv, purpose, rest).catch(() => undefined);
+  }
+
+  async #run(way: 'encrypt' | 'decrypt', iv: Bytes, purpose: string, bytes: Bytes): Promise<Bytes> {
+    const additionalData = utf8(purpose);
+    if (this.key instanceof Uint8Array) return gcm(this.key, iv, additionalData)[way](bytes);
+    const algorithm = { name: 'AES-GCM', iv, additionalData };
+    return new Uint8Array(await crypto.subtle[way](algorithm, this.key, bytes));
   }
 }
 
@@ -80,18 +89,8 @@ export interface Keys {
 }
 
 export async function keysOf(secret: Bytes): Promise<Keys> {
-  if (!isSecureContext) throw new Error('a room needs a page on https:// or on localhost');
-  const root = await crypto.subtle.importKey('raw', secret, 'HKDF', false, ['deriveBits']);
-  const derive = async (purpose: string) => {
-    const algorithm = {
-      name: 'HKDF',
-      hash: 'SHA-256',
-      salt: utf8('warlock room'),
-      info: utf8(purpose),
-    };
-    return new Uint8Array(await crypto.subtle.deriveBits(algorithm, root, 256));
-  };
-  const [links, entries] = await Promise.all([derive('links'), derive('entries')]);
-  const name = hex(new Uint8Array(await crypto.subtle.digest('SHA-256', links), 0, 16));
+  const derive = (purpose: string) => hkdf(sha256, secret, utf8('warlock room'), utf8(purpose), 32);
+  const [links, entries] = [derive('links'), derive('entries')];
+  const name = hex(sha256(links).subarray(0, 16));
   return { links, signals: await Cipher.of(links), entries: await Cipher.of(entries), name };
 }
