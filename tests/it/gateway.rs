@@ -3,6 +3,7 @@
 mod description;
 mod feeds;
 pub(crate) mod logins;
+mod memory;
 mod registry;
 mod routes;
 mod server;

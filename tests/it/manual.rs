@@ -10,4 +10,5 @@ mod load_balancer;
 mod machines;
 mod operating;
 pub(crate) mod page;
+mod proxies;
 mod sessions;

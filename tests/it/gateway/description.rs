@@ -78,3 +78,22 @@ fn schemathesis_finds_no_response_that_is_not_described() {
     let [report, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     assert!(output.status.success() && report.contains(" passed"), "{report}\n{errors}");
 }
+
+#[test]
+fn a_generated_client_reads_a_key_and_extends_a_lock() {
+    let tools = clients_directory().join("generator/bin");
+    needs!("java", tools.clone());
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let (node, directory) = (cluster.node(1), cluster.directory());
+    let description = node.gateway().get("/openapi.json");
+    fs::write(directory.join("api.json"), &description.body).unwrap();
+    let mut generate = Command::new(tools.join("openapi-generator-cli"));
+    generate.args(["generate", "-g", "python", "-i", "api.json", "-o", "client"]);
+    let generated = generate.current_dir(directory).output().unwrap();
+    assert!(generated.status.success(), "{generated:?}");
+    let mut client = Command::new(tools.join("python"));
+    client.arg("-B").arg(top().join("tests/clients/generated_client.py"));
+    client.arg(format!("http://{}", node.gateway_address()));
+    let used = client.env("PYTHONPATH", directory.join("client")).output().unwrap();
+    assert_eq!(used.stdout, b"done\n", "{}", String::from_utf8_lossy(&used.stderr));
+}

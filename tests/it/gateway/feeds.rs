@@ -177,6 +177,25 @@ fn a_follower_that_does_not_read_delays_nobody_and_catches_up() {
 }
 
 #[test]
+fn a_commit_follows_each_transaction_and_never_divides_one() {
+    let cluster = one_node();
+    let (node, mut resp) = (cluster.node(1), cluster.node(1).connect());
+    create(&mut resp, "10000");
+    let live = follow(node.gateway(), "?commits=1&events=set");
+    let sizes = [1, 15, 16, 700, 2];
+    for size in sizes {
+        let script = "for i = 1, ARGV[1] do redis.call('SET', 'app:' .. i, 'v', 'EX', 99) end";
+        resp.text(&["EVAL", script, "0", &size.to_string()]);
+    }
+    for mut events in [live, follow(node.gateway(), "?commits=1&events=set&after=0")] {
+        for size in sizes {
+            let all = std::iter::from_fn(|| change(&mut events));
+            assert_eq!(all.take_while(|it| it.event != "commit").count(), size);
+        }
+    }
+}
+
+#[test]
 fn a_stream_ends_with_its_login_and_a_ticket_works_once() {
     let cluster = one_node();
     let node = cluster.node(1);

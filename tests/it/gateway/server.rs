@@ -234,3 +234,44 @@ fn dev_serves_the_gateway_where_its_port_is_free() {
     dev.signal(rustix::process::Signal::INT);
     assert_eq!(dev.finish().code, Some(0));
 }
+
+#[test]
+fn a_request_names_its_database_and_needs_the_right_to_it() {
+    let cluster = Cluster::builder().nodes(1).with_gateway().start();
+    let (node, mut http) = (cluster.node(1), cluster.node(1).gateway());
+    http.request("PUT", "/v1/keys/a:1?db=2", &[], b"second").assert_status(204);
+    http.get("/v1/keys/a:1").assert_problem(404, "not-found");
+    assert_eq!(
+        http.request("POST", "/v1/command?db=2", &[], br#"["GET","a:1"]"#).json()["result"],
+        "second"
+    );
+    assert_eq!(http.get("/v1/keys?db=2&match=?:1").json()["keys"][0], "a:1");
+    http.get("/v1/keys?match=a&prefix=a").assert_problem(400, "invalid-request");
+    http.get("/v1/keys/a:1?db=16").assert_problem(400, "invalid-request");
+    node.connect().ok(&["ACL", "SETUSER", "first", "on", ">secret", "~*", "+@all", "db=0"]);
+    let mut first = node.gateway().with_login("first", "secret");
+    first.request("DELETE", "/v1/keys/a:1?db=2", &[], b"").assert_problem(403, "NOPERM");
+    assert_eq!(node.metric(r#"warlock_gateway_latency_seconds_count{route="keys"}"#), Ok(6.0));
+}
+
+#[test]
+fn a_follower_passes_a_change_of_the_membership_to_the_master() {
+    let mut cluster = Cluster::builder().nodes(4).with_gateway().start();
+    cluster.await_company();
+    let master = cluster.master();
+    let [asked, other, _] = cluster.others(master)[..] else { panic!("there are four nodes") };
+    let mut http = cluster.node(asked).gateway();
+    let mut remove = |node: u16, view: u64| {
+        let command = serde_json::json!(["WARLOCK", "REMOVE", node, "VIEW", view]);
+        http.json("POST", "/v1/command", &command)
+    };
+    remove(other, 99).assert_problem(409, "view-changed");
+    remove(other, 1).assert_status(200);
+    let mut resp = cluster.node(asked).connect();
+    let redirect = resp.call(&["WARLOCK", "TRANSFER"]).map(|it| warlock_tests::text(&it)).unwrap();
+    assert!(redirect.contains("NOTMASTER"), "{redirect}");
+    eventually("the audit trail has it", || {
+        let trail = resp.text(&["WARLOCK", "AUDIT"]);
+        trail.to_uppercase().contains("REMOVE").then_some(()).ok_or(trail)
+    });
+}

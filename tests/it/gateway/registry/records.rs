@@ -147,6 +147,27 @@ fn pad(resp: &mut Client, index: &str, count: usize) {
 }
 
 #[test]
+fn many_changes_are_read_in_steps_and_come_in_one_reply() {
+    let cluster = registry(1).start();
+    let (node, count) = (cluster.node(1), 600);
+    let mut http = node.gateway();
+    for id in 0..count {
+        let record = hyperty(json!({}));
+        http.json("PUT", &format!("/hyperty/user/u{id}/h{id}"), &record).assert_status(200);
+        http.json("PUT", &format!("/hyperty/url/h{id}"), &json!({})).assert_status(200);
+    }
+    node.connect().ok(&["CONFIG", "RESETSTAT"]);
+    for _ in 0..2 {
+        let response = http.request("GET", "/registry/updated", &[("Idempotency-Key", "k")], b"");
+        assert_eq!((ids(&response).len(), response.header("warlock-more")), (count, None));
+    }
+    assert_eq!(ids(&http.get("/registry/updated")).len(), 0);
+    let info = node.connect().text(&["INFO", "commandstats"]);
+    let calls = info.split("cmdstat_evalsha:calls=").nth(1).and_then(|it| it.split(',').next());
+    assert!(calls.unwrap().parse::<u32>().unwrap() > 6, "{info}");
+}
+
+#[test]
 fn changes_that_the_feed_has_dropped_are_reported_as_missed() {
     let cluster = registry(1).start();
     let (mut http, mut resp) = (cluster.node(1).gateway(), cluster.node(1).connect());
