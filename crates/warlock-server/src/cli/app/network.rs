@@ -82,14 +82,17 @@ impl Place {
             format!("port {port} cannot be used: {error}; {remedy}, or pass --port on all machines")
         })?;
         for address in [place.local(place.client_port), place.peer(), place.http()] {
-            let taken = |error| format!("{address} cannot be used: {error}; pass --base-port");
+            let taken = |error| {
+                format!("{address} cannot be used: {error}; pass --base-port on all machines")
+            };
             TcpListener::bind(address).map_err(taken)?;
         }
         let further = options.base_port.checked_add(4 * PORT_SPAN).filter(|it| *it != port);
         place.port_by_address =
             further.filter(|it| TcpListener::bind((place.gateway().ip(), *it)).is_ok());
         if place.port_by_address.is_none() {
-            complain("the port of --base-port + 400 cannot be used, so the app opens only by name");
+            let port = u32::from(options.base_port) + 4 * u32::from(PORT_SPAN);
+            complain(&format!("port {port} cannot be used, so the app opens only by name here"));
         }
         Ok(place)
     }

@@ -183,7 +183,7 @@ impl Operator {
             return Ok(false);
         }
         let leader = status.nodes.iter().find(|it| Some(it.id) == status.master);
-        let leader = leader.ok_or(Error::Usage("most other machines are down"))?;
+        let leader = leader.ok_or(Error::Usage("most other machines are down or out of reach"))?;
         let client = match leader.id == node {
             true => self.client().clone(),
             false => self.log_in(&leader.addr).await?,

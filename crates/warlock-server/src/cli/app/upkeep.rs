@@ -27,7 +27,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 const RETURN_TIME: Duration = Duration::from_secs(60);
 
 pub(super) struct Upkeep {
-    /// Since when each voter has been down, while this node is the master.
+    /// Since when each voter has been down. Followers note it too, so a new master need not wait anew.
     down: BTreeMap<u16, Instant>,
     /// The addresses at which the node also looks for members, because they have announced them.
     pub(super) moved: BTreeMap<u16, SocketAddr>,
@@ -100,13 +100,15 @@ impl Upkeep {
 
     /// The id and the host of a voter that the master is to remove.
     fn absent<'v>(&mut self, view: &'v View) -> Option<(u16, &'v str)> {
-        let down = || view.voters().filter(|it| view.is_master() && it.is_down());
+        // A node that is cut off takes all others for down.
+        let is_witness = self.served.elapsed() < ABSENCE / 3;
+        let down = || view.voters().filter(|it| is_witness && it.is_down());
         self.down.retain(|node, _| down().any(|it| it.id == *node));
         for member in down() {
             self.down.entry(member.id).or_insert_with(Instant::now);
         }
         let member = down().find(|it| self.down[&it.id].elapsed() >= ABSENCE)?;
-        (view.voters().count() > VOTERS_MIN).then(|| (member.id, member.host()))
+        (view.is_master() && view.voters().count() > VOTERS_MIN).then(|| (member.id, member.host()))
     }
 
     /// An announcement proves nothing. The node checks who answers at an address, and a member

@@ -63,6 +63,12 @@ impl View {
         self.status.nodes.iter().filter(|it| it.id != self.node())
     }
 
+    /// Whether a member has another base port. Pages would look for it at the wrong port.
+    fn has_mixed_ports(&self) -> bool {
+        let ports = self.status.nodes.iter().filter_map(|it| it.peer.rsplit_once(':'));
+        Vec::from_iter(ports).windows(2).any(|pair| pair[0].1 != pair[1].1)
+    }
+
     /// One line on who serves, and what the app survives.
     pub(super) fn summary(&self) -> String {
         let (all, up) = (self.voters().count(), self.voters().filter(|it| !it.is_down()).count());
@@ -71,11 +77,12 @@ impl View {
             Some(master) => format!("{} is the master", master.host()),
             None => return format!("{up} of {all} machines up, and no master: calls wait"),
         };
+        let ports = if self.has_mixed_ports() { "; give all the same --base-port" } else { "" };
         let spare = match up.saturating_sub(all / 2 + 1) {
             0 => "none may fail".to_owned(),
             spare => format!("{spare} may fail"),
         };
-        format!("{up} of {all} machines up, {master}, {spare}")
+        format!("{up} of {all} machines up, {master}, {spare}{ports}")
     }
 }
 
