@@ -87,6 +87,11 @@ test('a change of the membership on any node shows its dry run, and names its vi
       /remove.*transfer|transfer.*remove/i,
     ),
   );
+  await press(page, `Remove: n${node}`);
+  await sees(page, 'This console stops with it');
+  await confirm(page, 'Remove');
+  await sees(page, new RegExp(`n${node} (is no member|does not answer)`));
+  await sees(page, `Open n${master}`);
   assert.deepEqual(page.faults, []);
   await page.context().close();
 });

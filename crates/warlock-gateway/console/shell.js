@@ -33,11 +33,26 @@ export const cluster = {
 };
 
 /**
+ * Whether the node of this console is a member. One that was removed no longer hears the others.
+ * @param {any} overview
+ */
+export const isMember = ({ node, status }) =>
+  status.nodes.some((/** @type {any} */ it) => it.id === node);
+
+/** Links to the same page in the consoles of the other nodes. */
+export const otherConsoles = () =>
+  [...cluster.consoles]
+    .filter(([id]) => `${id}` !== connection.node)
+    .map(([id, href]) => [' ', link(href + location.hash, `Open n${id}`)]);
+
+/**
  * How the cluster is, in a tone and a word.
  * @param {any} overview
  * @returns {[import('./lib/parts.js').Tone, string]}
  */
-export function verdict({ status, problems, reports }) {
+export function verdict(overview) {
+  const { status, problems, reports } = overview;
+  if (!isMember(overview)) return ['warn', 'No member'];
   if (status.master === null) return ['bad', 'No master'];
   const running = status.nodes.filter((/** @type {any} */ it) => it.state !== 'down');
   const isCut = Object.entries(reports).some(([id, report]) =>
@@ -88,11 +103,13 @@ async function follow(signal, onAnswer) {
 function banner() {
   const { overview, error } = cluster;
   if (error instanceof Problem && error.status === 0) {
-    const others = [...cluster.consoles].filter(([id]) => `${id}` !== connection.node);
-    const links = others.map(([id, href]) => [' ', link(href + location.hash, `Open n${id}`)]);
     const node = connection.node ? `n${connection.node}` : 'The node';
     const text = 'It serves this console, which keeps trying. The cluster may be well without it.';
-    return notice('bad', `${node} does not answer`, [text, links]);
+    return notice('bad', `${node} does not answer`, [text, otherConsoles()]);
+  }
+  if (overview && !isMember(overview)) {
+    const text = 'It serves this console, and cannot tell how the cluster is.';
+    return notice('warn', `n${overview.node} is no member`, [text, otherConsoles()]);
   }
   if (overview?.status.master === null && !/^(#\/?(cluster.*)?)?$/.test(location.hash)) {
     const reason = plain(overview.status.unready ?? '').replace(/^no master: /, '');

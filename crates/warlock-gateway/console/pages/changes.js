@@ -5,6 +5,7 @@ import { act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
 import { counted } from '../lib/format.js';
 import { facts, notice } from '../lib/parts.js';
+import { otherConsoles } from '../shell.js';
 
 /** @param {number[]} ids */
 const list = (ids) => ids.map((id) => `n${id}`).join(', ') || 'none';
@@ -65,6 +66,9 @@ async function planChange(verb, node) {
           'This cannot be undone',
           `n${node.id} stops. Its data directory and its id can never be used again.`,
         ),
+      verb === 'REMOVE' &&
+        `${node.id}` === connection.node &&
+        notice('info', 'This console stops with it', otherConsoles()),
     ],
     async run() {
       await command('WARLOCK', verb, node.id, 'VIEW', before.view);

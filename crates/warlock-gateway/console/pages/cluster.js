@@ -19,7 +19,7 @@ import {
   twoLines,
 } from '../lib/parts.js';
 import { live, sentence } from '../lib/view.js';
-import { cluster, verdict } from '../shell.js';
+import { cluster, isMember, verdict } from '../shell.js';
 import { promote, remove, snapshot, transfer } from './changes.js';
 import { LONG_WAIT_MS, contended } from './locks.js';
 import { cutLinks, topology } from './topology.js';
@@ -79,6 +79,7 @@ async function longWaits() {
 
 /** @param {any} overview @param {import('./locks.js').Lock[]} waits */
 function render(overview, waits) {
+  if (!isMember(overview)) return empty('This node is no member', 'Open the console of a member.');
   return [
     summary(overview),
     h('div.stack.trouble', null, problems(overview)),

@@ -1,6 +1,6 @@
 // The actions on a key. Each compares what was on the screen, in the step that changes it (U2).
 
-import { command } from '../lib/api.js';
+import { command, connection } from '../lib/api.js';
 import { isEditable, name, plain, shown } from '../lib/bytes.js';
 import { Invalid, Outdated, act } from '../lib/dialog.js';
 import { h } from '../lib/dom.js';
@@ -170,7 +170,11 @@ export function deleteKey({ key, type, length, page }) {
     verb: 'Delete',
     plan: () => ({
       effect: [
-        facts([['Type', name(type)], content !== undefined && ['Content', content]]),
+        facts([
+          ['Database', name(connection.database || '0')],
+          ['Type', name(type)],
+          content !== undefined && ['Content', content],
+        ]),
         notice('warn', 'This cannot be undone', 'If the key is a lock, its holder is not told.'),
       ],
       run,

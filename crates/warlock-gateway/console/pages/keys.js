@@ -197,7 +197,7 @@ export function keysPage(page) {
       ),
     );
   const go = (/** @type {string} */ text) =>
-    /[*?[]/.test(text.replace(/\*$/, ''))
+    /[*?]/.test(text.replace(/\*$/, ''))
       ? keysAddress(undefined, { match: text })
       : keysAddress(undefined, { prefix: text.replace(/\*$/, '') });
   return [
@@ -256,7 +256,7 @@ function progress(scan) {
 function list(rows, details, scan) {
   const least = scan.cursor === null ? '' : 'at least ';
   return table(
-    ['Name', 'Type', '>Size', '>TTL'],
+    ['Name', 'Type', '>Memory', '>TTL'],
     rows.map(({ id, key = '', folder }) => {
       if (folder) {
         const href = keysAddress(undefined, { prefix: folder.prefix });
