@@ -1,9 +1,10 @@
 //! Serves the files of an app under its host names.
 
 use axum::Router;
-use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG, IF_NONE_MATCH, REFRESH};
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
+use axum::middleware::map_response;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use bytes::Bytes;
@@ -19,7 +20,16 @@ const INDEX: &[u8] = b"index.html";
 
 /// Every path that the API does not have.
 pub(crate) fn router() -> Router<Gateway> {
-    Router::new().route("/", get(serve_file)).route("/{*path}", get(serve_file))
+    let files = Router::new().route("/", get(serve_file)).route("/{*path}", get(serve_file));
+    files.route_layer(map_response(async |response| reload_if_unavailable(response)))
+}
+
+/// A page that was opened without a majority loads by itself once there is one.
+fn reload_if_unavailable(mut response: Response) -> Response {
+    if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+        response.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
+    }
+    response
 }
 
 async fn serve_file(caller: Caller, parts: Parts) -> Result<Response, Problem> {

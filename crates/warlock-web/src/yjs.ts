@@ -13,9 +13,11 @@ export interface Provider {
   serverUrl: string;
   shouldConnect: boolean;
   readonly synced: boolean;
+  readonly doc?: { readonly isDestroyed?: boolean };
   ws: { send(data: Uint8Array<ArrayBuffer>): void } | null;
   messageHandlers: unknown[];
   on(name: 'sync' | 'connection-close', listener: (event: unknown) => void): unknown;
+  disconnect?(): void;
   destroy(): void;
 }
 
@@ -69,6 +71,7 @@ export function saved(provider: Provider): Promise<void> {
       if (refusal === undefined) resolve();
       else reject(new WarlockError('not-saved', refusal));
     });
+    if (provider.doc?.isDestroyed) requests.get(number)?.('the document was destroyed');
     // An observer of a type runs before the provider has sent the change.
     queueMicrotask(() => {
       if (provider.synced) ask(provider, number);
@@ -94,13 +97,16 @@ function listen(provider: Provider): Requests {
   provider.on('sync', () => {
     if (provider.synced) requests.forEach((_, number) => ask(provider, number));
   });
+  const failIfEnded = () =>
+    provider.shouldConnect || requests.forEach((it) => it(reasonOf(provider)));
   // The provider decides only after this event whether it connects again.
   provider.on('connection-close', (event) => {
     reasons.set(provider, (event as CloseEvent | null)?.reason);
-    queueMicrotask(
-      () => provider.shouldConnect || requests.forEach((it) => it(reasonOf(provider))),
-    );
+    queueMicrotask(failIfEnded);
   });
+  // A provider that is offline emits no event when it is disconnected or destroyed.
+  const disconnect = provider.disconnect?.bind(provider);
+  provider.disconnect = () => (disconnect?.(), queueMicrotask(failIfEnded));
   return requests;
 }
 

@@ -217,6 +217,23 @@ test('the shopping example says that a note is unsaved, and keeps it through a r
   await eventually(async () => assert.equal(await note.inputValue(), 'written offline'));
 });
 
+test('a page that is opened without a majority loads once there is one', async () => {
+  await openExample('queue');
+  const [, follower] = await cluster.roles();
+  const frozen = [1, 2, 3].filter((node) => node !== follower);
+  frozen.forEach((node) => cluster.signal(node, 'SIGSTOP'));
+  let page;
+  try {
+    await eventually(() => assert.rejects(cluster.ask('GET k', { node: follower })));
+    page = await visit(stage.browser, address('queue', follower));
+    await page.getByText('CLUSTERDOWN').waitFor();
+  } finally {
+    frozen.forEach((node) => cluster.signal(node, 'SIGCONT'));
+  }
+  await page.getByText('Connected').waitFor();
+  await whole(cluster);
+});
+
 test('the queue example says that a call is unsaved until it is', async () => {
   const { page, witness, relay, shows } = await openBehindRelay('queue');
   await shows(/^Connected$/);

@@ -183,6 +183,38 @@ test('a user without write permission can only read', async () => {
   await shows(await edit('rights', 3), 'allowed');
 });
 
+test('a reader who reconnects is refused only for deletions of its own', async () => {
+  const login = `warlock.basic.${Buffer.from('viewer:secret').toString('base64url')}`;
+  await cluster.ask('ACL SETUSER viewer on >secret ~* +@read +@connection');
+  const [editor, viewer] = [await edit('draft'), await edit('draft', 2, [login])];
+  editor.text.insert(0, 'first draft');
+  editor.text.delete(0, 6);
+  await shows(viewer, 'draft');
+  viewer.disconnect();
+  viewer.connect();
+  await saved(viewer);
+  viewer.disconnect();
+  viewer.text.delete(0, 1);
+  viewer.connect();
+  await assert.rejects(saved(viewer), { code: 'not-saved' });
+});
+
+test('saved() fails for a destroyed document, and for a provider destroyed offline', async () => {
+  const late = await edit('ended');
+  late.doc.destroy();
+  late.text.insert(0, 'never sent');
+  await assert.rejects(saved(late), { code: 'not-saved' });
+  const relay = await Relay.start(cluster.gateway(1));
+  relay.cut();
+  const address = `${relay.url.replace('http', 'ws')}/v1/yjs`;
+  const options = { WebSocketPolyfill: WebSocket, disableBc: true };
+  providers.push(new WebsocketProvider(address, 'ended', new Y.Doc(), options));
+  const waiting = saved(providers.at(-1));
+  await eventually(() => assert.equal(providers.at(-1).ws, null));
+  providers.at(-1).destroy();
+  await assert.rejects(waiting, { code: 'not-saved' });
+});
+
 test('awareness reaches a newcomer on another node, and ends with its client', async () => {
   const first = await edit('aware');
   first.awareness.setLocalStateField('name', 'ana');

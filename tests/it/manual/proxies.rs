@@ -43,6 +43,8 @@ fn check(mut proxied: Proxied) {
         proxied.connect().request("PUT", "/warlock/v1/keys/a//b%2F", &[], b"v").assert_status(204);
     }
     assert_eq!(proxied.secured.exec("GET a//b/"), "v");
+    let session = proxied.connect().request("POST", "/warlock/v1/sessions", &[], b"");
+    assert!(session.header("location").unwrap().contains("/warlock/v1/sessions/"));
     proxied
         .connect()
         .request("PUT", "/warlock/v1/keys/big", &[], &vec![1; 4 << 20])

@@ -61,7 +61,8 @@ impl Follower {
         let (place, pool) = (caller.stream_place()?, Arc::clone(caller.pool()));
         let mut cursor = Cursor::new(Arc::clone(&pool), name.clone(), None);
         // In this order, an entry that is trimmed between the two reads is found by one of them.
-        let is_entry = match start.filter(|it| *it != Position::OLDEST) {
+        let resumed = start.filter(|it| *it != Position::OLDEST);
+        let is_entry = match resumed {
             Some(position) => caller.noted(cursor.has_entry(position).await)?,
             None => false,
         };
@@ -77,7 +78,7 @@ impl Follower {
             readers,
             tail: reader.tail.clone(),
             cursor,
-            progress: Progress { wishes, is_in_step: start.is_some(), position, told: position },
+            progress: Progress { wishes, is_in_step: resumed.is_some(), position, told: position },
             _holds: (reader, place),
         };
         Ok(follower.into_body([OPENING, &first].concat().into()))

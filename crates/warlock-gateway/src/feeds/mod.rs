@@ -52,7 +52,7 @@ const FOLLOW: &[Parameter] = &[
     Parameter {
         name: "commits",
         kind: Kind::Flag,
-        help: "Send the event `commit` after changes that leave no transaction unfinished.",
+        help: "Send the event `commit` after the last change of a transaction or script.",
     },
     TICKET,
 ];

@@ -57,7 +57,8 @@ impl Window {
             Err(problem) if !["ERR", "WRONGTYPE"].contains(&problem.code()) => return Err(problem),
             Ok(_) | Err(_) => {
                 let name = name.escape_ascii();
-                let detail = format!("there is no feed '{name}': create it with FEED.CREATE");
+                let detail =
+                    format!("there is no feed '{name}' in database 0: create it with FEED.CREATE");
                 return Err(Problem::new(HttpError::NotFound, detail));
             }
         };

@@ -185,9 +185,12 @@ fn admit(call: &Call<'_>) -> Result<Treatment, Problem> {
     let treated = call.commands().iter().map(|words| (Treatment::of(words), words));
     match treated.max_by_key(|(treatment, _)| *treatment) {
         Some((Treatment::Refused, words)) => {
+            let name = &innermost(words)[0];
+            let advice = if name.eq_ignore_ascii_case(b"select") { "; pass ?db=" } else { "" };
             let detail = format!(
-                "{} would change or take over a connection, and a request has none of its own",
-                shown(&innermost(words)[0])
+                "{} would change or take over a connection, and a request has none of its \
+                 own{advice}",
+                shown(name)
             );
             Err(Problem::new(HttpError::CommandRefused, detail))
         }

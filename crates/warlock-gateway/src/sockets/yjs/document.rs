@@ -127,6 +127,20 @@ impl Document {
         Ok(self.source.merger.merge(known, &contents.updates).await.ok())
     }
 
+    /// Whether `update`, which has no blocks, deletes nothing that the document still has.
+    pub(super) async fn has_deletions_of(
+        &self,
+        known: &[u8],
+        update: &Bytes,
+    ) -> Result<bool, Problem> {
+        let merger = &self.source.merger;
+        let _turn = merger.loads.acquire().await;
+        let mut contents = self.source.read().await?;
+        let before = merger.merge(known, &contents.updates).await;
+        contents.updates.push(update.clone());
+        Ok(before.is_ok() && before == merger.merge(known, &contents.updates).await)
+    }
+
     /// The entries of others that were stored since the last call.
     pub(super) async fn follow(&mut self, interest: &mut Interest) -> Result<Vec<Added>, Problem> {
         let Page { entries, is_last, is_gone } = self.tail.page(interest).await?;

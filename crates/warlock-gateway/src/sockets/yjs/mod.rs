@@ -179,6 +179,9 @@ impl Session<'_> {
                 self.delivery.note_full();
                 format!("a document has at most {DOCUMENT_BYTES_MAX} bytes")
             }
+            Some(Refusal::Denied(_)) if self.change_nothing(&uploads).await? => {
+                return Ok(self.note_stored(uploads).await?);
+            }
             Some(Refusal::Denied(reason)) => {
                 self.delivery.note_denied();
                 reason
@@ -188,6 +191,16 @@ impl Session<'_> {
             self.delivery.note_dropped(is_answer, summary.has_deletions);
         }
         self.send(Outgoing::Denied(&reason)).await
+    }
+
+    /// An answer to a state vector repeats all deletions, also that of a user who only reads.
+    async fn change_nothing(&mut self, uploads: &[Upload]) -> Result<bool, Problem> {
+        match uploads {
+            [Upload { update, summary, is_answer: true }] if !summary.has_blocks() => {
+                self.document.has_deletions_of(&self.shown.encode(), update).await
+            }
+            _ => Ok(false),
+        }
     }
 
     async fn note_stored(&mut self, uploads: Vec<Upload>) -> Result<(), Problem> {
