@@ -61,7 +61,7 @@ pub use commands::observer::{Observed, Observer};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::script_counts::ScriptCounts;
 pub use commands::table::{
-    Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, acl_categories, authorize,
+    Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, Work, acl_categories, authorize,
     authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
 };
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};

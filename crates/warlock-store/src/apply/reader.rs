@@ -13,7 +13,7 @@ use crate::commands::legacy::Version;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::table::{Class, CommandSpec, Stored, Work};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{LockCounts, Lookups, Removals};
@@ -307,10 +307,10 @@ impl Reader {
         }
     }
 
-    /// Bytes that `key` holds in database `db`, expired or not; 0 if it is not there.
+    /// The work that a [heavy](CommandSpec::is_heavy) request would do in database `db` now.
     #[must_use]
-    pub fn value_length(&self, db: u8, key: &[u8]) -> usize {
-        self.measure(db, key, |item| item.value().bytes())
+    pub fn work(&self, db: u8, spec: &CommandSpec, request: Request<'_>) -> Work {
+        spec.work(request, |key, measure| self.inspect(db, key, measure))
     }
 
     /// Whether any key of database `db` [is long](Self::is_long); takes no lock.
@@ -323,19 +323,20 @@ impl Reader {
     /// [`SHORT_VALUE`](crate::base::limits::SHORT_VALUE).
     #[must_use]
     pub fn is_long(&self, db: u8, key: &[u8]) -> bool {
-        self.measure(db, key, Item::is_long)
+        self.inspect(db, key, |stored| stored.item.is_some_and(Item::is_long)).unwrap_or(false)
     }
 
-    fn measure<T: Default>(&self, db: u8, key: &[u8], measure: fn(&Item) -> T) -> T {
+    /// Looks at a key, expired or not. `None` if a backing Redis has the data.
+    fn inspect<T>(&self, db: u8, key: &[u8], look: impl FnOnce(Stored<'_>) -> T) -> Option<T> {
         if self.has_redis() {
-            return T::default();
+            return None;
         }
         let hasher = self.shared.hasher();
-        let key = hasher.key(key);
-        let shard = self.shared.read(hasher.shard(key.hash));
+        let hashed = hasher.key(key);
+        let shard = self.shared.read(hasher.shard(hashed.hash));
         let table = self.shared.order().table(usize::from(db));
-        let item = shard.tables[table].find(hasher, key);
-        item.as_deref().map(measure).unwrap_or_default()
+        let item = shard.tables[table].find(hasher, hashed);
+        Some(look(Stored { key, item: item.as_deref(), hasher }))
     }
 
     /// Has reads refused whose reply would be longer than so many bytes.

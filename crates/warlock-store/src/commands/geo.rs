@@ -52,6 +52,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
         ),
     write("geosearchstore", -8, geosearchstore, "denyoom", "geo")
+        .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
         .docs("6.2.0", AREA_COST, "Find places in an area, and store them")
@@ -62,6 +63,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              | DESC] [COUNT count [ANY]] [STOREDIST]",
         ),
     write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
+        .copies_all()
         .notifies("georadiusstore")
         .key("RO access")
         .docs("3.2.0", CIRCLE_COST, "Find places in a circle, and perhaps store them")
@@ -77,6 +79,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [COUNT count [ANY]] [ASC | DESC]",
         ),
     write("georadiusbymember", -5, georadiusbymember, "denyoom movablekeys", "geo")
+        .copies_all()
         .notifies("georadiusstore")
         .key("RO access")
         .docs(

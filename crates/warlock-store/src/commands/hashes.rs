@@ -8,6 +8,7 @@ use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
+use crate::commands::table::cost;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::value::hash::Hash;
 
@@ -52,16 +53,19 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("3.2.0", "O(1)", "Get the length of the value of a field")
         .usage("key field"),
     read("hkeys", 2, |step| list(step, true, false), "", "hash")
+        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the names of all fields")
         .usage("key"),
     read("hvals", 2, |step| list(step, false, true), "", "hash")
+        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the values of all fields")
         .usage("key"),
     read("hgetall", 2, |step| list(step, true, true), "", "hash")
+        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get all fields with their values")
@@ -72,6 +76,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(1)", "Add to the integer in a field")
         .usage("key field increment"),
     write("hincrbyfloat", 4, hincrbyfloat, "denyoom fast", "hash")
+        .visits(cost::nothing)
         .always_notifies("hincrbyfloat")
         .heavy()
         .key("RW access update")

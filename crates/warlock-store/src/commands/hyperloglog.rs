@@ -20,6 +20,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.8.9", "O(N) for N keys", "Estimate how many different elements were added")
         .usage("key [key ...]"),
     write("pfmerge", -2, pfmerge, "denyoom", "hyperloglog")
+        .copies_all()
         .notifies("pfadd")
         .key("RW access insert")
         .keys(2, -1, 1, "RO access")

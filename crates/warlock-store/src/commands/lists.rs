@@ -1,5 +1,7 @@
 //! Commands on lists.
 
+use warlock_resp::Request;
+
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::{
@@ -7,7 +9,8 @@ use super::{
     reply_number, to_usize,
 };
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::table::cost;
+use crate::commands::table::{CommandSpec, Stored, read, write};
 use crate::features::clients::blocked::BlockMode;
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};
@@ -34,12 +37,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", EACH_COST, "Put elements at the end of a list, only if it exists")
         .usage("key element [element ...]"),
     write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
+        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
         .docs("1.0.0", "O(N) for N elements returned", "Remove and get the first elements")
         .usage("key [count]"),
     write("rpop", -2, |step| pop(step, End::Right), "fast", "list")
+        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -60,6 +65,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(log(N))", "Replace the element at a position")
         .usage("key index element"),
     read("lrange", 4, lrange, "", "list")
+        .visits_all()
         .key("RO access")
         .docs(
             "1.0.0",
@@ -68,6 +74,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key start stop"),
     write("ltrim", 4, ltrim, "", "list")
+        .visits(trimmed_bytes)
         .always_notifies("ltrim")
         .key("RW delete")
         .docs(
@@ -77,10 +84,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key start stop"),
     write("lrem", 4, lrem, "", "list")
+        .visits_all()
         .key("RW delete")
         .docs("1.0.0", "O(N)", "Remove elements that are equal to a value")
         .usage("key count element"),
     write("linsert", 5, linsert, "denyoom", "list")
+        .visits_all()
         .key("RW insert")
         .docs("2.2.0", "O(N) to find the pivot", "Put an element before or behind another one")
         .usage("key <BEFORE | AFTER> pivot element"),
@@ -103,6 +112,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.2.0", "O(1)", "Move the last element of a list in front of another one")
         .usage("source destination"),
     write("lmpop", -4, lmpop, "movablekeys", "list")
+        .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
@@ -139,6 +149,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", "O(1)", "Move the last element in front of another list, or wait for one")
         .usage("source destination timeout"),
     write("blmpop", -5, blmpop, "blocking movablekeys", "list")
+        .visits(popped_bytes)
         .heavy_from(6)
         .waits("")
         .keys_counted(2, "RW access delete")
@@ -444,4 +455,16 @@ fn pop_many<'s>(
     step.reply.array(2);
     step.reply.bulk(key.bytes);
     step.reply_array(&taken)
+}
+
+fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    let length = stored.view::<List<'_>>().map_or(0, |it| it.len());
+    Ok(stored.share(cost::final_count(request)?, length))
+}
+
+fn trimmed_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    let mut args = Args::new(request, 2);
+    let length = stored.view::<List<'_>>().map_or(0, |list| list.len());
+    let kept = positions(args.next_integer()?, args.next_integer()?, length);
+    Ok(stored.share(length - (kept.end - kept.start), length))
 }

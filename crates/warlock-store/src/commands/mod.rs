@@ -47,6 +47,7 @@ pub(crate) mod sort;
 pub(crate) mod sorted;
 pub(crate) mod sorted_algebra;
 pub(crate) mod sorted_ranges;
+mod stream_costs;
 pub(crate) mod stream_groups;
 mod stream_idle;
 pub(crate) mod stream_receipts;

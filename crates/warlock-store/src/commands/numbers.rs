@@ -2,6 +2,7 @@
 
 use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
 use crate::base::number::LongDouble;
+use crate::commands::table::cost;
 use crate::commands::table::{CommandSpec, write};
 use crate::value::item::Item;
 use crate::value::{Kind, Value};
@@ -27,6 +28,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Decrement the integer value of a key by the given number")
         .usage("key decrement"),
     write("incrbyfloat", 3, incrbyfloat, "denyoom fast", "string")
+        .visits(cost::nothing)
         .heavy()
         .key("RW access update")
         .docs("2.6.0", "O(1)", "Increment the float value of a key by the given amount")

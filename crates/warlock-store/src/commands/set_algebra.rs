@@ -23,6 +23,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("7.0.0", SMALLEST_COST, "Count the members that all sets share")
         .usage("numkeys key [key ...] [LIMIT limit]"),
     write("sinterstore", -3, |step| store(step, Operation::Intersection), "denyoom", "set")
+        .copies_all()
         .key("RW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", SMALLEST_COST, "Store the members that all sets share")
@@ -33,6 +34,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", ALL_COST, "Get the members of any of the sets")
         .usage("key [key ...]"),
     write("sunionstore", -3, |step| store(step, Operation::Union), "denyoom", "set")
+        .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", ALL_COST, "Store the members of any of the sets")
@@ -43,6 +45,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", ALL_COST, "Get the members of the first set that no other one has")
         .usage("key [key ...]"),
     write("sdiffstore", -3, |step| store(step, Operation::Difference), "denyoom", "set")
+        .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", ALL_COST, "Store the members of the first set that no other one has")

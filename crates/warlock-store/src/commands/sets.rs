@@ -1,11 +1,12 @@
 //! Commands on single sets.
 
-use warlock_resp::ReplyWriter;
+use warlock_resp::{ReplyWriter, Request};
 
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::table::cost;
+use crate::commands::table::{CommandSpec, Stored, read, write};
 use crate::features::objects::edit_members;
 use crate::value::set::Set;
 
@@ -35,11 +36,13 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("6.2.0", "O(N) for N values", "Determine for several values if they are members")
         .usage("key member [member ...]"),
     read("smembers", 2, smembers, "", "set")
+        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", "O(N) for N members", "Get all members")
         .usage("key"),
     write("spop", -2, spop, "fast", "set")
+        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -180,4 +183,9 @@ impl Scanned for Set<'static> {
         begin(next, found.len(), reply);
         found.iter().for_each(|[member, _]| reply.bulk(member));
     }
+}
+
+fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    let length = stored.view::<Set<'_>>().map_or(0, |it| it.members().len());
+    Ok(stored.share(cost::final_count(request)?, length))
 }

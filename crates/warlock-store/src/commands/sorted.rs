@@ -3,6 +3,8 @@
 use smallvec::SmallVec;
 use warlock_resp::{Protocol, ReplyWriter};
 
+use warlock_resp::Request;
+
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::random::Sample;
@@ -11,7 +13,8 @@ use super::sets::REMOVED;
 use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::table::cost;
+use crate::commands::table::{CommandSpec, Stored, read, write};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 
@@ -53,18 +56,21 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(log(N))", "Get the position of a member, the highest score first")
         .usage("key member [WITHSCORE]"),
     write("zpopmin", -2, |step| pop(step, Extreme::Min), "fast", "sorted-set")
+        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the lowest scores")
         .usage("key [count]"),
     write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
+        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the highest scores")
         .usage("key [count]"),
     write("zmpop", -4, zmpop, "movablekeys", "sorted-set")
+        .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
@@ -85,6 +91,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(log(N))", "Remove and get the highest member, or wait for one")
         .usage("key [key ...] timeout"),
     write("bzmpop", -5, bzmpop, "blocking movablekeys", "sorted-set")
+        .visits(popped_bytes)
         .heavy_from(6)
         .waits("")
         .keys_counted(2, "RW access delete")
@@ -462,4 +469,9 @@ impl Scanned for SortedSet<'static> {
             }
         }
     }
+}
+
+fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    let length = stored.view::<SortedSet<'_>>().map_or(0, |it| it.len());
+    Ok(stored.share(cost::final_count(request)?, length))
 }

@@ -24,6 +24,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              COUNT>] [WITHSCORES]",
         ),
     write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
+        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs("2.0.0", ALL_SORTED_COST, "Store the members of any of the sorted sets")
@@ -39,6 +40,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              COUNT>] [WITHSCORES]",
         ),
     write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
+        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs("2.0.0", ALL_SORTED_COST, "Store the members that all sorted sets share")
@@ -63,6 +65,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("numkeys key [key ...] [WITHSCORES]"),
     write("zdiffstore", -4, |step| store(step, Difference), "denyoom movablekeys", "sorted-set")
+        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs(

@@ -2,11 +2,13 @@
 
 use std::ops::Range;
 
+use warlock_resp::Request;
+
 use super::args::Args;
 use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::table::{CommandSpec, Stored, read, write};
 use crate::value::sorted::{SortedSet, collected};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
@@ -14,10 +16,12 @@ const REMOVED_COST: &str = "O(log(N)+M) for M members removed";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zrange", -4, zrange, "", "sorted-set")
+        .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, score or name")
         .usage("key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"),
     write("zrangestore", -5, zrangestore, "denyoom", "sorted-set")
+        .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
         .docs(
@@ -27,6 +31,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"),
     read("zrangebyscore", -4, |step| show_by(step, By::Score, false), "", "sorted-set")
+        .visits_all()
         .key("RO access")
         .docs("1.0.5", RETURNED_COST, "Get members by score")
         .usage("key min max [WITHSCORES] [LIMIT offset count]"),
@@ -43,18 +48,22 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.8.9", RETURNED_COST, "Get members by name, the last first")
         .usage("key max min [LIMIT offset count]"),
     read("zrevrange", -4, |step| show_by(step, By::Rank, true), "", "sorted-set")
+        .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, the highest score first")
         .usage("key start stop [WITHSCORES]"),
     write("zremrangebyrank", 4, |step| remove(step, By::Rank), "", "sorted-set")
+        .visits(|request, stored| removed_bytes(request, stored, By::Rank))
         .key("RW delete")
         .docs("2.0.0", REMOVED_COST, "Remove members by position")
         .usage("key start stop"),
     write("zremrangebyscore", 4, |step| remove(step, By::Score), "", "sorted-set")
+        .visits(|request, stored| removed_bytes(request, stored, By::Score))
         .key("RW delete")
         .docs("1.2.0", REMOVED_COST, "Remove members by score")
         .usage("key min max"),
     write("zremrangebylex", 4, |step| remove(step, By::Name), "", "sorted-set")
+        .visits(|request, stored| removed_bytes(request, stored, By::Name))
         .key("RW delete")
         .docs("2.8.9", REMOVED_COST, "Remove members by name")
         .usage("key min max"),
@@ -300,4 +309,11 @@ fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
         Ok(range.end - range.start)
     })?;
     step.reply_integer(removed.cast_signed())
+}
+
+fn removed_bytes(request: Request<'_>, stored: Stored<'_>, by: By) -> Outcome<usize> {
+    let selection = Selection::new(by, false, &mut Args::new(request, 2))?;
+    let Some(set) = stored.view::<SortedSet<'_>>() else { return Ok(0) };
+    let range = selection.range(&selection.parse()?, &set);
+    Ok(stored.share(range.end - range.start, set.len()))
 }

@@ -4,6 +4,7 @@ use warlock_resp::ReplyWriter;
 
 use super::args::Args;
 use super::legacy::Version;
+use super::stream_costs;
 use super::stream_idle::{Ages, Idle, shown_consumers};
 use super::streams::{
     Reading, parse_end, parse_id, parse_ids, reply_entry, reply_entry_with, reply_id, reply_stream,
@@ -23,6 +24,7 @@ use crate::value::stream::{Consumer, Group, Head, Id, Pending, Stream};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xgroup", -2, xgroup, "", "stream")
+        .visits(stream_costs::forgotten_bytes)
         .docs("5.0.0", "Depends on the subcommand", "Manage the consumer groups of a stream")
         .subcommands(&[
             write("xgroup|create", -5, xgroup, "denyoom", "stream")
@@ -48,6 +50,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .usage("key groupname <id | $> [ENTRIESREAD entries-read]"),
         ]),
     write("xreadgroup", -7, xreadgroup, "blocking movablekeys", "stream")
+        .visits(stream_costs::delivered_bytes)
+        .returning_value("")
         .silent()
         .keys_behind("STREAMS", "RO access")
         .waits("BLOCK")
@@ -81,6 +85,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
         ),
     write("xautoclaim", -6, xautoclaim, "fast", "stream")
+        .visits(stream_costs::claimed_bytes)
         .returning_value("")
         .silent()
         .heavy_from(6)
@@ -633,7 +638,7 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let idle_ms = min_idle(step.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
     let (start, mut args) = (parse_end(step.arg(5), true)?, step.args(6));
-    let (mut count, mut only_ids) = (100, false);
+    let (mut count, mut only_ids) = (stream_costs::CLAIM_COUNT, false);
     while !args.is_empty() {
         match () {
             () if args.takes_option("COUNT") => {
@@ -650,7 +655,7 @@ fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let stream = step.scope.view::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
     let pending = stream.ok_or_else(|| no_group(key.bytes, group))?.pending_count(group, None);
     // So that a call ends, however much is not to be claimed.
-    let attempts = count.saturating_mul(10);
+    let attempts = count.saturating_mul(stream_costs::CLAIM_ATTEMPTS);
     let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
     step.scope.work(looked_at + claimed.saturating_mul(given(group, consumer)))?;
     let ages @ Ages { now_ms, .. } = step.ages()?;

@@ -5,6 +5,7 @@ use warlock_resp::{Protocol, ReplyWriter};
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::legacy::Version;
+use super::stream_costs;
 use super::stream_trim::{NODE_ENTRIES, TrimOptions};
 use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, refuse, reply_entry_number, to_usize,
@@ -32,6 +33,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(1)", "Get the number of entries")
         .usage("key"),
     read("xrange", -4, |step| show_range(step, false), "", "stream")
+        .visits_all()
         .key("RO access")
         .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs")
         .usage("key start end [COUNT count]"),
@@ -53,6 +55,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(log(N)) for each entry", "Remove entries")
         .usage("key id [id ...]"),
     write("xtrim", -4, xtrim, "", "stream")
+        .visits(stream_costs::trimmed_bytes)
         .key("RW delete")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(M) for M entries removed", "Remove the first entries")

@@ -4,12 +4,14 @@ use std::ops::Range;
 
 use xxhash_rust::xxh3::Xxh3Default;
 
+use warlock_resp::Request;
+
 use super::args::Args;
 use super::legacy::Version;
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::table::{CommandSpec, Stored, read, write};
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
 use crate::value::string::Text;
@@ -73,6 +75,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(N) for N bytes returned", "The same as GETRANGE")
         .usage("key start end"),
     write("setrange", 4, setrange, "denyoom", "string")
+        .adds(added_by_setrange)
         .always_notifies("setrange")
         .light_below(2, 6)
         .key("RW update")
@@ -168,6 +171,11 @@ pub(super) fn clamped_part(start: i64, end: i64, length: usize) -> Range<usize> 
 
 fn index(position: u64) -> usize {
     usize::try_from(position).expect("a string fits into memory")
+}
+
+fn added_by_setrange(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    let offset = usize::try_from(Args::new(request, 2).next_integer()?).unwrap_or(0);
+    Ok(offset.saturating_sub(stored.bytes()))
 }
 
 fn setrange(step: &mut Step<'_, '_, '_>) -> Outcome {

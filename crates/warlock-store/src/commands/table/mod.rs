@@ -6,6 +6,7 @@
 
 mod authorize;
 mod check;
+pub(super) mod cost;
 mod key_slot;
 mod lookups;
 mod need;
@@ -27,6 +28,8 @@ pub(crate) use authorize::is_allowed_by;
 pub use authorize::{acl_categories, authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
+pub(crate) use cost::Stored;
+pub use cost::Work;
 pub use key_slot::key_slot;
 pub use reply::{command_reply, help_reply};
 pub(crate) use reply::{command_reply_in, help_in};
@@ -108,10 +111,7 @@ pub struct CommandSpec {
     pub class: Class,
     /// Its place in the table; 0 for a subcommand.
     place: usize,
-    /// With so many words it may look at, or change, much more than they name.
-    heavy_from: usize,
-    /// The command is also heavy if the word at this place has at least so many bytes.
-    heavy_word: Option<(usize, usize)>,
+    cost: cost::Cost,
     /// It changes a key and replies what that was, or does with this option.
     returns_value: Option<&'static str>,
     /// Whether a request overwrites its keys without a look at what they hold.
@@ -283,12 +283,6 @@ impl CommandSpec {
         self
     }
 
-    /// It takes little longer than its words are long, though Redis does not call it fast. Of all
-    /// others it is assumed that they look at, or change, much more than they name.
-    pub(crate) const fn light(self) -> Self {
-        self.heavy_from(usize::MAX)
-    }
-
     /// It overwrites its keys without a look at what they hold.
     pub(crate) const fn blind(self) -> Self {
         self.blind_if(|_| true)
@@ -297,35 +291,6 @@ impl CommandSpec {
     pub(crate) const fn blind_if(mut self, is_blind: fn(Request<'_>) -> bool) -> Self {
         self.is_blind = is_blind;
         self
-    }
-
-    /// It may take long though Redis calls it fast.
-    pub(crate) const fn heavy(self) -> Self {
-        self.heavy_from(0)
-    }
-
-    /// It is light only with fewer words than this: one of the others is a number of elements.
-    pub(crate) const fn heavy_from(mut self, words: usize) -> Self {
-        self.heavy_from = words;
-        self
-    }
-
-    /// It is light unless the word at `place` has so many bytes, from which much more is made, or
-    /// so many digits.
-    pub(crate) const fn light_below(mut self, place: usize, bytes: usize) -> Self {
-        self.heavy_word = Some((place, bytes));
-        self.light()
-    }
-
-    /// Whether `request` may look at, or change, much more than its words name.
-    #[must_use]
-    pub fn is_heavy(&self, request: &Request<'_>) -> bool {
-        if let Some((spec, request)) = self.innermost(request) {
-            return !spec.is_guard && spec.is_heavy(&request);
-        }
-        let is_long =
-            |(place, bytes)| request.arg(place).is_some_and(|word: &[u8]| word.len() >= bytes);
-        request.len() >= self.heavy_from || self.heavy_word.is_some_and(is_long)
     }
 
     /// It executes another command, and costs what that does.
@@ -571,8 +536,7 @@ const fn command(
         class,
         function,
         place: 0,
-        heavy_from: if is_fast { usize::MAX } else { 0 },
-        heavy_word: None,
+        cost: cost::Cost::new(is_fast),
         returns_value: None,
         is_blind: |_| false,
         bond: None,
