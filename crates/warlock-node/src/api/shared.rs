@@ -146,12 +146,22 @@ impl Freshness {
 pub struct PaceCell {
     distance: AtomicU64,
     long_bytes_ahead: AtomicUsize,
+    has_lagging_voter: AtomicBool,
 }
 
 impl PaceCell {
     pub(crate) fn publish(&self, distance: Span, long_bytes_ahead: usize) {
         self.distance.store(distance.nanos(), Ordering::Relaxed);
         self.long_bytes_ahead.store(long_bytes_ahead, Ordering::Relaxed);
+    }
+
+    pub(crate) fn publish_lag(&self, has_lagging_voter: bool) {
+        self.has_lagging_voter.store(has_lagging_voter, Ordering::Relaxed);
+    }
+
+    /// Whether a voter lacks so much of the long commands that the host has to pace them.
+    pub(crate) fn has_lagging_voter(&self) -> bool {
+        self.has_lagging_voter.load(Ordering::Relaxed)
     }
 
     /// The round trips between nodes that a write of this node needs.

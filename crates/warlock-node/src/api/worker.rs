@@ -30,6 +30,8 @@ pub struct Chunk {
     pub calls: Vec<Caller>,
     /// If this is one command that may delay others: its bytes plus those of its values. Else 0.
     pub weight: usize,
+    /// Bytes of the long commands in it that need no parts.
+    pub whole_bytes: usize,
     /// The connections that it cancels: if it fails, another one has to.
     pub cancelled: Vec<ConnectionId>,
     /// For the slow log and the monitors.

@@ -28,7 +28,7 @@ pub(crate) struct Uploads {
     waiting: VecDeque<Upload>,
     /// Parts that the log has not taken yet, in their order.
     in_flight: VecDeque<Part>,
-    /// Slots with parts that a voter may lack, and their bytes.
+    /// Slots with parts or long commands that a voter may lack, and their bytes.
     trail: VecDeque<(Slot, usize)>,
     /// How far each voter's log is, and since when.
     voters: BTreeMap<NodeId, (Slot, Instant)>,
@@ -215,7 +215,7 @@ impl Uploads {
             self.busy = None;
             return;
         }
-        if self.bytes_behind(now) > PARTS_BEHIND_MAX + self.bytes_ahead() {
+        if self.has_lagging_voter(now) {
             return;
         }
         let mut on_the_way: usize = self.in_flight.iter().map(|part| part.length).sum();
@@ -246,6 +246,21 @@ impl Uploads {
         self.voters = held
             .map(|(node, slot)| (node, (slot, since(node, slot).map_or(now, |(_, since)| *since))))
             .collect();
+    }
+
+    /// Records long commands that enter the log without parts, in `slot` or soon after it.
+    pub(crate) fn note_whole(&mut self, slot: Slot, length: usize) {
+        self.trail.push_back((slot, length));
+    }
+
+    /// Whether a voter may lack some of the long commands.
+    pub(crate) fn has_trail(&self) -> bool {
+        !self.trail.is_empty()
+    }
+
+    /// Whether further long commands have to wait for a voter.
+    pub(crate) fn has_lagging_voter(&mut self, now: Instant) -> bool {
+        self.bytes_behind(now) > PARTS_BEHIND_MAX + self.bytes_ahead()
     }
 
     /// What the slowest voter lacks of the parts, of those that keep up.

@@ -24,6 +24,9 @@ pub struct Limits {
     pub request: RequestLimits,
     /// Length of a command, in bytes, from which on it goes into the log in parts, and by itself.
     pub long_command: usize,
+    /// A long command goes whole all the same if the links have carried as much in this time. The
+    /// default is what a short command may take on the slowest link.
+    pub whole_command_time: Span,
     /// Commands of one connection that have no reply yet, from 1. At the limit its socket is not
     /// read, so a longer pipeline waits in the kernel and then in the client.
     pub pipeline_depth: usize,
@@ -65,6 +68,7 @@ impl Limits {
         connections_room: 1_000_000,
         request: RequestLimits::AUTHENTICATED,
         long_command: LONG_COMMAND,
+        whole_command_time: Span::from_millis(50),
         pipeline_depth: 16_384,
         pipeline_bytes: 64 * MIB,
         answer: Span::from_millis(3000),
@@ -166,8 +170,17 @@ pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
 /// Bytes that a connection may have in the log, however much the others have.
 pub(crate) const PIPELINE_SHARE_MIN: usize = 2 * 1024;
 
-/// The longest command that enters the log whole, far from the other nodes and on fast links.
-pub(crate) const WHOLE_COMMAND_MAX: usize = 512 * 1024;
+/// The longest command that enters the log whole on fast links: it fits a batch behind any chunk.
+pub(crate) const WHOLE_COMMAND_MAX: usize = FAR_BATCH_BYTES - CHUNK_LENGTH - 1024;
+
+/// Bytes of values that the heavy commands of one connection may visit in one round of the log.
+pub(crate) const VISITED_IN_FLIGHT_MAX: usize = MIB;
+
+/// What a heavy command counts as at least, of those bytes.
+pub(crate) const HEAVY_COMMAND_BYTES: usize = 1024;
+
+/// Bytes of replies that wait behind those of the log, from which further requests wait instead.
+pub(crate) const QUEUED_REPLIES_MAX: usize = 256 * 1024;
 
 /// Bytes of a worker's commands that keep a disk backend's log busy: per microsecond of the fastest
 /// round, and at least. More would only delay other clients.

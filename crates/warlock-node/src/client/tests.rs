@@ -14,8 +14,10 @@ mod leases;
 mod listening;
 mod listing;
 mod logins;
+mod order;
 mod placement;
 mod server;
+mod slots;
 mod transactions;
 
 use std::mem;

@@ -178,7 +178,13 @@ impl Host {
                 self.uploads.begin(now, chunk);
                 self.pace_uploads(now, out);
             }
-            WorkerRequest::Write(chunk) => self.enqueue(now, chunk, out),
+            WorkerRequest::Write(chunk) => {
+                if chunk.whole_bytes > 0 {
+                    self.uploads.note_whole(self.applied(), chunk.whole_bytes);
+                    self.pace_uploads(now, out);
+                }
+                self.enqueue(now, chunk, out);
+            }
             WorkerRequest::Cancel(connection) => {
                 self.enqueue(now, cancellation(vec![connection]), out);
             }

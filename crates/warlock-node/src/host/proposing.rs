@@ -126,8 +126,9 @@ impl Host {
 
     /// Continues long commands at the pace of the reachable voters.
     pub(super) fn pace_uploads(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        if !self.uploads.is_idle() {
+        if !self.uploads.is_idle() || self.uploads.has_trail() {
             self.uploads.note_held(now, self.replication.voters(now, &self.overview));
+            self.shared.pace.publish_lag(self.uploads.has_lagging_voter(now));
             self.upload(now, out);
         }
     }

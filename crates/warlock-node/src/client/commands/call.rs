@@ -21,6 +21,7 @@ use crate::client::front::orders::Pause;
 use crate::client::front::{Front, Pose};
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Agenda;
+use crate::client::state::load::Load;
 use crate::client::state::tracking::Tracking;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
@@ -161,8 +162,8 @@ pub(crate) enum Next {
     Reveal { act: Box<Act>, reply: String },
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
-    /// Executes a transaction that may visit `value_bytes`. The log gives the reply.
-    Execute { transaction: Transaction, agenda: Agenda, value_bytes: usize },
+    /// Executes a transaction. The log gives the reply.
+    Execute { transaction: Transaction, agenda: Agenda, load: Load },
     /// Waits until so many followers hold the writes, then replies.
     AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
     /// Has the host carry out an operation, then replies. A success is put on `record`.

@@ -23,17 +23,17 @@ const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client a
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("ping", -1, ping, "fast", "connection").for_subscribers()
+    command("ping", -1, ping, "fast", "connection").for_subscribers().immediate()
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(1)", "Ping the server").usage("[message]"),
-    command("echo", 2, echo, "loading stale fast", "connection")
+    command("echo", 2, echo, "loading stale fast", "connection").immediate()
         .docs("1.0.0", "O(1)", "Echo the given string").usage("message"),
     command("readonly", -1, read_only, "loading stale fast", "cluster").categories("connection")
         .docs("3.0.0", "O(1)", "Let reads of this connection show a state that may be old")
         .usage("[ANY]"),
     command("readwrite", 1, read_write, "loading stale fast", "cluster").categories("connection")
         .docs("3.0.0", "O(1)", "End what READONLY began"),
-    command("select", 2, select, "loading stale fast", "connection")
+    command("select", 2, select, "loading stale fast", "connection").immediate()
         .docs("1.0.0", "O(1)", "Change the selected database for the current connection")
         .usage("index"),
     command("hello", -1, hello, GREETING, "connection")

@@ -17,6 +17,7 @@ pub(super) struct Row {
     /// Whether a request has these needs; otherwise it has none.
     pub(super) has_needs: fn(Request<'_>) -> bool,
     pub(super) is_never_queued: bool,
+    pub(super) is_immediate: bool,
     pub(super) acts: bool,
     pub(super) suits_subscribers: bool,
 }
@@ -68,6 +69,7 @@ pub(super) const fn command(
         needs: Needs::Nothing,
         has_needs: |_| true,
         is_never_queued: false,
+        is_immediate: false,
         acts: false,
         suits_subscribers: false,
     }
@@ -147,6 +149,12 @@ impl Row {
     /// Lets the function run at once between `MULTI` and `EXEC`.
     pub(super) const fn never_queued(self) -> Self {
         Self { is_never_queued: true, ..self }
+    }
+
+    /// Lets the function run while earlier commands are in the log. It must only reply, or change
+    /// what later requests depend on. Its reply waits for theirs.
+    pub(super) const fn immediate(self) -> Self {
+        Self { is_immediate: true, ..self }
     }
 
     /// Declares that the function may return an act, which a transaction then includes. For that it

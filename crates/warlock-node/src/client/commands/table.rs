@@ -183,6 +183,11 @@ impl Command {
         self.row.is_some_and(|row| row.is_never_queued)
     }
 
+    /// Whether it may run while earlier commands are in the log.
+    pub(crate) fn is_immediate(self) -> bool {
+        self.row.is_some_and(|row| row.is_immediate)
+    }
+
     /// The name of the command or subcommand, if that is a connection command.
     pub(crate) fn name_of_row(self) -> Option<&'static str> {
         self.row.map(|row| row.spec.name)

@@ -11,7 +11,7 @@ const EXECUTION: &str = "noscript loading stale skip_slowlog";
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("multi", 1, multi, TRANSACTION, "transactions").never_queued()
+    command("multi", 1, multi, TRANSACTION, "transactions").never_queued().immediate()
         .docs("1.2.0", "O(1)", "Begin a transaction"),
     command("exec", 1, exec, EXECUTION, "transactions")
         .needs(Needs::Transaction)
@@ -49,13 +49,12 @@ fn multi(call: &mut Call<'_>) -> Outcome {
 }
 
 fn exec(call: &mut Call<'_>) -> Outcome {
-    let (transaction, agenda, value_bytes) =
-        call.connection.transaction.end(call.connection.database)?;
+    let (transaction, agenda, load) = call.connection.transaction.end(call.connection.database)?;
     if transaction.is_empty() && agenda.is_empty() {
         call.reply.array(0);
         return DONE;
     }
-    Ok(Next::Execute { transaction, agenda, value_bytes })
+    Ok(Next::Execute { transaction, agenda, load })
 }
 
 fn exec_once(call: &mut Call<'_>) -> Outcome {
@@ -65,9 +64,9 @@ fn exec_once(call: &mut Call<'_>) -> Outcome {
         serial => serial,
     };
     let serial = serial.inspect_err(|_| state.discard())?;
-    let (mut transaction, agenda, value_bytes) = state.end(call.connection.database)?;
+    let (mut transaction, agenda, load) = state.end(call.connection.database)?;
     transaction.execute_once(serial);
-    Ok(Next::Execute { transaction, agenda, value_bytes })
+    Ok(Next::Execute { transaction, agenda, load })
 }
 
 fn discard(call: &mut Call<'_>) -> Outcome {

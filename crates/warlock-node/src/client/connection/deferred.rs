@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use warlock_resp::{Progress, Request, RequestLimits, RequestParser, RequestSpans, encode_request};
 
-use crate::client::limits::BUFFER_RETAINED;
+use crate::client::limits::{BUFFER_RETAINED, READS_THROUGH_LOG};
 
 /// A queue of requests. They are copies, because the input buffer is reused.
 ///
@@ -15,8 +15,8 @@ pub(super) struct Deferred {
     /// Where the first command starts in `bytes`.
     start: usize,
     items: VecDeque<Item>,
-    /// Items that are no reads.
-    others: usize,
+    /// Items of the kind [`DeferredKind::Write`].
+    writes: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +31,13 @@ struct Item {
 pub(super) enum DeferredKind {
     /// It only reads the store, so it may go through the log instead.
     Read,
+    /// It needs no earlier reply, and changes nothing in the store.
+    Immediate,
     /// It must run by itself, but changes nothing in the store.
     Local,
-    /// It changes the store or waits for replication, so a later read needs its own ticket.
+    /// It changes the store, so a later read needs its own ticket.
+    Write,
+    /// The same for one that blocks, moves keys or waits for replication.
     Barrier,
 }
 
@@ -51,9 +55,25 @@ impl Deferred {
         &self.bytes[self.start..]
     }
 
-    /// Whether all deferred commands are reads of the store.
-    pub(super) fn only_reads(&self) -> bool {
-        self.others == 0
+    pub(super) const fn writes(&self) -> usize {
+        self.writes
+    }
+
+    /// Whether the first request is a read, and only few and short reads stand before a write.
+    #[inline]
+    pub(super) fn holds_up_write(&self, bytes_max: usize) -> bool {
+        if self.writes == 0 || self.items.front().is_none_or(|it| it.kind != DeferredKind::Read) {
+            return false;
+        }
+        let mut bytes = 0;
+        for Item { length, kind } in self.items.iter().take(READS_THROUGH_LOG + 1) {
+            match kind {
+                DeferredKind::Read | DeferredKind::Immediate => bytes += length,
+                DeferredKind::Write => return bytes < bytes_max,
+                DeferredKind::Local | DeferredKind::Barrier => break,
+            }
+        }
+        false
     }
 
     /// Whether any may change the store.
@@ -63,15 +83,15 @@ impl Deferred {
 
     /// How many commands stand before the first that a ticket asked for now would not cover.
     pub(super) fn before_barrier(&self) -> usize {
-        let barrier = self.items.iter().position(|item| item.kind == DeferredKind::Barrier);
-        barrier.unwrap_or(self.items.len())
+        let is_barrier = |it: &Item| matches!(it.kind, DeferredKind::Write | DeferredKind::Barrier);
+        self.items.iter().position(is_barrier).unwrap_or(self.items.len())
     }
 
     pub(super) fn push(&mut self, request: Request<'_>, kind: DeferredKind) {
         let before = self.bytes.len();
         encode_request(request.args(), &mut self.bytes);
         self.items.push_back(Item { length: self.bytes.len() - before, kind });
-        self.others += usize::from(kind != DeferredKind::Read);
+        self.writes += usize::from(kind == DeferredKind::Write);
     }
 
     pub(super) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
@@ -89,7 +109,7 @@ impl Deferred {
     pub(super) fn pop(&mut self) {
         let Some(item) = self.items.pop_front() else { return };
         self.start += item.length;
-        self.others -= usize::from(item.kind != DeferredKind::Read);
+        self.writes -= usize::from(item.kind == DeferredKind::Write);
         if self.items.is_empty() {
             self.clear();
         } else if self.start >= self.bytes.len() / 2 {
@@ -104,7 +124,7 @@ impl Deferred {
         self.bytes.clear();
         self.bytes.shrink_to(BUFFER_RETAINED);
         self.start = 0;
-        self.others = 0;
+        self.writes = 0;
     }
 }
 
@@ -150,19 +170,18 @@ mod tests {
     #[test]
     fn a_ticket_covers_what_stands_before_the_first_write() {
         let mut deferred = Deferred::default();
-        assert!(deferred.only_reads());
         push(&mut deferred, "GET a", DeferredKind::Read);
-        assert!(deferred.only_reads());
-        push(&mut deferred, "PING", DeferredKind::Local);
-        assert!(!deferred.only_reads());
-        push(&mut deferred, "SET a 1", DeferredKind::Barrier);
+        push(&mut deferred, "PING", DeferredKind::Immediate);
+        assert!(!deferred.holds_up_write(usize::MAX));
+        push(&mut deferred, "SET a 1", DeferredKind::Write);
         push(&mut deferred, "GET a", DeferredKind::Read);
+        assert!(deferred.holds_up_write(usize::MAX) && !deferred.holds_up_write(10));
         assert_eq!(deferred.before_barrier(), 2);
         deferred.pop();
         deferred.pop();
         assert_eq!(deferred.before_barrier(), 0);
         deferred.pop();
-        assert!(deferred.only_reads());
+        assert!(!deferred.holds_up_write(usize::MAX));
         assert_eq!(deferred.before_barrier(), 1);
     }
 }

@@ -1,4 +1,7 @@
-//! Commands of one connection that are in the log.
+//! The queue of replies of one connection, in the order of its requests.
+//!
+//! An element waits for the log or the backing Redis. Replies that were made meanwhile, such as
+//! `QUEUED`, stand behind the element that precedes them, and leave with its reply.
 
 use std::collections::VecDeque;
 
@@ -6,14 +9,28 @@ use warlock_paxos::{Instant, Span};
 use warlock_store::CommandSpec;
 use warlock_store::limits::SHORT_VALUE;
 
-use crate::client::limits::{CHECK_GAP_MAX, HEAVY_PATIENCE, LATE_ANSWER};
+use crate::client::limits::{
+    BUFFER_RETAINED, CHECK_GAP_MAX, HEAVY_COMMAND_BYTES, HEAVY_PATIENCE, LATE_ANSWER,
+    QUEUED_REPLIES_MAX, VISITED_IN_FLIGHT_MAX,
+};
+use crate::client::state::load::{Effect, Load, ReplySize};
 use crate::client::worker::Turn;
 use crate::client::worker::batcher::Batcher;
+
+/// An entry that is about to be sent to the log.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Entry {
+    pub(super) load: Load,
+    /// Its [weight](crate::api::worker::Chunk::weight).
+    pub(super) weight: usize,
+}
 
 /// The commands that were sent to the log or the backing Redis. They are answered in order.
 #[derive(Debug)]
 pub(super) struct InFlight {
     commands: VecDeque<Sent>,
+    /// The replies that stand behind them.
+    queued: VecDeque<u8>,
     /// So many of the oldest were answered with `-UNKNOWN`. Their real replies are dropped.
     given_up: usize,
     /// How many the log has answered since the connection began.
@@ -21,10 +38,7 @@ pub(super) struct InFlight {
     /// Bytes of all commands, and of those that count in the worker's window.
     bytes: usize,
     shared_bytes: usize,
-    /// One of them may take long.
-    is_heavy: bool,
-    /// One of them may give a key a long value that it has not now.
-    moves_value: bool,
+    burden: Burden,
     /// The last one has a weight: it waits for its turn, and only a long one may follow it.
     is_long: bool,
     /// They are reads of this batch for the backing Redis.
@@ -44,18 +58,41 @@ struct Sent {
     bytes: usize,
     /// It counts in the worker's window.
     is_shared: bool,
+    /// Its part of [`Burden::charged`].
+    charge: u32,
+    queued_bytes: usize,
+}
+
+/// What the commands do that the local state does not show yet. Except for `charged`, it is reset
+/// only when all have their replies.
+#[derive(Clone, Copy, Debug, Default)]
+struct Burden {
+    /// Bytes of values that the heavy ones visit.
+    charged: usize,
+    /// Bytes that they add to values, beyond their own.
+    stored: usize,
+    effect: Effect,
+    is_heavy: bool,
+}
+
+/// A command whose reply is due.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Due {
+    pub(super) spec: &'static CommandSpec,
+    /// Bytes of the replies that [follow](InFlight::release_replies) its own.
+    pub(super) queued_bytes: usize,
 }
 
 impl InFlight {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(super) fn new(now: Instant) -> Self {
         Self {
             commands: VecDeque::new(),
+            queued: VecDeque::new(),
             given_up: 0,
             answered: 0,
             bytes: 0,
             shared_bytes: 0,
-            is_heavy: false,
-            moves_value: false,
+            burden: Burden::default(),
             is_long: false,
             proxied_batch: None,
             heard: now,
@@ -88,11 +125,9 @@ impl InFlight {
         self.shared_bytes
     }
 
-    /// Whether another long command may follow the long ones in flight. Far from the other nodes,
-    /// the links would otherwise be idle for two rounds after each.
-    pub(super) fn has_room_for_long(&self, turn: &Turn) -> bool {
-        let oldest = self.commands.front().map_or(0, |it| it.bytes);
-        turn.batcher.unshared_bytes().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
+    /// Bytes of the replies that wait for their turn.
+    pub(super) fn queued_bytes(&self) -> usize {
+        self.queued.len()
     }
 
     pub(super) const fn is_long(&self) -> bool {
@@ -103,38 +138,107 @@ impl InFlight {
         self.proxied_batch
     }
 
-    pub(super) const fn note_weight(&mut self, weight: usize) {
-        self.is_long = weight > 0;
+    /// Whether an entry may follow these commands into the log, without waiting for their replies.
+    #[inline]
+    pub(super) fn admits(&self, Entry { load, weight }: &Entry, turn: &Turn) -> bool {
+        // Entries with and without a weight take different ways, and each way keeps its own order.
+        let keeps_order = match (self.is_long, *weight > 0) {
+            (false, false) => true,
+            (true, true) => load.heavy_commands == 0 && self.has_room_for_long(turn),
+            (true, false) | (false, true) => false,
+        };
+        let has_short_reply = match load.reply {
+            ReplySize::Short => true,
+            ReplySize::OfValue => {
+                self.added_bytes() <= SHORT_VALUE && self.burden.effect != Effect::Unknown
+            }
+            ReplySize::Long => false,
+        };
+        keeps_order && has_short_reply && (load.heavy_commands == 0 || self.has_time_for(load))
+    }
+
+    /// Whether another long command may follow the long ones in flight. Far from the other nodes,
+    /// the links would otherwise be idle for two rounds after each.
+    pub(super) fn has_room_for_long(&self, turn: &Turn) -> bool {
+        let oldest = self.commands.front().map_or(0, |it| it.bytes);
+        turn.batcher.unshared_bytes().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
+    }
+
+    pub(super) fn has_room_for_reply(&self) -> bool {
+        self.queued.len() < QUEUED_REPLIES_MAX
+    }
+
+    /// All other clients wait while heavy commands are executed, so their work has a budget.
+    fn has_time_for(&self, load: &Load) -> bool {
+        let is_estimated = load.work.scans == 0 || self.burden.effect == Effect::Known;
+        let charged = self.burden.charged.saturating_add(self.charge(load));
+        is_estimated && !load.work.is_unbounded && charged <= VISITED_IN_FLIGHT_MAX
+    }
+
+    fn charge(&self, Load { work, heavy_commands, .. }: &Load) -> usize {
+        let unseen = self.added_bytes().saturating_mul(work.scans);
+        work.visited.saturating_add(unseen).max(heavy_commands * HEAVY_COMMAND_BYTES)
+    }
+
+    /// By how much these commands may make values larger than the local state shows.
+    const fn added_bytes(&self) -> usize {
+        self.bytes.saturating_add(self.burden.stored)
     }
 
     pub(super) const fn note_proxied(&mut self, batch: u64) {
         self.proxied_batch = Some(batch);
     }
 
-    /// Whether these commands may store a long value that the local state does not show yet.
-    pub(super) fn may_bring_long(&self) -> bool {
-        self.bytes > SHORT_VALUE || (self.moves_value && self.unanswered() > 0)
-    }
-
+    /// Adds an entry that has `bytes` in the log.
+    #[inline]
     pub(super) fn push(
         &mut self,
         spec: &'static CommandSpec,
         bytes: usize,
-        is_heavy: bool,
+        Entry { load, weight }: &Entry,
         turn: &mut Turn,
     ) {
         if self.unanswered() == 0 {
-            (self.heard, self.is_heavy, self.moves_value) = (turn.now, false, false);
+            self.heard = turn.now;
+            self.burden = Burden { charged: self.burden.charged, ..Burden::default() };
         }
-        self.is_heavy |= is_heavy;
-        self.moves_value |= is_heavy || spec.moves_value();
+        let mut charge = 0;
+        if load.heavy_commands > 0 {
+            charge = u32::try_from(self.charge(load)).unwrap_or(u32::MAX);
+            self.burden.charged += charge as usize;
+            self.burden.stored = self.burden.stored.saturating_add(load.work.stored);
+            self.burden.is_heavy = true;
+        }
+        self.burden.effect = self.burden.effect.max(load.effect);
+        self.is_long = *weight > 0;
         self.bytes += bytes;
         let is_shared = !self.is_long && self.proxied_batch.is_none();
         self.shared_bytes += if is_shared { bytes } else { 0 };
         if self.commands.is_empty() {
             turn.batcher.shares.note_connection(true);
         }
-        self.commands.push_back(Sent { spec, at: turn.now, bytes, is_shared });
+        let sent = Sent { spec, at: turn.now, bytes, is_shared, charge, queued_bytes: 0 };
+        self.commands.push_back(sent);
+    }
+
+    /// Keeps a reply until all commands in flight have theirs.
+    pub(super) fn queue_reply(&mut self, reply: &[u8]) {
+        assert!(self.unanswered() > 0, "a reply is queued only behind one that is missing");
+        self.commands.iter_mut().rev().take(1).for_each(|last| last.queued_bytes += reply.len());
+        self.queued.extend(reply);
+    }
+
+    /// Moves the replies that have waited for `due` to the output.
+    #[inline]
+    pub(super) fn release_replies(&mut self, due: Due, output: &mut Vec<u8>) {
+        if due.queued_bytes == 0 {
+            return;
+        }
+        output.extend(self.queued.drain(..due.queued_bytes));
+        if self.unanswered() == 0 {
+            assert!(self.queued.is_empty(), "a reply is queued behind nothing");
+            self.queued.shrink_to(BUFFER_RETAINED);
+        }
     }
 
     /// Has the next command reply with `text` if it succeeds.
@@ -150,14 +254,20 @@ impl InFlight {
         (reply == b"+OK\r\n").then_some(revealed)
     }
 
-    /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
-    pub(super) fn pop(&mut self, turn: &mut Turn) -> (&'static CommandSpec, bool) {
-        let Sent { spec, at, bytes, is_shared } =
+    /// Removes the oldest command, which must exist. Returns it unless it was given up.
+    pub(super) fn pop(&mut self, turn: &mut Turn) -> Option<Due> {
+        let Sent { spec, at, bytes, is_shared, charge, queued_bytes } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
-        turn.stats.note_latency(spec, turn.now.since(at));
+        let took = turn.now.since(at);
+        turn.stats.note_latency(spec, took);
+        if bytes >= turn.front.limits.long_command && self.proxied_batch.is_none() {
+            turn.batcher.shares.note_long_command(bytes, took, turn.now);
+        }
         let is_awaited = self.given_up == 0;
-        (self.heard, self.given_up) = (turn.now, self.given_up.saturating_sub(1));
+        self.heard = turn.now;
+        self.given_up = self.given_up.saturating_sub(1);
+        self.burden.charged -= charge as usize;
         self.bytes -= bytes;
         self.shared_bytes -= if is_shared { bytes } else { 0 };
         turn.batcher.release(bytes, is_shared, turn.now);
@@ -165,7 +275,7 @@ impl InFlight {
             (self.is_long, self.proxied_batch) = (false, None);
             turn.batcher.shares.note_connection(false);
         }
-        (spec, is_awaited)
+        is_awaited.then_some(Due { spec, queued_bytes })
     }
 
     /// Takes the commands of a closed connection out of the worker's accounts.
@@ -177,10 +287,10 @@ impl InFlight {
     }
 
     /// Gives up on the first command that has no reply, and returns it.
-    pub(super) fn give_up(&mut self) -> Option<&'static CommandSpec> {
-        let spec = self.commands.get(self.given_up)?.spec;
+    pub(super) fn give_up(&mut self) -> Option<Due> {
+        let Sent { spec, queued_bytes, .. } = *self.commands.get(self.given_up)?;
         self.given_up += 1;
-        Some(spec)
+        Some(Due { spec, queued_bytes })
     }
 
     /// Records a periodic check. If it is very late, this process was paused, not the log silent.
@@ -192,7 +302,8 @@ impl InFlight {
     /// Whether the log has been silent for much longer than a command may take. The host times a
     /// long command out by itself.
     pub(super) fn is_overdue(&self, most: Span, now: Instant) -> bool {
-        let patience = if self.is_heavy { most.per_mille(1000 * HEAVY_PATIENCE) } else { most };
-        !self.is_long && self.unanswered() > 0 && now.since(self.heard) > patience.plus(LATE_ANSWER)
+        let factor = if self.burden.is_heavy { HEAVY_PATIENCE } else { 1 };
+        let patience = most.per_mille(1000 * factor).plus(LATE_ANSWER);
+        !self.is_long && self.unanswered() > 0 && now.since(self.heard) > patience
     }
 }

@@ -107,9 +107,9 @@ impl Pipeline {
                 self.submit_act(spec, &act, turn);
             }
             Next::Watch(keys) => self.submit_directive(spec, Directive::Watch(&keys), turn),
-            Next::Execute { transaction, agenda, value_bytes } => {
+            Next::Execute { transaction, agenda, load } => {
                 self.expect_execution(agenda, turn);
-                self.submit_transaction(spec, &transaction, value_bytes, turn);
+                self.submit_transaction(spec, &transaction, load, turn);
             }
             Next::AwaitReplicas { replicas, deadline, reply } => {
                 turn.batcher.ask(|worker| WorkerRequest::Wait {

@@ -1,8 +1,8 @@
 //! Keeps the requests and replies of one connection in order.
 //!
-//! A request is in one of four places: answered, *in flight* (in the log), *deferred* (waiting for
-//! an earlier one), or not parsed yet. A connection that only writes, or only reads under a lease,
-//! defers nothing.
+//! A request is in one of four places: answered, *in flight* (in the log, or answered behind one
+//! that is), *deferred* (waiting for an earlier one), or not parsed yet. A connection that only
+//! writes, or only reads under a lease, defers nothing.
 
 use std::mem;
 use std::sync::Arc;
@@ -95,11 +95,22 @@ impl Pipeline {
         if self.execution.is_some() && !self.complete_execution(turn) {
             return;
         }
-        let Some(mut deferred) = self.deferred.take() else { return self.report_fault() };
-        let all = deferred.len();
-        if all > 0 {
+        if self.deferred_count() > 0 {
             turn.stats.begin_lap(turn.front.now());
+            self.run_deferred(turn);
+            turn.stats.end_lap(turn.front.now());
+            self.share_ticket(turn);
+        } else if self.deferred.is_some() {
+            self.is_interrupted = false;
+            self.read_grant.revoke();
         }
+        self.report_fault();
+    }
+
+    pub(super) fn run_deferred(&mut self, turn: &mut Turn) {
+        let Some(mut deferred) = self.deferred.take() else { return };
+        let all = deferred.len();
+        let reads_max = reads_through_log_bytes(turn);
         let mut spans = mem::take(&mut turn.deferred_spans);
         self.is_interrupted = false;
         while let Some(request) = deferred.first(&mut spans) {
@@ -108,7 +119,7 @@ impl Pipeline {
                 self.is_interrupted = true;
                 break;
             }
-            match self.step(request, turn) {
+            match self.step(request, deferred.holds_up_write(reads_max), turn) {
                 Step::Done => {
                     deferred.pop();
                     // The request may have been refused halfway.
@@ -127,12 +138,13 @@ impl Pipeline {
             self.read_grant.revoke();
         }
         turn.deferred_spans = spans;
-        if all > 0 {
-            turn.stats.end_lap(turn.front.now());
-        }
         self.deferred = Some(deferred);
-        self.share_ticket(turn);
-        self.report_fault();
+    }
+
+    /// Whether the deferred requests are reads, and then a write that has just arrived.
+    pub(super) fn has_reads_before_only_write(&self, turn: &Turn) -> bool {
+        let bytes_max = reads_through_log_bytes(turn);
+        self.deferred.as_ref().is_some_and(|it| it.writes() == 1 && it.holds_up_write(bytes_max))
     }
 
     /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,
@@ -143,7 +155,7 @@ impl Pipeline {
         admitted: Admitted,
         request: Request<'_>,
         turn: &mut Turn,
-        run: impl FnOnce(&mut Self, Admitted, Request<'_>, &mut Turn) -> Step,
+        run: impl FnOnce(&mut Self, &mut Turn) -> Step,
     ) -> Step {
         let spec = admitted.command().spec;
         let (start, in_flight) = (self.output.buffer().len(), self.in_flight.all());
@@ -151,7 +163,7 @@ impl Pipeline {
         let is_queued = self.state.transaction.is_open() && admitted.command().is_queued();
         let is_heavy = spec.is_heavy(&request);
         let began = turn.time_slice.start(is_heavy, &turn.front);
-        let step = run(self, admitted, request, turn);
+        let step = run(self, turn);
         let is_in_log = self.in_flight.all() > in_flight;
         if step != Step::Blocked {
             self.observe(spec, request, is_in_log, turn);
@@ -236,9 +248,14 @@ impl Pipeline {
         Step::Done
     }
 
-    /// Drops the reply that begins at `start` of the output if the client does not want it.
+    /// Completes the reply that begins at `start` of the output. It is dropped if the client does
+    /// not want it, and queued if earlier replies are missing.
+    #[inline]
     pub(super) fn end_reply(&mut self, start: usize) {
         if !self.state.replies.end() {
+            self.output.buffer().truncate(start);
+        } else if self.awaits_log() && !mutant!(RepliesOutOfOrder) {
+            self.in_flight.queue_reply(&self.output.buffer()[start..]);
             self.output.buffer().truncate(start);
         }
     }
@@ -315,10 +332,9 @@ impl Pipeline {
         }
     }
 
-    /// Whether a request waits for a pause to end, for the outcome of a command that changes the
-    /// connection, or for proxied reads.
+    /// Whether a request waits for a pause to end.
     #[inline]
-    pub(super) fn must_wait(
+    pub(super) fn is_held_by_pause(
         &mut self,
         spec: &'static CommandSpec,
         route: Route,
@@ -332,8 +348,6 @@ impl Pipeline {
             self.state.note_command(spec, request);
         }
         is_paused
-            || self.subscriptions.delays(spec.bond(&request))
-            || (self.in_flight.proxied_batch().is_some() && route != Route::Read)
     }
 
     /// Whether the pause in force holds a request. It never holds the renewal of a lease: the lease
@@ -393,7 +407,7 @@ impl Pipeline {
     }
 
     /// Whether no reply is owed or unsent.
-    pub(super) fn is_quiet(&self) -> bool {
+    pub(in crate::client) fn is_quiet(&self) -> bool {
         self.unanswered() == 0 && !self.closing.has_fault() && self.output.pending() == 0
     }
 
@@ -415,11 +429,12 @@ impl Pipeline {
         self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
     }
 
-    /// Bytes of the deferred requests, and of a transaction or migration that has no reply yet.
+    /// Bytes of deferred requests and queued replies, and of a transaction or migration that has no reply yet.
     pub(super) fn buffered_bytes(&self) -> usize {
         let executed = self.execution.as_ref().map_or(0, |it| it.memory() + self.output.held());
         self.deferred_bytes()
             + self.state.transaction.queued_bytes()
+            + self.in_flight.queued_bytes()
             + executed
             + self.errand_bytes()
     }
@@ -431,4 +446,10 @@ impl Pipeline {
     pub(super) fn reply(&mut self) -> ReplyWriter<'_> {
         ReplyWriter::new(self.output.buffer(), self.state.protocol)
     }
+}
+
+/// Bytes of reads that may go through the log together. Then none of them is a long command,
+/// however many arguments it has.
+fn reads_through_log_bytes(turn: &Turn) -> usize {
+    turn.front.limits.long_command / 3
 }

@@ -2,16 +2,19 @@
 
 mod compound;
 
-use warlock_paxos::Slot;
+use warlock_paxos::{Slot, mutant};
 use warlock_resp::{Request, glance};
 use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 
+use super::in_flight::Entry;
+use super::order::Start;
 use super::pipeline::Pipeline;
 use super::read_grant::{Obstacle, Permit};
 use super::request::Step;
 use crate::api::replies::NO_MASTER;
 use crate::client::commands::Needs;
 use crate::client::state::ReadLevel;
+use crate::client::state::load::Load;
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -77,7 +80,8 @@ impl Pipeline {
             return self.await_pending(obstacle, turn);
         }
         if !is_answered {
-            self.submit(spec, request, turn);
+            let step = self.write(spec, request, turn);
+            assert!(step == Step::Done || mutant!(RepliesOutOfOrder), "a read runs alone");
         } else if self.must_read_again(turn) {
             self.output.buffer().truncate(start);
             return Step::Blocked;
@@ -96,6 +100,9 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> bool {
+        if !self.may_start(Start::Proxy, turn) {
+            return false;
+        }
         let (level, database) = (self.state.reads, self.state.database);
         let mut now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
         let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
@@ -121,7 +128,8 @@ impl Pipeline {
             it.push(caller, (login.user(), database), (named.name, request), needs_lease)
         });
         self.in_flight.note_proxied(batch);
-        self.in_flight.push(named, length, spec.is_heavy(&request), turn);
+        let load = Load { heavy_commands: spec.is_heavy(&request).into(), ..Load::default() };
+        self.in_flight.push(named, length, &Entry { load, weight: 0 }, turn);
         turn.stats.submitted(named);
         turn.stats.count_leased(is_leased);
         true

@@ -5,15 +5,18 @@
 //! 3. and sent to the log, read from the store, or run here.
 //!
 //! A request that must wait for an earlier one is deferred, and later takes the same path again.
+//! [`order`](super::order) decides that.
 
-use warlock_paxos::mutant;
 use warlock_resp::{Request, looks_like_http};
+use warlock_store::Class;
 
-use super::admit::{Admitted, admit};
+use super::admit::admit;
 use super::closing::Fault;
 use super::deferred::DeferredKind;
+use super::order::{Awaited, Start};
 use super::pipeline::Pipeline;
 use crate::client::commands::{self, Command, Needs, Route};
+use crate::client::front::registry::Mark;
 use crate::client::limits::TOO_MANY_CONNECTIONS;
 use crate::client::state::login::Refusal;
 use crate::client::worker::Turn;
@@ -46,22 +49,28 @@ impl Pipeline {
         }
         if self.deferred_count() > 0 {
             let kind = self.deferred_kind(request, turn);
-            if kind != DeferredKind::Barrier || !self.write_with_deferred_reads(request, turn) {
-                self.defer(request, kind);
-                self.share_ticket(turn);
+            self.defer(request, kind);
+            if kind == DeferredKind::Write && self.has_reads_before_only_write(turn) {
+                self.run_deferred(turn);
             }
-            return;
+            return self.share_ticket(turn);
         }
-        match self.step(request, turn) {
+        match self.step(request, false, turn) {
             Step::Done => {}
             Step::Last => self.closing.begin(),
             Step::Blocked => self.defer(request, self.deferred_kind(request, turn)),
         }
     }
 
-    /// Runs the oldest request that has not run yet, unless it must wait.
-    pub(super) fn step(&mut self, request: Request<'_>, turn: &mut Turn) -> Step {
-        if self.wait.is_waiting() || self.state.login.awaits_act() || self.execution.is_some() {
+    /// Runs the oldest request that has not run yet, unless it must wait. `precedes_write` tells
+    /// that it is one of a few reads that hold up a write.
+    pub(super) fn step(
+        &mut self,
+        request: Request<'_>,
+        precedes_write: bool,
+        turn: &mut Turn,
+    ) -> Step {
+        if self.awaited() == Awaited::Completion {
             return Step::Blocked;
         }
         if !self.follow_users(turn) {
@@ -82,7 +91,9 @@ impl Pipeline {
             verdict = admit(command, request, &self.state, turn);
         }
         match verdict {
-            Ok(admitted) => self.measured(admitted, request, turn, Self::dispatch),
+            Ok(admitted) => self.measured(admitted, request, turn, |this, turn| {
+                this.dispatch(admitted.command(), request, precedes_write, turn)
+            }),
             // The error must not overtake the replies from the log.
             Err(_) if self.awaits_log() => Step::Blocked,
             Err(refusal) => self.deny(request, refusal, turn),
@@ -90,10 +101,16 @@ impl Pipeline {
     }
 
     /// Sends an admitted request to the log, reads it from the store, or runs it here.
-    fn dispatch(&mut self, admitted: Admitted, request: Request<'_>, turn: &mut Turn) -> Step {
-        let command = admitted.command();
+    #[inline]
+    fn dispatch(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        precedes_write: bool,
+        turn: &mut Turn,
+    ) -> Step {
         let (spec, route) = (command.spec, command.route(request));
-        if self.must_wait(spec, route, request, turn) {
+        if self.is_held_by_pause(spec, route, request, turn) {
             return Step::Blocked;
         }
         if self.state.transaction.is_open() && route != Route::Here(Needs::Transaction) {
@@ -106,20 +123,51 @@ impl Pipeline {
             Route::Read if turn.shared.store.has_redis() && self.proxy(spec, request, turn) => {
                 Step::Done
             }
-            // The remaining routes reply at once, so all earlier requests must have their replies.
-            _ if self.in_flight.proxied_batch().is_some() => Step::Blocked,
-            _ if self.awaits_log() && !mutant!(RepliesOutOfOrder) => Step::Blocked,
+            Route::Read | Route::Log if precedes_write && self.reads_through_log(turn) => {
+                self.write(spec, request, turn)
+            }
+            Route::Read | Route::Log if !self.may_start(Start::Alone, turn) => Step::Blocked,
             Route::Read => self.read(spec, request, turn),
             Route::Log => self.read_script(spec, request, turn),
-            // A serial is used in the log, also by a transaction of reads.
-            Route::Here(Needs::Transaction)
-                if spec.name == "exec" && self.state.transaction.as_read().is_some() =>
-            {
-                self.read_transaction(command, request, turn)
+            Route::Here(Needs::Transaction) => self.execute(command, request, turn),
+            Route::Here(needs) => {
+                let start = if command.is_immediate() { Start::Immediate } else { Start::Alone };
+                if !self.may_start(start, turn) {
+                    Step::Blocked
+                } else if self.lacks_read_index(needs, turn) {
+                    self.await_read_index(turn)
+                } else {
+                    self.run_here(command, needs, request, turn)
+                }
             }
-            Route::Here(needs) if self.lacks_read_index(needs, turn) => self.await_read_index(turn),
-            Route::Here(needs) => self.run_here(command, needs, request, turn),
         }
+    }
+
+    /// Runs `EXEC`, by itself or under `SESSION.ONCE`.
+    fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
+        let transaction = &self.state.transaction;
+        // A serial is used in the log, also by a transaction of reads.
+        let is_read = exec.spec.name == "exec" && transaction.as_read().is_some();
+        let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
+        let entry = load.map(|load| self.entry(load, turn));
+        if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
+            Step::Blocked
+        } else if is_read {
+            self.read_transaction(exec, request, turn)
+        } else {
+            self.run_here(exec, Needs::Transaction, request, turn)
+        }
+    }
+
+    /// Whether a read that holds up a write goes to the log instead of waiting. They then cost one
+    /// round together; a pipeline of read-write pairs would otherwise cost one for each pair.
+    fn reads_through_log(&self, turn: &Turn) -> bool {
+        let lacks_permit =
+            || self.read_grant.permit(self.state.reads, &turn.front, &turn.shared).is_none();
+        (self.awaits_log() || lacks_permit())
+            && !turn.orders.pauses(Class::Write)
+            // In the log a read counts as a use.
+            && !self.state.marks.has(Mark::NoTouch)
     }
 
     /// How a request that is about to be deferred affects those after it.
@@ -138,8 +186,14 @@ impl Pipeline {
             Some(Route::Read) if command.is_some_and(|it| it.spec.is_listing()) => {
                 DeferredKind::Local
             }
+            Some(Route::Here(_)) if command.is_some_and(Command::is_immediate) => {
+                DeferredKind::Immediate
+            }
             Some(Route::Read) => DeferredKind::Read,
             Some(Route::Log) if command.is_some_and(&mut only_reads) => DeferredKind::Read,
+            Some(Route::Log) if command.is_some_and(|it| it.spec.class == Class::Write) => {
+                DeferredKind::Write
+            }
             Some(Route::Log | Route::Here(Needs::Replicas | Needs::Target)) => {
                 DeferredKind::Barrier
             }

@@ -112,7 +112,7 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> Result<(), Step> {
-        if self.awaits_log() {
+        if self.awaits_log() && !command.is_immediate() {
             return Err(Step::Blocked);
         }
         let level = match proof {
@@ -127,6 +127,9 @@ impl Pipeline {
             permit.filter(|it| it.obstacle().is_none() && !(is_admin && it.outlook().is_some()));
         let is_exact = permit.as_ref().is_some_and(Permit::is_exact);
         let is_proven = permit.is_some() || mutant!(LoginJudgedByStaleUsers);
+        if self.awaits_log() && !is_proven {
+            return Err(Step::Blocked);
+        }
         let is_pointless =
             || self.read_grant.is_idle() && is_pointless(proof, &self.state.login, turn);
         if !is_proven && !self.read_grant.is_answered() && !is_pointless() {

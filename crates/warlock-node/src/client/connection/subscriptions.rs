@@ -6,7 +6,7 @@
 
 use std::mem;
 
-use warlock_store::{Bond, CommandSpec};
+use warlock_store::CommandSpec;
 
 use crate::client::state::tracking::Tracking;
 
@@ -75,13 +75,9 @@ impl Subscriptions {
         !mem::replace(&mut self.is_dismissed, true)
     }
 
-    /// Whether a request with this `bond` must wait for the outcome of an earlier one.
-    pub(super) fn delays(&self, bond: Option<Bond>) -> bool {
-        match &self.pending {
-            None => false,
-            Some(Pending::Subscription) => bond != Some(Bond::Listens),
-            Some(Pending::Block | Pending::Tracking(_)) => true,
-        }
+    /// What the commands in flight may change.
+    pub(super) const fn pending(&self) -> Option<&Pending> {
+        self.pending.as_ref()
     }
 
     /// Whether the next reply, which is to `spec`, is that of a command that blocks or subscribes.

@@ -10,6 +10,7 @@ use warlock_store::{
 };
 
 use super::agenda::{Agenda, Queued, Share, Task};
+use super::load::Load;
 use crate::client::limits::QUEUED_HERE_MAX;
 
 const OPEN: &str = "commands are queued only after MULTI";
@@ -65,8 +66,8 @@ struct Open {
     replies: usize,
     /// The protocol of the next reply, if a queued command has chosen one.
     protocol: Option<Protocol>,
-    /// Bytes of the values that the queued commands may visit.
-    value_bytes: usize,
+    /// That of the queued commands.
+    load: Load,
 }
 
 /// What the queued commands may do to blocked clients.
@@ -214,11 +215,21 @@ impl TransactionState {
         }
     }
 
-    /// Adds to the bytes of values that the open transaction may visit.
-    pub(crate) const fn note_values(&mut self, bytes: usize) {
-        if let Some(open) = &mut self.open {
-            open.value_bytes = open.value_bytes.saturating_add(bytes);
-        }
+    /// Adds the load of a command to that of the open transaction.
+    pub(crate) fn note_load(&mut self, load: Load) {
+        self.open.iter_mut().for_each(|open| open.load.add(load));
+    }
+
+    /// The load of the open transaction, if `EXEC` would only send it to the log, and nothing that
+    /// is there now could change how. The connection has selected `database`.
+    pub(crate) fn plain_load(&self, database: u8) -> Option<Load> {
+        let open = self.open.as_ref()?;
+        let is_plain = open.replies > 0
+            && !open.is_doomed
+            && open.database == database
+            && self.agenda.is_empty()
+            && self.next.watched_count() == 0;
+        is_plain.then(|| Load { length: self.next.length(), ..open.load })
     }
 
     /// Records that a request was refused, which dooms an open transaction, and returns the error
@@ -236,21 +247,22 @@ impl TransactionState {
     }
 
     /// Ends the transaction of a connection that has selected `database`. Returns it with its
-    /// agenda, and the bytes of the values that it may visit.
+    /// agenda and its load.
     ///
     /// # Errors
     /// The error reply.
     pub(crate) fn end(
         &mut self,
         database: u8,
-    ) -> Result<(Transaction, Agenda, usize), &'static str> {
+    ) -> Result<(Transaction, Agenda, Load), &'static str> {
         let open = self.open.take().ok_or("ERR EXEC without MULTI")?;
         let (transaction, agenda) = (mem::take(&mut self.next), mem::take(&mut self.agenda));
         if open.is_doomed {
             return Err("EXECABORT Transaction discarded because of previous errors.");
         }
         self.selects = Some(open.database).filter(|it| *it != database);
-        Ok((transaction, agenda, open.value_bytes))
+        let load = Load { length: transaction.length(), ..open.load };
+        Ok((transaction, agenda, load))
     }
 
     /// Takes a reply from the log. Returns the database to select if it completes an `EXEC`.
@@ -276,7 +288,7 @@ impl TransactionState {
 
     /// The database of the next queued command, if a transaction is open.
     pub(crate) fn database(&self) -> Option<u8> {
-        self.open.map(|open| open.database)
+        self.open.as_ref().map(|open| open.database)
     }
 
     /// The protocol of the next queued command, if an earlier one has chosen it.

@@ -66,3 +66,20 @@ fn long_commands_follow_each_other_and_nothing_else_follows_them() {
     }
     assert_eq!(desk.replies(), "+OK\r\n".repeat(6));
 }
+
+#[test]
+fn a_long_command_goes_whole_once_the_links_have_proven_fast() {
+    for (round_ms, has_lagging_voter, in_parts) in
+        [(5, false, false), (400, false, true), (5, true, true)]
+    {
+        let mut desk = Desk::new();
+        desk.receive(set(100 * KIB));
+        assert_eq!(desk.sent_in_parts(), [true]);
+        desk.clock.set(Span::from_millis(round_ms).nanos());
+        desk.turn.begin();
+        desk.answer_oldest();
+        desk.turn.shared.pace.publish_lag(has_lagging_voter);
+        desk.receive(set(800 * KIB));
+        assert_eq!(desk.sent_in_parts(), [in_parts], "{round_ms} ms");
+    }
+}

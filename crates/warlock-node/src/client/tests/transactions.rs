@@ -8,20 +8,22 @@ use super::*;
 use crate::api::worker::{Events, Replies, Undelivered};
 use crate::client::limits::QUEUED_HERE_MAX;
 
-fn master() -> Desk {
+pub(super) fn master() -> Desk {
     let mut desk = Desk::with_lease_until(u64::MAX);
     desk.applier.begin_proposal(Process { node: 1, start: 1 }, true);
     desk
 }
 
 /// Applies the entries of a chunk, and gives the connection its events and replies.
-fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
+pub(super) fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
     let (slot, undelivered) = (desk.turn.shared.store.next_slot(), Undelivered::default());
     desk.applier.begin_batch(slot, 0, slot);
     let (mut entries, mut spans) = (Entries::new(entries), RequestSpans::default());
     let (mut bytes, mut ends, mut marks) = (Vec::new(), Vec::new(), Vec::new());
     while let Some(entry) = entries.next(&mut spans) {
         let ((head, request), call) = (entry.unwrap(), calls.get(ends.len()));
+        // The address of a client has no reply.
+        let call = call.filter(|_| request.name() != b"ADDRESS");
         let protocol = call.map_or(Protocol::Resp2, |call| call.protocol);
         // As in the host, a reply stands ahead of the events of its step.
         let events = desk.applier.events();

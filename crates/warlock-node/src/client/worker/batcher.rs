@@ -31,6 +31,9 @@ pub(crate) struct Batcher {
     peer: Option<String>,
     /// How many commands of the chunk are not urgent.
     unhurried: usize,
+    /// From so many bytes on a command is long, and the bytes of those in the chunk.
+    long_command: usize,
+    whole_bytes: usize,
     /// The reads gathered for the backing Redis, and the number of that batch.
     proxied: Option<Reads>,
     proxied_batch: u64,
@@ -56,6 +59,8 @@ impl Batcher {
             remarks: Remarks::default(),
             peer: None,
             unhurried: 0,
+            long_command: limits.long_command,
+            whole_bytes: 0,
             proxied: None,
             proxied_batch: 0,
             bytes_in_flight: 0,
@@ -89,6 +94,7 @@ impl Batcher {
         self.bytes_in_flight += length;
         if weight == 0 {
             self.shares.add(length);
+            self.whole_bytes += if length >= self.long_command { length } else { 0 };
         }
         let is_full = self.entries.len() >= self.shares.window().piece(CHUNK_LENGTH);
         if weight > 0 || is_full || self.calls.len() >= CHUNK_COMMANDS {
@@ -245,6 +251,7 @@ impl Batcher {
             entries: mem::replace(&mut self.entries, entries),
             calls: mem::replace(&mut self.calls, calls),
             weight,
+            whole_bytes: mem::take(&mut self.whole_bytes),
             cancelled: Vec::new(),
             remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };

@@ -1,14 +1,20 @@
 //! Shares a worker's window of the log among its connections.
 //!
-//! Long commands do not count, because the host paces them.
+//! Commands that go in parts do not count, because the host paces them.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
 
 use warlock_paxos::{Instant, Span};
 
-use crate::client::limits::{PIPELINE_BYTES, PIPELINE_BYTES_MIN, PIPELINE_SHARE_MIN};
-use crate::util::log_window::LogWindow;
+use crate::api::shared::PaceCell;
+use crate::client::limits::{
+    PIPELINE_BYTES, PIPELINE_BYTES_MIN, PIPELINE_SHARE_MIN, WHOLE_COMMAND_MAX,
+};
+use crate::util::log_window::{LogWindow, carried, rate};
+
+/// For so long a rate stands against lower ones, whose commands may have waited in a queue.
+const PROOF_KEPT: Span = Span::from_millis(1000);
 
 /// The bytes that the connections of one worker have in the log.
 #[derive(Debug)]
@@ -27,6 +33,8 @@ pub(crate) struct Shares {
     chunks: VecDeque<Sent>,
     /// Some bytes of the next chunk are not counted, so its answer cannot be recognized.
     skips_chunk: bool,
+    /// The highest recent rate of a long command in bytes per second, and when it was answered.
+    proven_rate: (u64, Instant),
 }
 
 #[derive(Debug)]
@@ -49,6 +57,7 @@ impl Shares {
             connections: 0,
             chunks: VecDeque::new(),
             skips_chunk: false,
+            proven_rate: (0, Instant::from_nanos(0)),
         }
     }
 
@@ -115,11 +124,25 @@ impl Shares {
         is_full || deferred >= window.max(PIPELINE_BYTES)
     }
 
-    /// The length up to which a command fits into the window now, without parts. Parts would cost
-    /// it a second round, which matters only far from the other nodes.
-    pub(crate) fn whole_length(&self) -> usize {
-        let has_room = self.window.is_far() && self.in_flight < self.window.bytes();
-        if has_room { self.window.bytes() / 2 } else { 0 }
+    /// Records that a long command was answered. Its own bytes prove a rate, whatever else has
+    /// shared the links with it.
+    pub(crate) fn note_long_command(&mut self, bytes: usize, took: Span, now: Instant) {
+        let (proven, at) = self.proven_rate;
+        if rate(bytes, took) >= proven || now.since(at) > PROOF_KEPT {
+            self.proven_rate = (rate(bytes, took), now);
+        }
+    }
+
+    /// The length up to which a command fits into the window now, without parts. Within one site,
+    /// it must pass the links in `time`, and all voters must keep up.
+    pub(crate) fn whole_length(&self, time: Span, pace: &PaceCell) -> usize {
+        let length = match self.window.is_far() {
+            _ if self.in_flight >= self.window.bytes() => 0,
+            true => self.window.bytes() / 2,
+            false if pace.has_lagging_voter() => 0,
+            false => carried(self.proven_rate.0, time),
+        };
+        length.min(WHOLE_COMMAND_MAX)
     }
 
     pub(super) const fn in_flight(&self) -> usize {

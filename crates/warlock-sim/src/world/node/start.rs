@@ -123,7 +123,11 @@ impl World {
         self.nodes[index].incarnation = identity.incarnation();
         self.nodes[index].trust.lost_power = false;
         let shared = Arc::new(Shared::new(reader, status));
-        let limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
+        let mut limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
+        // The links would carry all such commands whole, and leave their parts untested.
+        if options.long_command <= 200 {
+            limits.whole_command_time = Span::ZERO;
+        }
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let ballot = roles.leader.ballot;
         let (host, mut roles) =

@@ -5,9 +5,11 @@ use warlock_store::access::{Account, Act};
 use warlock_store::{Class, CommandSpec, ConnectionCommand, Stop};
 
 use crate::client::commands::{Command, Needs, Next};
+use crate::client::connection::order::Start;
 use crate::client::connection::pipeline::Pipeline;
 use crate::client::connection::request::Step;
 use crate::client::state::agenda::Share;
+use crate::client::state::load::Load;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 
@@ -15,23 +17,26 @@ const NOT_UPGRADED: &str = "ERR Command not allowed inside a transaction: that n
                             feature version. See `warlock-admin upgrade status`";
 
 impl Pipeline {
-    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`, so all
-    /// earlier requests have their replies.
+    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`.
     pub(in crate::client::connection) fn queue(
         &mut self,
         command: Command,
         request: Request<'_>,
         turn: &mut Turn,
     ) -> Step {
+        let is_for_node =
+            command.spec.class_of(&request) == Class::Connection(ConnectionCommand::Other);
+        let is_immediate = !is_for_node && !command.is_never_queued();
+        if !self.may_start(if is_immediate { Start::Immediate } else { Start::Alone }, turn) {
+            return Step::Blocked;
+        }
         if command.is_never_queued() {
             return self.run_here(command, Needs::Nothing, request, turn);
         }
         self.state.note_command(command.spec, request);
-        let queued = match command.spec.class_of(&request) {
-            Class::Connection(ConnectionCommand::Other) => self.queue_here(command, request, turn),
-            Class::Connection(_) | Class::Read | Class::Write => {
-                self.queue_for_log(command, request, turn)
-            }
+        let queued = match is_for_node {
+            true => self.queue_here(command, request, turn),
+            false => self.queue_for_log(command, request, turn),
         };
         match queued {
             Ok(()) => self.reply().simple("QUEUED"),
@@ -56,9 +61,9 @@ impl Pipeline {
         if spec.name == CommandSpec::ONCE {
             return Err(CommandSpec::ONCE_QUEUED);
         }
-        let value_bytes = self.value_bytes(spec, request, turn);
         let transaction = &mut self.state.transaction;
-        transaction.note_values(value_bytes);
+        let database = transaction.database().unwrap_or(self.state.database);
+        transaction.note_load(Load::of_queued(spec, request, database, store));
         transaction.note_suitability(|| turn.compounds.admits(spec, request));
         if spec.class == Class::Read || spec.group == "scripting" {
             transaction

@@ -1,0 +1,93 @@
+//! Decides whether the next request of a connection may start before the earlier ones have ended.
+//!
+//! A request that starts early must have the effect and the reply that it would have after them.
+//! One that may not start is deferred, and so are all behind it.
+
+use warlock_paxos::mutant;
+
+use super::in_flight::Entry;
+use super::pipeline::Pipeline;
+use super::subscriptions::Pending;
+use crate::client::state::Replies;
+use crate::client::worker::Turn;
+
+/// What the earlier requests of a connection wait for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaited {
+    Nothing,
+    /// Replies of the log that change nothing about the connection.
+    Log,
+    /// The same, and then confirmations of subscriptions.
+    Subscriptions,
+    /// Replies of the backing Redis to reads.
+    BackingRedis,
+    /// A reply of the log that decides how later requests run: the command may block, start
+    /// tracking, or select a database.
+    Outcome,
+    /// The end of a command that has the connection to itself: it is blocked, waits for the host,
+    /// changes users, or is a transaction with connection commands. Later requests are not even
+    /// looked up.
+    Completion,
+}
+
+/// How a request would start.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Start<'a> {
+    /// Its reply depends on no data, like that of `PING` or a queued command.
+    Immediate,
+    Log(&'a Entry),
+    /// It goes to the log, and changes the subscriptions.
+    Subscription(&'a Entry),
+    /// It is a read for the backing Redis.
+    Proxy,
+    /// It looks at the data or the node.
+    Alone,
+}
+
+impl Pipeline {
+    #[inline]
+    pub(super) fn awaited(&self) -> Awaited {
+        if self.wait.is_waiting() || self.state.login.awaits_act() || self.execution.is_some() {
+            return Awaited::Completion;
+        }
+        match self.subscriptions.pending() {
+            Some(Pending::Block | Pending::Tracking(_)) => Awaited::Outcome,
+            Some(Pending::Subscription) => Awaited::Subscriptions,
+            None if self.in_flight.proxied_batch().is_some() => Awaited::BackingRedis,
+            None if !self.awaits_log() => Awaited::Nothing,
+            None if self.state.transaction.awaits_database() => Awaited::Outcome,
+            None => Awaited::Log,
+        }
+    }
+
+    #[inline]
+    pub(super) fn may_start(&self, start: Start<'_>, turn: &Turn) -> bool {
+        match (self.awaited(), start) {
+            (Awaited::Nothing, _) | (Awaited::BackingRedis, Start::Proxy) => true,
+            (Awaited::Log, Start::Immediate) => self.may_queue_reply(turn),
+            (Awaited::Log, Start::Log(entry) | Start::Subscription(entry))
+            | (Awaited::Subscriptions, Start::Subscription(entry)) => {
+                self.in_flight.admits(entry, turn)
+            }
+            (Awaited::Log, Start::Alone) => mutant!(RepliesOutOfOrder),
+            (Awaited::Log, Start::Proxy)
+            | (
+                Awaited::Subscriptions,
+                Start::Immediate | Start::Log(_) | Start::Proxy | Start::Alone,
+            )
+            | (
+                Awaited::BackingRedis,
+                Start::Immediate | Start::Log(_) | Start::Subscription(_) | Start::Alone,
+            )
+            | (Awaited::Outcome | Awaited::Completion, _) => false,
+        }
+    }
+
+    /// `CLIENT REPLY SKIP` counts replies as they are made, and a monitor would see the command
+    /// ahead of those in the log.
+    fn may_queue_reply(&self, turn: &Turn) -> bool {
+        matches!(self.state.replies, Replies::All | Replies::None)
+            && self.in_flight.has_room_for_reply()
+            && !turn.shared.counters.statistics.is_monitored()
+    }
+}

@@ -1,0 +1,106 @@
+//! Takes the replies of the log, and gives them to the client in the order of its requests.
+
+use warlock_store::CommandSpec;
+
+use super::in_flight::Due;
+use super::pipeline::Pipeline;
+use super::subscriptions::Conclusion;
+use super::wait::Awaiting;
+use crate::api::replies::UNKNOWN;
+use crate::client::worker::Turn;
+
+impl Pipeline {
+    /// Takes the log's reply to the oldest command in flight. It is empty if the command blocked.
+    ///
+    /// # Panics
+    /// If no command is in flight: the host answers each command once.
+    pub(crate) fn on_reply(&mut self, reply: &[u8], turn: &mut Turn) {
+        let revealed = self.in_flight.take_revealed(reply);
+        if let Some(due) = self.in_flight.pop(turn) {
+            self.take_reply(due, revealed.as_deref().unwrap_or(reply), turn);
+        }
+    }
+
+    /// Answers all commands in flight with `-UNKNOWN` if the log is overdue. Returns whether it is.
+    pub(super) fn give_up(&mut self, turn: &mut Turn) -> bool {
+        self.in_flight.note_check(turn.now);
+        let is_over = |patience| self.in_flight.is_overdue(patience, turn.now);
+        let configured = turn.front.limits.answer;
+        if !is_over(configured) || !is_over(turn.shared.status.lock().request_timeout(configured)) {
+            return false;
+        }
+        let reply = format!("-{UNKNOWN}\r\n");
+        while let Some(due) = self.in_flight.give_up() {
+            self.take_reply(due, reply.as_bytes(), turn);
+        }
+        self.advance(turn);
+        true
+    }
+
+    fn take_reply(&mut self, due: Due, reply: &[u8], turn: &mut Turn) {
+        const UNCERTAIN: &str = "it is unknown what became of its last command";
+        if self.takes_for_errand(reply) {
+            return;
+        }
+        let spec = due.spec;
+        let is_last = !self.awaits_log();
+        // Such a client reconnects after a close, but may end for good at an error.
+        let closes_instead = self.subscriptions.is_awaited(spec, is_last)
+            && !self.state.wants_close_reason
+            && reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(UNKNOWN.as_bytes()));
+        if reply.is_empty() || closes_instead {
+            assert!(due.queued_bytes == 0, "a reply has passed a command that may block");
+        } else {
+            self.deliver(spec, reply, turn);
+            self.in_flight.release_replies(due, self.output.buffer());
+        }
+        if is_last && self.state.login.awaits_act() {
+            let of_acts = self.execution.as_ref().and_then(|it| it.has_ended_anonymity());
+            self.end_act(of_acts.unwrap_or(!reply.starts_with(b"-")), turn);
+        }
+        match self.subscriptions.conclude(reply, is_last) {
+            Conclusion::Unchanged => {}
+            Conclusion::Blocked => self.wait.begin(Awaiting::Data(spec), &turn.front),
+            Conclusion::Tracks(tracking) => self.state.track(Some(tracking), &mut turn.tracked),
+            // The later commands of the same chunk are about to get the same reply.
+            Conclusion::Uncertain { was_subscription } => {
+                if was_subscription || closes_instead {
+                    self.dismiss(UNCERTAIN, turn);
+                }
+                if is_last {
+                    self.dismiss_if_subscribed(UNCERTAIN, turn);
+                    self.cancel(turn);
+                }
+            }
+        }
+        if self.execution.is_some() {
+            // Before the next event, which may concern what the transaction has begun to track.
+            self.complete_execution(turn);
+        }
+    }
+
+    /// Gives the client a reply from the log, and starts tracking the keys that its command read.
+    #[inline]
+    pub(super) fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
+        turn.stats.replied(Some(spec.name), reply);
+        if reply.starts_with(b"-") && spec.name == "watch" {
+            self.state.transaction.note_failed_watch();
+        }
+        if let Some(database) = self.state.transaction.selected_by(reply) {
+            self.state.database = database;
+        }
+        self.state.replies.begin();
+        // The confirmation of a subscription counts as a message, which `CLIENT REPLY` lets pass.
+        if self.execution.is_some() {
+            self.take_from_log(reply, turn);
+        } else if self.state.replies.end() || (spec.is_subscription() && !reply.starts_with(b"-")) {
+            self.output.append_from_log(reply);
+        }
+        if let Some(tracking) = &mut self.state.tracking {
+            let answered = self.in_flight.answered();
+            while let Some((_, keys)) = tracking.in_log.pop_front_if(|(it, _)| *it <= answered) {
+                turn.tracked.remember(keys, self.id);
+            }
+        }
+    }
+}
