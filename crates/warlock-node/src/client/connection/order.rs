@@ -5,8 +5,8 @@
 
 use warlock_paxos::mutant;
 
-use super::in_flight::Entry;
 use super::pipeline::Pipeline;
+use super::queues::in_flight::Entry;
 use super::subscriptions::Pending;
 use crate::client::state::Replies;
 use crate::client::worker::Turn;

@@ -6,9 +6,9 @@ use warlock_paxos::{Slot, mutant};
 use warlock_resp::{Request, glance};
 use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 
-use super::in_flight::Entry;
 use super::order::Start;
 use super::pipeline::Pipeline;
+use super::queues::in_flight::Entry;
 use super::read_grant::{Obstacle, Permit};
 use super::request::Step;
 use crate::api::replies::NO_MASTER;

@@ -3,7 +3,7 @@
 use warlock_paxos::{Instant, mutant};
 use warlock_store::Outlook;
 
-use super::deferred::Deferred;
+use super::queues::deferred::Deferred;
 use crate::api::shared::Shared;
 use crate::client::front::Front;
 use crate::client::state::ReadLevel;

@@ -2,8 +2,8 @@
 
 use warlock_store::CommandSpec;
 
-use super::in_flight::Due;
 use super::pipeline::Pipeline;
+use super::queues::in_flight::Due;
 use super::subscriptions::Conclusion;
 use super::wait::Awaiting;
 use crate::api::replies::UNKNOWN;

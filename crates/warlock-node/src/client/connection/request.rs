@@ -12,9 +12,9 @@ use warlock_store::Class;
 
 use super::admit::admit;
 use super::closing::Fault;
-use super::deferred::DeferredKind;
 use super::order::{Awaited, Start};
 use super::pipeline::Pipeline;
+use super::queues::deferred::DeferredKind;
 use crate::client::commands::{self, Command, Needs, Route};
 use crate::client::front::registry::Mark;
 use crate::client::limits::TOO_MANY_CONNECTIONS;

@@ -5,9 +5,9 @@ use warlock_resp::Request;
 use warlock_store::entry::{Arrival, Head, Kind};
 use warlock_store::{Bond, CommandSpec, Directive, Transaction};
 
-use super::in_flight::Entry;
 use super::order::Start;
 use super::pipeline::Pipeline;
+use super::queues::in_flight::Entry;
 use super::request::Step;
 use super::subscriptions::Pending;
 use crate::client::state::load::{Effect, Load};

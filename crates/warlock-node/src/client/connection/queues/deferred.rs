@@ -10,7 +10,7 @@ use crate::client::limits::{BUFFER_RETAINED, READS_THROUGH_LOG};
 ///
 /// They share one buffer, so holding a command back allocates nothing once the buffer is warm.
 #[derive(Debug, Default)]
-pub(super) struct Deferred {
+pub(crate) struct Deferred {
     bytes: Vec<u8>,
     /// Where the first command starts in `bytes`.
     start: usize,
@@ -28,7 +28,7 @@ struct Item {
 
 /// How a deferred request affects those after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum DeferredKind {
+pub(crate) enum DeferredKind {
     /// It only reads the store, so it may go through the log instead.
     Read,
     /// It needs no earlier reply, and changes nothing in the store.
@@ -42,26 +42,26 @@ pub(super) enum DeferredKind {
 }
 
 impl Deferred {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.items.len()
     }
 
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.bytes.len() - self.start
     }
 
     /// All requests, in RESP.
-    pub(super) fn encoded(&self) -> &[u8] {
+    pub(crate) fn encoded(&self) -> &[u8] {
         &self.bytes[self.start..]
     }
 
-    pub(super) const fn writes(&self) -> usize {
+    pub(crate) const fn writes(&self) -> usize {
         self.writes
     }
 
     /// Whether the first request is a read, and only few and short reads stand before a write.
     #[inline]
-    pub(super) fn holds_up_write(&self, bytes_max: usize) -> bool {
+    pub(crate) fn holds_up_write(&self, bytes_max: usize) -> bool {
         if self.writes == 0 || self.items.front().is_none_or(|it| it.kind != DeferredKind::Read) {
             return false;
         }
@@ -77,24 +77,24 @@ impl Deferred {
     }
 
     /// Whether any may change the store.
-    pub(super) fn has_barrier(&self) -> bool {
+    pub(crate) fn has_barrier(&self) -> bool {
         self.before_barrier() < self.items.len()
     }
 
     /// How many commands stand before the first that a ticket asked for now would not cover.
-    pub(super) fn before_barrier(&self) -> usize {
+    pub(crate) fn before_barrier(&self) -> usize {
         let is_barrier = |it: &Item| matches!(it.kind, DeferredKind::Write | DeferredKind::Barrier);
         self.items.iter().position(is_barrier).unwrap_or(self.items.len())
     }
 
-    pub(super) fn push(&mut self, request: Request<'_>, kind: DeferredKind) {
+    pub(crate) fn push(&mut self, request: Request<'_>, kind: DeferredKind) {
         let before = self.bytes.len();
         encode_request(request.args(), &mut self.bytes);
         self.items.push_back(Item { length: self.bytes.len() - before, kind });
         self.writes += usize::from(kind == DeferredKind::Write);
     }
 
-    pub(super) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
+    pub(crate) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
         let item = self.items.front()?;
         let bytes = &self.bytes[self.start..][..item.length];
         let mut parser = RequestParser::new(RequestLimits::CEILING);
@@ -106,7 +106,7 @@ impl Deferred {
         Some(spans.request(bytes))
     }
 
-    pub(super) fn pop(&mut self) {
+    pub(crate) fn pop(&mut self) {
         let Some(item) = self.items.pop_front() else { return };
         self.start += item.length;
         self.writes -= usize::from(item.kind == DeferredKind::Write);
@@ -118,7 +118,7 @@ impl Deferred {
         }
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.items.clear();
         self.items.shrink_to(BUFFER_RETAINED / size_of::<Item>());
         self.bytes.clear();

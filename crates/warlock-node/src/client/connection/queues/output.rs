@@ -8,7 +8,7 @@ use crate::client::limits::{BUFFER_RETAINED, SENDS_FIRST_MIN};
 
 /// The output buffer of one client, and how well the client keeps up with it.
 #[derive(Debug)]
-pub(super) struct Output {
+pub(crate) struct Output {
     bytes: Vec<u8>,
     /// What has to stand behind a reply that is not complete yet.
     held: Option<Vec<u8>>,
@@ -26,7 +26,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) const fn new(now: Instant) -> Self {
+    pub(crate) const fn new(now: Instant) -> Self {
         Self {
             bytes: Vec::new(),
             held: None,
@@ -38,63 +38,63 @@ impl Output {
         }
     }
 
-    pub(super) fn append_from_log(&mut self, reply: &[u8]) {
+    pub(crate) fn append_from_log(&mut self, reply: &[u8]) {
         self.bytes.extend_from_slice(reply);
         self.newest_reply = reply.len();
     }
 
     /// Keeps back all that is written from now on.
-    pub(super) fn hold(&mut self) {
+    pub(crate) fn hold(&mut self) {
         self.held.get_or_insert_default();
     }
 
     /// Appends what was kept back.
-    pub(super) fn release(&mut self) {
+    pub(crate) fn release(&mut self) {
         self.bytes.extend(self.held.take().unwrap_or_default());
     }
 
     /// Bytes that are kept back.
-    pub(super) fn held(&self) -> usize {
+    pub(crate) fn held(&self) -> usize {
         self.held.as_ref().map_or(0, Vec::len)
     }
 
-    pub(super) fn check_progress(&mut self, now: Instant) {
+    pub(crate) fn check_progress(&mut self, now: Instant) {
         self.sends_first = self.stalled_for(now) > SENDS_FIRST_MIN;
     }
 
-    pub(super) fn stalled_for(&self, now: Instant) -> Span {
+    pub(crate) fn stalled_for(&self, now: Instant) -> Span {
         now.since(self.progress)
     }
 
-    pub(super) const fn last_sent(&self) -> Instant {
+    pub(crate) const fn last_sent(&self) -> Instant {
         self.last_sent
     }
 
-    pub(super) const fn sends_first(&self) -> bool {
+    pub(crate) const fn sends_first(&self) -> bool {
         self.sends_first
     }
 
-    pub(super) fn exceeds(&self, hard_limit: usize) -> bool {
+    pub(crate) fn exceeds(&self, hard_limit: usize) -> bool {
         self.pending() > hard_limit + self.newest_reply
     }
 
     /// Where to append replies.
-    pub(super) fn buffer(&mut self) -> &mut Vec<u8> {
+    pub(crate) fn buffer(&mut self) -> &mut Vec<u8> {
         self.held.as_mut().unwrap_or(&mut self.bytes)
     }
 
     /// Bytes that have not been sent.
-    pub(super) fn pending(&self) -> usize {
+    pub(crate) fn pending(&self) -> usize {
         self.bytes.len() - self.sent
     }
 
     /// Frees the memory of a reply that was cut.
-    pub(super) fn trim(&mut self) {
+    pub(crate) fn trim(&mut self) {
         self.bytes.shrink_to(self.bytes.len() + BUFFER_RETAINED);
     }
 
     /// Sends what the socket takes in one call, and returns its length: 0 if the socket is full.
-    pub(super) fn flush(&mut self, stream: &mut impl Write, now: Instant) -> io::Result<usize> {
+    pub(crate) fn flush(&mut self, stream: &mut impl Write, now: Instant) -> io::Result<usize> {
         if self.pending() == 0 {
             (self.progress, self.newest_reply) = (now, 0);
             return Ok(0);

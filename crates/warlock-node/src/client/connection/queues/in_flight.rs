@@ -19,15 +19,15 @@ use crate::client::worker::batcher::Batcher;
 
 /// An entry that is about to be sent to the log.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Entry {
-    pub(super) load: Load,
+pub(crate) struct Entry {
+    pub(crate) load: Load,
     /// Its [weight](crate::api::worker::Chunk::weight).
-    pub(super) weight: usize,
+    pub(crate) weight: usize,
 }
 
 /// The commands that were sent to the log or the backing Redis. They are answered in order.
 #[derive(Debug)]
-pub(super) struct InFlight {
+pub(crate) struct InFlight {
     commands: VecDeque<Sent>,
     /// The replies that stand behind them.
     queued: VecDeque<u8>,
@@ -77,14 +77,14 @@ struct Burden {
 
 /// A command whose reply is due.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Due {
-    pub(super) spec: &'static CommandSpec,
+pub(crate) struct Due {
+    pub(crate) spec: &'static CommandSpec,
     /// Bytes of the replies that [follow](InFlight::release_replies) its own.
-    pub(super) queued_bytes: usize,
+    pub(crate) queued_bytes: usize,
 }
 
 impl InFlight {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(crate) fn new(now: Instant) -> Self {
         Self {
             commands: VecDeque::new(),
             queued: VecDeque::new(),
@@ -102,45 +102,45 @@ impl InFlight {
     }
 
     /// Commands to which the log has not answered.
-    pub(super) fn all(&self) -> usize {
+    pub(crate) fn all(&self) -> usize {
         self.commands.len()
     }
 
     /// Commands to which the client has no reply.
-    pub(super) fn unanswered(&self) -> usize {
+    pub(crate) fn unanswered(&self) -> usize {
         self.commands.len() - self.given_up
     }
 
     /// How many commands were sent to the log since the connection began.
-    pub(super) fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.answered + self.commands.len() as u64
     }
 
-    pub(super) const fn answered(&self) -> u64 {
+    pub(crate) const fn answered(&self) -> u64 {
         self.answered
     }
 
     /// The bytes that count in the worker's window.
-    pub(super) const fn shared_bytes(&self) -> usize {
+    pub(crate) const fn shared_bytes(&self) -> usize {
         self.shared_bytes
     }
 
     /// Bytes of the replies that wait for their turn.
-    pub(super) fn queued_bytes(&self) -> usize {
+    pub(crate) fn queued_bytes(&self) -> usize {
         self.queued.len()
     }
 
-    pub(super) const fn is_long(&self) -> bool {
+    pub(crate) const fn is_long(&self) -> bool {
         self.is_long
     }
 
-    pub(super) const fn proxied_batch(&self) -> Option<u64> {
+    pub(crate) const fn proxied_batch(&self) -> Option<u64> {
         self.proxied_batch
     }
 
     /// Whether an entry may follow these commands into the log, without waiting for their replies.
     #[inline]
-    pub(super) fn admits(&self, Entry { load, weight }: &Entry, turn: &Turn) -> bool {
+    pub(crate) fn admits(&self, Entry { load, weight }: &Entry, turn: &Turn) -> bool {
         // Entries with and without a weight take different ways, and each way keeps its own order.
         let keeps_order = match (self.is_long, *weight > 0) {
             (false, false) => true,
@@ -159,12 +159,12 @@ impl InFlight {
 
     /// Whether another long command may follow the long ones in flight. Far from the other nodes,
     /// the links would otherwise be idle for two rounds after each.
-    pub(super) fn has_room_for_long(&self, turn: &Turn) -> bool {
+    pub(crate) fn has_room_for_long(&self, turn: &Turn) -> bool {
         let oldest = self.commands.front().map_or(0, |it| it.bytes);
         turn.batcher.unshared_bytes().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
     }
 
-    pub(super) fn has_room_for_reply(&self) -> bool {
+    pub(crate) fn has_room_for_reply(&self) -> bool {
         self.queued.len() < QUEUED_REPLIES_MAX
     }
 
@@ -185,13 +185,13 @@ impl InFlight {
         self.bytes.saturating_add(self.burden.stored)
     }
 
-    pub(super) const fn note_proxied(&mut self, batch: u64) {
+    pub(crate) const fn note_proxied(&mut self, batch: u64) {
         self.proxied_batch = Some(batch);
     }
 
     /// Adds an entry that has `bytes` in the log.
     #[inline]
-    pub(super) fn push(
+    pub(crate) fn push(
         &mut self,
         spec: &'static CommandSpec,
         bytes: usize,
@@ -222,7 +222,7 @@ impl InFlight {
     }
 
     /// Keeps a reply until all commands in flight have theirs.
-    pub(super) fn queue_reply(&mut self, reply: &[u8]) {
+    pub(crate) fn queue_reply(&mut self, reply: &[u8]) {
         assert!(self.unanswered() > 0, "a reply is queued only behind one that is missing");
         self.commands.iter_mut().rev().take(1).for_each(|last| last.queued_bytes += reply.len());
         self.queued.extend(reply);
@@ -230,7 +230,7 @@ impl InFlight {
 
     /// Moves the replies that have waited for `due` to the output.
     #[inline]
-    pub(super) fn release_replies(&mut self, due: Due, output: &mut Vec<u8>) {
+    pub(crate) fn release_replies(&mut self, due: Due, output: &mut Vec<u8>) {
         if due.queued_bytes == 0 {
             return;
         }
@@ -242,20 +242,20 @@ impl InFlight {
     }
 
     /// Has the next command reply with `text` if it succeeds.
-    pub(super) fn reveal_at_next(&mut self, text: &str) {
+    pub(crate) fn reveal_at_next(&mut self, text: &str) {
         let reply = format!("${}\r\n{text}\r\n", text.len());
         self.revealed.push_back((self.sent(), reply.into_bytes()));
     }
 
     /// What the oldest command replies in place of the log's `reply`, if anything.
     #[inline]
-    pub(super) fn take_revealed(&mut self, reply: &[u8]) -> Option<Vec<u8>> {
+    pub(crate) fn take_revealed(&mut self, reply: &[u8]) -> Option<Vec<u8>> {
         let (_, revealed) = self.revealed.pop_front_if(|(number, _)| *number == self.answered)?;
         (reply == b"+OK\r\n").then_some(revealed)
     }
 
     /// Removes the oldest command, which must exist. Returns it unless it was given up.
-    pub(super) fn pop(&mut self, turn: &mut Turn) -> Option<Due> {
+    pub(crate) fn pop(&mut self, turn: &mut Turn) -> Option<Due> {
         let Sent { spec, at, bytes, is_shared, charge, queued_bytes } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
@@ -279,7 +279,7 @@ impl InFlight {
     }
 
     /// Takes the commands of a closed connection out of the worker's accounts.
-    pub(super) fn abandon(&self, batcher: &mut Batcher) {
+    pub(crate) fn abandon(&self, batcher: &mut Batcher) {
         batcher.abandon(self.bytes, self.shared_bytes);
         if !self.commands.is_empty() {
             batcher.shares.note_connection(false);
@@ -287,21 +287,21 @@ impl InFlight {
     }
 
     /// Gives up on the first command that has no reply, and returns it.
-    pub(super) fn give_up(&mut self) -> Option<Due> {
+    pub(crate) fn give_up(&mut self) -> Option<Due> {
         let Sent { spec, queued_bytes, .. } = *self.commands.get(self.given_up)?;
         self.given_up += 1;
         Some(Due { spec, queued_bytes })
     }
 
     /// Records a periodic check. If it is very late, this process was paused, not the log silent.
-    pub(super) fn note_check(&mut self, now: Instant) {
+    pub(crate) fn note_check(&mut self, now: Instant) {
         let pause = now.since(self.checked.max(self.heard).after(CHECK_GAP_MAX));
         (self.heard, self.checked) = (self.heard.after(pause), now);
     }
 
     /// Whether the log has been silent for much longer than a command may take. The host times a
     /// long command out by itself.
-    pub(super) fn is_overdue(&self, most: Span, now: Instant) -> bool {
+    pub(crate) fn is_overdue(&self, most: Span, now: Instant) -> bool {
         let factor = if self.burden.is_heavy { HEAVY_PATIENCE } else { 1 };
         let patience = most.per_mille(1000 * factor).plus(LATE_ANSWER);
         !self.is_long && self.unanswered() > 0 && now.since(self.heard) > patience
