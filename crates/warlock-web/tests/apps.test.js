@@ -200,7 +200,7 @@ async function openBehindRelay(name) {
   return { page, witness, relay, shows };
 }
 
-test('the shopping example says that a note is unsaved, and keeps it through a reload', async () => {
+test('the shopping example shows a note as unsaved, and keeps it through a reload', async () => {
   const { page, witness, relay, shows } = await openBehindRelay('shopping');
   await shows(/^Saved/);
   await page.evaluate(() => navigator.serviceWorker.ready);

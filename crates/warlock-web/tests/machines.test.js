@@ -131,7 +131,7 @@ describe('machines that move and walk out', () => {
     assert.deepEqual(await Promise.all(paths.map(status)), ['200', '404', '403', '404']);
   });
 
-  test('two walk out one after the other, a page opened by address goes on, and both return', async () => {
+  test('two walk out in turn and return, and a page opened by address goes on', async () => {
     const page = await openByAddress(servers[0]);
     await enqueue(await openByAddress(servers[0]));
     await allShowEachOnce();

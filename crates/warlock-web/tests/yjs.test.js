@@ -286,7 +286,7 @@ test('offline work of any size is uploaded, and a full document can be emptied',
   await cluster.ask('DEL album');
 });
 
-test('parameters, messages and awareness that are meant for other servers end nothing', async () => {
+test('parameters, messages and awareness meant for other servers end nothing', async () => {
   const [author, reader] = [await edit('habits?name=ana&x=%'), await edit('habits', 2)];
   const { ws } = author;
   ws.send(Uint8Array.of(77, 1, 2));

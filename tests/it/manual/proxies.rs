@@ -44,23 +44,36 @@ fn check(mut proxied: Proxied) {
     }
     assert_eq!(proxied.secured.exec("GET a//b/"), "v");
     let session = proxied.connect().request("POST", "/warlock/v1/sessions", &[], b"");
-    assert!(session.header("location").unwrap().contains("/warlock/v1/sessions/"));
+    assert!(
+        session.header("location").expect("it names the session").contains("/warlock/v1/sessions/")
+    );
     proxied
         .connect()
         .request("PUT", "/warlock/v1/keys/big", &[], &vec![1; 4 << 20])
         .assert_status(204);
-    assert!(proxied.connect().socket("/warlock/v1/streams/s").unwrap().read().unwrap().is_text());
+    assert!(
+        proxied
+            .connect()
+            .socket("/warlock/v1/streams/s")
+            .expect("the proxy passes it on")
+            .read()
+            .expect("the proxy passes it on")
+            .is_text()
+    );
 
     proxied.secured.exec("FEED.CREATE changes PREFIX app:");
-    let mut events = proxied.connect().events("/warlock/v1/feeds/changes", &[]).unwrap();
+    let mut events =
+        proxied.connect().events("/warlock/v1/feeds/changes", &[]).expect("the proxy passes it on");
     proxied.secured.exec("SET app:mode on");
-    let mut all = std::iter::from_fn(|| events.receive().unwrap());
+    let mut all = std::iter::from_fn(|| events.receive().expect("the stream goes on"));
     assert!(all.any(|it| it.data.contains("app:mode")));
     drop(events);
     proxied.secured.exec("FEED.DROP changes");
 
     let mut departing = proxied.connect();
-    departing.send("POST", "/warlock/v1/command", &[], br#"["BLPOP", "jobs", 0]"#).unwrap();
+    departing
+        .send("POST", "/warlock/v1/command", &[], br#"["BLPOP", "jobs", 0]"#)
+        .expect("the proxy takes it");
     eventually("the client waits", || proxied.waiting_node("blpop").ok_or(String::new()));
     drop(departing);
     eventually("its wait ends", || {
@@ -69,10 +82,10 @@ fn check(mut proxied: Proxied) {
 
     proxied.secured.exec("CLIENT PAUSE 600000 WRITE SCOPE CLUSTER");
     let mut writer = proxied.connect();
-    writer.send("PUT", "/warlock/v1/keys/once", &[], b"v").unwrap();
+    writer.send("PUT", "/warlock/v1/keys/once", &[], b"v").expect("the proxy takes it");
     let node = eventually("a node has the write", || proxied.waiting_node("").ok_or(String::new()));
     proxied.secured.cluster.node_mut(node).kill();
-    assert_eq!(writer.receive().unwrap().status, 502);
+    assert_eq!(writer.receive().expect("the proxy answers").status, 502);
     eventually("the others serve", || {
         let statuses = [(); 4].map(|()| proxied.connect().get("/warlock/v1/keys/once").status);
         (statuses == [404; 4]).then_some(()).ok_or(format!("{statuses:?}"))
@@ -90,12 +103,17 @@ impl Proxied {
         let secured = Secured::new(cluster);
         secured.exec("ACL SETUSER app on >secret ~* &* +@all");
         let (directory, host) = (secured.cluster.directory(), secured.cluster.node(1).client.ip());
-        let address = TcpListener::bind((host, 0)).unwrap().local_addr().unwrap();
-        let public = rcgen::generate_simple_self_signed([host.to_string()]).unwrap();
+        let address = TcpListener::bind((host, 0))
+            .expect("a port is free")
+            .local_addr()
+            .expect("a port is free");
+        let public =
+            rcgen::generate_simple_self_signed([host.to_string()]).expect("it is an address");
         let (certificate, pem) = (public.cert.pem(), directory.join("public.pem"));
-        fs::write(&pem, certificate.clone() + &public.signing_key.serialize_pem()).unwrap();
+        fs::write(&pem, certificate.clone() + &public.signing_key.serialize_pem())
+            .expect("the directory exists");
         let mut text = (page.listing(program).replace("/etc/ssl/warlock-ca.pem", &secured.ca))
-            .replace("/etc/ssl/private/warlock.pem", pem.to_str().unwrap())
+            .replace("/etc/ssl/private/warlock.pem", pem.to_str().expect("it is UTF-8"))
             .replace("listen 443", &format!("listen {address}"))
             .replace("bind :443", &format!("bind {address}"));
         for node in &secured.cluster.nodes {
@@ -104,7 +122,7 @@ impl Proxied {
             text = text.replacen("port 9379", &format!("port {}", node.http.port()), 1);
         }
         let file = directory.join("proxy.conf");
-        fs::write(&file, complete(&text, directory)).unwrap();
+        fs::write(&file, complete(&text, directory)).expect("the directory exists");
         let mut command = Command::new(program);
         match program {
             "nginx" => command.args(["-e", "stderr", "-p"]).arg(directory).arg("-c"),
@@ -118,12 +136,13 @@ impl Proxied {
             let response = http.json("POST", "/warlock/v1/login", &login);
             (response.status == 200).then(|| response.json()).ok_or(response.text())
         });
-        let token = format!("Bearer {}", token["token"].as_str().unwrap());
+        let token = format!("Bearer {}", token["token"].as_str().expect("it is a string"));
         Self { secured, address, certificate, token, _proxy: proxy }
     }
 
     fn connect(&self) -> Http {
-        let http = Http::connect_tls(self.address, &self.certificate, None).unwrap();
+        let http =
+            Http::connect_tls(self.address, &self.certificate, None).expect("the proxy runs");
         http.with_header("Authorization", &self.token)
     }
 
@@ -131,7 +150,10 @@ impl Proxied {
     fn waiting_node(&self, command: &str) -> Option<u16> {
         self.secured.cluster.nodes.iter().map(|it| it.id).find(|node| {
             let mut admin = self.secured.user(*node, "app", "secret");
-            let output = admin.args(["exec", "CLIENT", "LIST", "SCOPE", "NODE"]).output().unwrap();
+            let output = admin
+                .args(["exec", "CLIENT", "LIST", "SCOPE", "NODE"])
+                .output()
+                .expect("it is built");
             let is_waiting = |line: &&str| line.contains(" flags=b") && !line.contains("cmd=xread");
             let list = String::from_utf8_lossy(&output.stdout);
             list.lines().filter(is_waiting).any(|it| it.contains(&format!("cmd={command}")))

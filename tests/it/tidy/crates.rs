@@ -67,7 +67,6 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "serde_json",
             "sha2",
             "smallvec",
-            "syn",
             "tempfile",
             "thiserror",
             "tokio",

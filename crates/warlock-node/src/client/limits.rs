@@ -264,6 +264,7 @@ pub const DISMISSAL_MAX: Span = Span::from_millis(1000);
 
 /// Keys that a worker remembers for the connections that track them, each once for every
 /// connection: some 30 bytes each. Beyond that all of these are told to forget everything.
+/// `CONFIG SET tracking-table-max-keys` replaces it.
 pub const TRACKED_MAX: usize = 2_000_000;
 
 /// Changed keys that a worker gathers for its `BCAST` clients before it sends them: 4 MiB.

@@ -304,7 +304,7 @@ impl Host {
             NoteKind::Report => self.note_report(now, from, &note.body),
             NoteKind::Operation => self.serve_relayed(now, from, &note.body, out),
             NoteKind::Outcome => {
-                operating::answer_relayed(self.operations.relay.take_reply(&note.body), out)
+                operating::answer_relayed(self.operations.relay.take_reply(&note.body), out);
             }
         }
     }

@@ -93,6 +93,16 @@ impl Reader {
 }
 
 impl CompoundReader {
+    /// Has the scripts of the next read gather the keys that they read.
+    pub fn gather_keys(&mut self) {
+        self.runner.executor.scripts.read_keys = Some(Vec::new());
+    }
+
+    /// Ends that, and returns their [hashes](Reader::hash).
+    pub fn take_keys(&mut self) -> Vec<u64> {
+        self.runner.executor.scripts.read_keys.take().unwrap_or_default()
+    }
+
     /// Whether a checked request is worth trying, as a script or as a part of a transaction. A
     /// script has to be in the state, and to promise that it changes nothing.
     pub fn admits(&mut self, spec: &CommandSpec, request: &Request<'_>) -> bool {

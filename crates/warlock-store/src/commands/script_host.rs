@@ -47,6 +47,8 @@ pub(crate) struct Scripts {
     compiled_bytes: usize,
     /// The script that was last looked up.
     pub(super) last: Option<Known>,
+    /// Outside the log, for a client that tracks keys: the hashes of those that were read.
+    pub(crate) read_keys: Option<Vec<u64>>,
     /// What the scripts of this batch have cost.
     spent: u64,
     spent_before_trial: u64,
@@ -406,6 +408,21 @@ impl Commands<'_, '_> {
         Ok(spec)
     }
 
+    /// Reports the keys of a read, if the client may cache what the script makes of them.
+    fn note_read(&mut self, spec: &CommandSpec, request: Request<'_>) {
+        let hasher = self.scope.hasher;
+        let hashes = || spec.keys_named(&request).into_iter().map(|key| hasher.hash(key));
+        if self.scope.is_outside_log() {
+            self.executor.scripts.read_keys.iter_mut().for_each(|keys| keys.extend(hashes()));
+            return;
+        }
+        let state = self.scope.state_mut();
+        let is_tracked = state.events.has_new_tracker || state.clients.topics.has_own_trackers();
+        if let Some(connection) = state.author.filter(|_| is_tracked) {
+            hashes().for_each(|hash| state.events.offer(0, || Event::Read { connection, hash }));
+        }
+    }
+
     /// Whether an admitted command ends the trial that the script is in.
     fn ends_trial(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
         match self.scope.is_outside_log() {
@@ -433,6 +450,9 @@ impl Dispatcher for Commands<'_, '_> {
         };
         if self.ends_trial(spec, request) {
             return Err(Exhausted::Fuel);
+        }
+        if spec.class_of(&request) == Class::Read {
+            self.note_read(spec, request);
         }
         self.scope.begin_read();
         self.scope.seed = self.seed();

@@ -55,6 +55,13 @@ pub enum Event {
         /// One for each stop.
         glimpses: Vec<Arc<Glimpse>>,
     },
+    /// A script of a client that may track keys has read one, which it need not have declared.
+    Read {
+        /// The client.
+        connection: ConnectionId,
+        /// The [hash](crate::Reader::hash) of the key.
+        hash: u64,
+    },
     /// A key is not what it was.
     Changed {
         /// Its database.
@@ -118,6 +125,7 @@ impl Event {
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
                 | Self::Subscribed { .. }
+                | Self::Read { .. }
                 | Self::Flushed
                 | Self::PatternsUntried
                 | Self::Dismissed { .. } => 0,

@@ -152,6 +152,7 @@ impl Trio {
             }
             Event::Subscribed { .. }
             | Event::Glimpsed { .. }
+            | Event::Read { .. }
             | Event::Logged { .. }
             | Event::Audited(..) => Vec::new(),
             Event::Changed { key, .. } => vec![format!("changed {}", key.escape_ascii())],

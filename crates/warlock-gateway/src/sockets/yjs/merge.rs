@@ -31,7 +31,7 @@ impl<'a> Changes<'a> {
         for update in updates {
             update::read(update.as_ref(), |part| match part {
                 Part::Block(block) => {
-                    authors.entry(block.id.client).or_default().blocks.push(block)
+                    authors.entry(block.id.client).or_default().blocks.push(block);
                 }
                 Part::Deletion(client, it) => authors.entry(client).or_default().deleted.push(it),
             })?;

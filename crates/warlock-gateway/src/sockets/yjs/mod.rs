@@ -179,7 +179,9 @@ impl Session<'_> {
                 self.delivery.note_full();
                 format!("a document has at most {DOCUMENT_BYTES_MAX} bytes")
             }
-            Some(Refusal::Denied(_)) if self.change_nothing(&uploads).await? => {
+            Some(Refusal::Denied(_))
+                if change_nothing(&uploads, &self.document, &self.shown).await? =>
+            {
                 return Ok(self.note_stored(uploads).await?);
             }
             Some(Refusal::Denied(reason)) => {
@@ -191,16 +193,6 @@ impl Session<'_> {
             self.delivery.note_dropped(is_answer, summary.has_deletions);
         }
         self.send(Outgoing::Denied(&reason)).await
-    }
-
-    /// An answer to a state vector repeats all deletions, also that of a user who only reads.
-    async fn change_nothing(&mut self, uploads: &[Upload]) -> Result<bool, Problem> {
-        match uploads {
-            [Upload { update, summary, is_answer: true }] if !summary.has_blocks() => {
-                self.document.has_deletions_of(&self.shown.encode(), update).await
-            }
-            _ => Ok(false),
-        }
     }
 
     async fn note_stored(&mut self, uploads: Vec<Upload>) -> Result<(), Problem> {
@@ -261,5 +253,19 @@ impl Session<'_> {
 
     async fn send(&mut self, message: Outgoing<'_>) -> Result<(), End> {
         self.socket.send(Data::Binary, message.encode()).await
+    }
+}
+
+/// An answer to a state vector repeats all deletions, also that of a user who only reads.
+async fn change_nothing(
+    uploads: &[Upload],
+    document: &Document,
+    shown: &StateVector,
+) -> Result<bool, Problem> {
+    match uploads {
+        [Upload { update, summary, is_answer: true }] if !summary.has_blocks() => {
+            document.has_deletions_of(&shown.encode(), update).await
+        }
+        _ => Ok(false),
     }
 }

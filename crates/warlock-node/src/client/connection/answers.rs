@@ -62,7 +62,8 @@ impl Turn {
                 courier.answer(connection, |it, turn| it.on_report(report, turn));
             }
         }
-        if courier.turn.tracked.overflows(courier.turn.subscribers.bound()) {
+        let tracked_max = courier.turn.front.tuning.tracked_max(courier.turn.front.workers);
+        if courier.turn.tracked.overflows(courier.turn.subscribers.bound(), tracked_max) {
             courier.invalidate_all();
         }
     }
@@ -177,6 +178,9 @@ impl<C: Connections> Courier<'_, C> {
             }
             Event::Glimpsed { connection, glimpses } => {
                 self.answer(*connection, |it, _| it.on_glimpsed(glimpses));
+            }
+            Event::Read { connection, hash } => {
+                self.push(*connection, |it, turn| it.on_read(*hash, turn));
             }
             Event::Changed { db, key, by } => self.changed(*db, key, *by, gathered),
             Event::Flushed => self.invalidate_all(),

@@ -429,7 +429,7 @@ impl Pipeline {
         self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
     }
 
-    /// Bytes of deferred requests and queued replies, and of a transaction or migration that has no reply yet.
+    /// Bytes of deferred requests, queued replies, and an unfinished transaction or migration.
     pub(super) fn buffered_bytes(&self) -> usize {
         let executed = self.execution.as_ref().map_or(0, |it| it.memory() + self.output.held());
         self.deferred_bytes()

@@ -60,7 +60,7 @@ impl Pipeline {
         turn: &mut Turn,
     ) {
         let Some(tracking) = &mut self.state.tracking else { return };
-        // What a script reads is not known here, so all its declared keys count.
+        // All declared keys of a script count. The store reports the others that it reads.
         let reads = spec.class_of(&request) == Class::Read || spec.group == "scripting";
         if tracking.tracks_next() && reads {
             let keys = spec.keys_named(&request).into_iter();
@@ -76,6 +76,13 @@ impl Pipeline {
             tracking.in_log.push_back((self.in_flight.sent(), mem::take(&mut tracking.queued)));
         }
         tracking.is_exception &= spec.name == "client";
+    }
+
+    /// Tracks a key that a script has read in the log. The reply of the script has come.
+    pub(super) fn on_read(&self, hash: u64, turn: &mut Turn) {
+        if self.state.tracking.as_ref().is_some_and(|it| it.mode != Mode::Broadcast) {
+            turn.tracked.remember([hash], self.id);
+        }
     }
 
     /// Takes the reply to the blocked command.

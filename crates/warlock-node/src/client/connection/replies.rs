@@ -16,7 +16,8 @@ impl Pipeline {
     /// If no command is in flight: the host answers each command once.
     pub(crate) fn on_reply(&mut self, reply: &[u8], turn: &mut Turn) {
         let revealed = self.in_flight.take_revealed(reply);
-        if let Some(due) = self.in_flight.pop(turn) {
+        let (due, is_awaited) = self.in_flight.pop(turn);
+        if is_awaited {
             self.take_reply(due, revealed.as_deref().unwrap_or(reply), turn);
         }
     }

@@ -150,9 +150,11 @@ impl Pipeline {
 
     /// The head of a log entry. It names the caller only if the state machine needs that.
     fn head(&self, kind: Kind, needs_caller: bool, turn: &Turn) -> Head {
-        let skips_own = self.state.tracking.as_ref().is_some_and(|it| it.skips_own);
+        // It tells a tracking client of its own changes, and of the keys that its scripts read.
+        let tracks =
+            self.state.tracking.as_ref().is_some_and(|it| it.skips_own || it.tracks_next());
         // Every backing Redis must answer in the client's protocol.
-        let is_named = needs_caller || skips_own || turn.shared.store.has_redis();
+        let is_named = needs_caller || tracks || turn.shared.store.has_redis();
         Head {
             kind,
             user: self.state.login.user(),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::Span;
 
-use crate::client::limits::Limits;
+use crate::client::limits::{Limits, TRACKED_MAX};
 
 /// The limits in force, which begin as those of the settings, and the parameters that differ from
 /// their initial values.
@@ -15,6 +15,8 @@ pub struct Tuning {
     connections_max: AtomicUsize,
     /// Zero without a limit.
     idle_nanos: AtomicU64,
+    /// Tracked keys of all workers. Zero leaves each its own limit.
+    tracked_max: AtomicUsize,
     changed: Mutex<BTreeMap<&'static str, Changed>>,
 }
 
@@ -29,6 +31,7 @@ impl Tuning {
         Self {
             connections_max: AtomicUsize::new(limits.connections),
             idle_nanos: AtomicU64::new(limits.idle.map_or(0, Span::nanos)),
+            tracked_max: AtomicUsize::new(0),
             changed: Mutex::default(),
         }
     }
@@ -40,6 +43,18 @@ impl Tuning {
     /// Zero removes the limit.
     pub(crate) fn set_idle_max(&self, idle: Span) {
         self.idle_nanos.store(idle.nanos(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_tracked_max(&self, keys: usize) {
+        self.tracked_max.store(keys, Ordering::Relaxed);
+    }
+
+    /// The keys that each of so many `workers` tracks at most.
+    pub(crate) fn tracked_max(&self, workers: usize) -> usize {
+        match self.tracked_max.load(Ordering::Relaxed) {
+            0 => TRACKED_MAX,
+            keys => keys.div_ceil(workers),
+        }
     }
 
     /// Records that a parameter went from one value to another.

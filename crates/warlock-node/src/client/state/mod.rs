@@ -102,6 +102,11 @@ impl ConnectionState {
         self.tracking = tracking;
     }
 
+    /// Whether the keys of the next read are tracked.
+    pub(super) fn tracks_next(&self) -> bool {
+        self.tracking.as_ref().is_some_and(|tracking| tracking.tracks_next())
+    }
+
     /// Lets other connections see who this one is.
     pub(super) fn publish_login(&self) {
         let login = &self.login;

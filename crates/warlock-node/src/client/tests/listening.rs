@@ -262,3 +262,37 @@ fn pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
         );
     }
 }
+
+#[test]
+fn the_keys_that_a_script_reads_are_tracked_whether_or_not_it_declares_them() {
+    use super::transactions::{master, meanwhile, say};
+    let in_log = "EVAL \"redis.call('incr','n') return redis.call('get','hidden')\" 0";
+    let beside = "EVAL_RO \"return redis.call('get','hidden')\" 0";
+    for (mode, lines, is_tracked) in [
+        ("", in_log.to_owned(), true),
+        ("", beside.to_owned(), true),
+        ("", format!("MULTI; {in_log}; EXEC"), true),
+        ("", format!("MULTI; {beside}; EXEC"), true),
+        (" OPTIN", format!("CLIENT CACHING YES; {in_log}"), true),
+        (" OPTIN", format!("CLIENT CACHING YES; {beside}"), true),
+        (" OPTIN", format!("{in_log}; {beside}"), false),
+    ] {
+        let desk = &mut master();
+        say(desk, &format!("HELLO 3; CLIENT TRACKING ON{mode}; {lines}"));
+        meanwhile(desk, "SET hidden new");
+        assert_eq!(desk.replies().contains("hidden"), is_tracked, "{lines}");
+    }
+}
+
+#[test]
+fn a_client_empties_its_cache_when_the_table_exceeds_the_limit_that_was_set() {
+    use super::transactions::{master, meanwhile, say};
+    let desk = &mut master();
+    say(desk, "HELLO 3; CLIENT TRACKING ON; CONFIG SET tracking-table-max-keys 2; MGET a b");
+    assert!(say(desk, "CONFIG GET tracking-table-max-keys").ends_with("$1 2"));
+    meanwhile(desk, "SET other 1");
+    assert_eq!(desk.replies(), "");
+    say(desk, "GET c");
+    meanwhile(desk, "SET other 2");
+    assert_eq!(desk.replies(), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+}

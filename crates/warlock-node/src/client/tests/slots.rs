@@ -44,10 +44,9 @@ fn line(spec: &CommandSpec, key: &str) -> String {
 fn entries_at_once(desk: &mut Desk, input: &str) -> usize {
     desk.receive(input);
     desk.turn.batcher.flush(desk.turn.now);
-    let calls = |ask: &WorkerRequest| match ask {
-        WorkerRequest::Write(chunk) if chunk.weight == 0 => chunk.calls.len(),
-        WorkerRequest::Write(_) => 0,
-        other => panic!("{other:?}"),
+    let calls = |ask: &WorkerRequest| {
+        let WorkerRequest::Write(chunk) = ask else { panic!("{ask:?}") };
+        if chunk.weight == 0 { chunk.calls.len() } else { 0 }
     };
     desk.finish().iter().map(calls).sum()
 }

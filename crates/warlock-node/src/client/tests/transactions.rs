@@ -41,7 +41,7 @@ pub(super) fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
 }
 
 /// Has another client send a command.
-fn meanwhile(desk: &mut Desk, line: &str) {
+pub(super) fn meanwhile(desk: &mut Desk, line: &str) {
     let mut entry = Vec::new();
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     warlock_store::entry::encode(Head::command(0), words.into_iter(), &mut entry);
@@ -71,7 +71,7 @@ fn shown(desk: &mut Desk) -> String {
 }
 
 /// Sends commands that have `; ` between them, and gives all replies in one line.
-fn say(desk: &mut Desk, lines: &str) -> String {
+pub(super) fn say(desk: &mut Desk, lines: &str) -> String {
     desk.turn.begin();
     desk.receive(format!("{}\r\n", lines.replace("; ", "\r\n")));
     while serve(desk) {}

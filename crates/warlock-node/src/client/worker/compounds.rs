@@ -56,6 +56,15 @@ impl Compounds {
         self.reader.read_beside(compound, asking, outlook, reply)
     }
 
+    /// Has the scripts of the next read gather the keys that they read.
+    pub(crate) fn gather_keys(&mut self) {
+        self.reader.gather_keys();
+    }
+
+    pub(crate) fn take_keys(&mut self) -> Vec<u64> {
+        self.reader.take_keys()
+    }
+
     /// Counts the last read, which has this reply. Returns its slow commands.
     pub(crate) fn keep(&mut self, reply: &[u8]) -> Vec<SlowCommand> {
         (self.has_news, self.answered) = (true, self.answered + 1);

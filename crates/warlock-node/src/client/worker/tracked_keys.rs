@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use crate::api::worker::ConnectionId;
-use crate::client::limits::{GATHERED_KEYS_MAX, TRACKED_MAX};
+use crate::client::limits::GATHERED_KEYS_MAX;
 
 #[derive(Debug, Default)]
 pub(crate) struct TrackedKeys {
@@ -49,16 +49,16 @@ impl TrackedKeys {
         found
     }
 
-    /// Drops the keys of connections that are not `open` if the table is full. Returns whether it
+    /// Drops the keys of connections that are not `open` if it has over `most`. Returns whether it
     /// is still too full, so that all clients must empty their caches.
-    pub(crate) fn overflows(&mut self, open: &BTreeSet<ConnectionId>) -> bool {
-        if self.keys.len() <= TRACKED_MAX {
+    pub(crate) fn overflows(&mut self, open: &BTreeSet<ConnectionId>, most: usize) -> bool {
+        if self.keys.len() <= most {
             return false;
         }
         self.keys.retain(|(_, id)| open.contains(id));
         let mut last = None;
         self.hashes = self.keys.iter().filter(|it| last.replace(it.0) != Some(it.0)).count();
-        self.keys.len() > TRACKED_MAX / 2
+        self.keys.len() > most / 2
     }
 
     pub(crate) fn clear(&mut self) {

@@ -27,7 +27,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 const RETURN_TIME: Duration = Duration::from_secs(60);
 
 pub(super) struct Upkeep {
-    /// Since when each voter has been down. Followers note it too, so a new master need not wait anew.
+    /// Since when each voter has been down. Followers note it too, in case they become master.
     down: BTreeMap<u16, Instant>,
     /// The addresses at which the node also looks for members, because they have announced them.
     pub(super) moved: BTreeMap<u16, SocketAddr>,

@@ -123,11 +123,7 @@ impl World {
         self.nodes[index].incarnation = identity.incarnation();
         self.nodes[index].trust.lost_power = false;
         let shared = Arc::new(Shared::new(reader, status));
-        let mut limits = Limits { long_command: options.long_command, ..Limits::DEFAULT };
-        // The links would carry all such commands whole, and leave their parts untested.
-        if options.long_command <= 200 {
-            limits.whole_command_time = Span::ZERO;
-        }
+        let limits = client_limits(options.long_command);
         let machine = self.machine(applier, &shared.store, roles.leader.log_time);
         let ballot = roles.leader.ballot;
         let (host, mut roles) =
@@ -389,4 +385,10 @@ fn overview(
 ) -> Overview {
     let patience = World::TIMING.patience();
     Overview::new(node, CLUSTER.to_owned(), membership, addresses, peer_facts(), patience)
+}
+
+fn client_limits(long_command: usize) -> Limits {
+    let limits = Limits { long_command, ..Limits::DEFAULT };
+    // The links would carry all such short commands whole, and leave their parts untested.
+    if long_command <= 200 { Limits { whole_command_time: Span::ZERO, ..limits } } else { limits }
 }

@@ -59,6 +59,16 @@ pub(super) fn clients_max(front: &Front, value: &[u8]) -> Result<Adjustment, Str
     Ok(Adjustment::new(connections, move |front| front.tuning.set_connections_max(connections)))
 }
 
+/// The table is bounded in any case, so 0 restores the default.
+pub(super) fn tracked_max(_: &Front, value: &[u8]) -> Result<Adjustment, String> {
+    let keys = usize::try_from(number(value, 0, i64::MAX)?).unwrap_or(usize::MAX);
+    Ok(Adjustment::new(keys, move |front| front.tuning.set_tracked_max(keys)))
+}
+
+pub(super) fn shown_tracked_max(front: &Front) -> String {
+    front.tuning.tracked_max(front.workers).saturating_mul(front.workers).to_string()
+}
+
 /// In seconds. A limit below one second must not look like none.
 pub(super) fn shown_timeout(front: &Front) -> String {
     front.tuning.idle_max().map_or(0, |idle| idle.millis().div_ceil(1000)).to_string()

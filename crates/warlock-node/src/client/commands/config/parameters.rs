@@ -102,6 +102,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ("tls-clients", |_| String::new(), Security),
     ("tls-http", |_| String::new(), Security),
     ("tls-peers", |_| String::new(), Security),
+    ("tracking-table-max-keys", local::shown_tracked_max, Node(local::tracked_max)),
     (
         "unixsocket",
         |front| front.unix_socket.map_or("", |it| it.path).to_owned(),
@@ -159,7 +160,6 @@ const ABSENT: &[(&[&str], &str)] = &[
     ),
     (&["sanitize-dump-payload"], "RESTORE always checks the whole payload"),
     (&["tls-"], "TLS shares the port, with the certificates of [tls] in the settings of the node"),
-    (&["tracking-table-max-keys"], "the number of tracked keys has a fixed limit"),
 ];
 
 /// Why a parameter of Redis that is in no table cannot be set. The name is in lower case.

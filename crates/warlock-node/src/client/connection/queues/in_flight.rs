@@ -254,8 +254,8 @@ impl InFlight {
         (reply == b"+OK\r\n").then_some(revealed)
     }
 
-    /// Removes the oldest command, which must exist. Returns it unless it was given up.
-    pub(crate) fn pop(&mut self, turn: &mut Turn) -> Option<Due> {
+    /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
+    pub(crate) fn pop(&mut self, turn: &mut Turn) -> (Due, bool) {
         let Sent { spec, at, bytes, is_shared, charge, queued_bytes } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
@@ -275,7 +275,7 @@ impl InFlight {
             (self.is_long, self.proxied_batch) = (false, None);
             turn.batcher.shares.note_connection(false);
         }
-        is_awaited.then_some(Due { spec, queued_bytes })
+        (Due { spec, queued_bytes }, is_awaited)
     }
 
     /// Takes the commands of a closed connection out of the worker's accounts.

@@ -105,7 +105,11 @@ impl Pipeline {
         let start = self.output.buffer().len();
         let reply = &mut ReplyWriter::new(self.output.buffer(), state.protocol);
         let outlook = permit.as_ref().and_then(Permit::outlook);
+        if state.tracks_next() {
+            turn.compounds.gather_keys();
+        }
         let outcome = turn.compounds.read(compound, (&asking, outlook), peer, reply);
+        let read_keys = turn.compounds.take_keys();
         // Each may use its whole budget, so a pipeline of them has to yield to other clients.
         turn.time_slice.note_work(self.id, true, 0);
         let is_leased = permit.as_ref().is_some_and(Permit::is_leased);
@@ -124,6 +128,7 @@ impl Pipeline {
             let now = turn.front.surroundings.wall();
             turn.front.slow_log.enter(Some(&self.state.client), words, took, now);
         }
+        turn.tracked.remember(read_keys, self.id);
         turn.stats.count_leased(is_leased);
         turn.stats.count_read();
         Verdict::Answered
