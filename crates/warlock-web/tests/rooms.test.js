@@ -290,8 +290,9 @@ test('C8: the chat says why it cannot write, and can with a voting server', asyn
 });
 
 test('the chat with the module has under 250 kB, compressed', () => {
-  const sizes = readdirSync(`${CHAT}/assets`).map(
-    (it) => gzipSync(readFileSync(`${CHAT}/assets/${it}`)).length,
-  );
+  // Only a page without TLS loads the fallback.
+  const sizes = readdirSync(`${CHAT}/assets`)
+    .filter((it) => !it.startsWith('fallback'))
+    .map((it) => gzipSync(readFileSync(`${CHAT}/assets/${it}`)).length);
   assert.ok(sizes.reduce((sum, it) => sum + it) < 250_000, `${sizes}`);
 });

@@ -50,6 +50,14 @@ fn start() -> (Cluster, Client) {
     ] {
         admin.ok(&Vec::from_iter(line.split(' ')));
     }
+    // A node that has just started answers 503 to a token until it has heard the log's clock.
+    let token = token(&mut app(cluster.node(1)), "");
+    for node in &cluster.nodes {
+        eventually("it takes a token", || {
+            let response = bearer(node, &token).get("/v1/keys");
+            (response.status == 200).then_some(()).ok_or(response.text())
+        });
+    }
     (cluster, admin)
 }
 

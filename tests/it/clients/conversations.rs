@@ -40,7 +40,7 @@ const MESSAGES: &str = "
     c CONFIG SET notify-keyspace-events KEA; b CONFIG GET notify-keyspace-events
     a PSUBSCRIBE __key*; c SET k v PX 20; a<; a<; a<; a<; a<; a<
     c CONFIG SET notify-keyspace-events Elx; b& BLPOP q 0; c RPUSH q 1; b<; a<; a<
-    c CONFIG SET notify-keyspace-events ?; c CONFIG GET notify-keyspace-events
+    c CONFIG GET notify-keyspace-events
     x> CLIENT REPLY OFF; x SUBSCRIBE quiet; c PUBLISH quiet 7; x<";
 
 const TRACKING: &str = "

@@ -266,12 +266,13 @@ fn a_follower_passes_a_change_of_the_membership_to_the_master() {
         http.json("POST", "/v1/command", &command)
     };
     remove(other, 99).assert_problem(409, "view-changed");
-    remove(other, 1).assert_status(200);
     let mut resp = cluster.node(asked).connect();
-    let redirect = resp.call(&["WARLOCK", "TRANSFER"]).map(|it| warlock_tests::text(&it)).unwrap();
+    let redirect = warlock_tests::text(&resp.call(&["WARLOCK", "TRANSFER"]).unwrap());
     assert!(redirect.contains("NOTMASTER"), "{redirect}");
+    remove(other, 1).assert_status(200);
+    // The new view begins with an election.
     eventually("the audit trail has it", || {
-        let trail = resp.text(&["WARLOCK", "AUDIT"]);
+        let trail = warlock_tests::text(&resp.call(&["WARLOCK", "AUDIT"]).unwrap());
         trail.to_uppercase().contains("REMOVE").then_some(()).ok_or(trail)
     });
 }

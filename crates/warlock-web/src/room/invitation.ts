@@ -1,8 +1,5 @@
 /** The link of a room, and the keys that follow from its secret. No server gets the fragment. */
 
-import { gcm } from '@noble/ciphers/aes.js';
-import { hkdf } from '@noble/hashes/hkdf.js';
-import { sha256 } from '@noble/hashes/sha2.js';
 import { fromBase64, toBase64, urlSafe } from '../client/words.js';
 import { concat, hex, utf8 } from '../util.js';
 
@@ -71,7 +68,9 @@ export class Cipher {
 
   async #run(way: 'encrypt' | 'decrypt', iv: Bytes, purpose: string, bytes: Bytes): Promise<Bytes> {
     const additionalData = utf8(purpose);
-    if (this.key instanceof Uint8Array) return gcm(this.key, iv, additionalData)[way](bytes);
+    if (this.key instanceof Uint8Array) {
+      return (await import('./fallback.js')).gcm(this.key, iv, additionalData)[way](bytes);
+    }
     const algorithm = { name: 'AES-GCM', iv, additionalData };
     return new Uint8Array(await crypto.subtle[way](algorithm, this.key, bytes));
   }
@@ -89,8 +88,26 @@ export interface Keys {
 }
 
 export async function keysOf(secret: Bytes): Promise<Keys> {
-  const derive = (purpose: string) => hkdf(sha256, secret, utf8('warlock room'), utf8(purpose), 32);
-  const [links, entries] = [derive('links'), derive('entries')];
-  const name = hex(sha256(links).subarray(0, 16));
+  const { derive, digest } = await hashes(secret, utf8('warlock room'));
+  const [links, entries] = await Promise.all([derive(utf8('links')), derive(utf8('entries'))]);
+  const name = hex((await digest(links)).subarray(0, 16));
   return { links, signals: await Cipher.of(links), entries: await Cipher.of(entries), name };
+}
+
+type Hash = (input: Bytes) => Bytes | Promise<Bytes>;
+
+/** HKDF of a secret, and SHA-256. */
+async function hashes(secret: Bytes, salt: Bytes): Promise<{ derive: Hash; digest: Hash }> {
+  const subtle = crypto.subtle as SubtleCrypto | undefined;
+  if (!subtle) {
+    const { hkdf, sha256 } = await import('./fallback.js');
+    return { derive: (info) => hkdf(sha256, secret, salt, info, 32), digest: sha256 };
+  }
+  const root = await subtle.importKey('raw', secret, 'HKDF', false, ['deriveBits']);
+  const algorithm = { name: 'HKDF', hash: 'SHA-256', salt };
+  return {
+    derive: async (info) =>
+      new Uint8Array(await subtle.deriveBits({ ...algorithm, info }, root, 256)),
+    digest: async (input) => new Uint8Array(await subtle.digest('SHA-256', input)),
+  };
 }

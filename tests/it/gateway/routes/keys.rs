@@ -26,7 +26,7 @@ pub(super) fn listings_have_each_key_once(node: &Node) {
     listed.sort();
     assert_eq!((listed, pages), (wanted, 3));
     assert_eq!(http.get("/v1/keys?prefix=z").json(), json!({"keys": [], "cursor": null}));
-    for query in ["cursor=null", "limit=0", "limit=10001", "prefix=a&prefix=b", "match=a*"] {
+    for query in ["cursor=null", "limit=0", "limit=10001", "prefix=a&prefix=b", "suffix=a"] {
         http.get(&format!("/v1/keys?{query}")).assert_problem(400, "invalid-request");
     }
 }

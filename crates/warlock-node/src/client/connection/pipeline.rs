@@ -18,6 +18,7 @@ use super::closing::{Closing, Fault};
 use super::errands::Running;
 use super::exec::Execution;
 use super::listing::RunningListing;
+use super::order::Awaited;
 use super::queues::deferred::{Deferred, DeferredKind};
 use super::queues::in_flight::InFlight;
 use super::queues::output::Output;
@@ -141,10 +142,12 @@ impl Pipeline {
         self.deferred = Some(deferred);
     }
 
-    /// Whether the deferred requests are reads, and then a write that has just arrived.
+    /// Whether the deferred requests are reads, and then a write that has just arrived. Nothing
+    /// but the log or a read index may hold them up.
     pub(super) fn has_reads_before_only_write(&self, turn: &Turn) -> bool {
         let bytes_max = reads_through_log_bytes(turn);
         self.deferred.as_ref().is_some_and(|it| it.writes() == 1 && it.holds_up_write(bytes_max))
+            && matches!(self.awaited(), Awaited::Nothing | Awaited::Log)
     }
 
     /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,
@@ -381,7 +384,7 @@ impl Pipeline {
             || (!self.state.login.is_let_in() && self.unanswered() > 0)
             || turn.stopping
             || turn.flooded()
-            || self.in_flight.all() + self.deferred_count() >= turn.front.limits.pipeline_depth
+            || self.in_flight.all() + self.in_flight.queued_count() + self.deferred_count() >= turn.front.limits.pipeline_depth
             || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), self.deferred_bytes())
             || self.is_output_full(turn)
     }
@@ -414,7 +417,8 @@ impl Pipeline {
     /// The number of requests without a reply.
     pub(super) fn unanswered(&self) -> usize {
         let begun = self.in_flight.unanswered().max(usize::from(self.execution.is_some()));
-        begun + usize::from(self.wait.is_blocked()) + self.deferred_count()
+        let behind = self.in_flight.queued_count() + self.deferred_count();
+        begun + usize::from(self.wait.is_blocked()) + behind
     }
 
     pub(super) fn awaits_log(&self) -> bool {

@@ -50,7 +50,7 @@ impl Pipeline {
             && !self.state.wants_close_reason
             && reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(UNKNOWN.as_bytes()));
         if reply.is_empty() || closes_instead {
-            assert!(due.queued_bytes == 0, "a reply has passed a command that may block");
+            assert!(due.followers.count == 0, "a reply has passed a command that may block");
         } else {
             self.deliver(spec, reply, turn);
             self.in_flight.release_replies(due, self.output.buffer());

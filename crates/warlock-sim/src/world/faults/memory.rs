@@ -146,9 +146,25 @@ impl World {
             return Ok(());
         }
         let Some(index) = find(self) else { return Ok(()) };
+        if self.is_awaited_by_all(index)? {
+            self.recompute(index);
+            return Ok(());
+        }
         let id = self.nodes[index].id;
         let sentence = format!("nobody notices that the state of {id} is wrong");
         Err(Violation::liveness("wrong states", &[id], sentence))
+    }
+
+    /// Whether all other members stand still behind a node whose snapshot is withheld. None of them
+    /// can then reach a slot at which to compare its state.
+    fn is_awaited_by_all(&mut self, index: NodeIndex) -> Result<bool, Violation> {
+        let applied = |world: &Self, index: NodeIndex| {
+            world.nodes[index].process.as_ref().map(|process| process.node.replica.applied())
+        };
+        let own = applied(self, index);
+        self.run_until(self.time + 5 * SECOND, |_| false)?;
+        let mut others = (0..self.nodes.len()).filter(|&it| it != index && self.is_member(it));
+        Ok(self.spares_snapshot(index) && others.all(|it| applied(self, it) < own))
     }
 }
 

@@ -31,6 +31,7 @@ pub(crate) struct InFlight {
     commands: VecDeque<Sent>,
     /// The replies that stand behind them.
     queued: VecDeque<u8>,
+    queued_count: usize,
     /// So many of the oldest were answered with `-UNKNOWN`. Their real replies are dropped.
     given_up: usize,
     /// How many the log has answered since the connection began.
@@ -60,7 +61,14 @@ struct Sent {
     is_shared: bool,
     /// Its part of [`Burden::charged`].
     charge: u32,
-    queued_bytes: usize,
+    followers: Followers,
+}
+
+/// The replies that are queued directly behind a command.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Followers {
+    pub(crate) count: usize,
+    bytes: usize,
 }
 
 /// What the commands do that the local state does not show yet. Except for `charged`, it is reset
@@ -79,8 +87,7 @@ struct Burden {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Due {
     pub(crate) spec: &'static CommandSpec,
-    /// Bytes of the replies that [follow](InFlight::release_replies) its own.
-    pub(crate) queued_bytes: usize,
+    pub(crate) followers: Followers,
 }
 
 impl InFlight {
@@ -88,6 +95,7 @@ impl InFlight {
         Self {
             commands: VecDeque::new(),
             queued: VecDeque::new(),
+            queued_count: 0,
             given_up: 0,
             answered: 0,
             bytes: 0,
@@ -125,7 +133,11 @@ impl InFlight {
         self.shared_bytes
     }
 
-    /// Bytes of the replies that wait for their turn.
+    /// The replies that wait for their turn.
+    pub(crate) const fn queued_count(&self) -> usize {
+        self.queued_count
+    }
+
     pub(crate) fn queued_bytes(&self) -> usize {
         self.queued.len()
     }
@@ -217,24 +229,28 @@ impl InFlight {
         if self.commands.is_empty() {
             turn.batcher.shares.note_connection(true);
         }
-        let sent = Sent { spec, at: turn.now, bytes, is_shared, charge, queued_bytes: 0 };
-        self.commands.push_back(sent);
+        let followers = Followers::default();
+        self.commands.push_back(Sent { spec, at: turn.now, bytes, is_shared, charge, followers });
     }
 
     /// Keeps a reply until all commands in flight have theirs.
     pub(crate) fn queue_reply(&mut self, reply: &[u8]) {
         assert!(self.unanswered() > 0, "a reply is queued only behind one that is missing");
-        self.commands.iter_mut().rev().take(1).for_each(|last| last.queued_bytes += reply.len());
+        let followers = &mut self.commands.back_mut().expect("one is unanswered").followers;
+        followers.count += 1;
+        followers.bytes += reply.len();
+        self.queued_count += 1;
         self.queued.extend(reply);
     }
 
     /// Moves the replies that have waited for `due` to the output.
     #[inline]
     pub(crate) fn release_replies(&mut self, due: Due, output: &mut Vec<u8>) {
-        if due.queued_bytes == 0 {
+        if due.followers.count == 0 {
             return;
         }
-        output.extend(self.queued.drain(..due.queued_bytes));
+        self.queued_count -= due.followers.count;
+        output.extend(self.queued.drain(..due.followers.bytes));
         if self.unanswered() == 0 {
             assert!(self.queued.is_empty(), "a reply is queued behind nothing");
             self.queued.shrink_to(BUFFER_RETAINED);
@@ -256,7 +272,7 @@ impl InFlight {
 
     /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
     pub(crate) fn pop(&mut self, turn: &mut Turn) -> (Due, bool) {
-        let Sent { spec, at, bytes, is_shared, charge, queued_bytes } =
+        let Sent { spec, at, bytes, is_shared, charge, followers } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
         let took = turn.now.since(at);
@@ -275,7 +291,7 @@ impl InFlight {
             (self.is_long, self.proxied_batch) = (false, None);
             turn.batcher.shares.note_connection(false);
         }
-        (Due { spec, queued_bytes }, is_awaited)
+        (Due { spec, followers }, is_awaited)
     }
 
     /// Takes the commands of a closed connection out of the worker's accounts.
@@ -288,9 +304,9 @@ impl InFlight {
 
     /// Gives up on the first command that has no reply, and returns it.
     pub(crate) fn give_up(&mut self) -> Option<Due> {
-        let Sent { spec, queued_bytes, .. } = *self.commands.get(self.given_up)?;
+        let Sent { spec, followers, .. } = *self.commands.get(self.given_up)?;
         self.given_up += 1;
-        Some(Due { spec, queued_bytes })
+        Some(Due { spec, followers })
     }
 
     /// Records a periodic check. If it is very late, this process was paused, not the log silent.
