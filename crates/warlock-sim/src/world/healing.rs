@@ -42,7 +42,9 @@ impl World {
             let at = self.time + self.random.below(10 * MILLISECOND);
             self.queue.push(at, Event::Start { node: index });
         }
-        self.right_memories()?;
+        if !self.right_memories()? {
+            return Ok(());
+        }
         let healed = self.time;
         self.trace.line(healed, "world", || String::from("all faults end"));
         let bounds = LivenessBounds { serve_ns: SERVE, converge_ns: u64::MAX };

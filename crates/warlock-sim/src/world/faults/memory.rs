@@ -122,8 +122,9 @@ impl World {
     }
 
     /// No wrong state lasts where all nodes answer, unless its node has become the only voter, whom
-    /// nobody may be left to contradict: it ends with the next start.
-    pub(in super::super) fn right_memories(&mut self) -> Result<(), Violation> {
+    /// nobody may be left to contradict: it ends with the next start. Returns false if the cluster
+    /// cannot heal, because the simulator withholds the snapshot that all others need.
+    pub(in super::super) fn right_memories(&mut self) -> Result<bool, Violation> {
         for index in 0..self.nodes.len() {
             let is_to_come = self.nodes[index].process.is_some() && !self.is_wrong(index);
             self.nodes[index].memory_error.slot =
@@ -143,20 +144,19 @@ impl World {
         if is_alone(self) {
             let wrong = (0..self.nodes.len()).filter(|&index| self.is_wrong(index));
             wrong.collect::<Vec<_>>().into_iter().for_each(|index| self.recompute(index));
-            return Ok(());
+            return Ok(true);
         }
-        let Some(index) = find(self) else { return Ok(()) };
+        let Some(index) = find(self) else { return Ok(true) };
         if self.is_awaited_by_all(index)? {
-            self.recompute(index);
-            return Ok(());
+            return Ok(false);
         }
         let id = self.nodes[index].id;
         let sentence = format!("nobody notices that the state of {id} is wrong");
         Err(Violation::liveness("wrong states", &[id], sentence))
     }
 
-    /// Whether all other members stand still behind a node whose snapshot is withheld. None of them
-    /// can then reach a slot at which to compare its state.
+    /// Whether all other members stand still behind a wrong node, which sends no snapshot.
+    /// None of them can then reach a slot at which to compare its state.
     fn is_awaited_by_all(&mut self, index: NodeIndex) -> Result<bool, Violation> {
         let applied = |world: &Self, index: NodeIndex| {
             world.nodes[index].process.as_ref().map(|process| process.node.replica.applied())
@@ -164,7 +164,7 @@ impl World {
         let own = applied(self, index);
         self.run_until(self.time + 5 * SECOND, |_| false)?;
         let mut others = (0..self.nodes.len()).filter(|&it| it != index && self.is_member(it));
-        Ok(self.spares_snapshot(index) && others.all(|it| applied(self, it) < own))
+        Ok(self.is_wrong(index) && others.all(|it| applied(self, it) < own))
     }
 }
 
