@@ -377,6 +377,7 @@ impl Pipeline {
 
     /// Whether the next request must not be parsed now.
     pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
+        let depth = self.in_flight.all() + self.in_flight.queued_count() + self.deferred_count();
         !self.closing.takes_requests()
             || (self.in_flight.is_long()
                 && (self.deferred_count() > 0 || !self.in_flight.has_room_for_long(turn)))
@@ -384,7 +385,7 @@ impl Pipeline {
             || (!self.state.login.is_let_in() && self.unanswered() > 0)
             || turn.stopping
             || turn.flooded()
-            || self.in_flight.all() + self.in_flight.queued_count() + self.deferred_count() >= turn.front.limits.pipeline_depth
+            || depth >= turn.front.limits.pipeline_depth
             || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), self.deferred_bytes())
             || self.is_output_full(turn)
     }
