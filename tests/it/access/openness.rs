@@ -90,6 +90,11 @@ fn a_backup_of_a_secured_cluster_without_a_majority_ends() {
     let cluster = Cluster::builder().set("client.request_timeout_ms", "10000").start();
     let mut secured = warlock_tests::Secured::new(cluster);
     [2, 3].into_iter().for_each(|node| secured.cluster.node_mut(node).kill());
+    // While its lease lasts, the remaining node rightly serves a backup.
+    eventually("the remaining node is not ready", || {
+        let page = secured.cluster.node(1).page("/readyz").map_err(|error| error.to_string())?;
+        (page.status == 503).then_some(()).ok_or(page.body)
+    });
     let file = secured.cluster.directory().join("backup");
     let finished = warlock_tests::Process::run(secured.admin().arg("backup").arg(&file));
     assert!(finished.code != Some(0) && !file.exists(), "{finished:?}");
