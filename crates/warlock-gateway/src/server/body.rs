@@ -11,8 +11,8 @@ use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use tokio::time::{Instant, timeout_at};
 
 use super::limits::SMALL_BODY;
-use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
+use super::table::{Phase, Seat};
 
 /// Reads a whole body. The seat holds one that is not small, until the caller releases it.
 ///

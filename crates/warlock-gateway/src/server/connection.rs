@@ -21,9 +21,9 @@ use tokio::time::{Instant, Sleep, sleep, timeout, timeout_at};
 use super::Site;
 use super::front::Front;
 use super::limits::BUFFER_LENGTH;
-use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::stream::Watched;
+use super::table::{Phase, Seat};
 use crate::auth::Visit;
 use crate::link::{AppPort, Peer};
 

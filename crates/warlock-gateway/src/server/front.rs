@@ -19,10 +19,10 @@ use tower::Service as _;
 
 use super::body::{self, Outgoing};
 use super::limits::SMALL_BODY;
-use super::lobby::{Phase, Seat};
 use super::refusal::Refusal;
 use super::sites::{Sites, Visitor};
 use super::statistics::Route;
+use super::table::{Phase, Seat};
 use super::{Routers, Site, Standing, Wording};
 use crate::feeds;
 use crate::link::Peer;

@@ -1,18 +1,18 @@
 //! Serves HTTP connections, and guards the routes against foreign pages (G4) and against requests
 //! that are too many, too large or too slow (G5).
 //!
-//! Everything here runs on one thread. A connection is one task, which `lobby` admits and
+//! Everything here runs on one thread. A connection is one task, which `table` admits and
 //! `connection` drives. Each request passes `front`, the only middleware.
 
 mod body;
 mod connection;
 mod front;
 mod limits;
-mod lobby;
 mod refusal;
 mod sites;
 mod statistics;
 mod stream;
+mod table;
 mod wording;
 
 #[cfg(test)]
@@ -32,9 +32,9 @@ use utoipa_axum::router::OpenApiRouter;
 
 use self::front::Front;
 pub use self::limits::Limits;
-use self::lobby::Lobby;
 use self::sites::Sites;
 pub use self::statistics::{Statistics, Times};
+use self::table::ConnectionTable;
 pub use self::wording::Wording;
 use crate::auth::{self, Gateway};
 use crate::link::{App, AppPort, CertificateNames};
@@ -158,20 +158,20 @@ pub async fn serve<S: Site>(
     mut stage: watch::Receiver<Stage>,
 ) {
     let Options { node, hosts, origins, wordings, limits, statistics } = options;
-    let lobby = Lobby::new(limits, statistics);
+    let table = ConnectionTable::new(limits, statistics);
     let front = Arc::new(Front::new(node, site, routers, Sites::new(hosts, origins), wordings));
     let accept_for_app = async {
         let Some((listener, port)) = of_app else { return pending().await };
-        accept(listener, Some(port), &lobby, &front).await;
+        accept(listener, Some(port), &table, &front).await;
     };
     tokio::select! {
-        () = accept(listener, None, &lobby, &front) => {}
+        () = accept(listener, None, &table, &front) => {}
         () = accept_for_app => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
     }
-    lobby.stop();
+    table.stop();
     tokio::select! {
-        () = lobby.emptied() => {}
+        () = table.emptied() => {}
         _ = stage.wait_for(|stage| *stage == Stage::Stopped) => {}
     }
 }
@@ -180,7 +180,7 @@ pub async fn serve<S: Site>(
 async fn accept<S: Site>(
     listener: TcpListener,
     port: Option<AppPort>,
-    lobby: &Arc<Lobby>,
+    table: &Arc<ConnectionTable>,
     front: &Arc<Front<S>>,
 ) {
     // Accepted sockets inherit it. Without it, slow downloads only give way sooner.
@@ -189,7 +189,7 @@ async fn accept<S: Site>(
         match listener.accept().await {
             Ok((stream, address)) => {
                 let (port, front) = (port.clone(), Arc::clone(front));
-                let made_room = lobby.admit(address.ip(), |seat| {
+                let made_room = table.admit(address.ip(), |seat| {
                     connection::run(stream, address, port, seat, front)
                 });
                 if made_room {

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
 use super::limits::BUFFER_LENGTH;
-use super::lobby::{Phase, Seat};
+use super::table::{Phase, Seat};
 use crate::auth::Visit;
 
 /// Notes in its [`Seat`] when a head begins, and whether the client takes its responses.
@@ -19,7 +19,7 @@ pub(super) struct Watched<T> {
     /// Hyper has answered a head that it cannot parse. That answer has no body and was dropped, so
     /// a problem can take its place.
     pub(super) owes_refusal: bool,
-    /// The lobby counts the response that waits.
+    /// The table counts the response that waits.
     is_holding: bool,
     visit: Visit,
     /// The input has ended, and hyper has not been told.

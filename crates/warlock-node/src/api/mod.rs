@@ -1,6 +1,6 @@
 //! The data that the layers of a node exchange, and the limits that they share.
 
-pub mod errands;
+pub mod jobs;
 pub mod limits;
 pub mod logins;
 pub mod notes;

@@ -23,7 +23,7 @@ pub struct Closure {
 pub enum Until {
     /// It belongs to no cluster. Its host replaces or ends this closure when it does.
     Member,
-    /// The log has applied the charter with this id.
+    /// The log has applied the bootstrap policy with this id.
     Founded(u128),
     /// Clients need a password, as the settings of the node ask.
     Password,

@@ -14,7 +14,7 @@ use warlock_store::entry::{self, Arrival, Head, Kind};
 pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
 
-use crate::api::errands::Report;
+use crate::api::jobs::Report;
 use crate::api::operations::Operation;
 use crate::api::queries::{Query, QueryId};
 use crate::api::statistics::{CommandReport, Remarks};
@@ -166,7 +166,8 @@ pub enum Answer {
         /// JSON that says what is done, or a part of a backup; or the error reply.
         outcome: Result<Bytes, String>,
     },
-    /// Answers an [`Errand`](super::errands::Errand). It comes from the owner of the sockets.
+    /// Answers a [`BackgroundJob`](super::jobs::BackgroundJob). It comes from the owner of the
+    /// sockets.
     Reported {
         /// The connection that waits.
         connection: ConnectionId,

@@ -3,27 +3,27 @@
 //! Every member gets the samples, not only the master: any of them may be the next one, and any of
 //! them answers `OBJECT IDLETIME`.
 
-pub(crate) mod lessons;
+pub(crate) mod usage_sync;
 
 use bytes::Bytes;
 use warlock_paxos::{Instant, Span};
 use warlock_store::limits::USE_SAMPLES_MAX;
 use warlock_store::{Reader, Sampler};
 
-use self::lessons::Lessons;
+use self::usage_sync::UsageSync;
 use crate::api::notes::NOTE_BODY_MAX;
 
 /// The least time between two notes. A cache that is being filled can turn over within a tick.
 const INTERVAL: Span = Span::from_millis(20);
 
-const _: () = assert!(lessons::HEAD + USE_SAMPLES_MAX * 10 <= NOTE_BODY_MAX);
+const _: () = assert!(usage_sync::HEAD + USE_SAMPLES_MAX * 10 <= NOTE_BODY_MAX);
 
 /// The samples of use that this node has not sent yet, and those that it has missed.
 #[derive(Debug, Default)]
 pub(crate) struct Samples {
     sampler: Sampler,
     next_at: Option<Instant>,
-    pub(crate) lessons: Lessons,
+    pub(crate) usage_sync: UsageSync,
 }
 
 impl Samples {

@@ -9,7 +9,7 @@ mod compounds;
 mod config;
 mod dates;
 mod distance;
-mod errands;
+mod jobs;
 mod leases;
 mod listening;
 mod listing;

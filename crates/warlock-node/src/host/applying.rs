@@ -165,7 +165,7 @@ impl Host {
         let replaced = self.runner.install(meta, restored);
         out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         self.write_backs.note_installed();
-        self.samples.lessons.restart();
+        self.samples.usage_sync.restart();
         self.announce_access(out);
         self.follow_placement(now, out);
         self.liveness.note_state(now, self.runner.machine());

@@ -8,7 +8,7 @@ use warlock_store::Directive;
 use super::{Effect, Host};
 use crate::api::notes::{Note, NoteKind};
 use crate::api::worker::Chunk;
-use crate::apply::samples::lessons::{self, Learner};
+use crate::apply::samples::usage_sync::{self, LocalReplica};
 
 impl Host {
     /// Tells the other members of the reads that only this node has seen.
@@ -37,11 +37,11 @@ impl Host {
             && let Some(time) = self.shared.log_clock.at(now)
         {
             let (store, applied) = (&self.shared.store, self.applied());
-            let learner = Learner { now, store, applied, log_time_us: time.micros() };
+            let local = LocalReplica { now, store, applied, log_time_us: time.micros() };
             let peers = self.overview.membership().everyone().iter().copied();
             let peers =
                 peers.filter(|peer| *peer != self.node && self.overview.answers(now, *peer));
-            self.samples.lessons.advance(&learner, peers, |to, body| {
+            self.samples.usage_sync.advance(&local, peers, |to, body| {
                 out.push(Effect::SendNote { to, note: Note { kind: NoteKind::UsageWanted, body } });
             });
         }
@@ -50,7 +50,7 @@ impl Host {
     /// Answers a peer that learns.
     pub(super) fn recall_uses(&self, to: NodeId, request: &[u8], out: &mut Vec<Effect>) {
         if self.shared.recovered.load(Ordering::Relaxed)
-            && let Some(body) = lessons::answer(&self.shared.store, self.applied(), request)
+            && let Some(body) = usage_sync::answer(&self.shared.store, self.applied(), request)
         {
             out.push(Effect::SendNote { to, note: Note { kind: NoteKind::UsageRecalled, body } });
         }

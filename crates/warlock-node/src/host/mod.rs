@@ -297,7 +297,7 @@ impl Host {
             NoteKind::Usage => self.merge_uses(now, &note.body),
             NoteKind::UsageWanted => self.recall_uses(from, &note.body, out),
             NoteKind::UsageRecalled => {
-                self.samples.lessons.handle_piece(from, &note.body);
+                self.samples.usage_sync.handle_piece(from, &note.body);
                 self.learn_uses(now, out);
             }
             NoteKind::ReportWanted => self.send_report(from, out),

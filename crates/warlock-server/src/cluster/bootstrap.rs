@@ -13,7 +13,7 @@ use warlock_node::{Bootstrap, BootstrapReply, Fatal, Statement};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::{FsDisk, Identity};
 
-use super::charter::Charters;
+use super::bootstrap_policy::PolicyKeeper;
 use super::join::AdmissionError;
 use crate::peer::{self, HandshakeError, LocalIdentity};
 use crate::runtime::local_identity;
@@ -34,7 +34,7 @@ pub(crate) struct Bootstrapper {
     local: LocalIdentity,
     identity: Arc<Mutex<Identity<FsDisk>>>,
     router: Rc<Router>,
-    charters: Rc<Charters>,
+    keeper: Rc<PolicyKeeper>,
     /// Initial members with a request in flight.
     asked: BTreeSet<NodeId>,
     /// The last reported reason for waiting.
@@ -47,12 +47,12 @@ impl Bootstrapper {
         settings: &Settings,
         bootstrap: Bootstrap,
         identity: Arc<Mutex<Identity<FsDisk>>>,
-        charters: Rc<Charters>,
+        keeper: Rc<PolicyKeeper>,
     ) -> Self {
-        let (bootstrap, router) = (bootstrap.with_terms(charters.terms()), charters.router());
+        let (bootstrap, router) = (bootstrap.with_terms(keeper.terms()), keeper.router());
         let local = local_identity(settings, identity.lock().incarnation());
         let (asked, began) = (BTreeSet::new(), Instant::now());
-        Self { bootstrap, local, identity, router, charters, asked, obstacle: None, began }
+        Self { bootstrap, local, identity, router, keeper, asked, obstacle: None, began }
     }
 
     /// Bootstraps the cluster if necessary, and answers statements for as long as the node runs.
@@ -111,7 +111,7 @@ impl Bootstrapper {
             let membership = Membership::from_record(first.clone())
                 .map_err(|error| AdmissionError::Refused(error.to_string()))?;
             // Nothing else waits for the disk before there is a cluster.
-            self.charters.record_founding(key.id.bits())?;
+            self.keeper.record_founding(key.id.bits())?;
             self.identity.lock().record_founding(key.clone(), first)?;
             self.router.set_key(key.clone());
             self.bootstrap.recorded(key, membership);

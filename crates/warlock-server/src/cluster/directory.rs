@@ -69,7 +69,7 @@ pub(crate) enum DirectoryError {
     #[error(transparent)]
     Contested(#[from] super::rivals::Contest),
     #[error("a new cluster cannot begin in it with {0}")]
-    SecurityFile(#[from] super::charter::SecurityFileError),
+    SecurityFile(#[from] super::bootstrap_policy::SecurityFileError),
 }
 
 /// Reports how much has been read to the service manager, until the result is dropped.

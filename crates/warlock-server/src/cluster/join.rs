@@ -14,7 +14,7 @@ use warlock_node::{Credential, Fatal, JoinReply, JoinRequest};
 use warlock_paxos::{InForce, Membership, Message, NodeId, Seat};
 use warlock_wal::{ClusterId, FsDisk, Identity, IdentityError};
 
-use super::charter::{Charters, read_join_token};
+use super::bootstrap_policy::{PolicyKeeper, read_join_token};
 use crate::peer::newcomer::{self, Pass};
 use crate::peer::{Admission, LocalIdentity};
 use crate::runtime::local_identity;
@@ -88,10 +88,10 @@ impl Joiner {
     /// node runs.
     pub(crate) async fn run(
         mut self,
-        charters: Rc<Charters>,
+        keeper: Rc<PolicyKeeper>,
         mut operators: UnboundedReceiver<(String, bool)>,
     ) {
-        let router = charters.router();
+        let router = keeper.router();
         let mut is_by_settings = self.by_settings.is_some();
         let mut order = match self.by_settings.take() {
             Some(order) => Some(order),
@@ -102,7 +102,7 @@ impl Joiner {
             // An earlier address may have been wrong, also that of the settings.
             order = tokio::select! {
                 newer = operators.recv() => newer,
-                joined = self.join(&charters, &request, &address) => {
+                joined = self.join(&keeper, &request, &address) => {
                     match joined {
                         Err(reason) if is_by_settings => {
                             return router.fail(Fatal::NotAdmitted(reason.to_string()));
@@ -159,11 +159,11 @@ impl Joiner {
     /// Asks members until this node has the seat that it requests.
     async fn join(
         &self,
-        charters: &Charters,
+        keeper: &PolicyKeeper,
         request: &JoinRequest,
         address: &str,
     ) -> Result<(), AdmissionError> {
-        let router = &charters.router();
+        let router = &keeper.router();
         let is_joining = |is| router.with_host(|host, now, _| host.note_joining(now, is));
         is_joining(!request.observer);
         let mut target = address.to_owned();
@@ -176,7 +176,7 @@ impl Joiner {
             let why = match self.ask(router, &target, asked).await {
                 _ if target == self.address => ITSELF.to_owned(),
                 Ok((JoinReply::Member(membership), key)) => {
-                    self.enter(charters, &membership, key).await?;
+                    self.enter(keeper, &membership, key).await?;
                     if is_granted(&membership, request) {
                         self.identity.lock().note_seated()?;
                         is_joining(false);
@@ -198,7 +198,7 @@ impl Joiner {
                 Ok((JoinReply::Elsewhere(_), _)) => "the master is not known".to_owned(),
                 Ok((JoinReply::Later(reason, membership), key)) => {
                     if let Some(membership) = membership {
-                        self.enter(charters, &membership, key).await?;
+                        self.enter(keeper, &membership, key).await?;
                     }
                     reason
                 }
@@ -224,11 +224,11 @@ impl Joiner {
     /// Durably records that this node belongs to a cluster, as `node`.
     fn record(
         &self,
-        charters: &Charters,
+        keeper: &PolicyKeeper,
         node: NodeId,
         admission: Admission,
     ) -> Result<(), AdmissionError> {
-        let (Admission { key, lineage, keys }, router) = (admission, charters.router());
+        let (Admission { key, lineage, keys }, router) = (admission, keeper.router());
         let mut identity = self.identity.lock();
         match identity.key().map(|own| own.id) {
             Some(own) if own != key.id => Err(AdmissionError::OtherCluster(own)),
@@ -237,7 +237,7 @@ impl Joiner {
                 // With the admission on record, the node no longer asks for the keys.
                 let keyring = router.transport.credentials().keyring();
                 keys.map_or(Ok(()), |keys| keyring.adopt(&keys))?;
-                charters.record_admission()?;
+                keeper.record_admission()?;
                 identity.record_admission(node, key.clone(), lineage.clone())?;
                 // With a new id, the node talks to members only after its restart. A member that
                 // still dials the former owner of the old id could send it a view from before its
@@ -254,14 +254,14 @@ impl Joiner {
     /// Once `membership` includes this node, records the admission and tells the roles.
     async fn enter(
         &self,
-        charters: &Charters,
+        keeper: &PolicyKeeper,
         membership: &Membership,
         key: Option<Admission>,
     ) -> Result<(), AdmissionError> {
         let LocalIdentity { node: requested, incarnation, .. } = self.local;
         let Some((node, key)) = membership.node_of(incarnation).zip(key) else { return Ok(()) };
-        self.record(charters, node, key)?;
-        let router = charters.router();
+        self.record(keeper, node, key)?;
+        let router = keeper.router();
         if node != requested {
             // The roles were created with the requested id.
             tracing::warn!(

@@ -16,7 +16,7 @@ use warlock_paxos::NodeId;
 use warlock_store::access::{Access, Act, Authority, Change, PendingKeys, Trust, TrustChange};
 use warlock_wal::ClusterId;
 
-use super::charter::Keysmith;
+use super::bootstrap_policy::KeyGenerator;
 use crate::keyring::{Fingerprint, Keyring, Keys, Standing};
 use crate::process::clock;
 use crate::runtime::router::Router;
@@ -53,7 +53,7 @@ pub(crate) struct KeyKeeper {
     shared: Arc<Shared>,
     router: Rc<Router>,
     keyring: Arc<Keyring>,
-    smith: Keysmith,
+    generator: KeyGenerator,
     /// The authorities whose fingerprints are in the log of this process.
     logged: Vec<Fingerprint>,
 }
@@ -61,8 +61,8 @@ pub(crate) struct KeyKeeper {
 impl KeyKeeper {
     pub(crate) fn new(node: NodeId, shared: Arc<Shared>, router: Rc<Router>) -> Self {
         let keyring = Arc::clone(router.transport.credentials().keyring());
-        let smith = Keysmith::new(Arc::clone(&keyring));
-        Self { node, shared, router, keyring, smith, logged: Vec::new() }
+        let generator = KeyGenerator::new(Arc::clone(&keyring));
+        Self { node, shared, router, keyring, generator, logged: Vec::new() }
     }
 
     /// Never returns.
@@ -115,7 +115,8 @@ impl KeyKeeper {
 
     /// Gives a cluster of this node alone new keys. Without them no client could use TLS.
     fn replace_lost(&mut self) -> Result<(), Obstacle> {
-        // Only the master knows that its state is current. A charter replaces the keys itself.
+        // Only the master knows that its state is current. A bootstrap policy replaces the keys
+        // itself.
         if self.shared.lease.held(clock::now).is_none() || self.shared.closure().is_some() {
             return Ok(());
         }
@@ -123,7 +124,7 @@ impl KeyKeeper {
         if has_lost(&self.keyring.keys(), trust) {
             let text = "the only member has lost the cluster's keys, and makes new ones";
             tracing::error!("the file `keyring` is missing or out of date: {text}");
-            let made = self.smith.replace_keys(trust);
+            let made = self.generator.replace_keys(trust);
             let changes = made.map_err(|error| Obstacle::NotMade(error.to_string()))?;
             self.shared
                 .propose(Act::of_node(text, changes.into_iter().map(Change::Trust).collect()));

@@ -4,10 +4,11 @@
 //! [`bootstrap`] or asks to [`join`]. The commands [`restore`], [`recover`] and [`migrate`] make a
 //! new cluster in the directory of a stopped node. Such a cluster watches for [`rivals`].
 //! Every member keeps its [`keys`] in step with the state.
-//! Whichever way it came, a node serves only once the state has what its [`charter`] names.
+//! Whichever way it came, a node serves only once the state has what its [`bootstrap_policy`]
+//! names.
 
 pub(crate) mod bootstrap;
-pub(crate) mod charter;
+pub(crate) mod bootstrap_policy;
 pub(crate) mod directory;
 pub(crate) mod join;
 pub(crate) mod keys;

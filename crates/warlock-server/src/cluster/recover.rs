@@ -12,7 +12,7 @@ use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
 use warlock_wal::{FsDisk, Rivals};
 
 use self::old_files::OldFiles;
-use super::charter::{self, Charter};
+use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
 use super::keys::has_lost;
 use super::offline::{self, BackendOwnership, InDirectory, OfflineError};
@@ -206,7 +206,7 @@ impl<'a> Survey<'a> {
         assert_eq!(self.old_files.is_some(), self.survivor.dropped.is_some(), "it is confirmed");
         let kept = self.old_files.take().map(|files| files.keep(&self.to_string())).transpose();
         let kept = kept.map_err(Objection::OldFiles).map_err(Error::Refused)?;
-        self.write_charter().in_directory(settings)?;
+        self.write_policy().in_directory(settings)?;
         self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
         offline::give_to_owner(&settings.data_dir);
         let mut steps = offline::next_steps(settings, node);
@@ -226,16 +226,16 @@ impl<'a> Survey<'a> {
 
     /// The new cluster gets a new secret and no tokens. If the old one ended before it had applied
     /// the settings of its founders, the new one applies them.
-    fn write_charter(&mut self) -> io::Result<()> {
+    fn write_policy(&mut self) -> io::Result<()> {
         let (directory, incarnation) =
             (&self.settings.data_dir, incarnation_of(&self.options.seed));
-        let former = charter::load(directory, self.survivor.identity.incarnation())?;
+        let former = bootstrap_policy::load(directory, self.survivor.identity.incarnation())?;
         let access = self.survivor.access();
-        let charter = match former {
-            Some(Charter::Found(id, _)) if access.founded != Some(id) => former,
-            _ => (access.version > 0).then_some(Charter::Inherit(incarnation.bits())),
+        let policy = match former {
+            Some(BootstrapPolicy::Found(id, _)) if access.founded != Some(id) => former,
+            _ => (access.version > 0).then_some(BootstrapPolicy::Inherit(incarnation.bits())),
         };
-        charter::store(directory, incarnation, charter.as_ref())
+        bootstrap_policy::store(directory, incarnation, policy.as_ref())
     }
 
     /// Probes all nodes that the directory or the settings name, then waits for nodes that dial

@@ -9,7 +9,7 @@ use warlock_paxos::Incarnation;
 use warlock_store::RestoreError;
 use warlock_wal::{Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader, open_backup};
 
-use super::charter::{self, Charter};
+use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
 use super::offline::{self, InDirectory, OfflineError};
 use super::rivals;
@@ -85,12 +85,13 @@ pub(crate) fn restore(
     let tokens = if is_ahead { DATED_AHEAD } else { "" };
     let claim = if is_copy { Claim::NONE } else { offline::claim_against(Rivals::Anybody) };
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
-    // A directory that is in use is refused below, and must keep its own charter.
+    // A directory that is in use is refused below, and must keep its own bootstrap policy.
     let is_secured = backup.contents.has_access;
     if is_secured && !settings.data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
-        let charter = Charter::Inherit(incarnation.bits());
-        charter::store(&settings.data_dir, incarnation, Some(&charter)).in_directory(settings)?;
+        let policy = BootstrapPolicy::Inherit(incarnation.bits());
+        bootstrap_policy::store(&settings.data_dir, incarnation, Some(&policy))
+            .in_directory(settings)?;
     }
     warlock_node::restore(disk, &options, address, reader, claim).in_directory(settings)?;
     if has_redis {

@@ -17,7 +17,7 @@ use warlock_store::RedisFault;
 use warlock_wal::{FsDisk, Identity};
 
 use crate::backend::{lsm, redis};
-use crate::cluster::charter::Protection;
+use crate::cluster::bootstrap_policy::Protection;
 use crate::cluster::{directory, rivals, start};
 use crate::keyring::Keyring;
 use crate::peer::{Chains, Credentials};

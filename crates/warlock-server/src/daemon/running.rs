@@ -22,12 +22,12 @@ use super::options::{
     front_identity, front_limits, host_options, other_members, overview, reply_limits,
 };
 use crate::cluster::bootstrap::Bootstrapper;
-use crate::cluster::charter::{Charters, Protection};
+use crate::cluster::bootstrap_policy::{PolicyKeeper, Protection};
 use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
 use crate::gateway::GatewayServer;
-use crate::http::{HttpServer, Omens};
+use crate::http::{HttpServer, SecurityHints};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
 use crate::process::fatal_entry::EntryTracker;
@@ -87,7 +87,7 @@ impl Running {
         let removed = start::removal(recorded, &recovery.identity);
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
-        let omens = secure(settings, &shared, &listeners, (&credentials, &protection))?;
+        let hints = secure(settings, &shared, &listeners, (&credentials, &protection))?;
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -113,7 +113,7 @@ impl Running {
         let shown = front_identity(settings, settings_file, incarnation);
         let (port, tls, gateway) = (listeners.client, listeners.certificates, listeners.gateway);
         let front = serve(settings, port, gateway.as_ref(), shown, &shared, tls, asks)?;
-        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), omens);
+        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         let machine = equipped(machine, settings, recovery.recorded);
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
@@ -125,14 +125,14 @@ impl Running {
         let router = Rc::new(router);
         enter(&router, &shared, &membership, removed.as_deref());
         let _watch = directory::watch_applying(manager, &shared)?;
-        let charters = Charters::start(protection, &shared, &router);
+        let keeper = PolicyKeeper::start(protection, &shared, &router);
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
         spawn_watchers(settings, &identity, &shared, &router);
         roles::spawn(&router, roles, Reporter::new(manager.clone(), Arc::clone(&shared)));
-        spawn_local(joiner.run(Rc::clone(&charters), join_queue));
+        spawn_local(joiner.run(Rc::clone(&keeper), join_queue));
         spawn_local(tasks::run_applied(Rc::clone(&router), applied));
         spawn_local(tasks::run_requests(Rc::clone(&router), ask_queue));
-        spawn_local(Bootstrapper::new(settings, bootstrap, identity, charters).run(statements));
+        spawn_local(Bootstrapper::new(settings, bootstrap, identity, keeper).run(statements));
         spawn_local(tasks::run_peers(Rc::clone(&router), peer_events, stated));
         spawn_local(tasks::run_grants(Rc::clone(&router)));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
@@ -224,14 +224,14 @@ fn secure(
     shared: &Arc<Shared>,
     listeners: &Listeners,
     (credentials, protection): (&Credentials, &Protection),
-) -> std::io::Result<Omens> {
+) -> std::io::Result<SecurityHints> {
     shared.opening.set(protection.closure);
     shared.opening.require_password(settings.security.password.is_some());
     let keyring = Arc::clone(credentials.keyring());
     listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
     security::start(settings, shared, Arc::clone(credentials.keyring()), &listeners.certificates)?;
     let has_token = settings.cluster.token_file.is_some();
-    Ok(Omens { has_token, keyring: Arc::clone(credentials.keyring()) })
+    Ok(SecurityHints { has_token, keyring: Arc::clone(credentials.keyring()) })
 }
 
 /// Looks for rival clusters, and keeps the keyring in step with the state.

@@ -30,13 +30,13 @@ pub(super) enum Refusal {
 }
 
 /// What tells a node that its cluster is secured, before its state does.
-pub(crate) struct Omens {
+pub(crate) struct SecurityHints {
     /// `cluster.token_file` is set.
     pub(crate) has_token: bool,
     pub(crate) keyring: Arc<Keyring>,
 }
 
-impl Omens {
+impl SecurityHints {
     /// Whether the state may lack the policy. Read the policy only after this call.
     fn are_ahead(&self, shared: &Shared) -> bool {
         (self.has_token && shared.closure().is_some())
@@ -48,11 +48,11 @@ impl Omens {
 /// Judges a request for the status page or the metrics.
 pub(super) fn admit(
     shared: &Shared,
-    omens: &Omens,
+    hints: &SecurityHints,
     visitor: Visitor,
     headers: &HeaderMap,
 ) -> Result<(), Refusal> {
-    let is_behind = omens.are_ahead(shared);
+    let is_behind = hints.are_ahead(shared);
     let access = shared.store.access();
     // Before the login, so that a browser is not asked to send a password in clear.
     let openness = Openness(&access);

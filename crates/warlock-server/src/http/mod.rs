@@ -35,7 +35,7 @@ use self::arrival::Arrival;
 use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};
 use self::exposition::Format;
 use self::greeting::{GreetingListener, Visitor};
-pub(crate) use self::guard::Omens;
+pub(crate) use self::guard::SecurityHints;
 use self::limited::LimitedListener;
 use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
@@ -54,7 +54,7 @@ struct Sources {
     /// Shown until there is a `node`.
     awaits_backend: AtomicBool,
     /// Set once the node has read its disk.
-    node: OnceLock<(Arc<Shared>, Arc<Metrics>, Omens)>,
+    node: OnceLock<(Arc<Shared>, Arc<Metrics>, SecurityHints)>,
     gateway: OnceLock<Arc<Statistics>>,
     arrival: Arrival,
 }
@@ -123,8 +123,13 @@ impl HttpServer {
     }
 
     /// Shows the running node from now on.
-    pub(crate) fn show_node(&self, shared: Arc<Shared>, metrics: Arc<Metrics>, omens: Omens) {
-        self.sources.node.get_or_init(|| (shared, metrics, omens));
+    pub(crate) fn show_node(
+        &self,
+        shared: Arc<Shared>,
+        metrics: Arc<Metrics>,
+        hints: SecurityHints,
+    ) {
+        self.sources.node.get_or_init(|| (shared, metrics, hints));
     }
 }
 
@@ -147,7 +152,7 @@ async fn guarded(
     next: Next,
 ) -> Response {
     let (node, headers) = (sources.node.get(), request.headers());
-    match node.map_or(Ok(()), |(shared, _, omens)| guard::admit(shared, omens, visitor, headers)) {
+    match node.map_or(Ok(()), |(shared, _, hints)| guard::admit(shared, hints, visitor, headers)) {
         Ok(()) => next.run(request).await,
         Err(refusal) => refusal.into_response(),
     }
@@ -240,10 +245,10 @@ fn readiness(
     let refuse = |reason: &str| {
         (StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")).into_response()
     };
-    let Some((shared, _, omens)) = sources.node.get() else { return refuse(sources.phase()) };
+    let Some((shared, _, hints)) = sources.node.get() else { return refuse(sources.phase()) };
     let status = Arc::clone(&shared.status.lock());
     let obstacle = unready(shared, clock::now()).or_else(|| further_obstacle(&status));
-    match (obstacle, guard::admit(shared, omens, visitor, headers)) {
+    match (obstacle, guard::admit(shared, hints, visitor, headers)) {
         (None, Ok(())) => {}
         (None, Err(_)) => return "ready\n".into_response(),
         (Some(reason), Ok(())) => return refuse(&reason),

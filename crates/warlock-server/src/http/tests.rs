@@ -95,9 +95,9 @@ impl Node {
     /// Ends the start, and returns the keyring.
     fn show(&self, directory: &std::path::Path, has_token: bool) -> Arc<Keyring> {
         let keyring = Keyring::open(directory, None).unwrap();
-        let omens = Omens { has_token, keyring: Arc::clone(&keyring) };
+        let hints = SecurityHints { has_token, keyring: Arc::clone(&keyring) };
         let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
-        self.server.show_node(Arc::clone(&self.shared), metrics, omens);
+        self.server.show_node(Arc::clone(&self.shared), metrics, hints);
         keyring
     }
 

@@ -22,11 +22,11 @@ pub(crate) const HTTP_MAX: usize = 128;
 const PEERS_MAX: usize = 6 * (VOTERS_MAX + OBSERVERS_MAX) + 2 * HANDSHAKES_MAX;
 
 /// The snapshot and the temporary file of each `SYNC`, and the socket of each `MIGRATE`.
-const ERRANDS_MAX: usize = 2 * EXPORTS_MAX + MIGRATIONS_MAX;
+const JOBS_MAX: usize = 2 * EXPORTS_MAX + MIGRATIONS_MAX;
 
 /// The rest is for the log, snapshots and the runtime. No number of connections may keep the log
 /// from opening its next file.
-const RESERVED: u64 = (PEERS_MAX + HTTP_MAX + ERRANDS_MAX + 64) as u64;
+const RESERVED: u64 = (PEERS_MAX + HTTP_MAX + JOBS_MAX + 64) as u64;
 
 /// The lowest common limit. A lower one would not cover the reserve.
 const LIMIT_MIN: u64 = 1024;

@@ -9,7 +9,7 @@
 
 mod accept;
 mod answers;
-mod errands;
+mod jobs;
 mod limits;
 mod listeners;
 mod passer;

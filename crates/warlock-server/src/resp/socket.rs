@@ -7,7 +7,7 @@ use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
 use warlock_store::Fetch;
 
-use super::errands::Leash;
+use super::jobs::CancelGuard;
 use super::limits::{FAREWELL, READS_PER_TURN};
 use super::stream::Stream;
 
@@ -24,7 +24,7 @@ pub(super) struct Socket {
     deferred: Vec<u8>,
     /// What they are, while their keys have not come, or they wait for admission.
     pub(super) fetching: Option<Deferred>,
-    pub(super) leash: Leash,
+    pub(super) leash: CancelGuard,
 }
 
 /// The commands that wait for the disk.
@@ -63,7 +63,7 @@ impl Socket {
             leaves_at: None,
             deferred: Vec::new(),
             fetching: None,
-            leash: Leash::default(),
+            leash: CancelGuard::default(),
         }
     }
 

@@ -449,8 +449,8 @@ impl Worker {
         if is_done && !socket.lingers(self.turn.now) {
             return self.close(place, None);
         }
-        if let Some(errand) = socket.connection.take_errand() {
-            socket.leash.take(errand, (socket.connection.id(), &self.queue), &self.turn);
+        if let Some(job) = socket.connection.take_job() {
+            socket.leash.take(job, (socket.connection.id(), &self.queue), &self.turn);
         }
         socket.connection.publish();
         let has_unsent = socket.connection.unsent() > 0;

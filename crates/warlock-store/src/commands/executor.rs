@@ -20,7 +20,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::Asker;
+use crate::keyspace::visibility::Asker;
 use crate::storage::redis::RedisFault;
 
 /// The commands of a replica: those of the table, as restricted and extended by a backing Redis.

@@ -98,11 +98,11 @@ fn drop_feed(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (sight, mut found) = (step.scope.sight(), Vec::new());
+    let (visibility, mut found) = (step.scope.visibility(), Vec::new());
     step.scope.count_uses(false);
     for feed in feeds::listed(step.scope)? {
         step.scope.work(1)?;
-        if sight.shows(&feed.name)
+        if visibility.shows(&feed.name)
             && step.scope.may_read_prefix(&feed.prefix)
             && let Some(stream) = step.scope.view::<Stream<'_>>(step.scope.key(&feed.name))?
         {

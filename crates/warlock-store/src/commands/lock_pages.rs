@@ -18,7 +18,7 @@ use crate::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
 use crate::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
 
 const SINCE: &str = "0.2.0";
@@ -80,7 +80,7 @@ impl Options {
 #[derive(Debug)]
 struct Names<'o> {
     options: &'o Options,
-    sight: &'o Sight,
+    visibility: &'o KeyVisibility,
     found: Vec<Vec<u8>>,
     work: u64,
 }
@@ -89,7 +89,7 @@ impl Names<'_> {
     fn consider(&mut self, name: &[u8]) {
         let pattern = self.options.pattern.as_ref();
         self.work += pattern.map_or(0, |it| it.cost(name));
-        if pattern.is_none_or(|it| it.matches(name)) && self.sight.shows(name) {
+        if pattern.is_none_or(|it| it.matches(name)) && self.visibility.shows(name) {
             self.found.push(name.to_vec());
         }
     }
@@ -139,8 +139,9 @@ impl Names<'_> {
 
 fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (options, asker) = (Options::parse(step.args(1), true)?, step.scope.asker());
-    let sight = Sight::of_locks(asker.clone());
-    let mut names = Names { options: &options, sight: &sight, found: Vec::new(), work: 0 };
+    let visibility = KeyVisibility::of_locks(asker.clone());
+    let mut names =
+        Names { options: &options, visibility: &visibility, found: Vec::new(), work: 0 };
     let gather = if options.is_by_wait { Names::by_wait } else { Names::by_hash };
     let next = Locks::with(step.scope, |locks| gather(&mut names, locks))?;
     step.scope.note_work(names.work);
@@ -151,7 +152,9 @@ fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let mut rows = Vec::new();
     for name in names.found {
-        rows.push(Locks::with(step.scope, |locks| LockRow::of(locks, name, (0, SAMPLE), &sight))?);
+        rows.push(Locks::with(step.scope, |locks| {
+            LockRow::of(locks, name, (0, SAMPLE), &visibility)
+        })?);
         step.scope.release()?;
     }
     rows.retain(|row| row.totals != [0; 2]);
@@ -168,8 +171,8 @@ fn queue(step: &mut Step<'_, '_, '_>) -> Outcome {
     };
     args.end()?;
     let (part, asker) = ((offset, count.min(LOCK_PAGE_ROWS / 2)), step.scope.asker());
-    let sight = Sight::of_locks(asker.clone());
-    let row = Locks::with(step.scope, |locks| LockRow::of(locks, name, part, &sight))?;
+    let visibility = KeyVisibility::of_locks(asker.clone());
+    let row = Locks::with(step.scope, |locks| LockRow::of(locks, name, part, &visibility))?;
     row.write(&asker.0, step.reply);
     Ok(())
 }
@@ -177,7 +180,7 @@ fn queue(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// A user with key patterns is shown only its own sessions (A5).
 fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (options, asker) = (Options::parse(step.args(1), false)?, step.scope.asker());
-    let (sight, mut rows) = (Sight::of_locks(asker.clone()), Vec::new());
+    let (visibility, mut rows) = (KeyVisibility::of_locks(asker.clone()), Vec::new());
     let next = Locks::with(step.scope, |locks| -> Outcome<u64> {
         let most = to_usize(LOCK_PAGE_WORK / DECODED);
         let ids = locks.indexed(Index::Sessions, options.cursor, most + 1)?;
@@ -186,10 +189,11 @@ fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
                 return Ok(id);
             }
             let session = locks.session(id)?;
-            if let Some(session) = session.filter(|it| !sight.is_restricted() || it.user == asker.1)
+            if let Some(session) =
+                session.filter(|it| !visibility.is_restricted() || it.user == asker.1)
             {
                 let sample = if options.has_info { SAMPLE } else { 0 };
-                rows.push(SessionRow::of(locks, (id, session), sample, &sight)?);
+                rows.push(SessionRow::of(locks, (id, session), sample, &visibility)?);
             }
             locks.scope.release()?;
         }
@@ -218,12 +222,12 @@ impl LockRow {
         locks: &mut Locks<'_, '_>,
         name: Vec<u8>,
         (offset, most): (u64, usize),
-        sight: &Sight,
+        visibility: &KeyVisibility,
     ) -> Outcome<Self> {
         let parts = locks.line_parts(&name, offset, most)?;
         let mut row = Self { name, totals: [0; 2], requests: Default::default() };
         for (side, LinePart { total, numbers }) in parts.into_iter().enumerate() {
-            row.requests[side] = RequestRow::all(locks, &numbers, sight)?;
+            row.requests[side] = RequestRow::all(locks, &numbers, visibility)?;
             row.totals[side] = total - (numbers.len() - row.requests[side].len()) as u64;
         }
         Ok(row)
@@ -259,10 +263,10 @@ impl SessionRow {
         locks: &mut Locks<'_, '_>,
         (id, session): (u64, Session),
         most: usize,
-        sight: &Sight,
+        visibility: &KeyVisibility,
     ) -> Outcome<Self> {
         let (total, numbers) = (locks.claim_count(id)?, locks.claims_of(id, most)?);
-        let requests = RequestRow::all(locks, &numbers, sight)?;
+        let requests = RequestRow::all(locks, &numbers, visibility)?;
         Ok(Self { id, session, now_ms: locks.scope.moment.now_ms(), total, requests })
     }
 
@@ -283,7 +287,7 @@ impl SessionRow {
     }
 }
 
-/// A claim, with only the names that are in sight.
+/// A claim, with only the names that the user may see.
 #[derive(Debug)]
 struct RequestRow {
     number: u64,
@@ -294,12 +298,16 @@ struct RequestRow {
 
 impl RequestRow {
     /// Those of the claims with these numbers whose time is not up.
-    fn all(locks: &mut Locks<'_, '_>, numbers: &[u64], sight: &Sight) -> Outcome<Vec<Self>> {
+    fn all(
+        locks: &mut Locks<'_, '_>,
+        numbers: &[u64],
+        visibility: &KeyVisibility,
+    ) -> Outcome<Vec<Self>> {
         let mut rows = Vec::new();
         for &number in numbers {
             let Some(claim) = locks.claim(number)? else { continue };
             if locks.lasts(number, &claim)?
-                && let Some(claim) = shown(&claim, sight)
+                && let Some(claim) = shown(&claim, visibility)
             {
                 let age_ms = locks.scope.moment.now_ms().saturating_sub(claim.since_ms);
                 rows.push(Self { number, age_ms, left_ms: left_ms(locks, &claim)?, claim });

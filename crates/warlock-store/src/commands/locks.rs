@@ -18,7 +18,7 @@ use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED
 use crate::keyspace::clients::Client;
 use crate::keyspace::events::Event;
 use crate::keyspace::room::Need;
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
 
 pub(super) const SINCE: &str = "0.1.0";
@@ -381,9 +381,9 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(1);
     let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
-    let sight = Sight::of_locks(step.scope.asker());
+    let visibility = KeyVisibility::of_locks(step.scope.asker());
     let mut names = Locks::with(step.scope, |locks| locks.names())?;
-    names.retain(|name| sight.shows(name));
+    names.retain(|name| visibility.shows(name));
     step.reply_matching(names, &pattern)
 }
 
@@ -444,8 +444,9 @@ pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<V
 }
 
 pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> Outcome {
-    let sight = Sight::of_locks(step.scope.asker());
-    let claims = claims.iter().filter_map(|(number, claim)| Some((number, shown(claim, &sight)?)));
+    let visibility = KeyVisibility::of_locks(step.scope.asker());
+    let claims =
+        claims.iter().filter_map(|(number, claim)| Some((number, shown(claim, &visibility)?)));
     let claims: Vec<_> = claims.collect();
     step.reply.array(claims.len());
     for (number, claim) in &claims {
@@ -457,10 +458,10 @@ pub(super) fn describe(step: &mut Step<'_, '_, '_>, claims: &[(u64, Claim)]) -> 
     Ok(())
 }
 
-/// A claim with only the names that are in sight, if any is (A5).
-pub(super) fn shown(claim: &Claim, sight: &Sight) -> Option<Claim> {
+/// A claim with only the names that the user may see, if any is (A5).
+pub(super) fn shown(claim: &Claim, visibility: &KeyVisibility) -> Option<Claim> {
     let mut claim = claim.clone();
-    claim.names.retain(|name| sight.shows(name));
+    claim.names.retain(|name| visibility.shows(name));
     (!claim.names.is_empty()).then_some(claim)
 }
 

@@ -36,7 +36,7 @@ use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::keyspace::scope::Scope;
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::storage::redis::delimiters::MALFORMED_REPLY;
 use crate::storage::redis::exchange::{Exchange, integer};
 
@@ -148,20 +148,20 @@ pub(crate) fn show(
             reply.bulk(scope.redis().cursor_tag.attach(cursor).to_string().as_bytes());
             let found = &body[first.len()..];
             reply.encoded(&if spec.name == "scan" {
-                shown(found, &scope.sight())
+                shown(found, &scope.visibility())
             } else {
                 found.into()
             });
         }
         "randomkey" if answer.starts_with(b"*") => {
-            let keys = shown(answer, &scope.sight());
+            let keys = shown(answer, &scope.visibility());
             let keys: Vec<&[u8]> = Frames::split(Frames::body(&keys)).collect();
             match keys.len() as u64 {
                 0 => reply.null(),
                 count => reply.encoded(keys[to_usize(scope.draw(count))]),
             }
         }
-        "keys" if answer.starts_with(b"*") => match shown(answer, &scope.sight()) {
+        "keys" if answer.starts_with(b"*") => match shown(answer, &scope.visibility()) {
             keys if scope.is_reply_shared() => sorted(&keys, 1, reply),
             keys => reply.encoded(&keys),
         },
@@ -177,13 +177,13 @@ pub(crate) fn show(
     }
 }
 
-/// An array of keys without those that are not in sight (A5).
-fn shown<'a>(keys: &'a [u8], sight: &Sight) -> Cow<'a, [u8]> {
-    if !sight.is_restricted() {
+/// An array of keys without those that the user may not see (A5).
+fn shown<'a>(keys: &'a [u8], visibility: &KeyVisibility) -> Cow<'a, [u8]> {
+    if !visibility.is_restricted() {
         return keys.into();
     }
     let all = Frames::split(Frames::body(keys));
-    let kept: Vec<&[u8]> = all.filter(|key| sight.shows(string(key))).collect();
+    let kept: Vec<&[u8]> = all.filter(|key| visibility.shows(string(key))).collect();
     [format!("*{}\r\n", kept.len()).as_bytes(), &kept.concat()].concat().into()
 }
 

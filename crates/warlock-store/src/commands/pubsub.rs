@@ -7,8 +7,8 @@ use crate::commands::table::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::scope::Scope;
-use crate::keyspace::sight::Named;
 use crate::keyspace::state::State;
+use crate::keyspace::visibility::Named;
 use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";

@@ -13,7 +13,7 @@ use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, Step, refuse, to_usize};
 use crate::commands::table::{CommandSpec, is_allowed_by, lookup, read};
 use crate::keyspace::scope::Scope;
-use crate::keyspace::sight::{Asker, Sight};
+use crate::keyspace::visibility::{Asker, KeyVisibility};
 use crate::value::tree::Tree;
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
@@ -116,19 +116,23 @@ fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
 
 fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
-    let sight = match query.has_values {
-        true => sight_of_values(step.scope.asker(), step.scope.db, step.request),
-        false => step.scope.sight(),
+    let visibility = match query.has_values {
+        true => visibility_of_values(step.scope.asker(), step.scope.db, step.request),
+        false => step.scope.visibility(),
     };
     let index = match step.scope.index()? {
         Some(index) => index,
-        None => index_of(step.scope, query, &sight)?,
+        None => index_of(step.scope, query, &visibility)?,
     };
     let positions = span.positions(&index);
     let count = to_usize(positions.end - positions.start);
     let keys = match is_reversed {
-        true => present(step.scope, &sight, index.iter_back(positions.end).take(count), limit)?,
-        false => present(step.scope, &sight, index.iter_from(positions.start).take(count), limit)?,
+        true => {
+            present(step.scope, &visibility, index.iter_back(positions.end).take(count), limit)?
+        }
+        false => {
+            present(step.scope, &visibility, index.iter_from(positions.start).take(count), limit)?
+        }
     };
     step.reply.array(keys.len() * (1 + usize::from(query.has_values)));
     for key in keys {
@@ -142,21 +146,21 @@ fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
 
 /// The keys whose values `request` may list. A selector that allows only other commands on a key,
 /// such as `EXISTS`, reveals its name but not its value.
-pub(super) fn sight_of_values(asker: Asker, db: usize, request: Request<'_>) -> Sight {
+pub(super) fn visibility_of_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
     let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
-    Sight::of(asker, |selector| {
+    KeyVisibility::of(asker, |selector| {
         spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
     })
 }
 
 /// For a backend that has no index, as much of one as leads to the first keys of a span, or the
 /// last. Keys that are due or hidden stay in it, so that the work is the same on all backends.
-fn index_of(scope: &mut Scope<'_>, query: &Query, sight: &Sight) -> Outcome<Tree> {
+fn index_of(scope: &mut Scope<'_>, query: &Query, visibility: &KeyVisibility) -> Outcome<Tree> {
     let (span, most, is_reversed) = (&query.span, query.limit, query.is_reversed());
     scope.lock_all()?;
     let (mut keys, mut seen) = (BTreeMap::new(), 0);
     for item in scope.all_items().filter(|item| span.contains(item.key())) {
-        let is_seen = sight.shows(item.key()) && scope.sees(item.deadline())?;
+        let is_seen = visibility.shows(item.key()) && scope.sees(item.deadline())?;
         keys.insert(item.key().to_vec(), is_seen);
         seen += usize::from(is_seen);
         while seen > most {
@@ -167,10 +171,10 @@ fn index_of(scope: &mut Scope<'_>, query: &Query, sight: &Sight) -> Outcome<Tree
     Ok(Tree::sorted(keys.into_keys().collect()))
 }
 
-/// The first of these keys of an index that are in sight and have not expired, so many at most.
+/// The first of these keys of an index that the user may see and have not expired, so many at most.
 pub(super) fn present<'k>(
     scope: &mut Scope<'_>,
-    sight: &Sight,
+    visibility: &KeyVisibility,
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
 ) -> Outcome<Vec<&'k [u8]>> {
@@ -180,7 +184,7 @@ pub(super) fn present<'k>(
         && let Some(key) = keys.next()
     {
         scope.work_on([key].into_iter(), 1)?;
-        if sight.shows(key) && (!is_any_due || scope.get(scope.key(key))?.is_some()) {
+        if visibility.shows(key) && (!is_any_due || scope.get(scope.key(key))?.is_some()) {
             found.push(key);
         }
     }

@@ -21,7 +21,7 @@ use crate::base::pattern::Pattern;
 use crate::commands::table::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::value::View;
 use crate::value::fields::Fields;
 use crate::value::item::Item;
@@ -53,11 +53,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 /// With every shard locked: what it lists was there at one moment.
 fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     let wanted = Pattern::parse(step.arg(1)).ok_or(PATTERN_TOO_LONG)?;
-    let sight = step.scope.sight();
+    let visibility = step.scope.visibility();
     if let Some(candidates) = Candidates::of(step.scope, &wanted)? {
         step.scope.work(candidates.count)?;
         let matching = candidates.keys().filter(|it| wanted.matches(it));
-        let found = present(step.scope, &sight, matching, usize::MAX)?;
+        let found = present(step.scope, &visibility, matching, usize::MAX)?;
         return step.reply_array(&found);
     }
     step.scope.lock_all()?;
@@ -68,7 +68,7 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
             break;
         }
         if wanted.matches(item.key())
-            && sight.shows(item.key())
+            && visibility.shows(item.key())
             && step.scope.sees(item.deadline())?
         {
             found.push(match item {
@@ -144,8 +144,8 @@ impl Candidates {
             next = if last == CURSOR_MAX { CURSOR_END } else { last + 1 };
         }
         let matching = rest.into_iter().map(|(_, key)| key).filter(|key| options.matches(key));
-        let (sight, mut found) = (step.scope.sight(), Vec::new());
-        for key in present(step.scope, &sight, matching, usize::MAX)? {
+        let (visibility, mut found) = (step.scope.visibility(), Vec::new());
+        for key in present(step.scope, &visibility, matching, usize::MAX)? {
             let is_wanted = options.kind.is_none()
                 || step.scope.get(step.scope.key(key))?.is_some_and(|item| options.wants(item));
             found.extend(is_wanted.then_some(key));
@@ -175,8 +175,12 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
         return candidates.scan(step, &options);
     }
     let from = options.cursor << CURSOR_SHIFT;
-    let mut page =
-        Page { options, sight: step.scope.sight(), end: PageEnd::default(), keys: Vec::new() };
+    let mut page = Page {
+        options,
+        visibility: step.scope.visibility(),
+        end: PageEnd::default(),
+        keys: Vec::new(),
+    };
     let mut shards = 0;
     for shard in step.scope.hasher.shard(from)..step.scope.shared.shards() {
         page.take(step.scope, shard, from)?;
@@ -224,7 +228,7 @@ fn key_behind(
     passed: &mut u64,
 ) -> Outcome<Result<Vec<u8>, u64>> {
     let start = scope.hasher.shard(place);
-    let (sight, mut keys) = (scope.sight(), 0);
+    let (visibility, mut keys) = (scope.visibility(), 0);
     for (turn, shard) in (start..scope.shared.shards()).chain(0..=start).enumerate() {
         scope.lock(shard)?;
         *passed += 1;
@@ -232,7 +236,7 @@ fn key_behind(
         let is_new = |hash| turn == 0 || shard != start || hash < place;
         for (_, item) in scope.some_items(shard, from).take_while(|(hash, _)| is_new(*hash)) {
             *passed += SHARDS_PER_WORK * (1 + (item.key().len() / LONG_KEY) as u64);
-            if sight.shows(item.key()) && scope.sees(item.deadline())? {
+            if visibility.shows(item.key()) && scope.sees(item.deadline())? {
                 if keys == index {
                     return Ok(Ok(item.key().to_vec()));
                 }
@@ -281,7 +285,7 @@ impl PageEnd {
 #[derive(Debug)]
 struct Page {
     options: ScanOptions,
-    sight: Sight,
+    visibility: KeyVisibility,
     end: PageEnd,
     /// Those that are there and match.
     keys: Vec<Vec<u8>>,
@@ -295,7 +299,7 @@ impl Page {
             if !self.end.admits(hash, item.key(), self.options.count) {
                 break;
             }
-            let is_wanted = self.options.wants(&item) && self.sight.shows(item.key());
+            let is_wanted = self.options.wants(&item) && self.visibility.shows(item.key());
             if is_wanted && scope.sees(item.deadline())? {
                 self.keys.push(item.key().to_vec());
             }

@@ -10,7 +10,7 @@ use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::legacy::Version;
 use crate::commands::table::{CommandSpec, read, write};
 use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
@@ -122,7 +122,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
     let (asker, version) = (step.scope.asker(), Version(step.scope.shared.version()));
     let user = asker.1;
-    (version.hides_sessions_and_channels() && Sight::of_locks(asker).is_restricted())
+    (version.hides_sessions_and_channels() && KeyVisibility::of_locks(asker).is_restricted())
         .then_some(user)
 }
 

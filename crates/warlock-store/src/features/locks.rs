@@ -67,7 +67,7 @@ use crate::keyspace::events::live::Subject;
 use crate::keyspace::pending::Name;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::FIRST_VERSION;
-use crate::keyspace::sight::{LOCK_CHANNEL, Named};
+use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
 use crate::log::entry::User;
 use crate::value::sorted::SortedSet;
 

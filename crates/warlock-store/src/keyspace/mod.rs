@@ -14,11 +14,11 @@ pub(crate) mod room;
 pub(crate) mod scope;
 pub(crate) mod settings;
 pub(crate) mod shared;
-pub(crate) mod sight;
 pub(crate) mod state;
 pub(crate) mod stats;
 pub(crate) mod touched;
 pub(crate) mod usage;
+pub(crate) mod visibility;
 
 use std::sync::Arc;
 

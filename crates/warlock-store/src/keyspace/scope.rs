@@ -35,8 +35,8 @@ use crate::keyspace::pending::{Name, Outlook};
 use crate::keyspace::room::Need;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::{Asker, Sight};
 use crate::keyspace::state::State;
+use crate::keyspace::visibility::{Asker, KeyVisibility};
 use crate::log::entry::User;
 use crate::storage::Holder;
 use crate::storage::redis::BackingRedis;
@@ -258,8 +258,8 @@ impl<'a> Scope<'a> {
     }
 
     /// The keys of its database that this user may read.
-    pub(crate) fn sight(&self) -> Sight {
-        Sight::of_keys(self.asker(), self.db)
+    pub(crate) fn visibility(&self) -> KeyVisibility {
+        KeyVisibility::of_keys(self.asker(), self.db)
     }
 
     /// Whether this user may read every key of its database that has `prefix`.

@@ -10,7 +10,7 @@ use warlock_store::{
 };
 
 use super::migrate::Migrate;
-use crate::api::errands::Permit;
+use crate::api::jobs::Permit;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
 use crate::api::security::openness::{Exposure, Openness};

@@ -92,7 +92,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         Some(Some(_)) => return Err("NOPROTO unsupported protocol version".into()),
         Some(None) => return Err("ERR Protocol version is not an integer or out of range".into()),
     };
-    let (mut login, mut name, mut library, mut errand) = (None, None, None, None);
+    let (mut login, mut name, mut library, mut job) = (None, None, None, None);
     let (is_gateway, mut is_repeated) = (call.connection.login.origin().is_gateway, false);
     let length_max = call.node.front.limits.name_length;
     while let Ok(option) = call.args.next() {
@@ -107,7 +107,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         } else if option == b"BEARER" && is_gateway {
             passes::log_in(call)?;
         } else if passes::is_option(option) && is_gateway {
-            errand = Some(option);
+            job = Some(option);
             break;
         } else {
             let option = String::from_utf8_lossy(option);
@@ -119,7 +119,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     {
         return Ok(Next::Retry(until));
     }
-    if let Some(option) = errand {
+    if let Some(option) = job {
         return passes::run(option, call);
     }
     match call.connection.login.bar() {

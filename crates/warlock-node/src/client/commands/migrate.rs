@@ -1,11 +1,11 @@
-//! The arguments of `MIGRATE`. The connection carries it out (`connection/errands/migration.rs`).
+//! The arguments of `MIGRATE`. The connection carries it out (`connection/jobs/migration.rs`).
 
 use warlock_paxos::Span;
 use warlock_resp::encode_request;
 
 use super::call::{Call, Next, Outcome, SYNTAX, shown};
 use super::row::{Needs, Row, command};
-use crate::api::errands::SendErrand;
+use crate::api::jobs::SendJob;
 use crate::api::security::openness::{Openness, Port};
 use crate::client::limits::{MIGRATED_KEYS_MAX, MIGRATION_TIMEOUT_MAX, MIGRATIONS_MAX};
 
@@ -23,7 +23,7 @@ pub(super) const COMMANDS: &[Row] = &[
 #[derive(Debug)]
 pub(crate) struct Migrate {
     /// Its second round is still empty.
-    pub(crate) errand: Box<SendErrand>,
+    pub(crate) job: Box<SendJob>,
     pub(crate) keys: Vec<Vec<u8>>,
     pub(crate) is_copy: bool,
     pub(crate) replaces: bool,
@@ -57,7 +57,7 @@ fn migrate(call: &mut Call<'_>) -> Outcome {
         return Err("ERR the keys take more than a third of client.request_bytes_max".into());
     }
     let port = u16::try_from(port).map_err(|_| "ERR Invalid port: give 1 to 65535")?;
-    let permit = call.node.front.errands.migrations.take(MIGRATIONS_MAX).ok_or_else(|| {
+    let permit = call.node.front.jobs.migrations.take(MIGRATIONS_MAX).ok_or_else(|| {
         format!("TRYAGAIN this node is running {MIGRATIONS_MAX} MIGRATE commands already")
     })?;
     let mut greeting = Vec::new();
@@ -69,7 +69,7 @@ fn migrate(call: &mut Call<'_>) -> Outcome {
     let (account, db) = (call.connection.login.account(), u8::try_from(database).ok());
     let is_foreign =
         |key: &&[u8]| account.zip(db).is_some_and(|(it, db)| !it.may_write_key(db, key));
-    let errand = Box::new(SendErrand {
+    let job = Box::new(SendJob {
         host: shown(host),
         port,
         is_local_only: Openness(call.connection.login.access())
@@ -81,7 +81,7 @@ fn migrate(call: &mut Call<'_>) -> Outcome {
         permit,
     });
     let keys = keys.into_iter().map(<[u8]>::to_vec).collect();
-    Ok(Next::Migrate(Migrate { errand, keys, is_copy, replaces }))
+    Ok(Next::Migrate(Migrate { job, keys, is_copy, replaces }))
 }
 
 const KEY_AND_KEYS: &str =

@@ -26,24 +26,24 @@ const NO_REPLICAS: &str = "ERR Warlock sends no stream of writes, so a replica w
                            and run REPLICAOF NO ONE on the replica";
 
 fn sync(call: &mut Call<'_>) -> Outcome {
-    let (connection, wish) = (&*call.connection, call.connection.sync);
+    let (connection, wanted) = (&*call.connection, call.connection.sync);
     // A replica falls back to `SYNC` when `PSYNC` is refused.
-    if wish.is_replica {
+    if wanted.is_replica {
         return Err(NO_REPLICAS.into());
     }
     let observes = connection.is_monitor || connection.watch.is_some();
     if connection.is_subscribed() || observes || connection.tracking.is_some() {
         return Err("ERR messages would damage the file: send SYNC on a new connection".into());
     }
-    let permit = call.node.front.errands.exports.take(EXPORTS_MAX).ok_or_else(|| {
+    let permit = call.node.front.jobs.exports.take(EXPORTS_MAX).ok_or_else(|| {
         let message = format!("this node is sending {EXPORTS_MAX} RDB files already");
         OperatorError::try_again(ErrorCode::TooManyBackups, message).to_string()
     })?;
     call.subscribers.stop_notices(connection.client.connection(), call.node.shared);
     let options =
-        ExportOptions { is_functions_only: wish.is_functions_only, ..ExportOptions::default() };
+        ExportOptions { is_functions_only: wanted.is_functions_only, ..ExportOptions::default() };
     let record = call.record("SYNC".to_owned());
-    Ok(Next::Export { options, takes_mark: wish.takes_mark, permit, record })
+    Ok(Next::Export { options, takes_mark: wanted.takes_mark, permit, record })
 }
 
 fn psync(call: &mut Call<'_>) -> Outcome {
@@ -55,14 +55,14 @@ fn replconf(call: &mut Call<'_>) -> Outcome {
     if !call.args.len().is_multiple_of(2) {
         return Err(SYNTAX);
     }
-    let wish = &mut call.connection.sync;
+    let wanted = &mut call.connection.sync;
     for (option, value) in call.args.pairs() {
         match (&option.to_ascii_lowercase()[..], &value.to_ascii_lowercase()[..]) {
-            (b"capa", b"eof") => wish.takes_mark = true,
-            (b"rdb-filter-only", b"functions") => wish.is_functions_only = true,
+            (b"capa", b"eof") => wanted.takes_mark = true,
+            (b"rdb-filter-only", b"functions") => wanted.is_functions_only = true,
             // `redis-cli --replica` wants only the writes.
             (b"listening-port" | b"ip-address", _) | (b"rdb-filter-only", b"") => {
-                wish.is_replica = true;
+                wanted.is_replica = true;
             }
             (b"rdb-filter-only", _) => {
                 return Err(

@@ -94,7 +94,7 @@ fn is_open_too_early(login: &Login, turn: &Turn) -> bool {
 /// Whether a closed node runs a command of a client on its own machine.
 fn passes_locally(closure: Closure, spec: &'static CommandSpec, request: Request<'_>) -> bool {
     match spec.specific(&request).unwrap_or(spec).name {
-        // The charter would undo a change of the policy.
+        // The bootstrap policy would undo a change of the policy.
         "warlock|ready" | "config|set" if closure.until != Until::Member => false,
         _ if !closure.is_total => true,
         "hello" => !request.args().any(|word| word.eq_ignore_ascii_case(b"auth")),

@@ -4,8 +4,8 @@ mod admit;
 mod answers;
 mod arrivals;
 mod closing;
-mod errands;
 mod exec;
+mod jobs;
 mod listing;
 mod local;
 mod order;
@@ -39,7 +39,7 @@ use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
 use super::state::origin::Origin;
 use super::worker::Turn;
-use crate::api::errands::Errand;
+use crate::api::jobs::BackgroundJob;
 use crate::api::worker::ConnectionId;
 
 /// A client that sends nothing for so long in the middle of a request is stuck.
@@ -192,8 +192,8 @@ impl Connection {
 
     /// What the owner has to do for the connection now. Call it after each [flush](Self::flush).
     #[inline]
-    pub fn take_errand(&mut self) -> Option<Errand> {
-        self.pipeline.take_errand()
+    pub fn take_job(&mut self) -> Option<BackgroundJob> {
+        self.pipeline.take_job()
     }
 
     /// Whether a renewal waits behind other requests of this connection, and not by the client's

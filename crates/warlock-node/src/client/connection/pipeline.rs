@@ -15,8 +15,8 @@ use warlock_store::{Class, CommandSpec};
 use super::admit::Admitted;
 use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
-use super::errands::Running;
 use super::exec::Execution;
+use super::jobs::Running;
 use super::listing::RunningListing;
 use super::order::Awaited;
 use super::queues::deferred::{Deferred, DeferredKind};
@@ -91,7 +91,7 @@ impl Pipeline {
 
     /// Runs the deferred requests that no longer have to wait.
     pub(super) fn advance(&mut self, turn: &mut Turn) {
-        self.pursue_errand(turn);
+        self.pursue_job(turn);
         self.state.login.delay(None);
         if self.execution.is_some() && !self.complete_execution(turn) {
             return;
@@ -441,7 +441,7 @@ impl Pipeline {
             + self.state.transaction.queued_bytes()
             + self.in_flight.queued_bytes()
             + executed
-            + self.errand_bytes()
+            + self.job_bytes()
     }
 
     pub(super) const fn caller(&self) -> Caller {

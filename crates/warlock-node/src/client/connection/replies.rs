@@ -40,7 +40,7 @@ impl Pipeline {
 
     fn take_reply(&mut self, due: Due, reply: &[u8], turn: &mut Turn) {
         const UNCERTAIN: &str = "it is unknown what became of its last command";
-        if self.takes_for_errand(reply) {
+        if self.takes_for_job(reply) {
             return;
         }
         let spec = due.spec;

@@ -17,7 +17,7 @@ pub(super) enum Awaiting {
     /// An operation of the host. The command stays first among the deferred.
     Operation(OperationReply),
     /// The steps of `SYNC` or `MIGRATE`. The command stays first among the deferred.
-    Errand,
+    BackgroundJob,
     /// Data: the command is blocked in the state machine, like `BLPOP`.
     Data(&'static CommandSpec),
 }

@@ -2,7 +2,7 @@
 
 pub(super) mod denials;
 pub(super) mod endpoint;
-pub(super) mod errands;
+pub(super) mod jobs;
 pub(super) mod orders;
 pub(super) mod registry;
 pub(super) mod selection;
@@ -20,7 +20,7 @@ use warlock_paxos::{Instant, LogTime};
 
 use self::denials::{Denials, Denied};
 use self::endpoint::Endpoint;
-use self::errands::Errands;
+use self::jobs::BackgroundJobs;
 use self::orders::Orders;
 use self::registry::{Client, Registry};
 use self::slow_log::SlowLog;
@@ -57,7 +57,7 @@ pub struct Front {
     pub(super) totals: Totals,
     pub(super) slow_log: SlowLog,
     pub(super) denials: Denials,
-    pub(super) errands: Errands,
+    pub(super) jobs: BackgroundJobs,
 }
 
 impl Front {
@@ -89,7 +89,7 @@ impl Front {
             totals: Totals::default(),
             slow_log: SlowLog::default(),
             denials: Denials::default(),
-            errands: Errands::default(),
+            jobs: BackgroundJobs::default(),
         }
     }
 

@@ -49,12 +49,12 @@ pub(crate) struct ConnectionState {
     pub(super) is_spare: bool,
     /// It gets an error reply when the node has to end its wait or its subscriptions.
     pub(super) wants_close_reason: bool,
-    pub(super) sync: SyncWish,
+    pub(super) sync: SyncOptions,
 }
 
 /// What a client has told with `REPLCONF` and `PSYNC` about the `SYNC` that follows.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SyncWish {
+pub(crate) struct SyncOptions {
     /// It takes a mark behind the file in place of a length before it.
     pub(super) takes_mark: bool,
     pub(super) is_functions_only: bool,
@@ -81,7 +81,7 @@ impl ConnectionState {
             marks: Marks::default(),
             is_spare: false,
             wants_close_reason: false,
-            sync: SyncWish::default(),
+            sync: SyncOptions::default(),
         }
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use warlock_paxos::{Instant, NodeId, Span};
 
 use super::Situation;
-use super::letter::{Head, Part, Post};
+use super::message::{Head, Outbox, Part};
 use crate::api::limits::LISTS_GATHERED_MAX;
 use crate::api::queries::{ID_LENGTH, Query, QueryId};
 use crate::api::worker::{Answer, ConnectionId};
@@ -104,10 +104,10 @@ impl Asking {
     }
 
     /// Asks the members that have answered whether they still hear the others.
-    pub(super) fn probe(&self, post: &mut Post) {
+    pub(super) fn probe(&self, outbox: &mut Outbox) {
         for (&id, ask) in &self.asks {
             let answered = ask.members.iter().filter(|(_, progress)| progress.is_complete);
-            answered.for_each(|(node, _)| post.send(*node, Head::Probe { id }));
+            answered.for_each(|(node, _)| outbox.send(*node, Head::Probe { id }));
         }
     }
 
@@ -115,7 +115,7 @@ impl Asking {
     pub(super) fn go_on(
         &mut self,
         at: &Situation<'_>,
-        post: &mut Post,
+        outbox: &mut Outbox,
         out: &mut Vec<(usize, Answer)>,
     ) {
         let mut lists = 0;
@@ -132,7 +132,7 @@ impl Asking {
                 return false;
             }
             if !is_queued {
-                ask.put_questions(at, id, post);
+                ask.put_questions(at, id, outbox);
             }
             lists += usize::from(is_list);
             true
@@ -157,7 +157,7 @@ impl Asking {
 }
 
 impl Ask {
-    fn put_questions(&mut self, at: &Situation<'_>, id: QueryId, post: &mut Post) {
+    fn put_questions(&mut self, at: &Situation<'_>, id: QueryId, outbox: &mut Outbox) {
         let (now, wait) = (at.now, REPEATED_AFTER.with_round_trips(1, at.round_trip));
         for (&node, progress) in &mut self.members {
             let is_due = progress.asked.is_none_or(|asked| now.since(asked) >= wait);
@@ -165,7 +165,7 @@ impl Ask {
                 progress.asked = Some(now);
                 let (offset, query) =
                     (progress.bytes.len(), self.query.after(now.since(self.begun)));
-                post.send(node, Head::Ask { id, echo: None, offset, query });
+                outbox.send(node, Head::Ask { id, echo: None, offset, query });
             }
         }
     }

@@ -13,7 +13,7 @@
 //! comparing two clocks. A node treats itself like any other member.
 
 mod asking;
-mod letter;
+mod message;
 mod pauses;
 mod serving;
 
@@ -21,7 +21,7 @@ use bytes::Bytes;
 use warlock_paxos::{Instant, Membership, NodeId, Span};
 
 use self::asking::Asking;
-use self::letter::{Head, Letter, Post};
+use self::message::{Head, Outbox, QueryMessage};
 use self::pauses::Pauses;
 use self::serving::{Serving, Verdict};
 use crate::api::limits::QUERY_PATIENCE;
@@ -67,13 +67,13 @@ pub(crate) struct Queries {
     asking: Asking,
     serving: Serving,
     pauses: Pauses,
-    post: Post,
+    outbox: Outbox,
 }
 
 impl Queries {
     pub(crate) fn new(workers: usize) -> Self {
-        let (asking, serving, pauses, post) = Default::default();
-        Self { workers, asking, serving, pauses, post }
+        let (asking, serving, pauses, outbox) = Default::default();
+        Self { workers, asking, serving, pauses, outbox }
     }
 
     /// Takes the query of a client of this node.
@@ -100,8 +100,9 @@ impl Queries {
         body: &Bytes,
     ) -> Actions {
         let mut out = Actions::default();
-        if let Some(letter) = Letter::decode(body).filter(|_| at.membership.is_member(from)) {
-            self.read(at, from, letter, &mut out);
+        if let Some(message) = QueryMessage::decode(body).filter(|_| at.membership.is_member(from))
+        {
+            self.read(at, from, message, &mut out);
         }
         self.deliver(at, out)
     }
@@ -122,7 +123,7 @@ impl Queries {
     pub(crate) fn handle_tick(&mut self, at: &Situation<'_>) -> Actions {
         self.serving.expire(at);
         self.pauses.expire(at.now, at.patience());
-        self.asking.probe(&mut self.post);
+        self.asking.probe(&mut self.outbox);
         for member in at.membership.members().iter().filter(|it| it.node != at.local) {
             self.spread(at.now, member.node);
         }
@@ -137,7 +138,7 @@ impl Queries {
 
     /// Sends the results that no longer wait for the log, and the questions that are due.
     pub(crate) fn go_on(&mut self, at: &Situation<'_>) -> Actions {
-        self.serving.settle(at, &mut self.post);
+        self.serving.settle(at, &mut self.outbox);
         self.deliver(at, Actions::default())
     }
 
@@ -148,38 +149,38 @@ impl Queries {
 
     fn spread(&mut self, now: Instant, to: NodeId) {
         for (id, query) in self.pauses.to_spread(now) {
-            self.post.send(to, Head::Ask { id, echo: None, offset: 0, query });
+            self.outbox.send(to, Head::Ask { id, echo: None, offset: 0, query });
         }
     }
 
-    /// Empties the post, and answers the clients whose queries are decided.
+    /// Empties the outbox, and answers the clients whose queries are decided.
     fn deliver(&mut self, at: &Situation<'_>, mut out: Actions) -> Actions {
         loop {
-            self.asking.go_on(at, &mut self.post, &mut out.answers);
-            if self.post.is_empty() {
+            self.asking.go_on(at, &mut self.outbox, &mut out.answers);
+            if self.outbox.is_empty() {
                 return out;
             }
-            while let Some((to, letter)) = self.post.take() {
+            while let Some((to, message)) = self.outbox.take() {
                 match to == at.local {
-                    true => self.read(at, to, letter, &mut out),
-                    false => out.notes.push((to, letter.encode())),
+                    true => self.read(at, to, message, &mut out),
+                    false => out.notes.push((to, message.encode())),
                 }
             }
         }
     }
 
-    fn read(&mut self, at: &Situation<'_>, from: NodeId, letter: Letter, out: &mut Actions) {
-        match letter.head {
+    fn read(&mut self, at: &Situation<'_>, from: NodeId, message: QueryMessage, out: &mut Actions) {
+        match message.head {
             Head::Ask { id, .. } if self.pauses.is_ended(id) => {
-                self.post.send(from, Head::Ended { id });
+                self.outbox.send(from, Head::Ended { id });
             }
             Head::Ask { id, echo, offset, query } => {
                 let workers = if is_for_all_workers(&query) { self.workers } else { 1 };
                 match self.serving.admit(at, id, echo, &query, workers) {
                     Verdict::New => self.carry_out(at.now, Some(id), &query, out),
-                    Verdict::Known => self.serving.send(at, from, id, offset, &mut self.post),
+                    Verdict::Known => self.serving.send(at, from, id, offset, &mut self.outbox),
                     Verdict::Unconfirmed => {
-                        self.post.send(from, Head::Challenge { id, clock: at.now.nanos() });
+                        self.outbox.send(from, Head::Challenge { id, clock: at.now.nanos() });
                     }
                     Verdict::NoRoom => {}
                 }
@@ -188,11 +189,11 @@ impl Queries {
                 let asked = self.asking.open_question(at.now, id, from);
                 let spread = || self.pauses.remainder(at.now, id).map(|query| (query, 0));
                 if let Some((query, offset)) = asked.or_else(spread) {
-                    self.post.send(from, Head::Ask { id, echo: Some(clock), offset, query });
+                    self.outbox.send(from, Head::Ask { id, echo: Some(clock), offset, query });
                 }
             }
-            Head::Part { id, part } => self.asking.note_part(at, id, from, part, &letter.bytes),
-            Head::Probe { id } => self.post.send(from, Head::hears(id, &at.heard)),
+            Head::Part { id, part } => self.asking.note_part(at, id, from, part, &message.bytes),
+            Head::Probe { id } => self.outbox.send(from, Head::hears(id, &at.heard)),
             Head::Hears { id, nodes } => self.asking.note_heard(id, from, nodes),
             Head::Ended { id } => {
                 self.asking.note_needless(id, from);

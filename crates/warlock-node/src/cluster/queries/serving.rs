@@ -9,7 +9,7 @@ use bytes::Bytes;
 use warlock_paxos::{Instant, NodeId};
 
 use super::Situation;
-use super::letter::{Head, PART_LENGTH, Part, Post};
+use super::message::{Head, Outbox, PART_LENGTH, Part};
 use crate::api::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_RESULTS_MAX};
 use crate::api::queries::{Query, QueryId};
 
@@ -90,7 +90,7 @@ impl Serving {
     }
 
     /// Sends the results that no longer wait for the log.
-    pub(super) fn settle(&mut self, at: &Situation<'_>, post: &mut Post) {
+    pub(super) fn settle(&mut self, at: &Situation<'_>, outbox: &mut Outbox) {
         let (taken, answered) = at.chunks;
         let is_settled = |id: &QueryId, chunks: &mut u64| {
             let must_wait = at.is_uploading && self.entries.get(id).is_some_and(|it| it.is_pause);
@@ -101,7 +101,7 @@ impl Serving {
         };
         let settled: Vec<_> = self.settling.extract_if(.., is_settled).collect();
         for (id, _) in settled {
-            self.send(at, NodeId::new(id.node), id, 0, post);
+            self.send(at, NodeId::new(id.node), id, 0, outbox);
         }
     }
 
@@ -112,7 +112,7 @@ impl Serving {
         to: NodeId,
         id: QueryId,
         offset: usize,
-        post: &mut Post,
+        outbox: &mut Outbox,
     ) {
         let entry = self.entries.get(&id).filter(|it| it.workers == 0);
         let Some(entry) = entry.filter(|_| !self.settling.contains_key(&id)) else { return };
@@ -120,10 +120,10 @@ impl Serving {
         let (offset, made) = (offset.min(total), entry.made.nanos());
         let end = total.min(offset + PART_LENGTH);
         if end == total {
-            post.send(to, Head::hears(id, &at.heard));
+            outbox.send(to, Head::hears(id, &at.heard));
         }
         let head = Head::Part { id, part: Part { made, offset, total } };
-        post.send_with(to, head, entry.result.slice(offset..end));
+        outbox.send_with(to, head, entry.result.slice(offset..end));
         if end == total && entry.is_list {
             self.entries.remove(&id);
         }

@@ -14,7 +14,7 @@ use crate::commands::table::CommandSpec;
 use crate::commands::{ranges, scan, to_usize};
 use crate::keyspace::read_view::{Lost, Opened, ReadView};
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::{Asker, Sight};
+use crate::keyspace::visibility::{Asker, KeyVisibility};
 use crate::value::tree::Tree;
 
 /// A `KEYS`, `SCAN`, `RANDOMKEY`, `KEY.PREFIX` or `KEY.RANGE` that is under way.
@@ -63,13 +63,13 @@ impl KeyListing {
             return None;
         }
         let is_any_due = shared.volatile(table) > 0 && shared.first_due_us(table) <= now_us;
-        let sight = Sight::of_keys(asker.clone(), db);
+        let visibility = KeyVisibility::of_keys(asker.clone(), db);
         let mut query = match spec.name {
             "keys" => scan::keys_query(request)?,
             "scan" => scan::scan_query(request).filter(|query| query.count > short)?,
             // It has to look past the keys that are due, or hidden.
             "randomkey"
-                if sight.is_restricted() || (is_any_due && shared.volatile(table) > short) =>
+                if visibility.is_restricted() || (is_any_due && shared.volatile(table) > short) =>
             {
                 scan::any_query(shared)
             }
@@ -77,13 +77,17 @@ impl KeyListing {
             "key.range" => ranges::range_query(request).ok()?,
             _ => return None,
         };
-        query.sight =
-            if query.has_values { ranges::sight_of_values(asker, db, request) } else { sight };
+        query.visibility = if query.has_values {
+            ranges::visibility_of_values(asker, db, request)
+        } else {
+            visibility
+        };
         let index = shared.has_index.then(|| shared.read(0).tables[table].index().cloned());
         let is_long = match index.flatten().and_then(|index| query.positions(&index)) {
             None => true,
             Some(Range { start, end }) if query.is_sorted() => {
-                end - start > short && (query.sight.is_restricted() || query.limit as u64 > short)
+                end - start > short
+                    && (query.visibility.is_restricted() || query.limit as u64 > short)
             }
             // A key that is due would send the command to the log, where it may use no index.
             Some(Range { start, end }) => {

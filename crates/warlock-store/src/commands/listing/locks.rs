@@ -18,13 +18,13 @@ use crate::commands::table::CommandSpec;
 use crate::features::locks::{LINE, Locks, SESSION, Session};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
-use crate::keyspace::sight::{Asker, Sight};
+use crate::keyspace::visibility::{Asker, KeyVisibility};
 
 /// A `LOCK.LIST`, `SESSION.LIST` or `SESSION.INFO` that is under way.
 #[derive(Debug)]
 pub(super) struct LockListing {
     shared: Arc<Shared>,
-    sight: Sight,
+    visibility: KeyVisibility,
     subject: Subject,
     /// The first shard that has not been searched.
     shard: usize,
@@ -73,10 +73,10 @@ impl LockListing {
             _ => return None,
         };
         let (shared, (found, encoded)) = (Arc::clone(shared), Default::default());
-        let (sight, shard, found_bytes, count) = (Sight::of_locks(asker), 0, 0, 0);
+        let (visibility, shard, found_bytes, count) = (KeyVisibility::of_locks(asker), 0, 0, 0);
         Some(Self {
             shared,
-            sight,
+            visibility,
             subject,
             shard,
             found,
@@ -119,11 +119,11 @@ impl LockListing {
     fn search_shard(&mut self) -> Outcome {
         let mut scope = Scope::of_reader(&self.shared, LOCKS, 0, None);
         scope.lock(self.shard)?;
-        let sight = &self.sight;
+        let visibility = &self.visibility;
         for (_, item) in scope.items(self.shard, 0) {
             let word = match (&self.subject, item.key().split_first()) {
                 (Subject::Names(pattern), Some((&LINE, name)))
-                    if pattern.matches(name) && sight.shows(name) =>
+                    if pattern.matches(name) && visibility.shows(name) =>
                 {
                     name
                 }
@@ -162,8 +162,8 @@ impl LockListing {
             Ok(unless_ended(lasts)?.then_some((claim, left_ms)))
         })?;
         numbers.pop();
-        let sight = &self.sight;
-        let found = found.and_then(|(claim, left_ms)| Some((shown(&claim, sight)?, left_ms)));
+        let visibility = &self.visibility;
+        let found = found.and_then(|(claim, left_ms)| Some((shown(&claim, visibility)?, left_ms)));
         if let Some((claim, left_ms)) = found {
             let mut writer = ReplyWriter::new(&mut self.encoded, self.protocol);
             begin_claim((number, &claim), left_ms, scope.moment.now_ms(), &mut writer);

@@ -6,7 +6,7 @@ use crate::base::deadline::Clock;
 use crate::base::pattern::Pattern;
 use crate::commands::ranges::Span;
 use crate::commands::scan::Candidates;
-use crate::keyspace::sight::Sight;
+use crate::keyspace::visibility::KeyVisibility;
 use crate::value::item::Item;
 use crate::value::tree::Tree;
 
@@ -25,7 +25,7 @@ pub(in crate::commands) struct Query {
     /// Keys to return.
     pub(in crate::commands) limit: usize,
     pub(in crate::commands) has_values: bool,
-    pub(in crate::commands) sight: Sight,
+    pub(in crate::commands) visibility: KeyVisibility,
 }
 
 /// The form of a reply.
@@ -53,7 +53,7 @@ impl Query {
             count: u64::MAX,
             limit: usize::MAX,
             has_values: false,
-            sight: Sight::default(),
+            visibility: KeyVisibility::default(),
         }
     }
 
@@ -76,7 +76,7 @@ impl Query {
     pub(super) fn wants_key(&self, key: &[u8]) -> bool {
         self.span.contains(key)
             && self.pattern.as_ref().is_none_or(|it| it.matches(key))
-            && self.sight.shows(key)
+            && self.visibility.shows(key)
     }
 
     /// Whether an item is there at this time, and has the right type.

@@ -74,7 +74,7 @@ pub(crate) fn rewrite<'r>(
         "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
         "hvals" if scope.is_reply_shared() => it.put(0, "HGETALL"),
         // The backing Redis would choose among all keys, also those that the user must not see.
-        "randomkey" if scope.sight().is_restricted() => {
+        "randomkey" if scope.visibility().is_restricted() => {
             it.put(0, "KEYS");
             it.end_with(1, "*");
         }

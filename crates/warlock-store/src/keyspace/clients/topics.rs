@@ -13,8 +13,8 @@ use crate::base::limits::{
 };
 use crate::base::pattern::Pattern;
 use crate::keyspace::events::{Classes, Event, Events, Notification};
-use crate::keyspace::sight::Named;
 use crate::keyspace::state::State;
+use crate::keyspace::visibility::Named;
 use crate::log::entry::{ConnectionId, User};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use rustix::fs::{Advice, fadvise};
 use tempfile::SpooledTempFile;
-use warlock_node::api::errands::{ExportErrand, Report};
+use warlock_node::api::jobs::{ExportJob, Report};
 use warlock_node::api::limits::BACKUP_TIME_MAX;
 use warlock_node::client::limits::EXPORT_PART_LENGTH;
 use warlock_node::{Export, ExportError, Shared};
@@ -19,9 +19,9 @@ use crate::process::{clock, priority};
 use crate::resp::limits::EXPORT_STALL_MAX;
 
 /// `directory` has the snapshot, and takes the temporary file.
-pub(super) fn run(errand: ExportErrand, directory: &Path, shared: &Shared, line: &Line) -> Report {
+pub(super) fn run(job: ExportJob, directory: &Path, shared: &Shared, line: &Line) -> Report {
     priority::lower();
-    Report::Exported(match send(&errand, directory, shared, line) {
+    Report::Exported(match send(&job, directory, shared, line) {
         Ok(Export { meta, exported }) => {
             tracing::info!(slot = %meta.slot, keys = exported.keys, "sent an RDB file");
             for loss in exported.losses() {
@@ -37,20 +37,18 @@ pub(super) fn run(errand: ExportErrand, directory: &Path, shared: &Shared, line:
 }
 
 fn send(
-    errand: &ExportErrand,
+    job: &ExportJob,
     directory: &Path,
     shared: &Shared,
     line: &Line,
 ) -> Result<Export, ExportError> {
-    let file =
-        File::open(directory.join(snapshot_name(errand.slot))).map_err(ExportError::Output)?;
+    let file = File::open(directory.join(snapshot_name(job.slot))).map_err(ExportError::Output)?;
     // Reading ahead would queue reads before the writes of the log.
     let _hint = fadvise(&file, 0, None, Advice::Random);
     let source = Source { file: &file, began: clock::now(), shared, line };
     let mut scratch = SpooledTempFile::new_in(0, directory);
-    let mut convert =
-        |out: &mut dyn Write| Export::write(source, errand.options, &mut scratch, out);
-    let (head, mark) = if errand.takes_mark {
+    let mut convert = |out: &mut dyn Write| Export::write(source, job.options, &mut scratch, out);
+    let (head, mark) = if job.takes_mark {
         let mut random = [0; 20];
         getrandom::fill(&mut random)
             .map_err(|error| ExportError::Output(io::Error::other(error.to_string())))?;

@@ -1,8 +1,8 @@
 //! Closes a node until the state of its cluster has the protection that it must begin with (A15).
 //!
-//! A *charter* is written before a directory founds a cluster, and names what the state must have
-//! before the node serves. It is kept, because a replay or a reset begins with an empty state
-//! again. A directory without one, such as that of an earlier release, is open whatever the
+//! A *bootstrap policy* is written before a directory founds a cluster, and names what the state
+//! must have before the node serves. It is kept, because a replay or a reset begins with an empty
+//! state again. A directory without one, such as that of an earlier release, is open whatever the
 //! settings say, unless they have a password: see [`presets`].
 
 mod enact;
@@ -20,7 +20,7 @@ use warlock_node::{Shared, Terms};
 use warlock_paxos::Incarnation;
 use warlock_wal::{FsDisk, Identity, Secret};
 
-pub(super) use self::enact::Keysmith;
+pub(super) use self::enact::KeyGenerator;
 pub(super) use self::file::{load, store};
 pub(super) use self::founding::{Founding, read_join_token};
 pub(crate) use self::founding::{SecurityFileError, check_files};
@@ -31,14 +31,14 @@ use crate::settings::{ClusterStart, Settings};
 
 /// What the state must have before a node serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Charter {
+pub(super) enum BootstrapPolicy {
     /// The security settings of the founders of the cluster with this id.
     Found(u128, Founding),
     /// New keys, and no join tokens, in a restored or recovered cluster. The id is random.
     Inherit(u128),
 }
 
-impl Charter {
+impl BootstrapPolicy {
     const fn closure(&self) -> Closure {
         let (is_total, until) = match self {
             Self::Found(id, founding) => (founding.closes_totally(), Until::Founded(*id)),
@@ -53,7 +53,7 @@ impl Charter {
 pub(crate) struct Protection {
     directory: PathBuf,
     incarnation: Incarnation,
-    charter: Option<Charter>,
+    policy: Option<BootstrapPolicy>,
     /// What this node founds a cluster with, or has.
     founding: Founding,
     /// Whom the node refuses at its start.
@@ -73,12 +73,12 @@ impl Protection {
     ) -> Result<Self, DirectoryError> {
         let (directory, incarnation) = (settings.data_dir.clone(), identity.incarnation());
         let is_new = identity.key().is_none();
-        let charter = if is_new { None } else { load(&directory, incarnation)? };
+        let policy = if is_new { None } else { load(&directory, incarnation)? };
         let joins = matches!(settings.cluster.start, ClusterStart::Join { .. });
-        let founding = match &charter {
-            Some(Charter::Found(_, founding)) => founding.clone(),
+        let founding = match &policy {
+            Some(BootstrapPolicy::Found(_, founding)) => founding.clone(),
             None if is_new && !joins => Founding::of(settings)?,
-            Some(Charter::Inherit(_)) | None => Founding::default(),
+            Some(BootstrapPolicy::Inherit(_)) | None => Founding::default(),
         };
         let token = match founding::shared_token(settings, founding.terms) {
             // It is only kept in order to answer a founder that is late.
@@ -90,22 +90,22 @@ impl Protection {
             is_total || settings.security.is_protected || settings.cluster.token_file.is_some();
         let closure = match is_new && is_wanted {
             true => Some(Closure { is_total, until: Until::Member }),
-            false => charter.as_ref().map(Charter::closure),
+            false => policy.as_ref().map(BootstrapPolicy::closure),
         };
         let presets = Some(Presets::of(settings)).filter(|it| !it.is_empty());
-        Ok(Self { directory, incarnation, charter, founding, closure, token, presets })
+        Ok(Self { directory, incarnation, policy, founding, closure, token, presets })
     }
 }
 
-/// Keeps the charter of a running node, and has the log apply it.
-pub(crate) struct Charters {
+/// Keeps the bootstrap policy of a running node, and has the log apply it.
+pub(crate) struct PolicyKeeper {
     protection: Protection,
     shared: Arc<Shared>,
     router: Rc<Router>,
 }
 
-impl Charters {
-    /// Continues with the charter that the directory has.
+impl PolicyKeeper {
+    /// Continues with the bootstrap policy that the directory has.
     pub(crate) fn start(
         mut protection: Protection,
         shared: &Arc<Shared>,
@@ -114,11 +114,11 @@ impl Charters {
         if let Some(presets) = protection.presets.take() {
             tokio::task::spawn_local(presets.compare(Arc::clone(shared)));
         }
-        let (charter, shared, router) =
-            (protection.charter.take(), Arc::clone(shared), Rc::clone(router));
-        let charters = Rc::new(Self { protection, shared, router });
-        charter.into_iter().for_each(|charter| charters.enact(charter));
-        charters
+        let (policy, shared, router) =
+            (protection.policy.take(), Arc::clone(shared), Rc::clone(router));
+        let keeper = Rc::new(Self { protection, shared, router });
+        policy.into_iter().for_each(|policy| keeper.enact(policy));
+        keeper
     }
 
     /// What this node states to the other founders.
@@ -133,7 +133,9 @@ impl Charters {
     /// Must precede the record of the founding of the cluster with this id.
     pub(super) fn record_founding(&self, id: u128) -> io::Result<()> {
         let founding = &self.protection.founding;
-        self.record((!founding.changes.is_empty()).then(|| Charter::Found(id, founding.clone())))
+        self.record(
+            (!founding.changes.is_empty()).then(|| BootstrapPolicy::Found(id, founding.clone())),
+        )
     }
 
     /// Must precede the record of an admission to a cluster. From then on the front end serves no
@@ -142,16 +144,16 @@ impl Charters {
         self.record(None)
     }
 
-    fn record(&self, charter: Option<Charter>) -> io::Result<()> {
-        store(&self.protection.directory, self.protection.incarnation, charter.as_ref())?;
-        self.shared.opening.set(charter.as_ref().map(Charter::closure));
-        charter.into_iter().for_each(|charter| self.enact(charter));
+    fn record(&self, policy: Option<BootstrapPolicy>) -> io::Result<()> {
+        store(&self.protection.directory, self.protection.incarnation, policy.as_ref())?;
+        self.shared.opening.set(policy.as_ref().map(BootstrapPolicy::closure));
+        policy.into_iter().for_each(|policy| self.enact(policy));
         Ok(())
     }
 
-    fn enact(&self, charter: Charter) {
+    fn enact(&self, policy: BootstrapPolicy) {
         let (shared, router) = (Arc::clone(&self.shared), Rc::clone(&self.router));
-        tokio::task::spawn_local(enact::run(charter, shared, router));
+        tokio::task::spawn_local(enact::run(policy, shared, router));
     }
 }
 

@@ -23,19 +23,19 @@ use crate::budget::{Budget, Purpose, Reservation, Shortage};
 /// How many connections without a running request are compared to find an old one.
 const CANDIDATES: usize = 64;
 
-pub(super) struct Lobby {
+pub(super) struct ConnectionTable {
     limits: Limits,
     statistics: Arc<Statistics>,
     is_stopping: AtomicBool,
     /// Told when a connection ends while the gateway stops.
     departures: Notify,
     /// It is locked before an [`Activity`], never after one.
-    rooms: Mutex<Rooms>,
+    entries: Mutex<Entries>,
 }
 
 #[derive(Default)]
-struct Rooms {
-    guests: BTreeMap<u64, Guest>,
+struct Entries {
+    open: BTreeMap<u64, Entry>,
     next: u64,
     /// The search for a connection that gives way goes round, and goes on at this number.
     hand: u64,
@@ -46,7 +46,7 @@ struct Rooms {
     refusals: VecDeque<AbortHandle>,
 }
 
-struct Guest {
+struct Entry {
     address: IpAddr,
     activity: Arc<Mutex<Activity>>,
     task: AbortHandle,
@@ -87,21 +87,21 @@ pub(super) enum Phase {
 
 /// The place of one connection, which is free again when this is dropped.
 pub(super) struct Seat {
-    lobby: Arc<Lobby>,
+    table: Arc<ConnectionTable>,
     number: u64,
     activity: Arc<Mutex<Activity>>,
     /// The answer to its request if there is no room for the connection.
     pub(super) refusal: Option<Refusal>,
 }
 
-impl Lobby {
+impl ConnectionTable {
     pub(super) fn new(limits: Limits, statistics: Arc<Statistics>) -> Arc<Self> {
-        let (is_stopping, departures, rooms) = Default::default();
-        let lobby = Arc::new(Self { limits, statistics, is_stopping, departures, rooms });
-        let weak = Arc::downgrade(&lobby);
+        let (is_stopping, departures, entries) = Default::default();
+        let table = Arc::new(Self { limits, statistics, is_stopping, departures, entries });
+        let weak = Arc::downgrade(&table);
         let reclaim = move || weak.upgrade().is_some_and(|it| it.evict_stalled(limits.stall_time));
-        lobby.budget().reclaim_by(reclaim);
-        lobby
+        table.budget().reclaim_by(reclaim);
+        table
     }
 
     /// Starts the task of a new connection. Returns whether another was ended for it.
@@ -110,46 +110,46 @@ impl Lobby {
         address: IpAddr,
         run: impl FnOnce(Seat) -> F,
     ) -> bool {
-        let (address, mut rooms) = (address.to_canonical(), self.rooms.lock());
-        let own = rooms.by_address.get(&address).copied().unwrap_or(0);
+        let (address, mut entries) = (address.to_canonical(), self.entries.lock());
+        let own = entries.by_address.get(&address).copied().unwrap_or(0);
         let among = (own >= self.limits.connections_of_address()).then_some(address);
-        let is_full = rooms.guests.len() >= self.limits.connections;
+        let is_full = entries.open.len() >= self.limits.connections;
         let crowded = is_full.then_some(Refusal::Crowded(self.limits.connections));
         let lack = among.map(|_| Refusal::Greedy(own)).or(crowded);
-        let resting = lack.as_ref().and_then(|_| rooms.resting(among));
-        resting.into_iter().for_each(|number| self.evict(&mut rooms, number));
-        let (number, activity) = (rooms.next, Arc::new(Mutex::new(Activity::new())));
-        rooms.next += 1;
+        let resting = lack.as_ref().and_then(|_| entries.resting(among));
+        resting.into_iter().for_each(|number| self.evict(&mut entries, number));
+        let (number, activity) = (entries.next, Arc::new(Mutex::new(Activity::new())));
+        entries.next += 1;
         let refusal = lack.filter(|_| resting.is_none());
         let is_refused = refusal.is_some();
         let seat =
-            Seat { lobby: Arc::clone(self), number, activity: Arc::clone(&activity), refusal };
+            Seat { table: Arc::clone(self), number, activity: Arc::clone(&activity), refusal };
         let task = tokio::spawn(run(seat)).abort_handle();
         if is_refused {
-            return rooms.refuse(task, self.limits.refusals);
+            return entries.refuse(task, self.limits.refusals);
         }
-        rooms.guests.insert(number, Guest { address, activity, task });
-        *rooms.by_address.entry(address).or_default() += 1;
-        self.statistics.connections.store(rooms.guests.len() as u64, Ordering::Relaxed);
+        entries.open.insert(number, Entry { address, activity, task });
+        *entries.by_address.entry(address).or_default() += 1;
+        self.statistics.connections.store(entries.open.len() as u64, Ordering::Relaxed);
         resting.is_some()
     }
 
     /// Tells every connection to end after its running request.
     pub(super) fn stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
-        for guest in self.rooms.lock().guests.values() {
-            let mut activity = guest.activity.lock();
+        for entry in self.entries.lock().open.values() {
+            let mut activity = entry.activity.lock();
             match activity.waker.take().filter(|_| activity.phase != Phase::Upgraded) {
                 Some(waker) => waker.wake(),
-                None => guest.task.abort(),
+                None => entry.task.abort(),
             }
         }
     }
 
     /// Returns when no HTTP connection is left, after [`Self::stop`].
     pub(super) async fn emptied(&self) {
-        let is_http = |guest: &Guest| guest.activity.lock().phase != Phase::Upgraded;
-        while self.rooms.lock().guests.values().any(is_http) {
+        let is_http = |entry: &Entry| entry.activity.lock().phase != Phase::Upgraded;
+        while self.entries.lock().open.values().any(is_http) {
             self.departures.notified().await;
         }
     }
@@ -161,9 +161,9 @@ impl Lobby {
     /// Closes the holder of memory that has been stalled for longest. Returns whether there is one.
     /// Only a download has more time than `patience`.
     fn evict_stalled(&self, patience: Duration) -> bool {
-        let mut rooms = self.rooms.lock();
+        let mut entries = self.entries.lock();
         let due = |number: &u64| {
-            let activity = rooms.guests.get(number)?.activity.lock();
+            let activity = entries.open.get(number)?.activity.lock();
             let due = match activity.blocked {
                 Some(since) if activity.response_bytes > BUFFER_LENGTH => {
                     since + self.limits.download_stall_time
@@ -174,39 +174,39 @@ impl Lobby {
             };
             Some((due, *number))
         };
-        let first = rooms.holders.keys().filter_map(due).min();
+        let first = entries.holders.keys().filter_map(due).min();
         let stalled = first.filter(|(due, _)| *due <= Instant::now());
-        stalled.map(|(_, number)| self.evict(&mut rooms, number)).is_some()
+        stalled.map(|(_, number)| self.evict(&mut entries, number)).is_some()
     }
 
-    fn evict(&self, rooms: &mut Rooms, number: u64) {
-        if let Some(guest) = self.remove(rooms, number) {
-            tracing::debug!(client = %guest.address, "closing an HTTP connection to make room");
+    fn evict(&self, entries: &mut Entries, number: u64) {
+        if let Some(entry) = self.remove(entries, number) {
+            tracing::debug!(client = %entry.address, "closing an HTTP connection to make room");
             self.statistics.evictions.fetch_add(1, Ordering::Relaxed);
-            guest.task.abort();
+            entry.task.abort();
         }
     }
 
-    fn remove(&self, rooms: &mut Rooms, number: u64) -> Option<Guest> {
-        rooms.holders.remove(&number);
-        let guest = rooms.guests.remove(&number)?;
-        let own = rooms.by_address.entry(guest.address).or_insert(1);
+    fn remove(&self, entries: &mut Entries, number: u64) -> Option<Entry> {
+        entries.holders.remove(&number);
+        let entry = entries.open.remove(&number)?;
+        let own = entries.by_address.entry(entry.address).or_insert(1);
         *own -= 1;
         if *own == 0 {
-            rooms.by_address.remove(&guest.address);
+            entries.by_address.remove(&entry.address);
         }
-        self.statistics.connections.store(rooms.guests.len() as u64, Ordering::Relaxed);
-        Some(guest)
+        self.statistics.connections.store(entries.open.len() as u64, Ordering::Relaxed);
+        Some(entry)
     }
 }
 
-impl Rooms {
+impl Entries {
     /// A connection that has long had no request running, from `address` if there is one.
     fn resting(&mut self, address: Option<IpAddr>) -> Option<u64> {
-        let round = self.guests.range(self.hand..).chain(self.guests.range(..self.hand));
-        let own = round.filter(|(_, guest)| address.is_none_or(|it| it == guest.address));
-        let resting = own.filter_map(|(number, guest)| {
-            let activity = guest.activity.lock();
+        let round = self.open.range(self.hand..).chain(self.open.range(..self.hand));
+        let own = round.filter(|(_, entry)| address.is_none_or(|it| it == entry.address));
+        let resting = own.filter_map(|(number, entry)| {
+            let activity = entry.activity.lock();
             activity.is_resting().then_some((activity.since, *number))
         });
         let hand = &mut self.hand;
@@ -249,27 +249,27 @@ impl Seat {
     /// Counts `bytes` of a request's body in place of what the connection held.
     pub(super) fn hold_input(&self, bytes: usize) -> Result<(), Shortage> {
         self.release();
-        let memory = self.lobby.budget().reserve(bytes, Purpose::Other)?;
-        self.lobby.rooms.lock().holders.insert(self.number, memory);
+        let memory = self.table.budget().reserve(bytes, Purpose::Other)?;
+        self.table.entries.lock().holders.insert(self.number, memory);
         Ok(())
     }
 
     /// The same for a response that the client has not taken yet. It exists already, so it stays.
     pub(super) fn hold_output(&self, bytes: usize) {
         self.release();
-        let budget = self.lobby.budget();
+        let budget = self.table.budget();
         let mut memory = budget.reservation();
         memory.set(bytes);
-        while budget.reserved() > budget.limit() && self.lobby.evict_stalled(Duration::ZERO) {}
-        self.lobby.rooms.lock().holders.insert(self.number, memory);
+        while budget.reserved() > budget.limit() && self.table.evict_stalled(Duration::ZERO) {}
+        self.table.entries.lock().holders.insert(self.number, memory);
     }
 
     pub(super) fn release(&self) {
-        self.lobby.rooms.lock().holders.remove(&self.number);
+        self.table.entries.lock().holders.remove(&self.number);
     }
 
     pub(super) fn statistics(&self) -> &Statistics {
-        &self.lobby.statistics
+        &self.table.statistics
     }
 
     pub(super) fn activity(&self) -> MutexGuard<'_, Activity> {
@@ -277,19 +277,19 @@ impl Seat {
     }
 
     pub(super) fn limits(&self) -> &Limits {
-        &self.lobby.limits
+        &self.table.limits
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.lobby.is_stopping.load(Ordering::Relaxed)
+        self.table.is_stopping.load(Ordering::Relaxed)
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        self.lobby.remove(&mut self.lobby.rooms.lock(), self.number);
+        self.table.remove(&mut self.table.entries.lock(), self.number);
         if self.is_stopping() {
-            self.lobby.departures.notify_one();
+            self.table.departures.notify_one();
         }
     }
 }

@@ -5,7 +5,7 @@ use std::net::{TcpStream, ToSocketAddrs as _};
 use std::time::Duration;
 
 use rustix::net::sockopt::set_socket_linger;
-use warlock_node::api::errands::{Report, SendErrand};
+use warlock_node::api::jobs::{Report, SendJob};
 use warlock_rdb::BackLengths;
 use warlock_rdb::write::{Dialect, with_short_back_lengths};
 use warlock_resp::{Frames, encode_request};
@@ -31,9 +31,9 @@ const PAYLOAD_AT: usize = 3;
 /// Bytes of the target's reply to `INFO server`.
 const INFO_LENGTH_MAX: u64 = 64 * 1024;
 
-pub(super) fn run(errand: SendErrand, line: &Line) -> Report {
+pub(super) fn run(job: SendJob, line: &Line) -> Report {
     let mut target = Target { line, confirmed: Vec::new(), refusal: None };
-    let failure = target.exchange(&errand).err().map(str::to_owned);
+    let failure = target.exchange(&job).err().map(str::to_owned);
     let refusal = target.refusal.map(|it| format!("ERR Target instance replied with error: {it}"));
     Report::Sent { confirmed: target.confirmed, error: refusal.or(failure) }
 }
@@ -48,9 +48,9 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    fn exchange(&mut self, errand: &SendErrand) -> Result<(), &'static str> {
-        let mut stream = BufReader::new(connect(errand)?);
-        let [greeting, keys] = &errand.rounds;
+    fn exchange(&mut self, job: &SendJob) -> Result<(), &'static str> {
+        let mut stream = BufReader::new(connect(job)?);
+        let [greeting, keys] = &job.rounds;
         let greeted = self.round(&mut stream, greeting);
         self.confirmed.clear();
         greeted?;
@@ -133,16 +133,16 @@ fn back_lengths(stream: &mut BufReader<TcpStream>) -> Option<BackLengths> {
     Dialect::of_server(&String::from_utf8_lossy(&info)).map(Dialect::back_lengths)
 }
 
-fn connect(errand: &SendErrand) -> Result<TcpStream, &'static str> {
-    let timeout = Duration::from_nanos(errand.timeout.nanos());
-    let found = (&errand.host[..], errand.port).to_socket_addrs().map_err(|_| NOT_CONNECTED)?;
+fn connect(job: &SendJob) -> Result<TcpStream, &'static str> {
+    let timeout = Duration::from_nanos(job.timeout.nanos());
+    let found = (&job.host[..], job.port).to_socket_addrs().map_err(|_| NOT_CONNECTED)?;
     let mut allowed =
-        found.filter(|it| !errand.is_local_only || it.ip().to_canonical().is_loopback()).peekable();
+        found.filter(|it| !job.is_local_only || it.ip().to_canonical().is_loopback()).peekable();
     allowed.peek().ok_or(NOT_LOCAL)?;
     let stream = allowed.find_map(|address| TcpStream::connect_timeout(&address, timeout).ok());
     let stream = stream.ok_or(NOT_CONNECTED)?;
     let is_local = || stream.local_addr().is_ok_and(|it| it.ip().to_canonical().is_loopback());
-    if errand.is_remote_only && is_local() {
+    if job.is_remote_only && is_local() {
         return Err(NOT_REMOTE);
     }
     let set_up = || -> io::Result<()> {

@@ -1,7 +1,7 @@
 //! Work that a connection needs a thread for, because it waits for a file or for another server.
 //!
-//! The owner of the sockets takes each [`Errand`] from its connection, and answers with
-//! [`Answer::Reported`](super::worker::Answer::Reported). It abandons an errand when the connection
+//! The owner of the sockets takes each [`BackgroundJob`] from its connection, and answers with
+//! [`Answer::Reported`](super::worker::Answer::Reported). It abandons a job when the connection
 //! closes.
 
 use std::fmt;
@@ -12,18 +12,18 @@ use warlock_store::ExportOptions;
 
 /// What a connection asks its owner to do.
 #[derive(Debug)]
-pub enum Errand {
+pub enum BackgroundJob {
     /// Convert a snapshot into the reply to `SYNC`. Wait for [`Self::More`] after each part.
-    Export(ExportErrand),
+    Export(ExportJob),
     /// The client has room for the next part.
     More,
     /// Send commands to the target of `MIGRATE`.
-    Send(Box<SendErrand>),
+    Send(Box<SendJob>),
 }
 
 /// The reply to one `SYNC`.
 #[derive(Debug)]
-pub struct ExportErrand {
+pub struct ExportJob {
     /// Names the snapshot.
     pub slot: Slot,
     /// What the file contains.
@@ -35,7 +35,7 @@ pub struct ExportErrand {
 }
 
 /// Commands for another server, each of which has a reply of one line.
-pub struct SendErrand {
+pub struct SendJob {
     /// A name or an IP address.
     pub host: String,
     /// The TCP port.
@@ -54,14 +54,14 @@ pub struct SendErrand {
     pub permit: Permit,
 }
 
-impl fmt::Debug for SendErrand {
+impl fmt::Debug for SendJob {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut shown = f.debug_struct("SendErrand");
+        let mut shown = f.debug_struct("SendJob");
         shown.field("host", &self.host).field("port", &self.port).finish_non_exhaustive()
     }
 }
 
-/// What has come of an errand.
+/// What has come of a job.
 #[derive(Debug)]
 pub enum Report {
     /// The next bytes of the reply to `SYNC`.
@@ -77,11 +77,11 @@ pub enum Report {
     },
 }
 
-/// Counts the errands of one kind that a node has at a time.
+/// Counts the jobs of one kind that a node has at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Permits(Arc<()>);
 
-/// One of those errands, until it is dropped.
+/// One of those jobs, until it is dropped.
 #[derive(Debug)]
 pub struct Permit {
     _counted: Arc<()>,

@@ -1,4 +1,4 @@
-//! The threads that do the [errands](warlock_node::api::errands) of connections, one each.
+//! The threads that do the [jobs](warlock_node::api::jobs) of connections, one each.
 //!
 //! They may block on a file or on another server, which neither the core nor an I/O worker may.
 //! Permits limit their number.
@@ -11,28 +11,28 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, TryRecvError, channel}
 use std::time::Duration;
 use std::{io, thread};
 
-use warlock_node::api::errands::{Errand, Report};
+use warlock_node::api::jobs::{BackgroundJob, Report};
 use warlock_node::api::worker::{Answer, ConnectionId};
 use warlock_node::client::Turn;
 
 use super::answers::AnswerQueue;
 
-/// A connection's hold on the thread of its errand. Dropping it makes the thread give up.
+/// A connection's hold on the thread of its job. Dropping it makes the thread give up.
 #[derive(Default)]
-pub(super) struct Leash(Option<Sender<()>>);
+pub(super) struct CancelGuard(Option<Sender<()>>);
 
-/// The thread's end of a [`Leash`].
+/// The thread's end of a [`CancelGuard`].
 struct Line {
     more: Receiver<()>,
     connection: ConnectionId,
     queue: Arc<AnswerQueue>,
 }
 
-impl Leash {
-    /// Has an errand of `connection` done. Its reports go to `queue`.
+impl CancelGuard {
+    /// Has a job of `connection` done. Its reports go to `queue`.
     pub(super) fn take(
         &mut self,
-        errand: Errand,
+        job: BackgroundJob,
         (connection, queue): (ConnectionId, &Arc<AnswerQueue>),
         turn: &Turn,
     ) {
@@ -42,21 +42,21 @@ impl Leash {
             Line { more, connection, queue: Arc::clone(queue) }
         };
         let refusal = |error| format!("ERR cannot start a thread: {error}");
-        let failure = match errand {
-            Errand::More => {
+        let failure = match job {
+            BackgroundJob::More => {
                 // A thread that has ended has reported why.
                 let _ended = self.0.as_ref().map(|tx| tx.send(()));
                 None
             }
-            Errand::Export(errand) => {
+            BackgroundJob::Export(job) => {
                 let (shared, directory) =
                     (Arc::clone(&turn.shared), turn.front.identity.data_dir.clone());
-                let work = move |line: &Line| export::run(errand, &directory, &shared, line);
+                let work = move |line: &Line| export::run(job, &directory, &shared, line);
                 let started = line().serve("export", work);
                 started.err().map(|error| Report::Exported(Err(refusal(error))))
             }
-            Errand::Send(errand) => {
-                let started = line().serve("migrate", move |line| send::run(*errand, line));
+            BackgroundJob::Send(job) => {
+                let started = line().serve("migrate", move |line| send::run(*job, line));
                 let failure = |it| Report::Sent { confirmed: Vec::new(), error: Some(refusal(it)) };
                 started.err().map(failure)
             }

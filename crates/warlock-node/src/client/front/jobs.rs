@@ -2,16 +2,16 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::api::errands::Permits;
+use crate::api::jobs::Permits;
 
 #[derive(Debug, Default)]
-pub(crate) struct Errands {
+pub(crate) struct BackgroundJobs {
     pub(crate) exports: Permits,
     pub(crate) migrations: Permits,
     numbered: AtomicU64,
 }
 
-impl Errands {
+impl BackgroundJobs {
     /// A number that no other migration of this process has.
     pub(crate) fn next_number(&self) -> u64 {
         self.numbered.fetch_add(1, Ordering::Relaxed)

@@ -1,4 +1,4 @@
-//! Proposes a charter, while this node is the master and the state lacks it.
+//! Proposes a bootstrap policy, while this node is the master and the state lacks it.
 
 use std::error::Error;
 use std::rc::Rc;
@@ -14,7 +14,7 @@ use warlock_store::access::{
 };
 use warlock_wal::Secret;
 
-use super::Charter;
+use super::BootstrapPolicy;
 use crate::keyring::Keyring;
 use crate::process::clock;
 use crate::runtime::router::Router;
@@ -25,13 +25,13 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 type Made<T> = Result<T, Box<dyn Error>>;
 
-/// Returns when the state has the charter.
-pub(super) async fn run(charter: Charter, shared: Arc<Shared>, router: Rc<Router>) {
+/// Returns when the state has the bootstrap policy.
+pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc<Router>) {
     let keyring = Arc::clone(router.transport.credentials().keyring());
-    let mut drafter = Drafter { charter, smith: Keysmith::new(keyring) };
+    let mut drafter = Drafter { policy, generator: KeyGenerator::new(keyring) };
     let is_due = || shared.closure().is_some_and(|it| it.until != Until::Password);
     while is_due() {
-        // Only the master knows that its state lacks the charter because the log does.
+        // Only the master knows that its state lacks the bootstrap policy because the log does.
         if shared.lease.held(clock::now).is_some() && is_due() {
             let store = &shared.store;
             if store.feature_version() >= access::FEATURE_VERSION {
@@ -51,32 +51,34 @@ pub(super) async fn run(charter: Charter, shared: Arc<Shared>, router: Rc<Router
     }
 }
 
-/// Makes the acts of a charter.
+/// Makes the acts of a bootstrap policy.
 pub(super) struct Drafter {
-    pub(super) charter: Charter,
-    pub(super) smith: Keysmith,
+    pub(super) policy: BootstrapPolicy,
+    pub(super) generator: KeyGenerator,
 }
 
 impl Drafter {
     /// The act that is due in a state with this `trust`, if any.
     pub(super) fn next_act(&mut self, trust: &Trust) -> Made<Option<Act>> {
-        let (text, changes) = match &self.charter {
+        let (text, changes) = match &self.policy {
             // The members fetch the keys and put them into force, as after `secure init`.
-            Charter::Found(_, founding) if founding.is_enforced() && trust.authority.is_none() => {
+            BootstrapPolicy::Found(_, founding)
+                if founding.is_enforced() && trust.authority.is_none() =>
+            {
                 if trust.pending.is_some() {
                     return Ok(None);
                 }
-                let (authority, secret) = self.smith.make_keys(true)?;
+                let (authority, secret) = self.generator.make_keys(true)?;
                 let change = TrustChange::Announce { authority, secret: Some(secret), after: None };
                 ("the founders make a certificate authority", vec![Change::Trust(change)])
             }
-            Charter::Found(id, founding) => {
+            BootstrapPolicy::Found(id, founding) => {
                 let changes = [Change::Found(*id)].into_iter().chain(founding.changes.clone());
                 ("the cluster is founded with its security settings", changes.collect())
             }
-            Charter::Inherit(id) => {
+            BootstrapPolicy::Inherit(id) => {
                 let mut changes = vec![Change::Found(*id), Change::Tokens(TokenChange::Clear)];
-                changes.extend(self.smith.replace_keys(trust)?.into_iter().map(Change::Trust));
+                changes.extend(self.generator.replace_keys(trust)?.into_iter().map(Change::Trust));
                 ("the cluster is restored or recovered", changes)
             }
         };
@@ -85,13 +87,13 @@ impl Drafter {
 }
 
 /// Makes the keys of a cluster that has none, or has lost them.
-pub(in crate::cluster) struct Keysmith {
+pub(in crate::cluster) struct KeyGenerator {
     pub(super) keyring: Arc<Keyring>,
     /// The keys that this process has made.
     made: Option<(Option<Authority>, Fingerprint)>,
 }
 
-impl Keysmith {
+impl KeyGenerator {
     pub(in crate::cluster) const fn new(keyring: Arc<Keyring>) -> Self {
         Self { keyring, made: None }
     }

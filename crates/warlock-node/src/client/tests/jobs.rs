@@ -3,7 +3,7 @@
 use warlock_store::conformance::with_request;
 
 use super::*;
-use crate::api::errands::{Errand, Report, SendErrand};
+use crate::api::jobs::{BackgroundJob, Report, SendJob};
 use crate::api::operations::Operation;
 use crate::client::limits::{EXPORT_PART_LENGTH, EXPORTS_MAX, MIGRATED_KEYS_MAX, MIGRATIONS_MAX};
 
@@ -37,13 +37,13 @@ impl Desk {
     }
 
     /// Runs a `MIGRATE` until it needs its target.
-    fn begin_migrate(&mut self, rest: &str) -> SendErrand {
+    fn begin_migrate(&mut self, rest: &str) -> SendJob {
         assert_eq!(self.ask(&format!("MIGRATE target 6379 {rest}")), "");
         self.settle();
-        let Some(Errand::Send(errand)) = self.connection.take_errand() else {
+        let Some(BackgroundJob::Send(job)) = self.connection.take_job() else {
             panic!("nothing is sent: {}", self.replies())
         };
-        *errand
+        *job
     }
 
     fn end_migrate(&mut self, confirmed: &[bool], error: Option<&str>) -> String {
@@ -58,7 +58,7 @@ impl Desk {
     }
 
     /// Runs a `SYNC` until it needs its thread.
-    fn begin_sync(&mut self) -> Errand {
+    fn begin_sync(&mut self) -> BackgroundJob {
         assert_eq!(self.ask("SYNC"), "");
         assert!(matches!(
             self.finish(),
@@ -66,7 +66,7 @@ impl Desk {
         ));
         let outcome = Ok(Bytes::from(r#"{"slot":2}"#));
         self.answer(Answer::Operated { connection: ConnectionId(1), outcome });
-        self.connection.take_errand().unwrap()
+        self.connection.take_job().unwrap()
     }
 }
 
@@ -75,12 +75,12 @@ fn only_the_keys_that_the_target_confirms_are_deleted() {
     for version in 1..=warlock_store::FEATURE_VERSION {
         let mut desk = Desk::master_at(version);
         ["SET a 1 PX 5000", "MSET b 2 c 3"].into_iter().for_each(|it| drop(desk.other(it)));
-        let errand = desk.begin_migrate("\"\" 3 0 AUTH2 me sesame KEYS a none b c\r\nGET b");
-        let [greeting, keys] = errand.rounds.each_ref().map(|it| String::from_utf8_lossy(&it.0));
+        let job = desk.begin_migrate("\"\" 3 0 AUTH2 me sesame KEYS a none b c\r\nGET b");
+        let [greeting, keys] = job.rounds.each_ref().map(|it| String::from_utf8_lossy(&it.0));
         assert!(greeting.contains("sesame") && greeting.ends_with("SELECT\r\n$1\r\n3\r\n"));
         assert!(keys.contains("a\r\n$4\r\n5000\r\n") && keys.contains("b\r\n$1\r\n0\r\n"));
-        assert_eq!((errand.rounds[1].1, errand.timeout), (3, Span::from_millis(1000)));
-        assert!(!format!("{errand:?}").contains("sesame"));
+        assert_eq!((job.rounds[1].1, job.timeout), (3, Span::from_millis(1000)));
+        assert!(!format!("{job:?}").contains("sesame"));
         let replies = desk.end_migrate(&[true, false], Some("ERR busy"));
         assert_eq!(replies, "-ERR busy\r\n$1\r\n2\r\n");
         assert_eq!([desk.other("EXISTS a"), desk.other("EXISTS b c")], [":0\r\n", ":2\r\n"]);
@@ -159,12 +159,12 @@ fn migrate_has_limits_and_keeps_its_password_out_of_the_log() {
     let keys = " k".repeat(MIGRATED_KEYS_MAX);
     assert!(desk.ask(&format!("MIGRATE target 6379 \"\" 0 10 KEYS k{keys}")).contains("at most"));
     desk.other("SET k v");
-    let mut errands = Vec::new();
+    let mut jobs = Vec::new();
     for rest in [format!("\"\" 0 10 KEYS{keys}")]
         .into_iter()
         .chain(vec!["k 0 10".into(); MIGRATIONS_MAX - 1])
     {
-        errands.push(desk.begin_migrate(&rest));
+        jobs.push(desk.begin_migrate(&rest));
         desk.end_migrate(&[], Some("IOERR"));
     }
     assert!(desk.ask("MIGRATE target 6379 k 0 10").starts_with("-TRYAGAIN"));
@@ -175,17 +175,17 @@ fn an_rdb_file_goes_as_fast_as_its_client_reads_and_then_the_connection_closes()
     for outcome in [Ok(()), Err("ERR damaged".to_owned())] {
         let mut desk = Desk::master_at(warlock_store::FEATURE_VERSION);
         assert_eq!(desk.ask("REPLCONF capa eof rdb-filter-only functions"), "+OK\r\n");
-        let Errand::Export(errand) = desk.begin_sync() else { panic!("it is no export") };
-        assert!(errand.takes_mark && errand.options.is_functions_only);
+        let BackgroundJob::Export(job) = desk.begin_sync() else { panic!("it is no export") };
+        assert!(job.takes_mark && job.options.is_functions_only);
         let [WorkerRequest::Write(audit), WorkerRequest::Forget { .. }] = desk.finish() else {
             panic!("{:?}", desk.asks)
         };
         assert!(String::from_utf8_lossy(&audit.entries).contains("SYNC"));
         desk.report(Report::Part(vec![b'x'; EXPORT_PART_LENGTH]));
-        assert!(desk.connection.take_errand().is_none());
+        assert!(desk.connection.take_job().is_none());
         assert_eq!(desk.ask("PING").len(), EXPORT_PART_LENGTH);
-        assert!(matches!(desk.connection.take_errand(), Some(Errand::More)));
-        assert!(desk.connection.take_errand().is_none());
+        assert!(matches!(desk.connection.take_job(), Some(BackgroundJob::More)));
+        assert!(desk.connection.take_job().is_none());
         desk.report(Report::Exported(outcome));
         assert_eq!(desk.replies(), "");
         assert!(desk.connection.is_done(&desk.turn));
@@ -200,15 +200,15 @@ fn sync_is_refused_to_replicas_and_beyond_its_limit() {
         desk.ask(greeting);
         assert!(desk.ask("SYNC").contains("never be updated"), "{greeting}");
     }
-    let (mut desk, mut errands) = (Desk::master_at(warlock_store::FEATURE_VERSION), Vec::new());
+    let (mut desk, mut jobs) = (Desk::master_at(warlock_store::FEATURE_VERSION), Vec::new());
     for _ in 0..EXPORTS_MAX {
-        errands.push(desk.begin_sync());
+        jobs.push(desk.begin_sync());
         desk.report(Report::Exported(Err("ERR no file".to_owned())));
         assert_eq!(desk.replies(), "-ERR no file\r\n");
         desk.finish();
     }
     assert!(desk.ask("SYNC").starts_with("-TRYAGAIN"));
-    errands.pop();
+    jobs.pop();
     desk.begin_sync();
 }
 

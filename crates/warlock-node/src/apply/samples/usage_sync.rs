@@ -28,11 +28,11 @@ const PERIOD: Span = Span::from_millis(100);
 
 /// How far this node has learned from each peer.
 #[derive(Debug, Default)]
-pub(crate) struct Lessons(BTreeMap<NodeId, Lesson>);
+pub(crate) struct UsageSync(BTreeMap<NodeId, PeerSync>);
 
 /// This node at the present moment.
 #[derive(Debug)]
-pub(crate) struct Learner<'s> {
+pub(crate) struct LocalReplica<'s> {
     pub(crate) now: Instant,
     pub(crate) store: &'s Reader,
     /// Every slot below is applied.
@@ -41,7 +41,7 @@ pub(crate) struct Learner<'s> {
 }
 
 #[derive(Debug, Default)]
-struct Lesson {
+struct PeerSync {
     /// Of the first piece that is not merged.
     position: u64,
     /// When to ask for it again.
@@ -68,7 +68,7 @@ pub(crate) fn answer(store: &Reader, applied: Slot, request: &[u8]) -> Option<By
     Some([head.as_flattened(), samples.as_slice()].concat().into())
 }
 
-impl Lessons {
+impl UsageSync {
     /// Begins anew, because this node has missed uses.
     pub(crate) fn restart(&mut self) {
         self.0.clear();
@@ -76,13 +76,13 @@ impl Lessons {
 
     /// Keeps a piece for [`advance`](Self::advance), if it is the one that is due.
     pub(crate) fn handle_piece(&mut self, from: NodeId, body: &[u8]) {
-        if let Some(lesson) = self.0.get_mut(&from)
+        if let Some(peer_sync) = self.0.get_mut(&from)
             && let Some((head, samples)) = body.split_at_checked(HEAD)
             && let [position, next, applied] = *head.as_chunks::<8>().0
-            && u64::from_le_bytes(position) == lesson.position
+            && u64::from_le_bytes(position) == peer_sync.position
         {
             let (next, applied) = (u64::from_le_bytes(next), u64::from_le_bytes(applied));
-            lesson.piece =
+            peer_sync.piece =
                 Some(Piece { next, applied: Slot::new(applied), samples: samples.to_vec() });
         }
     }
@@ -91,16 +91,16 @@ impl Lessons {
     /// A node without such peers is cut off, and misses their samples.
     pub(crate) fn advance(
         &mut self,
-        learner: &Learner<'_>,
+        local: &LocalReplica<'_>,
         peers: impl Iterator<Item = NodeId>,
         mut ask: impl FnMut(NodeId, Bytes),
     ) {
         let mut is_cut_off = true;
         for peer in peers {
             is_cut_off = false;
-            let lesson = self.0.entry(peer).or_default();
-            lesson.merge(learner);
-            if let Some(request) = lesson.request(learner.now) {
+            let peer_sync = self.0.entry(peer).or_default();
+            peer_sync.merge(local);
+            if let Some(request) = peer_sync.request(local.now) {
                 ask(peer, request);
             }
         }
@@ -110,10 +110,10 @@ impl Lessons {
     }
 }
 
-impl Lesson {
-    fn merge(&mut self, learner: &Learner<'_>) {
-        if let Some(piece) = self.piece.as_mut().filter(|it| it.applied <= learner.applied) {
-            piece.samples = learner.store.merge_uses(&piece.samples, learner.log_time_us);
+impl PeerSync {
+    fn merge(&mut self, local: &LocalReplica<'_>) {
+        if let Some(piece) = self.piece.as_mut().filter(|it| it.applied <= local.applied) {
+            piece.samples = local.store.merge_uses(&piece.samples, local.log_time_us);
             if piece.samples.is_empty() {
                 (self.position, self.again_at) = (piece.next, None);
                 self.piece = None;
@@ -152,7 +152,7 @@ mod tests {
     struct Class {
         peer: Replica,
         own: Replica,
-        lessons: Lessons,
+        usage_sync: UsageSync,
         now: Instant,
         applied: Slot,
     }
@@ -171,14 +171,14 @@ mod tests {
             });
             own.applier.forget_uses();
             let now = Instant::from_nanos(1);
-            Self { peer, own, lessons: Lessons::default(), now, applied: SLOT }
+            Self { peer, own, usage_sync: UsageSync::default(), now, applied: SLOT }
         }
 
         fn advance(&mut self, peers: &[NodeId]) -> Option<Bytes> {
             let (store, log_time_us) = (&self.own.reader, self.own.log_time_us);
-            let learner = Learner { now: self.now, store, applied: self.applied, log_time_us };
+            let local = LocalReplica { now: self.now, store, applied: self.applied, log_time_us };
             let mut request = None;
-            self.lessons.advance(&learner, peers.iter().copied(), |_, it| request = Some(it));
+            self.usage_sync.advance(&local, peers.iter().copied(), |_, it| request = Some(it));
             request
         }
 
@@ -188,7 +188,7 @@ mod tests {
             while let Some(request) = self.advance(&[PEER]) {
                 let piece = answer(&self.peer.reader, SLOT, &request).unwrap();
                 assert!(piece.len() <= HEAD + 10 * USE_SAMPLES_MAX);
-                (0..2).for_each(|_| self.lessons.handle_piece(PEER, &piece));
+                (0..2).for_each(|_| self.usage_sync.handle_piece(PEER, &piece));
                 pieces += 1;
             }
             pieces
@@ -234,8 +234,8 @@ mod tests {
     fn a_piece_that_is_lost_or_damaged_is_asked_for_again() {
         let mut class = Class::new(10);
         assert!(class.advance(&[PEER]).is_some());
-        class.lessons.handle_piece(PEER, &[0; HEAD - 1]);
-        class.lessons.handle_piece(PEER, &[0xff; HEAD]);
+        class.usage_sync.handle_piece(PEER, &[0; HEAD - 1]);
+        class.usage_sync.handle_piece(PEER, &[0xff; HEAD]);
         assert_eq!(class.teach(), 0);
         class.now = class.now.after(PATIENCE);
         assert_eq!((class.teach(), records(&class.own).len()), (1, 10));

@@ -1,4 +1,4 @@
-//! Carries out `SYNC` and `MIGRATE`, which take several steps and an [`Errand`].
+//! Carries out `SYNC` and `MIGRATE`, which take several steps and a [`BackgroundJob`].
 //!
 //! The request stays first among the deferred ones meanwhile, so no other request of its connection
 //! runs, and every reply from the log belongs to it.
@@ -15,7 +15,7 @@ use super::local::record;
 use super::pipeline::Pipeline;
 use super::request::Step;
 use super::wait::Awaiting;
-use crate::api::errands::{Errand, ExportErrand, Permit, Report};
+use crate::api::jobs::{BackgroundJob, ExportJob, Permit, Report};
 use crate::api::operations::Operation;
 use crate::api::worker::WorkerRequest;
 use crate::client::commands::Migrate;
@@ -27,7 +27,7 @@ use crate::client::worker::Turn;
 pub(super) struct Running {
     work: Work,
     /// What the owner of the connection has not taken yet.
-    errand: Option<Errand>,
+    job: Option<BackgroundJob>,
 }
 
 #[derive(Debug)]
@@ -56,8 +56,8 @@ impl Pipeline {
         let (connection, operation) = (self.id, Operation::Backup);
         turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
         let work = Work::Snapshot { options, takes_mark, permit };
-        self.running = Some(Box::new(Running { work, errand: None }));
-        self.await_host(spec, Awaiting::Errand, turn)
+        self.running = Some(Box::new(Running { work, job: None }));
+        self.await_host(spec, Awaiting::BackgroundJob, turn)
     }
 
     pub(super) fn begin_migration(
@@ -67,13 +67,13 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> Step {
         let store = &turn.shared.store;
-        let number = store.registers_watches().then(|| turn.front.errands.next_number());
+        let number = store.registers_watches().then(|| turn.front.jobs.next_number());
         let migration = Migration::new(command, self.state.database, number, store.next_slot());
         let work = Work::Migration(spec, Box::new(migration));
-        self.running = Some(Box::new(Running { work, errand: None }));
+        self.running = Some(Box::new(Running { work, job: None }));
         // The first task is for the log, so the request is deferred before it ends.
         self.pursue_migration(turn);
-        self.await_host(spec, Awaiting::Errand, turn)
+        self.await_host(spec, Awaiting::BackgroundJob, turn)
     }
 
     /// Takes the host's description of the snapshot for `SYNC`.
@@ -93,18 +93,18 @@ impl Pipeline {
         if let Some(act) = self.wait.record.take() {
             record(&act, turn);
         }
-        // The errand reads the file by itself.
+        // The job reads the file by itself.
         turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection: self.id });
-        let errand = ExportErrand { slot: Slot::new(slot), options, takes_mark, permit };
-        let (work, errand) = (Work::Export { has_begun: false }, Some(Errand::Export(errand)));
-        self.running = Some(Box::new(Running { work, errand }));
+        let job = ExportJob { slot: Slot::new(slot), options, takes_mark, permit };
+        let (work, job) = (Work::Export { has_begun: false }, Some(BackgroundJob::Export(job)));
+        self.running = Some(Box::new(Running { work, job }));
     }
 
     pub(super) fn on_report(&mut self, report: Report, turn: &mut Turn) {
-        let Some(Running { work, errand }) = self.running.as_deref_mut() else { return };
+        let Some(Running { work, job }) = self.running.as_deref_mut() else { return };
         match (report, work) {
             (Report::Part(bytes), Work::Export { has_begun }) => {
-                (*has_begun, *errand) = (true, Some(Errand::More));
+                (*has_begun, *job) = (true, Some(BackgroundJob::More));
                 self.output.buffer().extend_from_slice(&bytes);
             }
             (Report::Exported(Err(text)), Work::Export { has_begun: false }) => {
@@ -126,7 +126,7 @@ impl Pipeline {
 
     /// Takes a reply from the log if it belongs to a migration. Returns whether it does.
     #[inline]
-    pub(super) fn takes_for_errand(&mut self, reply: &[u8]) -> bool {
+    pub(super) fn takes_for_job(&mut self, reply: &[u8]) -> bool {
         let Some(Running { work: Work::Migration(_, migration), .. }) = self.running.as_deref_mut()
         else {
             return false;
@@ -137,7 +137,7 @@ impl Pipeline {
 
     /// Starts the next task of a migration, if it has one.
     #[inline]
-    pub(super) fn pursue_errand(&mut self, turn: &mut Turn) {
+    pub(super) fn pursue_job(&mut self, turn: &mut Turn) {
         // A connection that is being closed has dropped its requests.
         if self.running.is_some() && self.deferred_count() > 0 && !turn.orders.pauses(Class::Write)
         {
@@ -145,17 +145,17 @@ impl Pipeline {
         }
     }
 
-    /// The errand that is due, if any. The next part of a file waits until the client has room.
+    /// The job that is due, if any. The next part of a file waits until the client has room.
     #[inline]
-    pub(super) fn take_errand(&mut self) -> Option<Errand> {
+    pub(super) fn take_job(&mut self) -> Option<BackgroundJob> {
         let is_wanted = self.running.is_some() && self.deferred_count() > 0;
         let has_room = || self.output.pending() < EXPORT_PART_LENGTH;
         let running = self.running.as_mut().filter(|_| is_wanted)?;
-        running.errand.take_if(|errand| !matches!(errand, Errand::More) || has_room())
+        running.job.take_if(|job| !matches!(job, BackgroundJob::More) || has_room())
     }
 
     /// Bytes of the keys and values that a migration holds.
-    pub(super) fn errand_bytes(&self) -> usize {
+    pub(super) fn job_bytes(&self) -> usize {
         match self.running.as_deref() {
             Some(Running { work: Work::Migration(_, migration), .. }) => migration.bytes(),
             _ => 0,
@@ -163,7 +163,7 @@ impl Pipeline {
     }
 
     fn pursue_migration(&mut self, turn: &mut Turn) {
-        let Some(Running { work: Work::Migration(spec, migration), errand }) =
+        let Some(Running { work: Work::Migration(spec, migration), job }) =
             self.running.as_deref_mut()
         else {
             return;
@@ -178,7 +178,7 @@ impl Pipeline {
                 let words = Vec::from_iter(transaction.words());
                 self.submit_step(spec, Kind::Transaction, &words, turn);
             }
-            Some(Task::Send(commands)) => *errand = Some(Errand::Send(commands)),
+            Some(Task::Send(commands)) => *job = Some(BackgroundJob::Send(commands)),
             Some(Task::Reply(encoded)) => {
                 self.running = None;
                 self.end_host_wait(turn, |reply| reply.encoded(&encoded));

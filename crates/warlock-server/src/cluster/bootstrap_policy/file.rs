@@ -15,18 +15,18 @@ use warlock_paxos::Incarnation;
 use warlock_store::access::Act;
 use warlock_wal::CHARTER_FILE;
 
-use super::{Charter, Founding};
+use super::{BootstrapPolicy, Founding};
 use crate::process::files::replace_private;
 
 const MAGIC: &[u8] = b"WLCKCHTR";
 const VERSION: u32 = 1;
 
-/// The charter of the directory with this incarnation. One that an interrupted `restore` or
-/// `recover` has left for another incarnation does not count.
+/// The bootstrap policy of the directory with this incarnation. One that an interrupted `restore`
+/// or `recover` has left for another incarnation does not count.
 pub(in crate::cluster) fn load(
     directory: &Path,
     incarnation: Incarnation,
-) -> io::Result<Option<Charter>> {
+) -> io::Result<Option<BootstrapPolicy>> {
     let bytes = match fs::read(directory.join(CHARTER_FILE)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         read => read?,
@@ -40,17 +40,17 @@ pub(in crate::cluster) fn load(
         VERSION => {}
         newer => return Err(flaw(&format!("has format version {newer}: upgrade this program"))),
     }
-    let (owner, charter) = take(rest).ok_or_else(damaged)?;
-    Ok((owner == incarnation.bits()).then_some(charter))
+    let (owner, policy) = take(rest).ok_or_else(damaged)?;
+    Ok((owner == incarnation.bits()).then_some(policy))
 }
 
-/// Durably replaces or removes the charter.
+/// Durably replaces or removes the bootstrap policy.
 pub(in crate::cluster) fn store(
     directory: &Path,
     incarnation: Incarnation,
-    charter: Option<&Charter>,
+    policy: Option<&BootstrapPolicy>,
 ) -> io::Result<()> {
-    let Some(charter) = charter else {
+    let Some(policy) = policy else {
         return match fs::remove_file(directory.join(CHARTER_FILE)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| fs::File::open(directory)?.sync_all()),
@@ -59,14 +59,14 @@ pub(in crate::cluster) fn store(
     let mut bytes = MAGIC.to_vec();
     bytes.put_u32_le(VERSION);
     bytes.put_u128_le(incarnation.bits());
-    match charter {
-        Charter::Found(id, Founding { terms, changes }) => {
+    match policy {
+        BootstrapPolicy::Found(id, Founding { terms, changes }) => {
             bytes.put_u8(0);
             bytes.put_u128_le(*id);
             terms.encode(&mut bytes);
             bytes.put_slice(&Act::of_node("", changes.clone()).encode());
         }
-        Charter::Inherit(id) => {
+        BootstrapPolicy::Inherit(id) => {
             bytes.put_u8(1);
             bytes.put_u128_le(*id);
         }
@@ -75,15 +75,15 @@ pub(in crate::cluster) fn store(
     replace_private(directory, CHARTER_FILE, &bytes)
 }
 
-fn take(mut from: &[u8]) -> Option<(u128, Charter)> {
+fn take(mut from: &[u8]) -> Option<(u128, BootstrapPolicy)> {
     let owner = from.try_get_u128_le().ok()?;
-    let charter = match from.try_get_u8().ok()? {
+    let policy = match from.try_get_u8().ok()? {
         0 => {
             let (id, terms) = (from.try_get_u128_le().ok()?, Terms::decode(&mut from)?);
-            Charter::Found(id, Founding { terms, changes: Act::decode(from)?.changes })
+            BootstrapPolicy::Found(id, Founding { terms, changes: Act::decode(from)?.changes })
         }
-        1 => Charter::Inherit(from.try_get_u128_le().ok()?),
+        1 => BootstrapPolicy::Inherit(from.try_get_u128_le().ok()?),
         _ => return None,
     };
-    Some((owner, charter))
+    Some((owner, policy))
 }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use crate::access::{Access, Account, Rights, Selector};
 use crate::log::entry::User;
 
-/// The users of one moment, and the one of them who asks.
+/// An ACL snapshot and the requesting user.
 pub(crate) type Asker = (Arc<Access>, User);
 
-/// The names that one user may read, by the users of one moment. The default has all names.
+/// The names that one user may read under an ACL snapshot. The default shows all names.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Sight(Option<Restriction>);
+pub(crate) struct KeyVisibility(Option<Restriction>);
 
 #[derive(Clone, Debug)]
 struct Restriction {
@@ -20,18 +20,18 @@ struct Restriction {
     selectors: Vec<usize>,
 }
 
-impl Sight {
-    /// Of the keys in database `db`.
+impl KeyVisibility {
+    /// The visible keys of database `db`.
     pub(crate) fn of_keys(asker: Asker, db: usize) -> Self {
         Self::of(asker, |it| u8::try_from(db).is_ok_and(|db| it.allows_database(db)))
     }
 
-    /// Of the locks, which belong to no database.
+    /// The visible locks, which belong to no database.
     pub(crate) fn of_locks(asker: Asker) -> Self {
         Self::of(asker, |_| true)
     }
 
-    /// By those selectors of the user that `count`.
+    /// The names that are visible through the user's selectors for which `count` holds.
     pub(crate) fn of((access, user): Asker, count: impl Fn(&Selector) -> bool) -> Self {
         let all = selectors_of(&access, user);
         if all.iter().any(|it| it.allows_all_keys(Rights::READ) && count(it)) {

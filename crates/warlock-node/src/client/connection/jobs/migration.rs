@@ -11,7 +11,7 @@
 use warlock_resp::{Frames, decimal, encode_request};
 use warlock_store::Transaction;
 
-use crate::api::errands::SendErrand;
+use crate::api::jobs::SendJob;
 use crate::client::commands::Migrate;
 
 const CHANGED: &str = "ERR a key may have changed or expired while it was migrated, so none was \
@@ -24,7 +24,7 @@ pub(super) enum Task {
     /// Submit a watch directive with this content.
     Watch(Vec<u8>),
     Execute(Transaction),
-    Send(Box<SendErrand>),
+    Send(Box<SendJob>),
     /// End the command with this encoded reply.
     Reply(Vec<u8>),
 }
@@ -44,7 +44,7 @@ pub(super) struct Migration {
     stage: Stage,
     task: Option<Task>,
     /// Until it is sent.
-    errand: Option<Box<SendErrand>>,
+    job: Option<Box<SendJob>>,
     /// Those that are asked for, then those that exist, then those that the target has confirmed.
     keys: Vec<Key>,
     database: u8,
@@ -72,11 +72,11 @@ type Seal = (usize, Option<[u8; 8]>);
 
 impl Migration {
     pub(super) fn new(command: Migrate, database: u8, number: Option<u64>, slot: u64) -> Self {
-        let Migrate { errand, keys, is_copy, replaces } = command;
+        let Migrate { job, keys, is_copy, replaces } = command;
         let mut migration = Self {
             stage: Stage::Watching,
             task: None,
-            errand: Some(errand),
+            job: Some(job),
             keys: keys.into_iter().map(|name| Key { name, seal: None }).collect(),
             database,
             is_copy,
@@ -171,10 +171,10 @@ impl Migration {
             true
         });
         (self.stage, self.sent) = (Stage::Sending, commands.len());
-        self.task = Some(match self.errand.take().filter(|_| !self.keys.is_empty()) {
-            Some(mut errand) => {
-                errand.rounds[1] = (commands, self.keys.len());
-                Task::Send(errand)
+        self.task = Some(match self.job.take().filter(|_| !self.keys.is_empty()) {
+            Some(mut job) => {
+                job.rounds[1] = (commands, self.keys.len());
+                Task::Send(job)
             }
             None => Task::Reply(b"+NOKEY\r\n".to_vec()),
         });

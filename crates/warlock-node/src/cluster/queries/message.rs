@@ -50,12 +50,12 @@ pub(super) struct Part {
 
 /// One note.
 #[derive(Debug)]
-pub(super) struct Letter {
+pub(super) struct QueryMessage {
     pub(super) head: Head,
     pub(super) bytes: Bytes,
 }
 
-impl Letter {
+impl QueryMessage {
     pub(super) fn encode(&self) -> Bytes {
         let mut body = serde_json::to_vec(&self.head).expect("a head has no map with odd keys");
         body.push(b'\n');
@@ -73,20 +73,20 @@ impl Letter {
     }
 }
 
-/// Letters that are about to leave, with their receivers.
+/// Messages that are about to leave, with their receivers.
 #[derive(Debug, Default)]
-pub(super) struct Post(VecDeque<(NodeId, Letter)>);
+pub(super) struct Outbox(VecDeque<(NodeId, QueryMessage)>);
 
-impl Post {
+impl Outbox {
     pub(super) fn send(&mut self, to: NodeId, head: Head) {
         self.send_with(to, head, Bytes::new());
     }
 
     pub(super) fn send_with(&mut self, to: NodeId, head: Head, bytes: Bytes) {
-        self.0.push_back((to, Letter { head, bytes }));
+        self.0.push_back((to, QueryMessage { head, bytes }));
     }
 
-    pub(super) fn take(&mut self) -> Option<(NodeId, Letter)> {
+    pub(super) fn take(&mut self) -> Option<(NodeId, QueryMessage)> {
         self.0.pop_front()
     }
 

@@ -53,8 +53,8 @@ impl Founder {
         Protection::read(&settings, &self.identity, false).map_err(|error| error.to_string())
     }
 
-    fn record(&mut self, charter: Option<&Charter>) {
-        store(self.path(), self.identity.incarnation(), charter).unwrap();
+    fn record(&mut self, policy: Option<&BootstrapPolicy>) {
+        store(self.path(), self.identity.incarnation(), policy).unwrap();
         let key = ClusterKey { id: ClusterId::new(7), secret: Secret::new([7; 32]) };
         let first = Membership::new(View::new(1), [NodeId::new(1)]);
         self.identity.record_founding(key, first.record().clone()).unwrap();
@@ -73,7 +73,7 @@ fn the_settings_count_only_until_the_directory_has_a_cluster() {
 
     let mut closed = Founder::new();
     let founding = closed.read(&[("security.users_file", ADMIN)]).unwrap().founding;
-    closed.record(Some(&Charter::Found(7, founding.clone())));
+    closed.record(Some(&BootstrapPolicy::Found(7, founding.clone())));
     let later = closed.read(&[]).unwrap();
     assert_eq!(later.closure, Some(Closure { is_total: true, until: Until::Founded(7) }));
     assert_eq!(later.founding, founding);
@@ -84,7 +84,7 @@ fn the_settings_count_only_until_the_directory_has_a_cluster() {
 #[test]
 fn a_damaged_charter_stops_the_node_and_that_of_another_directory_does_not_count() {
     let mut founder = Founder::new();
-    founder.record(Some(&Charter::Inherit(9)));
+    founder.record(Some(&BootstrapPolicy::Inherit(9)));
     assert_eq!(load(founder.path(), Incarnation::new(5)).unwrap(), None);
     let path = founder.path().join(CHARTER_FILE);
     let whole = fs::read(&path).unwrap();
@@ -107,7 +107,7 @@ fn a_token_and_users_enforce_everything() {
 }
 
 #[test]
-fn a_password_and_a_policy_close_the_node_and_survive_in_its_charter() {
+fn a_password_and_a_policy_close_the_node_and_survive_in_its_policy() {
     let password = ("security.password", "hunter2");
     for given in [&[password][..], &[password, ("security.users_file", "user default on ~* +@all")]]
     {
@@ -119,7 +119,7 @@ fn a_password_and_a_policy_close_the_node_and_survive_in_its_charter() {
     let mut founder = Founder::new();
     let protection = founder.read(&[password, ("cluster.eviction", "volatile-ttl")]).unwrap();
     assert_eq!(protection.closure, Some(Closure { is_total: true, until: Until::Member }));
-    founder.record(Some(&Charter::Found(7, protection.founding.clone())));
+    founder.record(Some(&BootstrapPolicy::Found(7, protection.founding.clone())));
     assert_eq!(founder.read(&[]).unwrap().founding, protection.founding);
     assert!(
         !fs::read(founder.path().join(CHARTER_FILE)).unwrap().windows(7).any(|it| it == b"hunter2")
@@ -175,14 +175,15 @@ fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
             TrustChange::Announce { authority: authority.clone(), secret, after: None },
             TrustChange::Activate(keys.id()),
         ];
-        let mut drafter = Drafter { charter: Charter::Inherit(9), smith: Keysmith::new(keyring) };
+        let mut drafter =
+            Drafter { policy: BootstrapPolicy::Inherit(9), generator: KeyGenerator::new(keyring) };
         let act = drafter.next_act(&Trust { authority, secret, ..Trust::default() });
         let changes = [past.map(Change::Trust).to_vec(), act.unwrap().unwrap().changes].concat();
         let access = try_out(&changes).unwrap();
         let Trust { authority, next_authority: None, secret, pending: None } = &access.trust else {
             panic!("{access:?}");
         };
-        let (authority, keyring) = (authority.as_ref().unwrap(), &drafter.smith.keyring);
+        let (authority, keyring) = (authority.as_ref().unwrap(), &drafter.generator.keyring);
         assert_eq!((*authority == old, access.founded), (has_key, Some(9)));
         assert!(keyring.authority_key(&authority.fingerprint).is_some());
         assert!(keyring.keys().secret(&secret.unwrap()).is_some());
