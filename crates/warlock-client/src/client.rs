@@ -16,6 +16,7 @@ use crate::command::Command;
 use crate::connection::Expected;
 use crate::error::Error;
 use crate::identity::{Admission, Identity};
+use crate::limits::LABEL_BYTES_MAX;
 use crate::link::Listener;
 use crate::login::Login;
 use crate::login::credentials::{Credentials, CredentialsError};
@@ -421,6 +422,12 @@ fn with_jitter(wait: Duration) -> Duration {
     // Without a source of randomness the wait is merely not spread.
     let chance = getrandom::u32().unwrap_or(0);
     wait - wait.mul_f64(0.5 * f64::from(chance) / f64::from(u32::MAX))
+}
+
+/// What operators see of a client, in the characters that an owner may have.
+pub(crate) fn label(client: &Client) -> String {
+    let name = client.options().name.as_deref().unwrap_or("warlock-client");
+    name.chars().filter(char::is_ascii_graphic).take(LABEL_BYTES_MAX).collect()
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use crate::claims::Token;
 use crate::client::Client;
 use crate::error::Error;
-use crate::inspect::Token;
 use crate::limits::LABEL_BYTES_MAX;
 use crate::link::Listener;
 use crate::lock::{Guard, Lock};

@@ -12,9 +12,9 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
+use crate::claims::{Claim, Token};
 use crate::clock;
 use crate::error::Loss;
-use crate::inspect::{Claim, Token};
 use crate::link::Listener;
 
 /// Timers stand still while the machine is suspended, so the clock is looked at this often.

@@ -83,6 +83,7 @@
 //! executes it once.
 
 mod app;
+mod claims;
 mod client;
 mod clock;
 mod command;
@@ -91,7 +92,6 @@ mod election;
 mod error;
 mod identity;
 mod inspect;
-mod key_lock;
 mod ledger;
 pub mod limits;
 mod link;
@@ -105,12 +105,13 @@ mod reply;
 mod session;
 mod watch;
 
+pub use claims::{Claim, SessionId, Token};
 pub use client::Client;
 pub use command::Command;
 pub use election::{Election, Leader, Observer};
 pub use error::{ConnectFailure, Error, Loss};
 pub use identity::Identity;
-pub use inspect::{Claim, LockInfo, SessionId, SessionInfo, Token};
+pub use inspect::{LockInfo, SessionInfo};
 pub use lock::{Guard, Lock};
 pub use login::credentials::{Credentials, CredentialsError};
 pub use options::Options;

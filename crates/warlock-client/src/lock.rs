@@ -1,5 +1,7 @@
 //! Requesting and holding a lock.
 
+mod key_lock;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +10,11 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
+use self::key_lock::KeyLock;
+use crate::claims::Token;
 use crate::client::Client;
 use crate::command::Command;
 use crate::error::{Error, Loss};
-use crate::inspect::Token;
-use crate::key_lock::KeyLock;
 use crate::ledger::Fate;
 use crate::reply::FromValue;
 use crate::session::Session;

@@ -12,14 +12,13 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::Value;
 
-use crate::client::{Client, Repeated};
+use crate::claims::SessionId;
+use crate::client::{Client, Repeated, label};
 use crate::clock;
 use crate::command::Command;
 use crate::error::{Error, SESSION_ENDED};
-use crate::inspect::SessionId;
 use crate::limits::{ONCE_CALLS_MAX, SESSION_TTL_MAX};
 use crate::reply::FromValue;
-use crate::session::label;
 
 /// By how much the TTL of a lane exceeds two call timeouts.
 const SPARE_TTL: Duration = Duration::from_secs(20);

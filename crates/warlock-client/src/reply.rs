@@ -128,6 +128,15 @@ pub(crate) fn mismatch(wanted: &str) -> Error {
     Error::Mismatch(format!("the reply is not {wanted}"))
 }
 
+/// A map in a reply. Later releases may add to it.
+pub(super) struct Fields(pub(crate) BTreeMap<String, Value>);
+
+impl Fields {
+    pub(crate) fn take<T: FromValue>(&mut self, name: &str) -> Result<T, Error> {
+        T::from_value(self.0.remove(name).ok_or_else(|| mismatch(&format!("a map with {name}")))?)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::{BTreeMap, FromValue, Value};

@@ -8,13 +8,14 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
-use crate::client::Client;
+use crate::claims::{SessionId, Token, random_id};
+use crate::client::{Client, label};
 use crate::clock::{self, usable};
 use crate::command::Command;
 use crate::error::{Error, Loss};
-use crate::inspect::{SessionId, SessionInfo, Token};
+use crate::inspect::SessionInfo;
 use crate::ledger::Ledger;
-use crate::limits::{LABEL_BYTES_MAX, SESSION_TTL_MAX, SESSION_TTL_MIN};
+use crate::limits::{SESSION_TTL_MAX, SESSION_TTL_MIN};
 use crate::lock::Lock;
 use crate::reply::FromValue;
 
@@ -246,17 +247,4 @@ impl fmt::Debug for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Session {{ id: {}, remaining: {:?} }}", self.id(), self.remaining())
     }
-}
-
-/// What operators see of a client, in the characters that an owner may have.
-pub(crate) fn label(client: &Client) -> String {
-    let name = client.options().name.as_deref().unwrap_or("warlock-client");
-    name.chars().filter(char::is_ascii_graphic).take(LABEL_BYTES_MAX).collect()
-}
-
-/// 128 random bits in hexadecimal, for a name that no other client will choose.
-pub(crate) fn random_id() -> String {
-    let mut bytes = [0; 16];
-    getrandom::fill(&mut bytes).expect("the system has a source of random numbers");
-    format!("{:032x}", u128::from_le_bytes(bytes))
 }

@@ -12,10 +12,10 @@ use std::time;
 
 use divan::{AllocProfiler, Bencher};
 use warlock_node::Shared;
-use warlock_node::api::status::Status;
 use warlock_node::api::worker::ConnectionId;
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
+use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans, encode_request};
 use warlock_store::Reader;
@@ -79,7 +79,7 @@ fn filled() -> Reader {
 fn turn() -> Turn {
     let status = Status {
         feature_version: 1,
-        lease: warlock_node::api::status::LeaseStatus::default(),
+        lease: warlock_node::status::LeaseStatus::default(),
         unready: None,
         cluster: String::new(),
         view: 1,

@@ -21,9 +21,14 @@
 //! | `snapshot` | snapshots, write-backs, backups and log retention |
 //! | `apply` | proposes commands, and applies decided batches |
 //! | `health` | the state of this node and its peers, free disk space and memory |
-//! | `api` | the data that the layers exchange, and their limits |
+//! | `api` | the data that the layers exchange |
+//! | `statistics` | what a node counts and times, for `INFO`, the metrics and the console |
+//! | `access` | logins, and how open each port is |
+//! | `status` | the cluster as a node reports it |
+//! | `limits` | the limits that the layers share |
 //! | `util` | helpers without dependencies |
 
+pub mod access;
 pub mod api;
 pub mod apply;
 pub mod assembly;
@@ -31,15 +36,18 @@ pub mod client;
 mod cluster;
 mod health;
 mod host;
+pub mod limits;
 mod snapshot;
+pub mod statistics;
+pub mod status;
 mod util;
 
-pub use api::logins::throttle::Patience;
-pub use api::logins::{DenialKind, LoginVerdict, Logins};
+pub use access::logins::{DenialKind, LoginVerdict, Logins};
+pub use access::secrets::Secrets;
+pub use access::throttle::Patience;
 pub use api::roles::{DryRun, ToAcceptor, ToLeader, ToReplica};
-pub use api::secrets::Secrets;
 pub use api::shared::{
-    Counters, Freshness, LeaseCell, LeaseHeld, LeaseLength, LogClockCell, Shared, SnapshotHistory,
+    Freshness, LeaseCell, LeaseHeld, LeaseLength, LogClockCell, Shared, SnapshotHistory,
 };
 pub use apply::machine::{Machine, ReplyLimits, Work};
 pub use apply::runner::outdated;
@@ -62,8 +70,9 @@ pub use snapshot::export::{Export, ExportError};
 pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
 pub use snapshot::policy::LogUse;
 pub use snapshot::worker::SnapshotWorker;
+pub use statistics::counters::Counters;
+pub use statistics::histogram::{Distribution, Histogram};
 pub use util::date::Date;
-pub use util::histogram::{Distribution, Histogram};
 pub use util::throttle::LogThrottle;
 pub use util::window::SendWindow;
 pub use warlock_store::{ExportOptions, Exported, library_as_written};

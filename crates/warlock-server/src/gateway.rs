@@ -22,8 +22,8 @@ use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Stat
 use warlock_gateway::sockets::{Merger, Voters};
 use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
-use warlock_node::api::security::openness::{Openness, Port};
-use warlock_node::api::status::State;
+use warlock_node::access::openness::{Openness, Port};
+use warlock_node::status::State;
 use warlock_store::{Class, CommandSpec};
 
 use self::announcer::Announcer;

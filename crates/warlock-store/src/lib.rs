@@ -53,17 +53,18 @@ pub use base::error::CommandError;
 pub use base::limits;
 pub use base::number::first_release_float_sum;
 pub use base::pattern::Pattern;
-pub use commands::Args;
-pub use commands::executor::parse_database;
 pub use commands::legacy::{FEATURE_VERSION, REDIS_VERSION};
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::script_counts::ScriptCounts;
+pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand};
+pub use commands::spec::{Work, usage};
 pub use commands::table::{
-    Bond, COMMANDS, Class, CommandSpec, ConnectionCommand, Work, acl_categories, authorize,
-    authorize_name, check, command_reply, help_reply, is_heavy, key_slot, lookup, usage,
+    COMMANDS, acl_categories, authorize, authorize_name, check, command_reply, help_reply,
+    is_heavy, key_slot, lookup,
 };
+pub use commands::{Args, parse_database};
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};
 pub use features::locks::rewind::LockClaim;
 pub use keyspace::clients::{ClientCounts, Presence, Process};
@@ -73,10 +74,10 @@ pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::pending::Outlook;
 pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
-pub use keyspace::shared::Checkpoint;
 pub use keyspace::shared::memory_use::{FeedUse, MemoryUse};
+pub use keyspace::shared::usage::Sampler;
+pub use keyspace::state::Checkpoint;
 pub use keyspace::state::Replaced;
-pub use keyspace::usage::Sampler;
 pub use log::directive::Directive;
 pub use log::entry;
 pub use log::transaction::{Serial, Stop, Transaction};

@@ -14,7 +14,11 @@ const LAYERS: &[(&str, &str)] = &[
         "server console apps routes sockets feeds auth link parameters text json problem budget \
          limits fuzzing",
     ),
-    ("node", "assembly host client cluster snapshot apply health api util"),
+    (
+        "node",
+        "assembly host client cluster snapshot apply health api statistics access status \
+         limits util",
+    ),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     ("room", "room status member presence outbox ledger wire event limits"),
     (

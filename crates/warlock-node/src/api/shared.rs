@@ -9,17 +9,18 @@ use warlock_paxos::{Instant, LogTime, Membership, Run, Span, Timing, mutant};
 use warlock_store::Reader;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
+use warlock_store::limits::DATABASES;
 use warlock_wal::ClusterId;
 
-use crate::api::logins::Logins;
-use crate::api::opening::{Closure, Opening};
-use crate::api::secrets::Secrets;
-use crate::api::security::CertificateNotice;
-use crate::api::security::openness::{Exposure, Openness, Port};
+use crate::access::logins::Logins;
+use crate::access::opening::{Closure, Opening};
+use crate::access::openness::{Exposure, Openness, Port};
+use crate::access::secrets::Secrets;
+use crate::access::status::CertificateNotice;
 use crate::api::stalls::Stalls;
-use crate::api::statistics::Statistics;
-use crate::api::statistics::activity::Activity;
-use crate::api::status::Status;
+use crate::statistics::counters::Counters;
+use crate::statistics::report::Report;
+use crate::status::Status;
 
 /// The master lease (L3) or a read lease, as workers see it.
 ///
@@ -258,53 +259,6 @@ pub struct Shared {
     pub acts: Mutex<Vec<Act>>,
 }
 
-/// What the host of a node has counted since the start.
-#[derive(Debug, Default)]
-pub struct Counters {
-    /// Commands answered by this node's front end since its start.
-    pub commands_total: AtomicU64,
-    /// Times that this node became master.
-    pub masterships: AtomicU64,
-    /// Elections that this node started.
-    pub elections: AtomicU64,
-    /// Slots decided, as this node learned of them.
-    pub slots_decided: AtomicU64,
-    /// Commands applied, from all nodes' clients.
-    pub commands_applied: AtomicU64,
-    /// Proposals that this node sent to the master or gave to its own leader.
-    pub proposals: AtomicU64,
-    /// Proposals answered with `-UNKNOWN`.
-    pub proposals_unknown: AtomicU64,
-    /// Reads that needed an answer of the master, because this node holds no lease.
-    pub reads_confirmed: AtomicU64,
-    /// Reads that were answered at once under a read lease.
-    pub reads_leased: AtomicU64,
-    /// Reads under a read lease that had to wait for a pending batch.
-    pub reads_waited: AtomicU64,
-    /// Snapshots taken or received.
-    pub snapshots: AtomicU64,
-    /// One while this node takes a snapshot, else zero.
-    pub snapshot_running: AtomicU64,
-    /// Bytes of snapshots sent to peers.
-    pub snapshot_sent_bytes: AtomicU64,
-    /// Bytes of peers' snapshots written.
-    pub snapshot_received_bytes: AtomicU64,
-    /// Bytes of the log sent to peers that came from the disk.
-    pub log_sent_bytes: AtomicU64,
-    /// Peers that are being sent a snapshot; goes up and down.
-    pub snapshot_streams: AtomicU64,
-    /// Bytes that the files of the log take on the disk; goes up and down.
-    pub log_bytes: AtomicU64,
-    /// The largest size that the data has had after a batch, in bytes.
-    pub used_bytes_peak: AtomicU64,
-    /// Client connections accepted.
-    pub connections_total: AtomicU64,
-    /// Latencies, locks and recent events.
-    pub activity: Activity,
-    /// Monitors, and what `CONFIG RESETSTAT` resets.
-    pub(crate) statistics: Statistics,
-}
-
 /// The snapshots that a node took since its start.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SnapshotHistory {
@@ -457,5 +411,23 @@ impl Shared {
         let now_us = estimate.unwrap_or_else(|| self.store.log_time_us());
         let log_time_us = now_us.saturating_sub(now.since(since).nanos() / 1000);
         Some(Arrival { log_time_us, is_guess: estimate.is_none(), connection })
+    }
+}
+
+impl Report {
+    /// That of this node.
+    pub(crate) fn of(shared: &Shared) -> Self {
+        let (status, activity) = (shared.status.lock().clone(), &shared.counters.activity);
+        let round_trips = status.nodes.iter().filter_map(|it| Some((it.id, it.round_trip_ms?)));
+        Self {
+            survives: status.survives(),
+            round_trip_ms: round_trips.filter(|(id, _)| *id != status.local).collect(),
+            connections: shared.connections.load(Ordering::Relaxed),
+            keys: (0..=u8::MAX).take(DATABASES).map(|db| shared.store.keys(db)).sum(),
+            used_bytes: shared.store.used_bytes(),
+            memory_max: shared.memory_max(),
+            gateway: activity.gateway.get().copied(),
+            rates: activity.history.lock().newest(),
+        }
     }
 }

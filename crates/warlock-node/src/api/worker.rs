@@ -11,13 +11,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use warlock_paxos::{Instant, Slot};
 use warlock_store::entry::{self, Arrival, Head, Kind};
-pub use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{Directive, Event};
+
+pub use warlock_store::entry::{Caller, ConnectionId};
 
 use crate::api::jobs::Report;
 use crate::api::operations::Operation;
 use crate::api::queries::{Query, QueryId};
-use crate::api::statistics::{CommandReport, Remarks};
+use crate::statistics::{CommandReport, Remarks};
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@
 
 use warlock_paxos::{Message, Span};
 
-use crate::api::limits::UNWRITTEN_BYTES_MAX;
+use crate::limits::UNWRITTEN_BYTES_MAX;
 
 /// Whether to accept a message while `waiting` bytes are unwritten or unapplied. Senders retry.
 ///

@@ -27,9 +27,9 @@ pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
 use self::recorder::Recorder;
-use crate::api::limits::SEQUENCE_BITS;
 use crate::api::worker::{Answer, Bulletin, Chunk};
 use crate::apply::tracker::{Position, Tracker};
+use crate::limits::SEQUENCE_BITS;
 
 /// Answers to I/O workers, each with the index of its worker.
 type Answers = Vec<(usize, Answer)>;

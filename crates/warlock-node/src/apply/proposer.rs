@@ -5,13 +5,13 @@ use std::mem;
 
 use warlock_paxos::{Awake, Instant, Span};
 
-use crate::api::limits::LOADED_BYTES;
 use crate::api::roles::ToReplica;
-use crate::api::status::Status;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::distance::Distance;
 use crate::apply::held_back::HeldBack;
 use crate::apply::pauses::Pauses;
+use crate::limits::LOADED_BYTES;
+use crate::status::Status;
 
 /// Once this many bytes of commands are undecided, further commands are held back.
 const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -14,11 +14,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use warlock_paxos::{Instant, NodeId, Origin, Slot, Span};
 use warlock_store::Directive;
 
-use crate::api::limits::{
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::limits::{
     BEHIND_PATIENCE, BEHIND_SLOTS_MAX, FAR_PARTS_IN_FLIGHT_MAX, HELD_UP, PART_BYTES_MAX,
     PARTS_BEHIND_MAX, PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
 };
-use crate::api::worker::{Chunk, ConnectionId};
 use crate::util::log_window::{LogWindow, rate};
 
 /// The long commands of this node's clients, in the order in which they came.

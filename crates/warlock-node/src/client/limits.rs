@@ -10,7 +10,7 @@ use warlock_resp::limits::UNAUTHENTICATED_MEMORY;
 use warlock_store::limits::STRING_LENGTH_MAX;
 use warlock_wal::limits::SNAPSHOT_CHUNK_BYTES_MAX;
 
-use crate::api::limits::LONG_COMMAND;
+use crate::limits::LONG_COMMAND;
 
 /// What clients may cost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -36,8 +36,8 @@ use super::limits::{
 };
 use super::*;
 use crate::api::shared::Shared;
-use crate::api::status::Status;
 use crate::api::worker::{Answer, ConnectionId, WorkerRequest};
+use crate::status::Status;
 
 const KIB: usize = 1024;
 
@@ -188,7 +188,7 @@ impl Desk {
 fn status() -> Status {
     Status {
         feature_version: 1,
-        lease: crate::api::status::LeaseStatus::default(),
+        lease: crate::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

@@ -14,11 +14,11 @@ use warlock_wal::{
 };
 
 use self::state::{kept, move_out, read_state};
-use crate::api::limits::SEQUENCE_BITS;
-use crate::api::logins::Logins;
-use crate::api::restrictions::Restrictions;
+use crate::access::logins::Logins;
+use crate::access::restrictions::Restrictions;
 use crate::cluster::error::RecoveryError;
 use crate::cluster::proof::incarnation_of;
+use crate::limits::SEQUENCE_BITS;
 
 /// The settings for opening a data directory.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use sha2::{Digest, Sha256};
 use warlock_store::access::Fingerprint;
 use warlock_wal::Secret;
 
-use crate::api::limits::TOKEN_FILE_BYTES_MAX;
 use crate::cluster::proof::derived;
+use crate::limits::TOKEN_FILE_BYTES_MAX;
 
 /// How a join token of any version begins.
 const MARK: &str = "warlock-join-";

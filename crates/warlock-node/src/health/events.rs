@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use warlock_paxos::{Event, LogTime, Loss, NodeId, Reason, Span};
 use warlock_store::Applier;
 
-use crate::api::shared::Counters;
+use crate::statistics::counters::Counters;
 use crate::util::date::Date;
 
 /// What keeps the voters from electing a master, as clients are told. `Some(None)` if the obstacle

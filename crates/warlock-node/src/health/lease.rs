@@ -10,7 +10,7 @@ use std::mem;
 use warlock_paxos::limits::LEASE_MAX;
 use warlock_paxos::{Instant, NodeId, Span, Timing};
 
-use crate::api::status::{LeaseSource, LeaseStatus, ShortLease};
+use crate::status::{LeaseSource, LeaseStatus, ShortLease};
 use crate::util::throttle::LogThrottle;
 
 /// A round trip counts once it has lasted for this many ticks. A stall of a LAN is over sooner.

@@ -10,12 +10,12 @@ use warlock_paxos::{
 
 use super::{Control, Effect, Fatal, Host};
 use crate::api::roles::{ToLeader, ToReplica};
-use crate::api::status::NodeStatus;
 use crate::health::divergence::Repair;
 use crate::health::events;
 use crate::health::overview::PeerFacts;
 use crate::snapshot::job::SnapshotJob;
 use crate::snapshot::policy::LogUse;
+use crate::status::NodeStatus;
 
 const NO_CERTIFICATE: &str = "the cluster requires TLS of clients, and this node has no \
                               certificate: set tls.cert_file and tls.key_file, and restart it";

@@ -4,7 +4,7 @@ use warlock_paxos::Instant;
 
 use super::{Effect, Host};
 use crate::api::roles::{ToLeader, ToReplica};
-use crate::api::status::{Role, Status};
+use crate::status::{Role, Status};
 
 impl Host {
     /// Acts on the wishes in the applied state, if they have changed.

@@ -7,7 +7,7 @@ use warlock_paxos::{Instant, NodeId};
 
 use super::{Effect, Host};
 use crate::api::notes::{NOTE_BODY_MAX, Note, NoteKind};
-use crate::api::statistics::report::Report;
+use crate::statistics::report::Report;
 
 impl Host {
     /// Records that a master has asked this node to succeed it.

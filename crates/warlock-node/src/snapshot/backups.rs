@@ -12,8 +12,8 @@ use warlock_errors::ErrorCode;
 use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Instant, NodeId, Slot, SnapshotChunk};
 
-use crate::api::limits::{BACKUP_HELD_MAX, BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
 use crate::api::operations::{Client, OperatorError};
+use crate::limits::{BACKUP_HELD_MAX, BACKUP_TIME_MAX, BACKUPS_MAX, SNAPSHOT_STREAM_IDLE};
 use crate::snapshot::job::{Downloader, SnapshotJob};
 
 /// The backups in progress.

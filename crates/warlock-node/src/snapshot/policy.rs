@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Ballot, Instant, Span};
 
-use crate::api::limits::{
+use crate::api::shared::{Shared, SnapshotHistory};
+use crate::limits::{
     LOG_IN_MEMORY_SHARE, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX, SNAPSHOT_REST,
     WORK_REPEATED_MAX,
 };
-use crate::api::shared::{Shared, SnapshotHistory};
 use crate::util::throttle::LogThrottle;
 
 /// The size of a node's log.

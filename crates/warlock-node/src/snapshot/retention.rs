@@ -2,7 +2,7 @@
 
 use warlock_paxos::{Slot, mutant};
 
-use crate::api::limits::LOG_KEPT_FACTOR;
+use crate::limits::LOG_KEPT_FACTOR;
 
 /// The watermarks of the snapshots and of the log on disk.
 #[derive(Debug)]

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Instant, NodeId, Slot, SnapshotChunk};
 
-use crate::api::limits::{
+use crate::limits::{
     SNAPSHOT_RECEIVING_IDLE, SNAPSHOT_STREAM_IDLE, SNAPSHOT_STREAM_PAUSE, SNAPSHOT_STREAMS_MAX,
 };
-use crate::api::status::{SnapshotProgress, SnapshotStage, Status};
+use crate::status::{SnapshotProgress, SnapshotStage, Status};
 use crate::util::throttle::LogThrottle;
 
 #[derive(Debug, Default)]

@@ -13,8 +13,8 @@ use warlock_wal::{
     SnapshotReceiver, SnapshotWriter, Snapshots,
 };
 
-use crate::api::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
 use crate::apply::runner::outdated;
+use crate::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
 use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
 
 /// What a probe reads.

@@ -8,7 +8,7 @@ use warlock_paxos::{Ballot, Incarnation, Instant, Slot, Span};
 use warlock_store::{Applier, Pressure, WriteBack};
 use warlock_wal::SnapshotMeta;
 
-use crate::api::limits::SNAPSHOT_REST;
+use crate::limits::SNAPSHOT_REST;
 use crate::util::throttle::LogThrottle;
 
 /// How long the log is kept after a new snapshot, so that the peer that wanted it can start to

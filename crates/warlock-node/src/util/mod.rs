@@ -2,7 +2,6 @@
 
 pub(crate) mod address;
 pub(crate) mod date;
-pub(crate) mod histogram;
 pub(crate) mod log_window;
 pub(crate) mod throttle;
 pub(crate) mod window;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_node::Shared;
-use warlock_node::api::status::Status;
 use warlock_node::api::worker::{Answer, Chunk, ConnectionId, Replies, Undelivered, WorkerRequest};
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
+use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::{Applier, entry};
@@ -143,7 +143,7 @@ fn identity() -> Identity {
 fn status() -> Status {
     Status {
         feature_version: 1,
-        lease: warlock_node::api::status::LeaseStatus::default(),
+        lease: warlock_node::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

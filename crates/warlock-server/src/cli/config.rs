@@ -9,7 +9,7 @@ use warlock_wal::holds_membership;
 
 use super::{Failure, Flags, complain, print};
 use crate::cluster::bootstrap_policy::check_files;
-use crate::cluster::migrate::is_migrating;
+use crate::cluster::join_file::is_migrating;
 use crate::first_release::is_first_release;
 use crate::settings::redis::{Includes, advice, is_redis_conf, translate};
 use crate::settings::{ClusterStart, Layers, Settings};

@@ -12,7 +12,7 @@ use warlock_paxos::Slot;
 
 use super::{Cli, Failure, Flags, config};
 use crate::backend::lsm::{self, damage};
-use crate::cluster::migrate::follow_join_file;
+use crate::cluster::join_file::follow_join_file;
 use crate::daemon::{self, Restart, RunError};
 use crate::process::log::Log;
 use crate::process::systemd::Manager;

@@ -12,7 +12,7 @@ use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
 use warlock_wal::{FsDisk, IdentityError, Secret};
 
-use super::migrate;
+use super::join_file;
 use crate::backend::lsm::{self, EngineError, damage};
 use crate::backend::redis;
 use crate::first_release::is_first_release;
@@ -102,7 +102,7 @@ pub(crate) fn recover(
 ) -> Result<Recovery<FsDisk>, DirectoryError> {
     let disk = open(&settings.data_dir, settings.durability)?;
     let _watch = watch_reading(manager, &disk)?;
-    migrate::remove_placeholder(disk.path())?;
+    join_file::remove_placeholder(disk.path())?;
     let segment_bytes = segment_bytes(settings, &disk);
     let had_engine = lsm::path(disk.path()).exists();
     let options = RecoveryOptions { segment_bytes, ..with_sound_backend(settings, &disk)? };
@@ -114,7 +114,7 @@ pub(crate) fn recover(
     }
     let recovery = Recovery::run(disk.clone(), &options)?;
     if recovery.identity.is_seated() {
-        migrate::remove_join_file(disk.path());
+        join_file::remove_join_file(disk.path());
     }
     let has_former = options.former.is_some();
     drop(options);

@@ -16,9 +16,8 @@ use warlock_node::{BootstrapReply, Date};
 use warlock_paxos::{Incarnation, NodeId};
 use warlock_wal::{FsDisk, IDENTITY_FILE, Lineage, Rivals};
 
-pub(crate) use self::files::{follow_join_file, is_migrating};
-pub(super) use self::files::{remove_join_file, remove_placeholder};
 use super::directory;
+use super::join_file::join_address;
 use super::offline::{self, InDirectory, OfflineError, block_on, claim_against, give_to_owner};
 use super::rivals::Contest;
 use crate::first_release::{self, Contents, Identity, ReadError};
@@ -119,7 +118,7 @@ impl<'a> Migration<'a> {
 
     /// Reads the snapshot and replays the log. Changes nothing.
     pub(crate) fn inspect(self, progress: &dyn Fn(&str)) -> Result<Inspected<'a>, Error> {
-        if let Some(address) = files::join_address(self.disk.path()) {
+        if let Some(address) = join_address(self.disk.path()) {
             return Err(unfit(self.settings, Unfit::Interrupted(address)));
         }
         let contents = Contents::read(self.disk.path(), progress)
@@ -262,7 +261,7 @@ fn why_not(settings: &Settings) -> Unfit {
     if let Err(error) = std::fs::read_dir(directory) {
         return Unfit::Io("read it".to_owned(), error);
     }
-    if let Some(address) = files::join_address(directory) {
+    if let Some(address) = join_address(directory) {
         return Unfit::Joining(address);
     }
     let reason = match std::fs::File::open(directory.join(IDENTITY_FILE)) {

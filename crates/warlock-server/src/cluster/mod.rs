@@ -11,6 +11,7 @@ pub(crate) mod bootstrap;
 pub(crate) mod bootstrap_policy;
 pub(crate) mod directory;
 pub(crate) mod join;
+pub(crate) mod join_file;
 pub(crate) mod keys;
 pub(crate) mod listing;
 pub(crate) mod migrate;

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use warlock_node::api::limits::{LONG_BATCH, LONG_COMMAND};
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
+use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
 use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits};
 use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId, Span, Support};
 use warlock_wal::FsDisk;

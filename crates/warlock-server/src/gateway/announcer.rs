@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use warlock_gateway::server::Stage;
 use warlock_node::Shared;
-use warlock_node::api::status::State;
+use warlock_node::status::State;
 
 use super::Host;
 use super::discovery::{NODE_SERVICE, Record, Responder};

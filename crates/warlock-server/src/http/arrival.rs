@@ -4,7 +4,7 @@
 //! then the node serves through the master, but the cluster cannot spare another node.
 
 use parking_lot::Mutex;
-use warlock_node::api::status::{NodeStatus, State, Status};
+use warlock_node::status::{NodeStatus, State, Status};
 use warlock_paxos::{Instant, Span};
 
 /// After so long, a voter that this node cannot reach either counts as down. DNS caches commonly

@@ -13,7 +13,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use warlock_gateway::server::{Statistics, Times};
-use warlock_node::api::status::{NodeStatus, State, Status};
+use warlock_node::status::{NodeStatus, State, Status};
 use warlock_node::{DenialKind, Shared};
 
 use crate::process::{clock, restarts};

@@ -29,7 +29,7 @@ use prometheus_client::registry::Registry;
 use tokio::sync::oneshot;
 use warlock_gateway::server::Statistics;
 use warlock_node::Shared;
-use warlock_node::api::status::Status;
+use warlock_node::status::Status;
 
 use self::arrival::Arrival;
 use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};

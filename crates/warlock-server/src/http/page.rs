@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use warlock_node::api::status::{NodeStatus, Role, State, Status};
+use warlock_node::status::{NodeStatus, Role, State, Status};
 
 const STYLE: &str = "\
 :root { color-scheme: light dark; }

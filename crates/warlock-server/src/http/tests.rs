@@ -16,8 +16,8 @@ use crate::cli::manual::reference;
 use crate::keyring::{Keyring, Standing};
 use crate::process::files::HTTP_MAX;
 use crate::tls::testing::{Fixture, client, connect};
-use warlock_node::api::opening::{Closure, Until};
-use warlock_node::api::status::{
+use warlock_node::access::opening::{Closure, Until};
+use warlock_node::status::{
     NodePlacement, NodeStatus, Role, SnapshotProgress, SnapshotStage, State as NodeState, Status,
     Trouble,
 };
@@ -48,7 +48,7 @@ fn status() -> Status {
     };
     Status {
         feature_version: 1,
-        lease: warlock_node::api::status::LeaseStatus::default(),
+        lease: warlock_node::status::LeaseStatus::default(),
         unready: None,
         cluster: "blue <script>\"&'".into(),
         view: 1,

@@ -27,7 +27,7 @@ pub(crate) fn unready(shared: &Shared, now: Instant) -> Option<String> {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use warlock_node::api::status::Status;
+    use warlock_node::status::Status;
 
     use super::*;
 
@@ -35,7 +35,7 @@ pub(crate) mod tests {
     pub(crate) fn shared() -> Shared {
         let status = Status {
             feature_version: 1,
-            lease: warlock_node::api::status::LeaseStatus::default(),
+            lease: warlock_node::status::LeaseStatus::default(),
             unready: None,
             cluster: String::new(),
             view: 1,

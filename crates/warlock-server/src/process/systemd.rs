@@ -15,7 +15,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use warlock_node::Shared;
-use warlock_node::api::status::{Role, Status};
+use warlock_node::status::{Role, Status};
 use warlock_paxos::{Instant, Span};
 
 use super::readiness::unready;

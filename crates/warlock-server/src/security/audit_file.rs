@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use warlock_node::api::security::AuditLine;
+use warlock_node::access::status::AuditLine;
 use warlock_store::Reader;
 use warlock_store::access::AuditRecord;
 

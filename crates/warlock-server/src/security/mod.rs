@@ -11,7 +11,7 @@ use std::time::Duration;
 use std::{io, thread};
 
 use warlock_node::Shared;
-use warlock_node::api::security::openness::{Exposure, Port};
+use warlock_node::access::openness::{Exposure, Port};
 
 use self::audit_file::AuditFile;
 use self::reset_admin::Requests;

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use warlock_node::Secrets;
-use warlock_node::api::security::CertificateNotice;
+use warlock_node::access::status::CertificateNotice;
 use warlock_store::access::{Authority, Fingerprint};
 use warlock_wal::Secret;
 

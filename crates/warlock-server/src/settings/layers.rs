@@ -9,8 +9,9 @@ use super::address::Resolver;
 use super::given::{Given, HIDDEN, bare, is_secret, without_login};
 use super::home::Home;
 use super::keys::{Key, Kind, RETIRED, Standard, key_of, keys, variable_of};
-use super::problem::{Place, Problem, Problems, suggestion};
+use super::problem::{Place, Problem, Problems};
 use super::redis::{self, Meaning, is_redis_conf, other_ports, setting_of};
+use super::suggestions::suggested_setting;
 use super::value::{self, Values};
 use super::{Settings, check, text};
 
@@ -212,7 +213,7 @@ impl Reading {
                 continue;
             }
             // Other programs use the prefix too, so only a likely typo is refused.
-            let hint = suggestion(&capitals, names.iter().map(|(name, _)| name.as_str()));
+            let hint = suggested_setting(&capitals, names.iter().map(|(name, _)| name.as_str()));
             if !hint.is_empty() && capitals == *variable {
                 let complaint = format!("no setting has this variable{hint}");
                 let name = if is_secret(hint.trim_end_matches(['"', '?'])) {
@@ -383,7 +384,7 @@ fn is_section(path: &str) -> bool {
 fn unknown(place: Place, path: &str) -> Problem {
     let name = path.rsplit_once('.').map_or(path, |(_, name)| name);
     let sections = keys().iter().map(Key::section).filter(|section| !section.is_empty());
-    let mut hint = suggestion(path, keys().iter().map(|key| key.path).chain(sections));
+    let mut hint = suggested_setting(path, keys().iter().map(|key| key.path).chain(sections));
     if hint.is_empty() {
         let elsewhere: Vec<&str> =
             keys().iter().filter(|key| key.name() == name).map(|key| key.path).collect();

@@ -18,6 +18,8 @@ mod password;
 mod problem;
 pub mod redis;
 mod security;
+mod sites;
+mod suggestions;
 mod text;
 mod value;
 
@@ -27,16 +29,18 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub use warlock_node::client::LogLevel;
 use warlock_node::client::Pose;
 use warlock_paxos::{NodeId, Span};
 
+pub use warlock_node::client::LogLevel;
+
+pub use self::suggestions::counterpart;
 pub use address::{Listen, Resolver};
 pub use gateway::{GatewaySettings, RegistrySettings};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
 pub use password::Password;
-pub use problem::{Place, Problem, Problems, counterpart};
+pub use problem::{Place, Problem, Problems};
 pub use security::{AuditSettings, CertificateFiles, SecuritySettings, TlsSettings};
 
 use keys::{DATA_MAX, Kind};

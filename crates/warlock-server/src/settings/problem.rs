@@ -3,8 +3,6 @@
 use std::fmt::{self, Write as _};
 use std::path::PathBuf;
 
-use super::redis::setting_of;
-
 /// Where a value comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
@@ -82,26 +80,16 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// The setting that is meant by the name that Redis has for it, in whatever section.
-#[must_use]
-pub fn counterpart(name: &str) -> Option<&'static str> {
-    Some(match name.rsplit_once('.').unwrap_or(("", name)) {
-        ("peer", "port" | "bind") => "peer.listen",
-        ("http", "port" | "bind") => "http.listen",
-        ("gateway", "port" | "bind" | "enabled") => "gateway.listen",
-        (_, "appendonly") => "durability.mode",
-        (_, "password") => "security.password",
-        (_, name) => setting_of(&name.replace('_', "-"))?,
-    })
-}
-
 /// `; did you mean "client.listen"?` for a name close to a known one, else nothing.
 pub(super) fn suggestion<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
     let allowed = (name.len() / 3).clamp(1, 3);
     known
         .map(|candidate| (strsim::osa_distance(name, candidate), candidate))
         .filter(|(distance, _)| *distance <= allowed)
-        .chain(counterpart(name).map(|meant| (0, meant)))
         .min()
-        .map_or_else(String::new, |(_, candidate)| format!("; did you mean {candidate:?}?"))
+        .map_or_else(String::new, |(_, candidate)| did_you_mean(candidate))
+}
+
+pub(super) fn did_you_mean(name: &str) -> String {
+    format!("; did you mean {name:?}?")
 }

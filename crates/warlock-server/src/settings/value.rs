@@ -12,7 +12,7 @@ use super::address::{self, Listen, Resolver, Service};
 use super::given::Given;
 use super::keys::{Key, Kind, Standard, keys};
 use super::problem::{Place, Problem, suggestion};
-use super::{gateway, number};
+use super::{number, sites};
 
 /// The most members of a cluster.
 pub(super) const MEMBERS_MAX: usize = 7;
@@ -74,13 +74,13 @@ impl Kind {
             }
             Self::Mode => mode(given),
             Self::Hosts => list(given, host),
-            Self::Sites => list(given, gateway::host),
-            Self::Origins => list(given, gateway::origin),
+            Self::Sites => list(given, sites::host),
+            Self::Origins => list(given, sites::origin),
             Self::Switch => switch(&given.word().unwrap_or_default().to_lowercase())
                 .map(|is_on| Value::Text(is_on.to_string()))
                 .ok_or_else(|| "must be true or false".to_owned()),
             Self::Listen(Service::Gateway) => {
-                gateway::listen(given, below, resolver).map(Value::Listen)
+                sites::listen(given, below, resolver).map(Value::Listen)
             }
             Self::Listen(service) => {
                 address::listen(given, service, below, resolver).map(Value::Listen)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rustls::sign::CertifiedKey;
-use warlock_node::api::security::CertificateNotice;
+use warlock_node::access::status::CertificateNotice;
 use warlock_node::{LogThrottle, Shared};
 use warlock_store::access::{Authority, Fingerprint, Trust};
 

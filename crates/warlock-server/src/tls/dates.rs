@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
 use warlock_node::Date;
-use warlock_node::api::security::CertificateNotice;
+use warlock_node::access::status::CertificateNotice;
 
 use super::files::Loaded;
 use super::limits::NOTICE_MAX;

@@ -9,7 +9,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
-use warlock_node::api::security::CertificateNotice;
+use warlock_node::access::status::CertificateNotice;
 
 use super::dates::Dates;
 use super::limits::FILE_LENGTH_MAX;

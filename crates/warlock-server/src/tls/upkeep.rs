@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use warlock_node::LogThrottle;
-use warlock_node::api::security::CertificateNotice;
+use warlock_node::access::status::CertificateNotice;
 
 use super::Certificates;
 use super::files::Files;

@@ -20,7 +20,7 @@ use crate::commands::executor::{Executor, answer_here};
 use crate::commands::legacy::Version;
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::keyspace::pending::{Area, Outlook};
 use crate::keyspace::refusals::{Addressee, Context};
 use crate::keyspace::scope::compound::{Attempt, Obstacle};

@@ -10,7 +10,8 @@ use warlock_resp::Request;
 
 use super::reader::Reader;
 use crate::base::limits::DATABASES;
-use crate::commands::table::{Class, lookup};
+use crate::commands::spec::Class;
+use crate::commands::table::lookup;
 use crate::storage::Holder;
 use crate::storage::disk::{Disk, Wanted};
 

@@ -4,7 +4,7 @@ use warlock_resp::Request;
 
 use crate::access::{Act, Change, UsersChange};
 use crate::commands::executor::CommandSet;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::log::directive::Directive;
 use crate::log::entry::{Head, Kind};
 use crate::log::transaction::{MIGRATION, Stop, parts};

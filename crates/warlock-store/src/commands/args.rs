@@ -1,8 +1,9 @@
 //! The words of a request behind its keys, read from left to right.
 
-use warlock_resp::Request;
+use warlock_resp::{Request, decimal};
 
 use super::{CommandError, NO_KEYS, SYNTAX, TOO_MANY_KEYS, parse_integer};
+use crate::base::limits::DATABASES;
 
 /// A cursor over the arguments of a request.
 #[derive(Clone, Debug)]
@@ -139,4 +140,15 @@ impl<'a> Args<'a> {
     pub fn end(&self) -> Result<(), CommandError> {
         if self.is_empty() { Ok(()) } else { Err(SYNTAX) }
     }
+}
+
+/// The number of a database.
+///
+/// # Errors
+/// The text of the error reply, without the leading `-`.
+pub fn parse_database(text: &[u8]) -> Result<u8, &'static str> {
+    let index = decimal::parse(text).and_then(|index| i32::try_from(index).ok());
+    let index = index.ok_or("ERR value is not an integer or out of range")?;
+    let index = u8::try_from(index).ok().filter(|index| usize::from(*index) < DATABASES);
+    index.ok_or("ERR DB index is out of range")
 }

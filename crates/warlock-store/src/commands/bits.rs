@@ -9,8 +9,8 @@ use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::limits::BIT_OFFSET_MAX;
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, Stored, read, write};
-use crate::keyspace::events::Notification;
+use crate::commands::spec::{CommandSpec, Stored, read, write};
+use crate::keyspace::notification::Notification;
 use crate::value::Encoding;
 use crate::value::string::{Text, value_of};
 

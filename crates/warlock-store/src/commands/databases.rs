@@ -3,7 +3,7 @@
 use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
 use crate::commands::legacy::Version;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::watches::note_replacement;
 use crate::keyspace::events::{Event, KeyCounts};
 use crate::keyspace::scope::Scope;

@@ -5,8 +5,7 @@ use warlock_rdb::{Budget, Error};
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
 use crate::commands::legacy::Version;
-use crate::commands::proxy::catalog::Catalog;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::storage::uses::{Ranking, Use};
 use crate::value::dump::{decode, encode};
 use crate::value::item::Item;
@@ -94,14 +93,12 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The payload of `RESTORE`, validated and encoded again in its plain form. A backing Redis would
-/// accept payloads that crash it later, and again at every start.
-pub(super) fn rewritten(step: &mut Step<'_, '_, '_>, spec: &CommandSpec) -> Outcome<Vec<u8>> {
+/// accept payloads that crash it later, and again at every start. `None` if its fields expire.
+pub(super) fn rewritten(step: &mut Step<'_, '_, '_>) -> Outcome<Option<Vec<u8>>> {
     let (encoding, value) = unpack(step)?;
     let item = Item::new(b"", encoding, value, None);
-    match item.has_field_deadlines() {
-        true => Err(Catalog::refused(spec, Catalog::FIELDS_EXPIRE)),
-        false => Ok(encode(&item, step.scope.hasher, step.scope.moment.log)),
-    }
+    let (hasher, clock) = (step.scope.hasher, step.scope.moment.log);
+    Ok((!item.has_field_deadlines()).then(|| encode(&item, hasher, clock)))
 }
 
 /// Decodes the payload of `RESTORE`, and counts that as work.

@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use warlock_resp::{ReplyWriter, Request, decimal};
+use warlock_resp::{ReplyWriter, Request};
 
 use super::Step;
+use super::args::parse_database;
 use super::legacy::Version;
 use super::observer::Observation;
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
 use super::script_host::Scripts;
-use super::table::{
-    Class, CommandSpec, ConnectionCommand, check, check_version, lookup, wrong_arity,
-};
-use crate::base::limits::DATABASES;
+use super::spec::{Class, CommandSpec, ConnectionCommand};
+use super::table::{check, check_version, lookup, wrong_arity};
 use crate::features::clients::blocked::{BlockMode, Turn, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
@@ -152,15 +151,4 @@ pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionComman
         (ConnectionCommand::Ping | ConnectionCommand::Echo, Some(text)) => step.reply.bulk(text),
         _ => step.reply.error("ERR command is not allowed in a transaction"),
     }
-}
-
-/// The number of a database.
-///
-/// # Errors
-/// The text of the error reply, without the leading `-`.
-pub fn parse_database(text: &[u8]) -> Result<u8, &'static str> {
-    let index = decimal::parse(text).and_then(|index| i32::try_from(index).ok());
-    let index = index.ok_or("ERR value is not an integer or out of range")?;
-    let index = u8::try_from(index).ok().filter(|index| usize::from(*index) < DATABASES);
-    index.ok_or("ERR DB index is out of range")
 }

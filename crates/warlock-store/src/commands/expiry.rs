@@ -3,7 +3,7 @@
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::deadline::{Clock, Deadline};
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::locks::Locks;
 use crate::keyspace::scope::Scope;
 

@@ -2,8 +2,8 @@
 
 use warlock_resp::Request;
 
-use super::streams::reply_id;
-use super::table::{CommandSpec, read, write};
+use super::spec::{CommandSpec, read, write};
+use super::streams::ids::reply_id;
 use super::{
     Args, CommandError, Outcome, Step, TOO_MUCH, refuse, reply_entry_number, reply_number,
 };
@@ -11,7 +11,7 @@ use crate::base::limits::{
     FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
     FEEDS_PER_KEY,
 };
-use crate::commands::executor::parse_database;
+use crate::commands::args::parse_database;
 use crate::commands::legacy::Version;
 use crate::features::feeds;
 use crate::keyspace::feeds::{Feed, FeedIndex};

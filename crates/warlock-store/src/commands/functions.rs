@@ -18,8 +18,8 @@ use super::{
 };
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
-use crate::commands::script_host::{Call, Sha};
-use crate::commands::table::{CommandSpec, write};
+use crate::commands::script_call::{Call, Sha};
+use crate::commands::spec::{CommandSpec, write};
 use crate::features::scripts::{Flags, Invocation, is_name};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;

@@ -16,7 +16,7 @@ use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, refuse};
 use crate::base::number::{LongDouble, parse_double};
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::{SortedSet, collected};
 

@@ -8,8 +8,8 @@ use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
 use super::legacy::Version;
 use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
-use crate::commands::table::{CommandSpec, read, write};
-use crate::keyspace::events::Notification;
+use crate::commands::spec::{CommandSpec, read, write};
+use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 

@@ -8,8 +8,7 @@ use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
-use crate::commands::table::cost;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, cost, read, write};
 use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[

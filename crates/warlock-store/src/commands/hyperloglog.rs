@@ -6,7 +6,7 @@
 
 use super::{CommandError, Outcome, Step};
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::Encoding;
 use crate::value::string::value_of;
 

@@ -7,8 +7,8 @@ use super::expiry::Expiry;
 use super::numbers::is_infinite;
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::number::LongDouble;
-use crate::commands::table::{CommandSpec, write};
-use crate::keyspace::events::Notification;
+use crate::commands::spec::{CommandSpec, write};
+use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] =
     &[write("increx", -2, increx, "denyoom fast", "string")

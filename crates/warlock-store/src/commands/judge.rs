@@ -6,10 +6,12 @@
 use warlock_resp::{Request, RequestSpans, mutant};
 
 use super::executor::{CommandSet, Executor};
-use super::table::{CommandSpec, authorize, lookup};
+use super::spec::CommandSpec;
+use super::table::{authorize, is_allowed_by, lookup};
 use crate::access::{Access, Denial};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::state::State;
+use crate::keyspace::visibility::{Asker, KeyVisibility};
 use crate::log::entry::User;
 
 impl CommandSet {
@@ -107,4 +109,15 @@ fn judge_as(
         end += word.len();
     }
     authorize(account, spec, &spans.request(&bytes), db)
+}
+
+impl KeyVisibility {
+    /// The keys whose values `request` may list. A selector that allows only other commands on a
+    /// key, such as `EXISTS`, reveals its name but not its value.
+    pub(super) fn of_values(asker: Asker, db: usize, request: Request<'_>) -> Self {
+        let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
+        Self::of(asker, |selector| {
+            spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
+        })
+    }
 }

@@ -5,7 +5,7 @@ use warlock_resp::decimal;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
 use crate::commands::legacy::Version;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::storage::uses::Ranking;
 use crate::value::item::Item;
 use crate::value::list::List;

@@ -7,9 +7,10 @@
 //! describes how to add a difference.
 
 use warlock_rdb::Formats;
+use warlock_resp::Request;
 
 use super::Function;
-use super::table::CommandSpec;
+use super::spec::CommandSpec;
 use crate::features::scripts::Dialect;
 use crate::keyspace::shared::FIRST_VERSION;
 
@@ -277,6 +278,21 @@ impl Version {
     #[inline]
     fn differences(self) -> impl Iterator<Item = &'static Differences> {
         EARLIER.iter().filter(move |it| it.version >= self.0)
+    }
+}
+
+impl CommandSpec {
+    /// The first feature version that has the command and subcommand of `request`.
+    #[must_use]
+    pub fn feature_version_of(&self, request: &Request<'_>) -> u32 {
+        let specs = self.specific(request).into_iter().chain([self]);
+        specs.map(Version::of).fold(Version::FIRST, Version::max).0
+    }
+
+    /// Its arity under a feature version.
+    #[must_use]
+    pub fn arity_at(&self, feature_version: u32) -> i16 {
+        Version(feature_version).fixed_length(self).map_or(self.arity.into(), i16::from)
     }
 }
 

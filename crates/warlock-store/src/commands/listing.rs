@@ -16,7 +16,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 use self::fields::FieldListing;
 use self::keys::KeyListing;
 use self::locks::LockListing;
-use super::table::CommandSpec;
+use super::spec::CommandSpec;
 use crate::keyspace::shared::Shared;
 use crate::log::entry::User;
 

@@ -9,8 +9,7 @@ use super::{
     reply_number, to_usize,
 };
 use crate::base::placement::Key;
-use crate::commands::table::cost;
-use crate::commands::table::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
 use crate::features::clients::blocked::BlockMode;
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};

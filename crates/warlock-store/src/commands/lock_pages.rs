@@ -16,7 +16,7 @@ use super::{
 use crate::access::{Access, Account};
 use crate::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use crate::base::pattern::Pattern;
-use crate::commands::table::{CommandSpec, read};
+use crate::commands::spec::{CommandSpec, read};
 use crate::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
 use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;

@@ -12,7 +12,7 @@ use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
 };
 use crate::base::pattern::Pattern;
-use crate::commands::table::{Class, CommandSpec, read, write};
+use crate::commands::spec::{Class, CommandSpec, read, write};
 use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
 use crate::keyspace::clients::Client;

@@ -1,7 +1,8 @@
 //! `MEMORY USAGE`. The other subcommands are connection commands.
 
 use super::{Outcome, SYNTAX, Step, refuse, reply_number};
-use crate::commands::table::{CommandSpec, read, reserved};
+use crate::commands::spec::{CommandSpec, read};
+use crate::commands::table::reserved;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
     .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")

@@ -2,8 +2,7 @@
 
 use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
 use crate::base::number::LongDouble;
-use crate::commands::table::cost;
-use crate::commands::table::{CommandSpec, write};
+use crate::commands::spec::{CommandSpec, cost, write};
 use crate::value::item::Item;
 use crate::value::{Kind, Value};
 

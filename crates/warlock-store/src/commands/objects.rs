@@ -3,7 +3,7 @@
 use sha2::{Digest, Sha256};
 use warlock_resp::{ReplyWriter, decimal};
 
-use super::table::{CommandSpec, read, write};
+use super::spec::{CommandSpec, read, write};
 use super::{Args, CommandError, Outcome, Step, refuse, reply_entry_number};
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{OBJECT_MEMBER_LENGTH, OBJECT_OPERATIONS_MAX};

@@ -9,7 +9,7 @@ use std::fmt::Debug;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::Step;
-use super::table::CommandSpec;
+use super::spec::CommandSpec;
 use crate::keyspace::counts::Lookups;
 use crate::keyspace::refusals::{Addressee, Context};
 

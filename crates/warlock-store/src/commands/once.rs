@@ -13,18 +13,13 @@ use super::executor::Executor;
 use super::locks::parse_number;
 use super::{CommandError, NO_ROOM, Outcome, Step, parse_count, proxy, refuse};
 use crate::base::limits::KEPT_REPLY_LENGTH;
-use crate::commands::table::{Class, CommandSpec, lookup, write};
+use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::table::lookup;
 use crate::features::locks::{Kept, Locks};
 use crate::keyspace::events::LOST_REPLY;
 use crate::keyspace::scope::Scope;
 use crate::log::entry::User;
 use crate::log::transaction::Serial;
-
-pub(crate) const COMMANDS: &[CommandSpec] =
-    &[write(CommandSpec::ONCE, -4, once, "noscript", "lock")
-        .guards()
-        .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
-        .usage("session-id serial command [arg [arg ...]]")];
 
 /// The room for a kept reply on any node. No string is left out before the reply is too long to be
 /// kept, so all replicas agree on whether it is.
@@ -64,30 +59,33 @@ impl CommandSpec {
                                     the server";
 }
 
-fn once(step: &mut Step<'_, '_, '_>) -> Outcome {
-    if step.scope.state().undo.is_some() {
-        return refuse(CommandSpec::ONCE_QUEUED);
-    }
-    let serial = Serial::parse(step.request)?;
-    let request = step.request.skip(CommandSpec::GUARD_LENGTH);
-    let commands = [(step.scope.db, request)];
-    let executor = step.executor.as_deref_mut().expect(super::IN_LOG);
-    let spec = executor.commands.check(step.scope.shared, &request)?;
-    let (last, words) = admit(step.scope, executor, (spec, request))?;
-    if matches!(last.class_of(&words), Class::Connection(_)) {
-        return refuse(CommandSpec::NOT_ONCE);
-    }
-    let is_read = last.class == Class::Read;
-    let call = Call { serial, commands: &commands, is_transaction: false, is_read };
-    call.answer(step.scope, executor, step.reply, |scope, executor, reply| {
-        // The node lets every call pass when it is full, because a repeat must get its reply.
-        let state = scope.state();
-        let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
-        if last.has_flag("denyoom") && !last.renews(&words) && scope.lacks_room_for(need) {
-            return reply.error(NO_ROOM);
+impl Step<'_, '_, '_> {
+    /// Executes `SESSION.ONCE`.
+    pub(super) fn run_once(&mut self) -> Outcome {
+        if self.scope.state().undo.is_some() {
+            return refuse(CommandSpec::ONCE_QUEUED);
         }
-        Step::new(scope, Some(executor), request, reply).run(spec);
-    })
+        let serial = Serial::parse(self.request)?;
+        let request = self.request.skip(CommandSpec::GUARD_LENGTH);
+        let commands = [(self.scope.db, request)];
+        let executor = self.executor.as_deref_mut().expect(super::IN_LOG);
+        let spec = executor.commands.check(self.scope.shared, &request)?;
+        let (last, words) = admit(self.scope, executor, (spec, request))?;
+        if matches!(last.class_of(&words), Class::Connection(_)) {
+            return refuse(CommandSpec::NOT_ONCE);
+        }
+        let is_read = last.class == Class::Read;
+        let call = Call { serial, commands: &commands, is_transaction: false, is_read };
+        call.answer(self.scope, executor, self.reply, |scope, executor, reply| {
+            // The node lets every call pass when it is full, because a repeat must get its reply.
+            let state = scope.state();
+            let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
+            if last.has_flag("denyoom") && !last.renews(&words) && scope.lacks_room_for(need) {
+                return reply.error(NO_ROOM);
+            }
+            Step::new(scope, Some(executor), request, reply).run(spec);
+        })
+    }
 }
 
 /// Refuses a valid command whose reply cannot be kept. Returns it, or the one that it guards.

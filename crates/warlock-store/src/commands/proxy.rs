@@ -24,14 +24,14 @@ use super::args::Args;
 use super::blocking::parse_seconds;
 use super::legacy::Version;
 use super::scan::parse_cursor;
-use super::streams::Reading;
+use super::streams::reading::Reading;
 use super::{
     IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set, to_usize,
 };
 use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
@@ -246,7 +246,8 @@ impl Step<'_, '_, '_> {
             rewritten.put_deadline(place + 1, Some(Deadline::of_session(id)), self.scope);
         }
         if spec.name == "restore" {
-            rewritten.put(3, dump::rewritten(self, spec)?);
+            let refusal = || Catalog::refused(spec, Catalog::FIELDS_EXPIRE);
+            rewritten.put(3, dump::rewritten(self)?.ok_or_else(refusal)?);
         }
         if compares_deadlines(spec, &request, Version(self.scope.shared.version())) {
             self.compare_deadlines(spec, &mut rewritten)?;
@@ -318,7 +319,7 @@ impl Step<'_, '_, '_> {
             let facts = self.ask(&[b"XINFO", b"STREAM", self.arg(1)]);
             let mut facts = Frames::split(Frames::body(&facts)).map(string);
             if let Some(last) = facts.find(|it| it == b"last-generated-id").and(facts.next()) {
-                let last = super::streams::parse_id(last, 0)?;
+                let last = super::streams::ids::parse_id(last, 0)?;
                 rewritten.put(place, last.next().unwrap_or(last).to_string());
                 run = self.send(spec, &rewritten);
             }

@@ -3,7 +3,7 @@
 use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::pattern::Pattern;
 use crate::commands::legacy::Version;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::scope::Scope;

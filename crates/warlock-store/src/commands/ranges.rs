@@ -11,9 +11,9 @@ use super::args::Args;
 use super::listing::query::{Form, Query};
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, Step, refuse, to_usize};
-use crate::commands::table::{CommandSpec, is_allowed_by, lookup, read};
+use crate::commands::spec::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
-use crate::keyspace::visibility::{Asker, KeyVisibility};
+use crate::keyspace::visibility::KeyVisibility;
 use crate::value::tree::Tree;
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
@@ -117,7 +117,7 @@ fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
 fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
     let visibility = match query.has_values {
-        true => visibility_of_values(step.scope.asker(), step.scope.db, step.request),
+        true => KeyVisibility::of_values(step.scope.asker(), step.scope.db, step.request),
         false => step.scope.visibility(),
     };
     let index = match step.scope.index()? {
@@ -142,15 +142,6 @@ fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
         }
     }
     Ok(())
-}
-
-/// The keys whose values `request` may list. A selector that allows only other commands on a key,
-/// such as `EXISTS`, reveals its name but not its value.
-pub(super) fn visibility_of_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
-    let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
-    KeyVisibility::of(asker, |selector| {
-        spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
-    })
 }
 
 /// For a backend that has no index, as much of one as leads to the first keys of a span, or the

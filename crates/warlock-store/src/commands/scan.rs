@@ -18,7 +18,7 @@ use super::ranges::{Span, present};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes, to_usize};
 use crate::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
-use crate::commands::table::{CommandSpec, read};
+use crate::commands::spec::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::visibility::KeyVisibility;

@@ -10,8 +10,9 @@ use warlock_lua::Chunk;
 use warlock_resp::{Request, mutant};
 
 use super::legacy::Version;
-use super::script_host::{Sha, compile_source};
-use super::table::CommandSpec;
+use super::script_call::Sha;
+use super::script_host::compile_source;
+use super::spec::CommandSpec;
 use super::{CommandError, Outcome, Step, functions, scripting};
 use crate::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
 use crate::features::scripts::{Dialect, Flags, Invocation, sha1_hex};

@@ -19,18 +19,19 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::legacy::Version;
-use super::script_server;
+use super::script_call::{Call, Known, Sha};
+use super::{
+    CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, script_server, to_usize,
+};
 use crate::access::{Account, Denial};
 use crate::base::limits::{
     BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
     MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::ODD;
-use crate::commands::table::{Class, CommandSpec, ConnectionCommand, check, check_version};
-use crate::commands::{CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, to_usize};
-use crate::features::scripts::{
-    Dialect, Dispatcher, Failure, Flags, Interpreter, Invocation, Registered,
-};
+use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
+use crate::commands::table::{check, check_version};
+use crate::features::scripts::{Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered};
 use crate::keyspace::events::Event;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::room::Need;
@@ -58,32 +59,6 @@ pub(crate) struct Scripts {
     is_deferred: bool,
     /// A script has called a write since this was cleared, and was not taken back.
     pub(super) has_written: bool,
-}
-
-/// The SHA-1 of a source, in hexadecimal digits.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(crate) struct Sha(pub(crate) [u8; 40]);
-
-/// A stored script. The entry is valid while the database of scripts has this digest.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Known {
-    pub(crate) sha: Sha,
-    pub(crate) digest: u64,
-    /// Of its source, in bytes.
-    pub(crate) length: usize,
-    pub(crate) flags: Option<Flags>,
-}
-
-/// A script or a function that is about to run.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Call<'a> {
-    pub(crate) invocation: Invocation<'a>,
-    /// What errors call it.
-    pub(crate) name: &'a [u8],
-    /// `None` for a script that says nothing of itself.
-    pub(crate) flags: Option<Flags>,
-    /// It was called by a command that promises to change nothing.
-    pub(crate) only_reads: bool,
 }
 
 impl Scripts {

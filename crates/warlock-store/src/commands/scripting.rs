@@ -11,8 +11,8 @@ use warlock_resp::Request;
 
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
 use crate::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
-use crate::commands::script_host::{Call, Known, Sha};
-use crate::commands::table::{Class, CommandSpec, write};
+use crate::commands::script_call::{Call, Known, Sha};
+use crate::commands::spec::{Class, CommandSpec, write};
 use crate::features::scripts::{Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;

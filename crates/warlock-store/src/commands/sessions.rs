@@ -8,7 +8,7 @@ use super::locks::{
 use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::commands::legacy::Version;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
 use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
@@ -132,3 +132,13 @@ pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, S
     let session = Locks::with(step.scope, |locks| locks.own_session(id))?;
     Ok((id, session.ok_or(NO_SESSION)?))
 }
+
+pub(crate) const ONCE: &[CommandSpec] =
+    &[write(CommandSpec::ONCE, -4, |step| step.run_once(), "noscript", "lock")
+        .guards()
+        .docs(
+            "0.2.0",
+            "That of the command",
+            "Execute a command |step| step.run_once(), however often it is sent",
+        )
+        .usage("session-id serial command [arg [arg ...]]")];

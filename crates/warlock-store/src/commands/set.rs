@@ -8,8 +8,8 @@ use super::legacy::Version;
 use super::strings::Comparison;
 use super::{Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::base::deadline::Deadline;
-use crate::commands::table::{CommandSpec, write};
-use crate::keyspace::events::Notification;
+use crate::commands::spec::{CommandSpec, write};
+use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("set", -3, set, "denyoom", "string")

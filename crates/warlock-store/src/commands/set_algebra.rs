@@ -5,7 +5,7 @@ use hashbrown::hash_table::Entry;
 
 use super::{Outcome, Step};
 use crate::base::placement::{Hasher, Key};
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::set::Set;
 use crate::value::{Value, View};
 

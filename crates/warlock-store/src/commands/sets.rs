@@ -5,8 +5,7 @@ use warlock_resp::{ReplyWriter, Request};
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
-use crate::commands::table::cost;
-use crate::commands::table::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
 use crate::features::objects::edit_members;
 use crate::value::set::Set;
 

@@ -6,7 +6,7 @@ use std::cmp::Ordering;
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::number::parse_double;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 use crate::value::list::{End, List};

@@ -1,9 +1,7 @@
 //! Commands on members of sorted sets.
 
 use smallvec::SmallVec;
-use warlock_resp::{Protocol, ReplyWriter};
-
-use warlock_resp::Request;
+use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::args::Args;
 use super::blocking::parse_seconds;
@@ -13,8 +11,7 @@ use super::sets::REMOVED;
 use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
-use crate::commands::table::cost;
-use crate::commands::table::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 

@@ -8,7 +8,7 @@ use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::Kind;
 use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected};

@@ -8,7 +8,7 @@ use super::args::Args;
 use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
-use crate::commands::table::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Stored, read, write};
 use crate::value::sorted::{SortedSet, collected};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";

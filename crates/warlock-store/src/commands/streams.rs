@@ -1,20 +1,27 @@
 //! Commands on the entries of streams.
 
-use warlock_resp::{Protocol, ReplyWriter};
+mod claims;
+mod consumers;
+mod costs;
+mod delivery;
+pub(super) mod groups;
+mod idle;
+pub(super) mod ids;
+mod info;
+pub(super) mod reading;
+pub(super) mod receipts;
+mod trim;
 
-use super::args::Args;
-use super::blocking::parse_milliseconds;
-use super::legacy::Version;
-use super::stream_costs;
-use super::stream_trim::{NODE_ENTRIES, TrimOptions};
+use self::ids::{parse_end, parse_id, parse_ids, reply_entry, reply_id};
+use self::reading::{Reading, reply_stream, reply_streams};
+use self::trim::{NODE_ENTRIES, TrimOptions};
 use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, refuse, reply_entry_number, to_usize,
 };
 use crate::base::deadline::MICROSECONDS;
-use crate::commands::table::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
-use crate::keyspace::clients::blocked::Wanted;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::value::stream::{Head, Id, Stream, Words};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
@@ -55,7 +62,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(log(N)) for each entry", "Remove entries")
         .usage("key id [id ...]"),
     write("xtrim", -4, xtrim, "", "stream")
-        .visits(stream_costs::trimmed_bytes)
+        .visits(costs::trimmed_bytes)
         .key("RW delete")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(M) for M entries removed", "Remove the first entries")
@@ -84,77 +91,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .usage("key [FULL [COUNT count]]"),
         ]),
 ];
-
-const INVALID_ID: CommandError =
-    CommandError::refused("ERR Invalid stream ID specified as stream command argument");
-
-/// An id; what is missing of it is `sequence`.
-pub(super) fn parse_id(text: &[u8], sequence: u64) -> Outcome<Id> {
-    let text = std::str::from_utf8(text).map_err(|_| INVALID_ID)?;
-    let number = |text: &str| {
-        let is_plain = text.bytes().all(|byte| byte.is_ascii_digit());
-        text.parse().ok().filter(|_| is_plain).ok_or(INVALID_ID)
-    };
-    match text.split_once('-') {
-        Some((ms, sequence)) => Ok(Id { ms: number(ms)?, sequence: number(sequence)? }),
-        None => Ok(Id { ms: number(text)?, sequence }),
-    }
-}
-
-/// Reads all remaining words as ids.
-pub(super) fn parse_ids(args: &Args<'_>) -> Outcome<Vec<Id>> {
-    args.rest().map(|text| parse_id(text, 0)).collect()
-}
-
-/// One end of a range of ids.
-pub(super) fn parse_end(text: &[u8], is_start: bool) -> Outcome<Id> {
-    let (text, is_open) = match text {
-        [b'(', rest @ ..] => (rest, true),
-        rest => (rest, false),
-    };
-    let id = match text {
-        b"-" | b"+" if is_open => return Err(INVALID_ID),
-        b"-" => Id::MIN,
-        b"+" => Id::MAX,
-        text => parse_id(text, if is_start { 0 } else { u64::MAX })?,
-    };
-    let (next, refusal) = match is_start {
-        _ if !is_open => return Ok(id),
-        true => (id.next(), "ERR invalid start ID for the interval"),
-        false => (id.previous(), "ERR invalid end ID for the interval"),
-    };
-    next.ok_or(CommandError::refused(refusal))
-}
-
-#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
-pub(super) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
-    if !reply.is_for_nobody() {
-        reply.bulk(id.to_string().as_bytes());
-    }
-}
-
-pub(super) fn reply_entry(id: Id, words: Words<'_>, reply: &mut ReplyWriter<'_>) {
-    reply_entry_with(id, words, &[], reply);
-}
-
-/// An entry with numbers behind its fields.
-#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
-pub(super) fn reply_entry_with(
-    id: Id,
-    words: Words<'_>,
-    numbers: &[u64],
-    reply: &mut ReplyWriter<'_>,
-) {
-    if reply.is_for_nobody() || reply.is_cut() {
-        // One of very many fields may be named very often.
-        return;
-    }
-    reply.array(2 + numbers.len());
-    reply_id(id, reply);
-    reply.array(words.iter().count());
-    words.iter().for_each(|word| reply.bulk(word));
-    numbers.iter().for_each(|number| reply.integer(number.cast_signed()));
-}
 
 /// The id that a client wants for its entry.
 #[derive(Clone, Copy, Debug)]
@@ -291,95 +227,6 @@ fn show_range(step: &mut Step<'_, '_, '_>, is_reversed: bool) -> Outcome {
     Ok(())
 }
 
-/// What stands before and behind `STREAMS`.
-#[derive(Debug, Default)]
-pub(super) struct Reading<'a> {
-    /// At most so many entries of each stream; all if 0.
-    pub(super) count: usize,
-    /// For how long to wait if there is nothing, in milliseconds; 0 is no timeout.
-    pub(super) timeout_ms: Option<u64>,
-    pub(super) needs_no_confirmation: bool,
-    /// Entries that have been pending for so many milliseconds are delivered before new ones.
-    pub(super) claim_ms: Option<u64>,
-    pub(super) group: Option<(&'a [u8], &'a [u8])>,
-    /// Keys, each with the id behind which to read.
-    pub(super) streams: Vec<(&'a [u8], &'a [u8])>,
-}
-
-impl<'a> Reading<'a> {
-    pub(super) fn parse(mut args: Args<'a>, in_group: bool, version: Version) -> Outcome<Self> {
-        let (mut reading, may_claim) = (Self::default(), in_group && version.has_newer_options());
-        loop {
-            match () {
-                () if args.takes_option("COUNT") => {
-                    reading.count = usize::try_from(args.next_integer()?).unwrap_or(0);
-                }
-                () if args.takes_option("BLOCK") => {
-                    reading.timeout_ms = Some(parse_milliseconds(args.next()?)?);
-                }
-                () if in_group && args.len() > 2 && args.takes("GROUP") => {
-                    reading.group = Some((args.next()?, args.next()?));
-                }
-                () if in_group && args.takes("NOACK") => reading.needs_no_confirmation = true,
-                () if may_claim && args.takes_option("CLAIM") => {
-                    let refusal = "ERR min-idle-time is not an integer or out of range";
-                    let ms = u64::try_from(args.next_integer_or(refusal)?);
-                    reading.claim_ms =
-                        Some(ms.map_err(|_| "ERR min-idle-time must be a positive integer")?);
-                }
-                () if args.takes_option("STREAMS") => break,
-                () => return Err(SYNTAX),
-            }
-        }
-        if !args.len().is_multiple_of(2) {
-            return refuse(if in_group {
-                "ERR Unbalanced 'xreadgroup' list of streams: for each stream key an ID or '>' \
-                 must be specified."
-            } else {
-                "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be \
-                 specified."
-            });
-        }
-        let count = args.len() / 2;
-        reading.streams = args.rest().zip(args.rest().skip(count)).collect();
-        Ok(reading)
-    }
-
-    /// What the command waits for if there is nothing, if it does.
-    pub(super) fn wait(&self) -> Option<Wait> {
-        let keys = self.streams.iter().map(|(key, _)| *key);
-        let wait = Wait::new(Wanted::Entry, keys, self.timeout_ms?);
-        Some(match self.group {
-            Some((group, _)) => Wait { wanted: Wanted::Delivery, group: group.to_vec(), ..wait },
-            None => wait,
-        })
-    }
-
-    pub(super) fn most(&self) -> usize {
-        if self.count == 0 { usize::MAX } else { self.count }
-    }
-}
-
-/// Announces what several streams have. RESP3: a map.
-#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
-pub(super) fn reply_streams(count: usize, reply: &mut ReplyWriter<'_>) {
-    match (count, reply.protocol()) {
-        (0, _) => reply.null_array(),
-        (count, Protocol::Resp2) => reply.array(count),
-        (count, Protocol::Resp3) => reply.map(count),
-    }
-}
-
-/// Begins what one of them has.
-#[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
-pub(super) fn reply_stream(name: &[u8], entries: usize, reply: &mut ReplyWriter<'_>) {
-    if reply.protocol() == Protocol::Resp2 {
-        reply.array(2);
-    }
-    reply.bulk(name);
-    reply.array(entries);
-}
-
 fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
     let reading = Reading::parse(step.args(1), false, step.version())?;
     let hasher = step.scope.hasher;
@@ -503,8 +350,8 @@ fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.release()?;
     step.scope.note_work(stream.members());
     match &word[..] {
-        b"groups" => super::stream_groups::show_groups(step, &stream),
-        b"consumers" => super::stream_groups::show_consumers(step, &stream),
+        b"groups" => info::show_groups(step, &stream),
+        b"consumers" => info::show_consumers(step, &stream),
         _ => show_stream(step, &stream),
     }
 }
@@ -537,7 +384,7 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
         reply.array(entries.len());
         entries.into_iter().for_each(|(id, words)| reply_entry(id, words, reply));
         reply.bulk(b"groups");
-        super::stream_groups::describe_groups(stream, most, version, reply);
+        info::describe_groups(stream, most, version, reply);
         return Ok(());
     }
     reply_entry_number("groups", stream.groups().len() as u64, reply);

@@ -2,16 +2,15 @@
 
 use std::ops::Range;
 
-use xxhash_rust::xxh3::Xxh3Default;
-
 use warlock_resp::Request;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use super::args::Args;
 use super::legacy::Version;
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
-use crate::commands::table::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Stored, read, write};
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
 use crate::value::string::Text;

@@ -2,8 +2,9 @@
 //! soon as it is there.
 
 use super::{Dialect, with_request};
-use crate::commands::table::usage::{Argument, Shape, parse};
-use crate::commands::table::{CommandSpec, check};
+use crate::commands::spec::CommandSpec;
+use crate::commands::spec::usage::{Argument, Shape, parse};
+use crate::commands::table::check;
 
 /// A command.
 pub type Words = Vec<Vec<u8>>;

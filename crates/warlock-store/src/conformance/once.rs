@@ -7,7 +7,8 @@ use super::{Dialect, Draw, Replica, Words, with_request};
 use crate::apply::applier::Applier;
 use crate::apply::reader::Reader;
 use crate::base::number::parse_double;
-use crate::commands::table::{COMMANDS, Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::table::COMMANDS;
 use crate::log::entry::{Head, Kind};
 use crate::log::transaction::{Serial, Transaction};
 

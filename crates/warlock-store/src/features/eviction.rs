@@ -18,7 +18,7 @@ use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, EVICTED_PER_BATCH, PASSED_PER_BATCH};
 use crate::base::placement::ODD;
 use crate::keyspace::Keyspace;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::state::State;

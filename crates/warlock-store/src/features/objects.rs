@@ -13,7 +13,7 @@ use self::history::{Content, Event, Position};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::OBJECT_BYTES_MAX;
 use crate::base::placement::Key;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::value::item::Item;
 use crate::value::set::Set;

@@ -7,7 +7,7 @@
 
 use crate::base::deadline::Deadline;
 use crate::base::limits::DATABASES;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::Deadlines;
 use crate::storage::redis::exchange::Exchange;

@@ -5,6 +5,7 @@ pub(crate) mod counts;
 pub(crate) mod events;
 pub(crate) mod feeds;
 pub(crate) mod image;
+pub(crate) mod notification;
 pub(crate) mod pending;
 pub(crate) mod prefetch;
 pub(crate) mod read_view;
@@ -17,7 +18,6 @@ pub(crate) mod shared;
 pub(crate) mod state;
 pub(crate) mod stats;
 pub(crate) mod touched;
-pub(crate) mod usage;
 pub(crate) mod visibility;
 
 use std::sync::Arc;

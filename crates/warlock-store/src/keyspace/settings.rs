@@ -7,7 +7,7 @@ use std::time::Duration;
 use warlock_resp::decimal;
 use warlock_resp::units::{parse_duration, parse_size};
 
-use super::events::Classes;
+use super::notification::Classes;
 use crate::base::limits::{LEASE_MS, MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
 use crate::storage::uses::Ranking;
 

@@ -3,6 +3,7 @@
 
 pub(crate) mod memory_use;
 pub(crate) mod passes;
+pub(crate) mod usage;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering};
@@ -12,6 +13,7 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 
 use self::memory_use::MemoryUse;
+use self::usage::Usage;
 use crate::access::{Access, AuditRecord, Placement};
 use crate::base::deadline::Clock;
 use crate::base::limits::{
@@ -25,33 +27,12 @@ use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::shared::passes::Passes;
-use crate::keyspace::state::State;
-use crate::keyspace::usage::Usage;
+use crate::keyspace::state::{Checkpoint, State};
 use crate::storage::redis::BackingRedis;
 use crate::storage::{Shard, Storage};
 
 /// The feature version of a state that has no record of its version.
 pub(crate) const FIRST_VERSION: u32 = 1;
-
-/// Identifies the state of a replica after a slot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Checkpoint {
-    /// The first slot that is not applied.
-    pub next_slot: u64,
-    /// Log time of the last applied batch, in microseconds since the Unix epoch; 0 before it.
-    pub log_time_us: u64,
-    /// By how many microseconds the date of that batch was ahead of its log time.
-    pub date_ahead_us: i64,
-    /// Equal on two replicas with the same `next_slot` if and only if their states are equal, but
-    /// for a chance of 2^-64.
-    pub digest: u64,
-}
-
-impl Checkpoint {
-    pub(crate) const fn clock(self) -> Clock {
-        Clock { log_time_us: self.log_time_us, date_ahead_us: self.date_ahead_us }
-    }
-}
 
 #[derive(Debug)]
 pub(crate) struct Shared {

@@ -7,19 +7,21 @@ use warlock_resp::mutant;
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
 use super::counts::{LockTally, LockTallyMark};
-use super::events::Events;
+use super::events::live::{LiveChange, Subject};
+use super::events::{Event, Events};
 use super::feeds::{Feed, FeedIndex, Feeds};
 use super::image::{Image, Past};
 use super::refusals::Context;
 use super::room::{Need, Shortage};
 use super::settings::Settings;
-use super::shared::Checkpoint;
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
 use crate::access::{Access, Account, Denial};
 use crate::base::deadline::Clock;
-use crate::base::limits::DATABASES;
+use crate::base::limits::{DATABASES, TRANSACTION_WORK_MAX};
 use crate::base::placement::{Key, Order};
+use crate::keyspace::notification::{Classes, Notification};
+use crate::keyspace::visibility::Named;
 use crate::log::entry::{Arrival, Caller, ConnectionId, User};
 use crate::storage::Holder;
 use crate::value::item::Item;
@@ -278,3 +280,63 @@ impl State {
 /// The data may be beyond the limit by one part in so many, or by so many bytes if that is more.
 const EXCESS_SHARE: u64 = 8;
 const EXCESS_BYTES: u64 = 64 * 1024 * 1024;
+
+/// Identifies the state of a replica after a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Checkpoint {
+    /// The first slot that is not applied.
+    pub next_slot: u64,
+    /// Log time of the last applied batch, in microseconds since the Unix epoch; 0 before it.
+    pub log_time_us: u64,
+    /// By how many microseconds the date of that batch was ahead of its log time.
+    pub date_ahead_us: i64,
+    /// Equal on two replicas with the same `next_slot` if and only if their states are equal, but
+    /// for a chance of 2^-64.
+    pub digest: u64,
+}
+
+impl Checkpoint {
+    pub(crate) const fn clock(self) -> Clock {
+        Clock { log_time_us: self.log_time_us, date_ahead_us: self.date_ahead_us }
+    }
+}
+
+impl State {
+    /// Describes a change to the watchers. The caller has checked that there are any.
+    #[cold]
+    pub(crate) fn tell_watchers(&mut self, subject: Subject, name: &[u8], event: &'static str) {
+        let (slot, bytes) = (self.slot, size_of::<LiveChange>() + name.len());
+        let change = || LiveChange { slot, subject, name: name.to_vec(), event };
+        self.events.offer(bytes, || Event::Live(Box::new(change())));
+    }
+}
+
+impl State {
+    /// Publishes a keyspace notification to the subscribers of this process, if it is wanted.
+    pub(crate) fn notify(&mut self, db: usize, key: &[u8], notification: Notification) {
+        let notified = self.settings.notified;
+        if !notified.has(notification.class) || !self.clients.topics.has_own() {
+            return;
+        }
+        let name = notification.name.as_bytes();
+        let named = Named::Key(u8::try_from(db).expect("there are few databases"), key);
+        let ways =
+            [(Classes::KEYSPACE, "space", key, name), (Classes::KEYEVENT, "event", name, key)];
+        for (_, way, about, message) in ways.into_iter().filter(|(it, ..)| notified.has(*it)) {
+            let channel = [format!("__key{way}@{db}__:").as_bytes(), about].concat();
+            self.announce(named, &channel, message);
+        }
+    }
+
+    /// Publishes a change of a key or lock to the subscribers of this process who may read it. This
+    /// never fails the step.
+    pub(crate) fn announce(&mut self, named: Named<'_>, channel: &[u8], message: &[u8]) {
+        let topics = &self.clients.topics;
+        let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;
+        let about = (self.access.version > 0).then_some((named, &*self.access));
+        topics.publish(Topic::Channel, tries, [channel, message], about, &mut self.events);
+        if !tries {
+            self.events.push(Event::PatternsUntried);
+        }
+    }
+}

@@ -11,7 +11,7 @@ use super::write::{DATA, ELEMENTS, END, HEADER, LARGE, RDB, RECORD_HEADER, SORTE
 use crate::access::ACCESS;
 use crate::base::limits::{DATABASES, PARTS, TABLES};
 use crate::base::placement::{Hasher, Order};
-use crate::keyspace::shared::Checkpoint;
+use crate::keyspace::state::Checkpoint;
 use crate::log::FIRST_SLOT;
 use crate::storage::disk::{Disk, Frozen, NodeWriter, Space};
 use crate::storage::memory::Memory;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
-use warlock_node::api::statistics::report::Report;
+use warlock_node::statistics::report::Report;
 
 use super::poll::{Answer, Update};
 use crate::cluster::health::{Health, Survey};

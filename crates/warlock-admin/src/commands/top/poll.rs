@@ -9,7 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use warlock_client::{Client, Command, FromValue, Options, Value};
 use warlock_errors::ErrorCode;
-use warlock_node::api::statistics::report::Report;
+use warlock_node::statistics::report::Report;
 
 use super::model::{Event, Lock, LockTotals, Model, Request};
 use crate::cluster::distance::Distance;

@@ -8,7 +8,7 @@ use ratatui::layout::{Layout, Rect};
 use ratatui::style::{Color, Style, Stylize};
 use ratatui::text::{Line, Span};
 use ratatui::widgets::{Paragraph, StatefulWidget, TableState, Widget, Wrap};
-use warlock_node::api::statistics::history::Percentiles;
+use warlock_node::statistics::history::Percentiles;
 
 use super::cells::{micros, plain, rate, span, table};
 use super::model::{Lock, NodeRow, Request, Sample};

@@ -11,10 +11,10 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 use warlock_store::{Class, Event, LOST_REPLY};
 
 use super::Answers;
-use crate::api::limits::REPLY_ALWAYS;
 use crate::api::replies::TOO_MANY_REPLIES;
-use crate::api::statistics::CommandReport;
 use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
+use crate::limits::REPLY_ALWAYS;
+use crate::statistics::CommandReport;
 
 /// Bytes of replies after which a worker gets them before the batch ends, so that offsets fit.
 const REPLIES_BYTES: usize = 4 * 1024 * 1024;

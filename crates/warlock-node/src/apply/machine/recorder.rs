@@ -11,11 +11,11 @@ use warlock_paxos::{Instant, NodeId, Span};
 use warlock_store::entry::ConnectionId;
 use warlock_store::{Context, Lookups, Observed, Observer};
 
-use crate::api::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
-use crate::api::statistics::{CommandReport, Remarks, SlowCommand, times_all};
-use crate::api::tally::{Tally, is_same};
-use crate::api::words::{monitor_line, slow_words};
 use crate::api::worker::Bulletin;
+use crate::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
+use crate::statistics::tally::{Tally, is_same};
+use crate::statistics::words::{monitor_line, slow_words};
+use crate::statistics::{CommandReport, Remarks, SlowCommand, times_all};
 
 /// For so many further calls of a short command, the time of one stands.
 const CALLS_PER_SAMPLE: u32 = 15;

@@ -10,12 +10,11 @@ use warlock_store::{
 };
 
 use super::migrate::Migrate;
+use crate::access::openness::{Exposure, Openness};
 use crate::api::jobs::Permit;
 use crate::api::operations::Operation;
 use crate::api::queries::Query;
-use crate::api::security::openness::{Exposure, Openness};
 use crate::api::shared::Shared;
-use crate::api::status::Status;
 use crate::api::worker::ConnectionId;
 use crate::client::front::orders::Pause;
 use crate::client::front::{Front, Pose};
@@ -27,6 +26,7 @@ use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 use crate::client::worker::batcher::Batcher;
 use crate::client::worker::subscribers::Subscribers;
+use crate::status::Status;
 
 /// One call of a connection command. The number of its arguments has been checked.
 pub(super) struct Call<'a> {

@@ -9,11 +9,11 @@ use super::login::log_in;
 use super::passes;
 use super::row::{Row, command};
 use super::server::module_list;
-use crate::api::status::Role;
 use crate::client::front::Pose;
 use crate::client::front::registry::Marks;
 use crate::client::state::login::Bar;
 use crate::client::state::{ReadLevel, Replies};
+use crate::status::Role;
 
 pub(super) const GREETING: &str = "noscript loading stale fast no_auth allow_busy";
 

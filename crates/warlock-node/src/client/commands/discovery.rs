@@ -13,9 +13,9 @@ use warlock_store::{CommandError, key_slot};
 use super::call::{Call, DONE, Outcome, integer};
 use super::row::{Function, Needs, Row, command, family, reply_help, subcommand};
 use crate::api::replies::NO_MASTER;
-use crate::api::status::{NodeStatus, Role, State, Status};
 use crate::client::Endpoint;
 use crate::client::front::Pose;
+use crate::status::{NodeStatus, Role, State, Status};
 use crate::util::address::split_address;
 
 const HELP: &str = "Show helpful text about the different subcommands";

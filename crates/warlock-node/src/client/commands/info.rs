@@ -11,8 +11,8 @@ use warlock_store::REDIS_VERSION;
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Row, command};
-use crate::api::status::{NodeStatus, State, Status};
 use crate::client::state::DATABASES;
+use crate::status::{NodeStatus, State, Status};
 use crate::util::address::split_address;
 
 #[rustfmt::skip]

@@ -9,8 +9,8 @@ use warlock_store::{CommandError, Context};
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::connection::GREETING;
 use super::row::{Row, command, subcommand};
-use crate::api::logins::throttle::Patience;
-use crate::api::logins::{DenialKind, LoginVerdict};
+use crate::access::logins::{DenialKind, LoginVerdict};
+use crate::access::throttle::Patience;
 use crate::client::front::denials::Denied;
 
 #[rustfmt::skip]

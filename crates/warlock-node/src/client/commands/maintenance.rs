@@ -5,9 +5,9 @@ use warlock_resp::{Protocol, ReplyWriter};
 use super::call::{Call, NodeView, Outcome, SYNTAX, integer};
 use super::client::CLIENT;
 use super::row::{Row, subcommand};
-use crate::api::status::{Role, State};
 use crate::api::worker::Maintenance;
 use crate::client::front::Pose;
+use crate::status::{Role, State};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[

@@ -2,8 +2,8 @@
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Row, help, subcommand};
-use crate::api::status::NodeStatus;
 use crate::client::state::DATABASES;
+use crate::status::NodeStatus;
 
 const NONDETERMINISTIC: &str =
     "nondeterministic_output request_policy:all_shards response_policy:special";

@@ -5,8 +5,8 @@ use warlock_resp::encode_request;
 
 use super::call::{Call, Next, Outcome, SYNTAX, shown};
 use super::row::{Needs, Row, command};
+use crate::access::openness::{Openness, Port};
 use crate::api::jobs::SendJob;
-use crate::api::security::openness::{Openness, Port};
 use crate::client::limits::{MIGRATED_KEYS_MAX, MIGRATION_TIMEOUT_MAX, MIGRATIONS_MAX};
 
 #[rustfmt::skip]

@@ -14,8 +14,8 @@ use warlock_store::{CommandError, Reader};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
-use crate::api::limits::FIRST_MASTER_AWAITED;
 use crate::api::replies::NO_MASTER;
+use crate::limits::FIRST_MASTER_AWAITED;
 
 const ENDED: &str = "WRONGPASS the token or ticket has ended";
 

@@ -17,11 +17,11 @@ use self::memory::MemoryStatus;
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
+use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::{MembershipFacts, Operation};
-use crate::api::security::{AuditLine, CertificateNotice};
-use crate::api::status::Status;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
+use crate::status::Status;
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[

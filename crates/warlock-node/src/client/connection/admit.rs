@@ -7,14 +7,14 @@
 use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, key_slot};
 
-use crate::api::opening::{Closure, Until};
-use crate::api::words::first_secret;
+use crate::access::opening::{Closure, Until};
 use crate::client::commands::{Command, NodeView, is_connection_command, master};
 use crate::client::front::Pose;
 use crate::client::state::login::{Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 use crate::client::worker::conditions::LOADING;
+use crate::statistics::words::first_secret;
 use crate::util::address::split_address;
 
 const UNGUARDABLE: &str = "ERR only a command on data, or a script, can be guarded";

@@ -6,12 +6,12 @@ use warlock_store::{Event, Refusal};
 use super::Connection;
 use super::pipeline::Pipeline;
 use super::rights::note_denial;
-use crate::api::statistics::{CommandReport, SlowCommand};
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
 use crate::client::worker::tracked_keys::Gathered;
+use crate::statistics::{CommandReport, SlowCommand};
 
 /// The connections of one worker, wherever their owner keeps them.
 pub trait Connections {

@@ -26,14 +26,14 @@ use super::read_grant::ReadGrant;
 use super::request::Step;
 use super::subscriptions::Subscriptions;
 use super::wait::Wait;
-use crate::api::words::{monitor_line, slow_words};
 use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::client::commands::{self, Needs, Route};
 use crate::client::front::registry::Client;
-use crate::client::front::stats::is_timed_in_log;
 use crate::client::state::ConnectionState;
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
+use crate::statistics::turn::is_timed_in_log;
+use crate::statistics::words::{monitor_line, slow_words};
 
 /// The requests of one connection that are under way, and their replies.
 ///

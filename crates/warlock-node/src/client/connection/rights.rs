@@ -13,7 +13,7 @@ use super::closing::Fault;
 use super::pipeline::Pipeline;
 use super::read_grant::Permit;
 use super::request::Step;
-use crate::api::logins::DenialKind;
+use crate::access::logins::DenialKind;
 use crate::api::replies::{NO_MASTER, NOT_EXECUTED};
 use crate::client::commands::{Command, Route, Sensitivity};
 use crate::client::front::denials::Denied;

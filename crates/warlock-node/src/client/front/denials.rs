@@ -9,7 +9,7 @@ use warlock_paxos::{Instant, LogTime, Span};
 use warlock_store::Context;
 
 use super::registry::Client;
-use crate::api::logins::DenialKind;
+use crate::access::logins::DenialKind;
 use crate::client::limits::{ACL_LOG_LENGTH, ACL_LOG_WORD, DENIAL_LINE_PAUSE};
 
 /// A denial is counted in one of so many newest entries if that is alike and so young, as in Redis.

@@ -8,7 +8,6 @@ pub(super) mod registry;
 pub(super) mod selection;
 pub(super) mod slow_log;
 pub(super) mod spikes;
-pub(super) mod stats;
 pub(super) mod tuning;
 
 use std::fmt::Debug;
@@ -24,10 +23,10 @@ use self::jobs::BackgroundJobs;
 use self::orders::Orders;
 use self::registry::{Client, Registry};
 use self::slow_log::SlowLog;
-use self::stats::Totals;
 use self::tuning::{LogLevel, Tuning};
 use super::limits::{Limits, REQUEST_LENGTH_MAX};
 use crate::api::queries::client_id;
+use crate::statistics::totals::Totals;
 
 /// The state that the workers and connections of a node share.
 #[derive(Debug)]

@@ -12,8 +12,8 @@ use warlock_paxos::{LogTime, Span};
 
 use super::registry::Client;
 use super::spikes::Spikes;
-use crate::api::limits::SLOW_COMMAND;
 use crate::client::limits::SLOW_LOG_LENGTH;
+use crate::limits::SLOW_COMMAND;
 
 /// The newest slow commands of a node.
 #[derive(Debug)]

@@ -11,8 +11,8 @@ use warlock_store::entry::User;
 use warlock_store::{Class, CommandSpec, Reader, authorize, lookup};
 
 use super::origin::Origin;
-use crate::api::logins::throttle::Wait;
-use crate::api::security::openness::{Demand, Openness, Port};
+use crate::access::openness::{Demand, Openness, Port};
+use crate::access::throttle::Wait;
 use crate::client::limits::LOGIN_MAX;
 
 /// The user of a connection. It keeps the users by which it was last judged, so that a command pays

@@ -8,8 +8,8 @@ use warlock_store::acl_categories;
 
 use super::cluster::node_status;
 use super::*;
-use crate::api::secrets::Secrets;
-use crate::api::status::NodeStatus;
+use crate::access::secrets::Secrets;
+use crate::status::NodeStatus;
 
 /// Secrets that have a users file and nothing else.
 #[derive(Clone, Debug, Default)]

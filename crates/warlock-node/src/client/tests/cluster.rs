@@ -5,11 +5,11 @@ use std::collections::VecDeque;
 use warlock_paxos::{Membership, NodeId, SplitMix64, View};
 
 use super::*;
-use crate::api::limits::{LISTS_GATHERED_MAX, QUERY_LENGTH_MAX, QUERY_PATIENCE};
 use crate::api::notes::NOTE_BODY_MAX;
 use crate::api::queries::{Filter, Query};
-use crate::api::status::{NodePlacement, NodeStatus, Role, State};
 use crate::cluster::queries::{Actions, Queries, Situation};
+use crate::limits::{LISTS_GATHERED_MAX, QUERY_LENGTH_MAX, QUERY_PATIENCE};
+use crate::status::{NodePlacement, NodeStatus, Role, State};
 
 const OK: &str = "+OK\r\n";
 const TICK: u64 = 100;

@@ -15,8 +15,8 @@ use warlock_wal::ClusterId;
 
 use super::limits::LOGIN_MAX;
 use super::*;
-use crate::api::limits::MASTER_AWAITED;
 use crate::api::worker::Bulletin;
+use crate::limits::MASTER_AWAITED;
 
 const OK: &str = "+OK\r\n";
 const NIL: &str = "$-1\r\n";

@@ -10,12 +10,12 @@ use warlock_store::entry::{self, Head};
 use super::polling::Awaited;
 use super::reads::Reads;
 use super::shares::Shares;
-use crate::api::statistics::Remarks;
 use crate::api::worker::{Caller, Chunk, WorkerRequest};
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
     CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
 };
+use crate::statistics::Remarks;
 
 /// Decides when the commands that a worker has gathered leave, and how many may be in flight.
 #[derive(Debug)]

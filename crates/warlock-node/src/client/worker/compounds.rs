@@ -8,11 +8,11 @@ use warlock_store::{
     Asking, CommandSpec, Compound, CompoundReader, Observer, Outlook, ReadOutcome, Reader,
 };
 
-use crate::api::statistics::SlowCommand;
 use crate::api::worker::Bulletin;
 use crate::apply::machine::recorder::Recorder;
 use crate::client::front::Front;
-use crate::client::front::stats::Stats;
+use crate::statistics::SlowCommand;
+use crate::statistics::turn::Stats;
 
 /// Answers scripts and transactions that change nothing.
 #[derive(Debug)]

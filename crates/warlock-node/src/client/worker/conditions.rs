@@ -8,9 +8,9 @@ use warlock_paxos::Slot;
 use warlock_resp::Request;
 use warlock_store::{Class, CommandSpec, FEATURE_VERSION};
 
-use crate::api::opening::Closure;
+use crate::access::opening::Closure;
 use crate::api::shared::Shared;
-use crate::api::status::NodeStatus;
+use crate::status::NodeStatus;
 
 /// The error for a command on data while the node is catching up. Clients retry it by themselves.
 pub(crate) const LOADING: &str =

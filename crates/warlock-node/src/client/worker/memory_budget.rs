@@ -2,8 +2,8 @@
 
 use warlock_paxos::Instant;
 
-use crate::api::limits::REPLY_ALWAYS;
 use crate::client::limits::{BUFFER_RETAINED, Limits, ROOM_PAUSE};
+use crate::limits::REPLY_ALWAYS;
 
 /// Decides whether a reply or a push fits into the memory of a worker. All sizes are in bytes.
 #[derive(Debug)]

@@ -36,12 +36,12 @@ use self::time_slice::TimeSlice;
 use self::tracked_keys::TrackedKeys;
 use super::front::Front;
 use super::front::orders::WorkerOrders;
-use super::front::stats::Stats;
 use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
 use crate::api::stalls::{LastStall, SLOW_TURN};
-use crate::api::statistics::times_all;
 use crate::api::worker::{ConnectionId, WorkerRequest};
+use crate::statistics::times_all;
+use crate::statistics::turn::Stats;
 use crate::util::throttle::LogThrottle;
 
 /// The state of one I/O worker, apart from its connections. A *turn* is one iteration of the

@@ -10,9 +10,9 @@ use warlock_store::entry::{self, Entries, Head, Kind, User};
 
 use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::shared::Shared;
-use crate::api::statistics::{CommandReport, Remarks, SlowCommand};
-use crate::api::words::slow_words;
 use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequest};
+use crate::statistics::words::slow_words;
+use crate::statistics::{CommandReport, Remarks, SlowCommand};
 
 /// The reads of one turn of a worker.
 #[derive(Debug)]

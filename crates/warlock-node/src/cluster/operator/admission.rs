@@ -8,7 +8,7 @@ use warlock_paxos::mutant;
 use warlock_store::access::{Access, Act, Change, Fingerprint, Token, TokenChange};
 
 use super::changes::JoinRequest;
-use crate::api::security::openness::{Openness, Port};
+use crate::access::openness::{Openness, Port};
 use crate::util::date::Date;
 
 /// What a joining node has shown.

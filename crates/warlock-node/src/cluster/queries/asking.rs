@@ -11,9 +11,9 @@ use warlock_paxos::{Instant, NodeId, Span};
 
 use super::Situation;
 use super::message::{Head, Outbox, Part};
-use crate::api::limits::LISTS_GATHERED_MAX;
 use crate::api::queries::{ID_LENGTH, Query, QueryId};
 use crate::api::worker::{Answer, ConnectionId};
+use crate::limits::LISTS_GATHERED_MAX;
 
 /// A question without an answer is repeated after this long, on a LAN.
 const REPEATED_AFTER: Span = Span::from_millis(250);

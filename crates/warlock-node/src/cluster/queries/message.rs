@@ -6,9 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use warlock_paxos::NodeId;
 
-use crate::api::limits::QUERY_LENGTH_MAX;
 use crate::api::notes::NOTE_BODY_MAX;
 use crate::api::queries::{Query, QueryId};
+use crate::limits::QUERY_LENGTH_MAX;
 
 /// Bytes of a result in one note. The rest is for its head.
 pub(super) const PART_LENGTH: usize = NOTE_BODY_MAX - 1024;

@@ -24,9 +24,9 @@ use self::asking::Asking;
 use self::message::{Head, Outbox, QueryMessage};
 use self::pauses::Pauses;
 use self::serving::{Serving, Verdict};
-use crate::api::limits::QUERY_PATIENCE;
 use crate::api::queries::{Query, QueryId};
 use crate::api::worker::{Answer, ConnectionId};
+use crate::limits::QUERY_PATIENCE;
 
 /// What this node knows at one moment.
 #[derive(Debug)]

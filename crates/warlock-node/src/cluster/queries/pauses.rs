@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Instant, Span};
 
-use crate::api::limits::PAUSES_MAX;
 use crate::api::queries::{Query, QueryId};
+use crate::limits::PAUSES_MAX;
 
 #[derive(Debug, Default)]
 pub(super) struct Pauses(BTreeMap<QueryId, Pause>);

@@ -10,8 +10,8 @@ use warlock_paxos::{Instant, NodeId};
 
 use super::Situation;
 use super::message::{Head, Outbox, PART_LENGTH, Part};
-use crate::api::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_RESULTS_MAX};
 use crate::api::queries::{Query, QueryId};
+use crate::limits::{LISTS_KEPT_MAX, QUERY_FRESH, QUERY_RESULTS_MAX};
 
 #[derive(Debug, Default)]
 pub(super) struct Serving {

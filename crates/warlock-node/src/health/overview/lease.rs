@@ -4,8 +4,8 @@ use warlock_paxos::{Instant, NodeId, Span, Timing};
 
 use super::Overview;
 use crate::api::shared::Shared;
-use crate::api::status::LeaseStatus;
 use crate::health::lease::{Facts, LeaseWatch, Link};
+use crate::status::LeaseStatus;
 
 /// A node that was heard within this time runs, however short the lease is.
 const HEARD_LATELY: Span = Span::from_millis(500);

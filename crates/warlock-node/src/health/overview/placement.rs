@@ -6,7 +6,7 @@ use warlock_paxos::{Instant, NodeId};
 use warlock_store::access::{Placement, Wishes};
 
 use super::Overview;
-use crate::api::status::{NodePlacement, placed};
+use crate::status::{NodePlacement, placed};
 
 /// The wishes in the applied state, and what this node knows of read leases.
 #[derive(Debug, Default)]

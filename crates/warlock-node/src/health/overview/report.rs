@@ -4,8 +4,8 @@
 use warlock_paxos::{Fault, FeatureVersion, Instant, NodeId, Seat, Shortage, Slot, Span};
 
 use super::Overview;
-use crate::api::status::{NodeStatus, Role, State, Status, Trouble};
 use crate::health::remedies;
+use crate::status::{NodeStatus, Role, State, Status, Trouble};
 
 /// The reason why there is no master is logged after this long, and at most this often.
 const VACANCY_PAUSE: Span = Span::from_millis(1000);

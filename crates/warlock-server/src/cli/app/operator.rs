@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use warlock_client::{Client, Command, Credentials, Error, FromValue, Options};
 use warlock_errors::ErrorCode;
 use warlock_node::JoinToken;
-use warlock_node::api::limits::{TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
+use warlock_node::limits::{TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
 use warlock_store::access::Token;
 
 use super::POLL;

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use warlock_node::api::opening::Until;
+use warlock_node::access::opening::Until;
 use warlock_node::assembly::Embedder as _;
 use warlock_node::{Fatal, Shared, ToLeader};
 use warlock_paxos::Slot;

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use sha2::{Digest as _, Sha256};
-use warlock_node::api::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::client::parse_users_file;
+use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::{JoinToken, Terms, TokenFile};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::Directive;

@@ -15,7 +15,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use warlock_node::api::opening::{Closure, Until};
+use warlock_node::access::opening::{Closure, Until};
 use warlock_node::{Shared, Terms};
 use warlock_paxos::Incarnation;
 use warlock_wal::{FsDisk, Identity, Secret};

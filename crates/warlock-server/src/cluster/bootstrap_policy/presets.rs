@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use warlock_node::Shared;
-use warlock_node::api::opening::Until;
+use warlock_node::access::opening::Until;
 use warlock_store::access::{Account, Act, Change, UsersChange};
 
 use crate::process::clock;

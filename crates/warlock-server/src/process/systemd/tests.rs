@@ -3,7 +3,7 @@ use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use warlock_node::api::status::{NodePlacement, NodeStatus, State as NodeState};
+use warlock_node::status::{NodePlacement, NodeStatus, State as NodeState};
 
 use super::*;
 
@@ -47,7 +47,7 @@ impl Node {
         };
         Arc::new(Status {
             feature_version: 1,
-            lease: warlock_node::api::status::LeaseStatus::default(),
+            lease: warlock_node::status::LeaseStatus::default(),
             unready: master.is_none().then(|| "no master: electing one".to_owned()),
             cluster: "test".to_owned(),
             view: 1,

@@ -31,10 +31,10 @@ use crate::process::clock;
 use crate::resp::AnswerQueue;
 use crate::tls::testing::Fixture;
 use warlock_node::Shared;
-use warlock_node::api::status::{NodePlacement, NodeStatus, Role, State, Status};
 use warlock_node::api::worker::{Answer, Chunk, Replies, Undelivered, WorkerRequest};
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
+use warlock_node::status::{NodePlacement, NodeStatus, Role, State, Status};
 
 use super::{FrontHandle, Listeners, SocketFile, start};
 
@@ -340,7 +340,7 @@ fn status(master: Option<u16>) -> Status {
     };
     Status {
         feature_version: 1,
-        lease: warlock_node::api::status::LeaseStatus::default(),
+        lease: warlock_node::status::LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,

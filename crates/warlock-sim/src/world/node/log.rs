@@ -1,8 +1,8 @@
 //! The two threads of a node that touch its disk: one appends and syncs the log, one reads and
 //! writes snapshots. Their work takes time, and a kill may come in the middle of it.
 
-use warlock_node::api::limits::SNAPSHOT_REST;
 use warlock_node::assembly::{self, Embedder};
+use warlock_node::limits::SNAPSHOT_REST;
 use warlock_node::{SnapshotEvent, SnapshotJob};
 use warlock_paxos::{Output, Record, Slot};
 use warlock_wal::WalError;

@@ -1,9 +1,9 @@
 //! Messages between nodes, and the connections that carry them.
 
 use bytes::Bytes;
-use warlock_node::api::status::{NodeStatus, State};
 use warlock_node::apply::backlog::vote_delay;
 use warlock_node::assembly::{self, Screening};
+use warlock_node::status::{NodeStatus, State};
 use warlock_node::{StartRegister, outdated};
 use warlock_paxos::{Instant, Membership, Message, NodeId, decode, encode};
 

@@ -1,6 +1,6 @@
 //! Operators give voters priorities. The master must follow them, and not too eagerly.
 
-use warlock_node::api::status::{Role, State, placed};
+use warlock_node::status::{Role, State, placed};
 use warlock_paxos::limits::PRIORITY_PATIENCE;
 use warlock_paxos::{Ballot, NodeId, Seat};
 use warlock_store::access::{Act, Change, PlacementChange};

@@ -7,7 +7,7 @@ use warlock_resp::{Request, RequestSpans, decimal};
 use crate::apply::reader::Reader;
 use crate::base::limits::{KEPT_REPLY_LENGTH, PARTS};
 use crate::base::placement::Hasher;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::features::eviction::victims;
 use crate::keyspace::Keyspace;
 use crate::keyspace::pending::{Area, Marks, Name};

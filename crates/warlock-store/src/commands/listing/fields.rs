@@ -7,7 +7,7 @@ use crate::base::limits::{LISTED_PER_STEP, SHORT_READ};
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::legacy::Version;
 use crate::commands::scan::{CURSOR_END, ScanOptions, Scanned, begin_page, parse_cursor};
-use crate::commands::table::CommandSpec;
+use crate::commands::spec::CommandSpec;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
 use crate::value::hash::Hash;

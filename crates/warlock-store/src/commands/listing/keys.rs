@@ -10,7 +10,7 @@ use super::found::Found;
 use super::query::{Form, Query};
 use crate::base::deadline::Clock;
 use crate::base::limits::{EXPIRY_PATIENCE_US, LISTED_PER_STEP, SHORT_DISK_READ, SHORT_READ};
-use crate::commands::table::CommandSpec;
+use crate::commands::spec::CommandSpec;
 use crate::commands::{ranges, scan, to_usize};
 use crate::keyspace::read_view::{Lost, Opened, ReadView};
 use crate::keyspace::shared::Shared;
@@ -78,7 +78,7 @@ impl KeyListing {
             _ => return None,
         };
         query.visibility = if query.has_values {
-            ranges::visibility_of_values(asker, db, request)
+            KeyVisibility::of_values(asker, db, request)
         } else {
             visibility
         };

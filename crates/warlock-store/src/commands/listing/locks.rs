@@ -14,7 +14,7 @@ use crate::base::pattern::Pattern;
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::locks::{begin_claim, left_ms, parse_number, shown};
 use crate::commands::sessions::begin_info;
-use crate::commands::table::CommandSpec;
+use crate::commands::spec::CommandSpec;
 use crate::features::locks::{LINE, Locks, SESSION, Session};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;

@@ -8,7 +8,8 @@ use warlock_resp::{Frames, Request};
 
 use super::known::is_random;
 use crate::commands::CommandError;
-use crate::commands::table::{COMMANDS, Class, CommandSpec, check, lookup, wrong_arity};
+use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::table::{COMMANDS, check, lookup, wrong_arity};
 use crate::storage::redis::exchange::{encode, integer, unexpected};
 use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
 

@@ -4,7 +4,7 @@ use warlock_resp::Frames;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::number::parse_double;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 
 /// Whether servers with equal data reply the same strings and numbers to this write, or to this
 /// call of a script.

@@ -12,7 +12,7 @@ use super::catalog::{BY_CHANCE, Catalog};
 use super::rewrite::{NO_ORDER, is_option, option};
 use crate::base::error::Outcome;
 use crate::base::number::parse_double;
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::ModuleCommands;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use warlock_resp::Request;
 
 use super::gist;
-use crate::commands::table::CommandSpec;
+use crate::commands::spec::CommandSpec;
 use crate::keyspace::counts::Lookups;
 use crate::storage::redis::exchange::{Answers, Exchange};
 

@@ -8,7 +8,7 @@ use warlock_resp::{Frames, Request};
 
 use super::rewrite::is_option;
 use super::{gist, keys_changed, string};
-use crate::commands::table::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec};
 use crate::keyspace::scope::Scope;
 use crate::storage::redis::exchange::{Answers, Exchange};
 

@@ -8,9 +8,10 @@ mod profile;
 use warlock_resp::{Request, decimal};
 
 use self::profile::{Extra, Profile};
-use super::{CommandSpec, Place, lookup, migrated_keys};
+use super::lookup;
 use crate::access::{Account, Denial, Rights, Selector};
-use crate::commands::executor::parse_database;
+use crate::commands::args::parse_database;
+use crate::commands::spec::{CommandSpec, Place, migrated_keys};
 
 pub use profile::acl_categories;
 

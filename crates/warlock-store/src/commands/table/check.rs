@@ -2,9 +2,10 @@
 
 use warlock_resp::{Request, mutant};
 
-use super::{CommandSpec, lookup};
+use super::lookup;
 use crate::base::error::CommandError;
 use crate::commands::legacy::Version;
+use crate::commands::spec::CommandSpec;
 
 /// Finds the command of `request` and checks the number of its words, as Redis 7.2 does.
 ///

@@ -4,8 +4,9 @@ use std::sync::LazyLock;
 
 use warlock_resp::Request;
 
-use super::{COMMANDS, Class, CommandSpec, KeySpec, Place};
+use super::COMMANDS;
 use crate::base::error::{CommandError, Outcome};
+use crate::commands::spec::{Class, CommandSpec, KeySpec, Place};
 use crate::keyspace::scope::statistics::Tally;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -3,11 +3,11 @@
 use smallvec::SmallVec;
 use warlock_resp::{ReplyWriter, Request};
 
-use super::usage::{Argument, parse};
-use super::{Class, CommandSpec, KeySpec, Place};
 use crate::access::CATEGORIES;
 use crate::base::pattern::Pattern;
 use crate::commands::legacy::Version;
+use crate::commands::spec::usage::{Argument, parse};
+use crate::commands::spec::{Class, CommandSpec, KeySpec, Place, migrated_keys};
 
 /// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
 /// have passed [`CommandSpec::check`].
@@ -265,7 +265,7 @@ impl CommandSpec {
     /// The keys among the words of a request, each with its flags; `None` if their number is wrong.
     fn keys_of<'a>(&self, words: &[&'a [u8]]) -> Option<Vec<(&'a [u8], &'static str)>> {
         if self.name == "migrate" {
-            let (keys, flags) = (words.get(super::migrated_keys(words))?, self.keys[0]?.flags);
+            let (keys, flags) = (words.get(migrated_keys(words))?, self.keys[0]?.flags);
             return Some(keys.iter().map(|key| (*key, flags)).collect());
         }
         let mut keys = Vec::new();

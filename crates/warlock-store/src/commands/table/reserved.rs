@@ -5,8 +5,8 @@
 //! commands that a node implements. New connection commands are declared only in `warlock-node`,
 //! and remain unknown commands to the state machine.
 
-use super::ConnectionCommand::{self, Echo, Ping, Select, Unwatch};
-use super::{Class, CommandSpec};
+use crate::commands::spec::ConnectionCommand::{self, Echo, Ping, Select, Unwatch};
+use crate::commands::spec::{Class, CommandSpec};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[CommandSpec] = &[

@@ -1,6 +1,7 @@
 use warlock_resp::{Progress, Request, RequestLimits, RequestParser, RequestSpans};
 
 use super::*;
+use crate::commands::spec::{Class, usage};
 
 fn with_request<T>(words: &[&[u8]], run: impl FnOnce(&Request<'_>) -> T) -> T {
     let mut bytes = Vec::new();

@@ -6,7 +6,8 @@ use super::{ALICE, Bench, SECRET, WITHOUT_KEYS, Way, is_in, number, requests, ru
 use crate::access::{Act, Change, UsersChange};
 use crate::apply::applier::Applier;
 use crate::apply::reader::Reader;
-use crate::commands::table::{COMMANDS, CommandSpec};
+use crate::commands::spec::CommandSpec;
+use crate::commands::table::COMMANDS;
 use crate::log::directive::Directive;
 use crate::log::entry::{Caller, ConnectionId, Head, Kind, User};
 

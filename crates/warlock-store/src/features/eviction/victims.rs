@@ -13,7 +13,7 @@ use warlock_resp::mutant;
 
 use crate::base::limits::{DATABASES, VICTIMS_MAX};
 use crate::keyspace::Keyspace;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::keyspace::settings::Policy;
 use crate::keyspace::state::State;
 use crate::value::item::Item;

@@ -13,7 +13,7 @@ use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
 use crate::features::shadows;
-use crate::keyspace::events::Notification;
+use crate::keyspace::notification::Notification;
 use crate::keyspace::pending::Name;
 use crate::keyspace::stats::Deadlines;
 use crate::log::entry::User;

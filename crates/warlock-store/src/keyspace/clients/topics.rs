@@ -9,11 +9,10 @@ use super::Client;
 use crate::access::Access;
 use crate::base::error::{CommandError, OVERFULL};
 use crate::base::limits::{
-    CHANNEL_LENGTH_MAX, ELEMENT_BYTES, PATTERNS_LENGTH_MAX, SUBSCRIPTIONS_MAX, TRANSACTION_WORK_MAX,
+    CHANNEL_LENGTH_MAX, ELEMENT_BYTES, PATTERNS_LENGTH_MAX, SUBSCRIPTIONS_MAX,
 };
 use crate::base::pattern::Pattern;
-use crate::keyspace::events::{Classes, Event, Events, Notification};
-use crate::keyspace::state::State;
+use crate::keyspace::events::{Event, Events};
 use crate::keyspace::visibility::Named;
 use crate::log::entry::{ConnectionId, User};
 
@@ -281,33 +280,3 @@ pub(super) fn decode_user(value: &[u8]) -> Option<User> {
 
 /// More than RESP puts around a word, in bytes.
 const AROUND_WORD: usize = 16;
-
-impl State {
-    /// Publishes a keyspace notification to the subscribers of this process, if it is wanted.
-    pub(crate) fn notify(&mut self, db: usize, key: &[u8], notification: Notification) {
-        let notified = self.settings.notified;
-        if !notified.has(notification.class) || !self.clients.topics.has_own() {
-            return;
-        }
-        let name = notification.name.as_bytes();
-        let named = Named::Key(u8::try_from(db).expect("there are few databases"), key);
-        let ways =
-            [(Classes::KEYSPACE, "space", key, name), (Classes::KEYEVENT, "event", name, key)];
-        for (_, way, about, message) in ways.into_iter().filter(|(it, ..)| notified.has(*it)) {
-            let channel = [format!("__key{way}@{db}__:").as_bytes(), about].concat();
-            self.announce(named, &channel, message);
-        }
-    }
-
-    /// Publishes a change of a key or lock to the subscribers of this process who may read it. This
-    /// never fails the step.
-    pub(crate) fn announce(&mut self, named: Named<'_>, channel: &[u8], message: &[u8]) {
-        let topics = &self.clients.topics;
-        let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;
-        let about = (self.access.version > 0).then_some((named, &*self.access));
-        topics.publish(Topic::Channel, tries, [channel, message], about, &mut self.events);
-        if !tries {
-            self.events.push(Event::PatternsUntried);
-        }
-    }
-}

@@ -3,9 +3,7 @@
 //! Unlike a feed or a subscription, a watcher is not part of the state. Its node describes every
 //! change while it has one, and its worker selects those that the client wants and may see.
 
-use super::Event;
 use crate::access::Account;
-use crate::keyspace::state::State;
 
 /// One change of a key, a lock or a whole database.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -51,15 +49,5 @@ impl LiveChange {
     pub(super) const fn length(&self) -> usize {
         let owner = if let Subject::Lock { owner, .. } = &self.subject { owner.len() } else { 0 };
         size_of::<Self>() + self.name.len() + owner
-    }
-}
-
-impl State {
-    /// Describes a change to the watchers. The caller has checked that there are any.
-    #[cold]
-    pub(crate) fn tell_watchers(&mut self, subject: Subject, name: &[u8], event: &'static str) {
-        let (slot, bytes) = (self.slot, size_of::<LiveChange>() + name.len());
-        let change = || LiveChange { slot, subject, name: name.to_vec(), event };
-        self.events.offer(bytes, || Event::Live(Box::new(change())));
     }
 }

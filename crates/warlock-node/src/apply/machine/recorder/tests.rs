@@ -7,9 +7,9 @@ use warlock_store::entry::{self, Caller, ConnectionId, Head, Kind};
 use warlock_store::{Reader, Transaction};
 
 use super::*;
-use crate::api::tally::Count;
 use crate::api::worker::{Answer, Chunk};
 use crate::apply::machine::{Decided, Machine, Work};
+use crate::statistics::tally::Count;
 
 thread_local! {
     static READINGS: Cell<u64> = const { Cell::new(0) };

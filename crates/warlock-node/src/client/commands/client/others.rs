@@ -6,15 +6,15 @@ use warlock_resp::ReplyWriter;
 use warlock_store::CommandError;
 
 use super::filter::{Options, Scope};
-use crate::api::limits::QUERY_LENGTH_MAX;
 use crate::api::queries::{Condition, Filter, ID_LENGTH, Query};
-use crate::api::status::{NodeStatus, State};
 use crate::client::commands::call::{
     Call, Next, NodeView, OperationReply, Outcome, SYNTAX, integer, parse_timeout,
 };
 use crate::client::front::Pose;
 use crate::client::front::orders::Pause;
 use crate::client::limits::PAUSE_MAX;
+use crate::limits::QUERY_LENGTH_MAX;
+use crate::status::{NodeStatus, State};
 
 const NO_SUCH_CLIENT: &str = "ERR No such client";
 

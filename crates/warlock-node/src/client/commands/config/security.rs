@@ -5,8 +5,8 @@ use warlock_resp::Request;
 use warlock_store::access::{Change, Policy, UsersChange};
 
 use super::refusal;
-use crate::api::status::State;
 use crate::client::commands::call::{NodeView, shown};
+use crate::status::State;
 
 /// The password of `default`. Only its hash is kept, so `CONFIG GET` shows it as empty.
 pub(super) const PASSWORD: &str = "requirepass";

@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 
 use super::{Page, two_decimals};
-use crate::api::logins::DenialKind;
-use crate::api::tally::Count;
+use crate::access::logins::DenialKind;
 use crate::client::commands::NodeView;
+use crate::statistics::tally::Count;
 
 pub(super) fn general(node: NodeView<'_>, page: &mut Page) {
     let NodeView { front, shared, .. } = node;

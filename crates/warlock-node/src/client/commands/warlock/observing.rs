@@ -7,13 +7,13 @@ use warlock_resp::decimal;
 use warlock_store::Pattern;
 
 use super::json;
-use crate::api::statistics::history::STEPS;
-use crate::api::statistics::journal::Entry;
-use crate::api::statistics::report::Report;
-use crate::api::status::{NodeStatus, State, Status};
 use crate::client::commands::call::{Call, Outcome};
 use crate::client::state::watch::Watch;
 use crate::health::remedies;
+use crate::statistics::history::STEPS;
+use crate::statistics::journal::Entry;
+use crate::statistics::report::Report;
+use crate::status::{NodeStatus, State, Status};
 
 /// A wall clock that is off by so many milliseconds is a problem.
 const CLOCK_OFF_MS: u64 = 1000;

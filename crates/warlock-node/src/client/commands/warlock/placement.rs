@@ -9,8 +9,8 @@ use warlock_resp::decimal;
 use warlock_store::access::{Change, Placed, PlacementChange, Wishes};
 
 use crate::api::operations::{OperatorError, node};
-use crate::api::status::placed;
 use crate::client::commands::call::{Call, NodeView, Outcome, SYNTAX};
+use crate::status::placed;
 
 const NO_PRIORITY: &str = "ERR a priority is a whole number from 0 to 4294967295";
 

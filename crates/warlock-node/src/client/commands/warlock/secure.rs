@@ -9,7 +9,7 @@ use warlock_store::access::{
 use warlock_store::entry::User;
 
 use super::json;
-use crate::api::security::{SecurityStatus, Stragglers};
+use crate::access::status::{SecurityStatus, Stragglers};
 use crate::client::commands::call::{Call, NodeView, Outcome, SYNTAX, shown};
 use crate::client::front::registry::Client;
 

@@ -5,9 +5,9 @@ use warlock_resp::decimal;
 use warlock_store::access::{Change, Token, TokenChange};
 use warlock_wal::Secret;
 
-use crate::api::limits::{TOKEN_TTL_DEFAULT_S, TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
 use crate::client::commands::call::{Call, Next, Outcome, SYNTAX};
 use crate::cluster::token::JoinToken;
+use crate::limits::{TOKEN_TTL_DEFAULT_S, TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
 use crate::util::date::Date;
 
 const NO_AUTHORITY: &str = "ERR a join token pins the certificate authority, and this cluster has \

@@ -5,7 +5,6 @@ use warlock_paxos::mutant;
 use warlock_resp::{ReplyWriter, Request};
 use warlock_store::{Addressee, Asking, CommandSpec, Compound, ReadOutcome};
 
-use crate::api::statistics::SlowCommand;
 use crate::client::commands::{Command, Needs};
 use crate::client::connection::pipeline::Pipeline;
 use crate::client::connection::read_grant::Permit;
@@ -14,6 +13,7 @@ use crate::client::front::registry::Mark;
 use crate::client::limits::SCRIPTS_FOLLOWING;
 use crate::client::state::ReadLevel;
 use crate::client::worker::Turn;
+use crate::statistics::SlowCommand;
 
 /// What became of a compound read.
 #[derive(Clone, Copy, Debug)]

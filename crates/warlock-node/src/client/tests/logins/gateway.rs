@@ -1,7 +1,7 @@
 //! The connections of the gateway, which many HTTP requests share.
 
 use super::*;
-use crate::api::limits::FAILED_LOGINS_FREE;
+use crate::limits::FAILED_LOGINS_FREE;
 
 const HERE: [u8; 4] = [127, 0, 0, 1];
 

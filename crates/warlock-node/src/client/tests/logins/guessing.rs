@@ -3,9 +3,9 @@
 use warlock_store::{Addressee, Context, Event, Refusal};
 
 use super::*;
-use crate::api::limits::{FAILED_LOGINS_FREE, VERDICT_PAUSE};
 use crate::api::worker::{Events, Replies, Undelivered};
 use crate::client::limits::ACL_LOG_WORD;
+use crate::limits::{FAILED_LOGINS_FREE, VERDICT_PAUSE};
 
 const GUESSER: [u8; 4] = [10, 0, 0, 1];
 

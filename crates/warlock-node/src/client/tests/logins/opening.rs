@@ -3,7 +3,7 @@
 use warlock_store::access::{Authority, PendingKeys, TrustChange, UsersChange};
 
 use super::*;
-use crate::api::opening::{Closure, Until};
+use crate::access::opening::{Closure, Until};
 use crate::client::tests::acl::File;
 
 const CLOSED: &str = "-LOADING this node is closed";

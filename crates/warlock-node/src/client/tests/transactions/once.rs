@@ -3,8 +3,8 @@
 use std::sync::atomic::Ordering;
 
 use super::*;
-use crate::api::status::NodeStatus;
 use crate::client::tests::cluster::node_status;
+use crate::status::NodeStatus;
 
 /// A connection, and the words that begin the calls of its session.
 fn with_session() -> (Desk, String) {

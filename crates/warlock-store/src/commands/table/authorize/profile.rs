@@ -10,7 +10,8 @@ use std::sync::LazyLock;
 use warlock_resp::Request;
 
 use crate::access::{CATEGORIES, Rights, Selector};
-use crate::commands::table::{COMMANDS, Class, CommandSpec, KeySpec, Place, has_word};
+use crate::commands::spec::{Class, CommandSpec, KeySpec, Place, has_word};
+use crate::commands::table::COMMANDS;
 
 /// What access control knows of one command or subcommand.
 #[derive(Clone, Debug)]

@@ -2,7 +2,8 @@ mod fuzzed;
 
 use super::*;
 use crate::access::{CommandKind, Users, UsersChange};
-use crate::commands::table::{COMMANDS, Class, lookup};
+use crate::commands::spec::Class;
+use crate::commands::table::{COMMANDS, lookup};
 use crate::conformance::{Draw, with_request};
 
 fn account(rules: &str) -> Account {

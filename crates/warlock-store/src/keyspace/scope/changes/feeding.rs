@@ -12,17 +12,16 @@ use super::Change;
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{DATABASES, FEED_ENTRY_WORK, FEED_VALUE_MAX, MOVED_BYTES};
 use crate::base::placement::Key;
-use crate::keyspace::events::Notification;
 use crate::keyspace::events::live::Subject;
 use crate::keyspace::feeds::{Feed, FeedIndex};
+use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::histories::history_bytes;
-use crate::value::Kind;
-use crate::value::View;
 use crate::value::item::Item;
 use crate::value::stream::feed::History;
 use crate::value::stream::{Id, Stream};
 use crate::value::string::Text;
+use crate::value::{Kind, View};
 
 /// The items of feeds while their databases are emptied or exchanged.
 #[derive(Debug)]

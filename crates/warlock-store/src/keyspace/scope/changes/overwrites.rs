@@ -2,7 +2,7 @@
 
 use crate::base::limits::DATABASES;
 use crate::base::placement::Key;
-use crate::keyspace::events::{Classes, Notification};
+use crate::keyspace::notification::{Classes, Notification};
 use crate::keyspace::scope::Scope;
 use crate::value::Kind;
 

@@ -1,0 +1,106 @@
+//! Keeps a node closed while its state does not yet say who may use its cluster (A15).
+//!
+//! An empty state lets everybody in. That is wrong for a founder until the log has its settings,
+//! and for a node that is about to join. A restored cluster is closed until it has new keys.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use warlock_store::Reader;
+use warlock_store::entry::User;
+
+/// Whom a node refuses, and until when.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Closure {
+    /// Clients on its own machine are refused too, except for questions about the node.
+    pub is_total: bool,
+    /// What ends it.
+    pub until: Until,
+}
+
+/// What a closed node waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Until {
+    /// It belongs to no cluster. Its host replaces or ends this closure when it does.
+    Member,
+    /// The log has applied the bootstrap policy with this id.
+    Founded(u128),
+    /// Clients need a password, as the settings of the node ask.
+    Password,
+}
+
+/// The closure of a node, if it has one.
+#[derive(Debug, Default)]
+pub struct Opening {
+    /// Spares an open node the lock.
+    is_closed: AtomicBool,
+    reasons: Mutex<Reasons>,
+}
+
+#[derive(Debug, Default)]
+struct Reasons {
+    closure: Option<Closure>,
+    /// The node is also closed whenever its state lets clients in without a login.
+    needs_password: bool,
+}
+
+impl Opening {
+    /// Replaces the closure.
+    pub fn set(&self, closure: Option<Closure>) {
+        let mut own = self.reasons.lock();
+        own.closure = closure;
+        self.publish(&own);
+    }
+
+    /// Says whether the node serves only a state in which clients must log in.
+    pub fn require_password(&self, needs_password: bool) {
+        let mut own = self.reasons.lock();
+        own.needs_password = needs_password;
+        self.publish(&own);
+    }
+
+    fn publish(&self, own: &Reasons) {
+        self.is_closed.store(own.closure.is_some() || own.needs_password, Ordering::Release);
+    }
+
+    /// The closure, unless the state has ended it. Read the users only after this call.
+    #[inline]
+    pub(crate) fn closure(&self, store: &Reader) -> Option<Closure> {
+        if !self.is_closed.load(Ordering::Acquire) {
+            return None;
+        }
+        let (mut own, access) = (self.reasons.lock(), store.access());
+        own.closure.take_if(|it| match it.until {
+            Until::Member | Until::Password => false,
+            Until::Founded(id) => access.founded == Some(id),
+        });
+        self.publish(&own);
+        if own.needs_password && access.users.acting(User::ANONYMOUS).is_ok() {
+            let until = own.closure.map_or(Until::Password, |it| it.until);
+            return Some(Closure { is_total: true, until });
+        }
+        own.closure
+    }
+}
+
+impl Closure {
+    /// Why the node is not ready. Clients that have not logged in are told this too.
+    #[must_use]
+    pub const fn reason(self) -> &'static str {
+        match self.until {
+            Until::Member => {
+                "this node is closed until it has founded or joined a cluster: run warlock-admin \
+                 on its machine, with a loopback address, or read its log"
+            }
+            Until::Founded(_) => {
+                "this node is closed until the security settings of its new cluster are in force, \
+                 which needs all initial members"
+            }
+            Until::Password => {
+                "this node is closed until its cluster has a password, because security.password \
+                 is set. A master with that setting sets it; or run CONFIG SET requirepass on \
+                 another node"
+            }
+        }
+    }
+}

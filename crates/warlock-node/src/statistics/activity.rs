@@ -1,0 +1,76 @@
+//! What a node measures for its metrics, the console and `warlock-admin top`.
+
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use parking_lot::Mutex;
+use warlock_paxos::Span;
+use warlock_store::LockChange;
+
+use super::history::History;
+use super::journal::Journal;
+use super::report::PeerReports;
+use crate::statistics::histogram::Histogram;
+
+/// The measurements of one node since its start.
+#[derive(Debug, Default)]
+pub struct Activity {
+    /// From taking up a read of a client of this node to having its reply.
+    pub reads: Histogram,
+    /// The same for a write. A command that blocks counts until it is blocked.
+    pub writes: Histogram,
+    /// Syncs of the write-ahead log. The owner of the log counts them.
+    pub syncs: Histogram,
+    /// The locks of the whole cluster.
+    pub locks: LockActivity,
+    /// Times that this node became the master although no master had asked it to.
+    pub failovers: AtomicU64,
+    /// Times that a member was found to have other data than its peers.
+    pub divergences: AtomicU64,
+    /// When a client last read a whole backup, in microseconds since the Unix epoch; else 0.
+    pub last_backup_us: AtomicU64,
+    /// Where the gateway listens, if there is one.
+    pub gateway: OnceLock<SocketAddr>,
+    /// The setting `backend.memory_max`.
+    pub(crate) memory_max: AtomicU64,
+    pub(crate) history: Mutex<History>,
+    pub(crate) journal: Mutex<Journal>,
+    pub(crate) peers: Mutex<PeerReports>,
+}
+
+/// What has happened to requests for locks, in the slots that this node applied while it served.
+#[derive(Debug, Default)]
+pub struct LockActivity {
+    /// They got their locks.
+    pub granted: AtomicU64,
+    /// They lost them, because their TTL or session ran out.
+    pub expired: AtomicU64,
+    /// They lost them to `LOCK.FORCE`.
+    pub forced: AtomicU64,
+    /// How long those have waited that were not granted at once.
+    pub waits: Histogram,
+}
+
+impl LockActivity {
+    /// Counts the changes of one batch.
+    pub(crate) fn include(&self, changes: &[LockChange]) {
+        if changes.is_empty() {
+            return;
+        }
+        let [mut granted, mut expired, mut forced] = [0; 3];
+        for change in changes {
+            match change {
+                LockChange::Granted { waited_ms } => {
+                    granted += 1;
+                    waited_ms.inspect(|ms| self.waits.observe(Span::from_millis(*ms)));
+                }
+                LockChange::Expired => expired += 1,
+                LockChange::Forced => forced += 1,
+            }
+        }
+        self.granted.fetch_add(granted, Ordering::Relaxed);
+        self.expired.fetch_add(expired, Ordering::Relaxed);
+        self.forced.fetch_add(forced, Ordering::Relaxed);
+    }
+}
