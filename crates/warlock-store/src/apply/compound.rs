@@ -143,11 +143,11 @@ impl CompoundReader {
         for _ in 0..TRIES {
             let mut attempt = Attempt::default();
             let mut scope = Scope::of_reader(&self.shared, asking.db.into(), now_us, first.take());
-            scope.begin_attempt(&mut attempt);
+            scope.compound.begin(&mut attempt);
             scope.read_as(asking.user);
             (scope.budget, scope.outlook) = (budget, outlook);
             if !asking.counts_uses {
-                scope.decline_uses();
+                scope.uses.decline();
             }
             let verdict = self.runner.attempt(&mut scope, compound, reply);
             budget = scope.budget;
@@ -223,7 +223,7 @@ impl Runner {
             let Kind::Command(db) = head.kind else { return Err(Obstacle::Unsuited) };
             let db =
                 Some(usize::from(db)).filter(|db| *db < DATABASES).ok_or(Obstacle::Unsuited)?;
-            scope.note_work(request.args().map(|it| 1 + it.len() as u64 / ELEMENT_BYTES).sum());
+            scope.budget.charge(request.args().map(|it| 1 + it.len() as u64 / ELEMENT_BYTES).sum());
             Self::check(scope, reply)?;
             scope.select(db);
             let spec = self.admit(scope, &request).ok_or(Obstacle::Unsuited)?;
@@ -261,14 +261,14 @@ impl Runner {
                     outlook.depend_on_area(Area::Scripts);
                 }
                 // Compiling takes too long for the applier to wait.
-                let (shared, may_compile) = (step.scope.shared, !step.scope.has_locks());
+                let (shared, may_compile) = (step.scope.shared, step.scope.locks.is_empty());
                 match self.catalog.find(shared, (spec, &request), may_compile) {
                     Some((script, digest)) if *self.digest.get_or_insert(digest) == digest => {
                         let outcome = script.run(&mut step);
                         step.conclude(spec, outcome);
                     }
-                    Some(_) => step.scope.obstruct(Obstacle::Changed),
-                    None => step.scope.obstruct(Obstacle::Unsuited),
+                    Some(_) => step.scope.compound.obstruct(Obstacle::Changed),
+                    None => step.scope.compound.obstruct(Obstacle::Unsuited),
                 }
             }
         }
@@ -278,7 +278,7 @@ impl Runner {
     /// Fails if there is no point in going on.
     #[expect(clippy::disallowed_methods, reason = "only this node executes the read")]
     fn check(scope: &Scope<'_>, reply: &ReplyWriter<'_>) -> Result<(), Obstacle> {
-        if scope.is_obstructed() || scope.is_exhausted() {
+        if scope.compound.is_obstructed() || scope.budget.is_exhausted() {
             return scope.conclude_attempt();
         }
         if reply.is_out_of_bounds() { Err(Obstacle::Unsuited) } else { Ok(()) }

@@ -152,7 +152,7 @@ impl Reader {
             let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
             (scope.may_take_long, scope.outlook) = (long.is_some(), outlook);
             if !self.counts_uses {
-                scope.decline_uses();
+                scope.uses.decline();
             }
             scope.read_as(user);
             match commands::look(spec, scope, request, reply) {

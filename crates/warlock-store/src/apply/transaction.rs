@@ -151,14 +151,14 @@ fn perform(
     let (position, notified) = (reply.position(), scope.state().settings.notified);
     reply.array(parts.iter().filter(|part| part.command().is_some()).count());
     let Some(first) = parts.first() else { return Vec::new() };
-    scope.begin_changes();
+    scope.state_mut().begin_changes();
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
     let step = &mut Step::new(scope, Some(executor), first.request(), reply);
     let outcome = run(step, parts, subscriber.is_some());
     step.scope.state_mut().settings.notified = notified;
     step.scope.state_mut().events.has_new_tracker = false;
     match outcome {
-        Ok(_) => step.scope.end_changes(),
+        Ok(_) => step.scope.state_mut().end_changes(),
         Err(text) => {
             step.scope.undo_changes();
             step.reply.take_back_to(position);
@@ -201,7 +201,7 @@ fn run<'s>(
             return Err(OVERFULL);
         }
         execute(step, may_subscribe);
-        if step.scope.is_exhausted() && !has_redis {
+        if step.scope.budget.is_exhausted() && !has_redis {
             let lacks_memory = step.scope.script_bytes == u64::MAX;
             return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
         }

@@ -110,6 +110,22 @@ pub(crate) struct Moment {
 }
 
 impl Moment {
+    /// The latest log time that is known. A reader without an estimate passes the end of time.
+    #[inline]
+    pub(crate) const fn known_time_us(self) -> u64 {
+        if self.now.log_time_us == u64::MAX { self.log.log_time_us } else { self.now.log_time_us }
+    }
+
+    /// Log time in milliseconds, rounded up so that no key with a relative TTL expires early.
+    pub(crate) const fn log_ms(self) -> u64 {
+        self.log.log_time_us.div_ceil(MICROSECONDS)
+    }
+
+    /// The date of the batch, in milliseconds since the Unix epoch.
+    pub(crate) const fn date_ms(self) -> u64 {
+        self.log.date_us() / MICROSECONDS
+    }
+
     /// What log time would be now, in milliseconds that are rounded up.
     pub(crate) const fn now_ms(self) -> u64 {
         self.now.log_time_us.div_ceil(MICROSECONDS)

@@ -460,7 +460,8 @@ fn bitfield(step: &mut Step<'_, '_, '_>) -> Outcome {
     })?;
     if is_silent && grows {
         // Redis notifies nobody if all operations fail, but the key is new or longer.
-        step.scope.feed(step.key(1), notification);
+        let key = step.key(1);
+        step.scope.feeds().record(key, notification);
     }
     reply_fields(step, &replies)
 }

@@ -6,6 +6,7 @@ use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
 use crate::commands::legacy::Version;
 use crate::commands::spec::{CommandSpec, read, write};
+use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::{Ranking, Use};
 use crate::value::dump::{decode, encode};
 use crate::value::item::Item;
@@ -76,7 +77,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let refusal = CommandError::refused("ERR Invalid TTL value, must be >= 0");
     let ms = u64::try_from(step.integer(2)?).map_err(|_| refusal)?;
     let (encoding, value) = unpack(step)?;
-    let now = if is_date { 0 } else { step.scope.now_ms() };
+    let now = if is_date { 0 } else { step.scope.moment.log_ms() };
     let end = ms.checked_add(now).filter(|end| i64::try_from(*end).is_ok());
     let deadline = match ms {
         0 => None,
@@ -86,7 +87,7 @@ fn restore(step: &mut Step<'_, '_, '_>) -> Outcome {
         true => drop(step.scope.remove(key)),
         false => {
             step.scope.put_item(key, Item::new(key.bytes, encoding, value, deadline));
-            step.scope.set_use(key, known);
+            UseRecord::of(step.scope, key)?.set(known);
         }
     }
     step.ok()

@@ -101,7 +101,7 @@ impl<'a> Expiry<'a> {
     pub(super) fn ms(&self, scope: &Scope<'_>) -> Outcome<i64> {
         let amount = parse_integer(self.amount)?;
         let factor = if self.unit == Unit::Seconds { MILLISECONDS } else { 1 };
-        let start = if self.is_date { 0 } else { scope.now_ms() };
+        let start = if self.is_date { 0 } else { scope.moment.log_ms() };
         let ms = amount.checked_mul(factor).and_then(|ms| ms.checked_add_unsigned(start));
         ms.ok_or(CommandError::ExpireTime)
     }
@@ -142,7 +142,7 @@ fn expiretime(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Shows something about the deadline of a key.
 fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64) -> Outcome {
     let (key, now) = (step.key(1), step.scope.moment.now);
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     let mut deadline = step.scope.get(key)?.map(|item| item.deadline());
     if let Some(Some(own)) = &mut deadline {
         *own = of_session(*own, step.scope)?.unwrap_or(*own);

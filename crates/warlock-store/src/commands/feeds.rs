@@ -99,7 +99,7 @@ fn drop_feed(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (visibility, mut found) = (step.scope.visibility(), Vec::new());
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     for feed in feeds::listed(step.scope)? {
         step.scope.work(1)?;
         if visibility.shows(&feed.name)
@@ -131,7 +131,7 @@ impl Step<'_, '_, '_> {
     /// Refuses a write that would change a feed (C3), or append too much to feeds.
     #[inline]
     pub(super) fn protect_feeds(&self, spec: &CommandSpec) -> Outcome {
-        let Some(index) = self.scope.feeds() else { return Ok(()) };
+        let Some(index) = self.scope.feed_index() else { return Ok(()) };
         let is_long = self.request.len() * FEEDS_PER_KEY > FEED_ENTRIES_PER_COMMAND;
         let is_name = |word| index.namesakes(word).next().is_some();
         if is_long || self.request.args().skip(1).any(is_name) {

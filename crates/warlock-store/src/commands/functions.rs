@@ -132,7 +132,7 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;
     match &word[..] {
-        b"load" | b"restore" if step.scope.lacks_room() => refuse(NO_ROOM),
+        b"load" | b"restore" if step.scope.state().lacks_room() => refuse(NO_ROOM),
         b"load" => load(step, all),
         b"restore" => restore(step, all),
         b"delete" if !all.remove(step.arg(2)) => refuse("ERR Library not found"),

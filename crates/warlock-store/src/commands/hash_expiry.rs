@@ -94,7 +94,7 @@ fn expire(step: &mut Step<'_, '_, '_>, unit: Unit, is_date: bool) -> Outcome {
     let options = options.unwrap_or_default();
     let clock = step.scope.moment.log;
     let new_ms = life.until().map_or(0, |it| clock.date_ms(it));
-    step.scope.call_it(life.notified());
+    step.scope.notification.name = life.notified();
     each(step, &fields, |hash, field| {
         if !options.allow(hash.deadline(field).map(|it| clock.date_ms(it)), new_ms) {
             return REFUSED;
@@ -132,7 +132,7 @@ fn each(
     };
     if said.contains(&CHANGED) {
         // As in Redis, it counts even if the deadline is what it was.
-        step.scope.spoil_watches(key);
+        step.scope.observers().spoil_watches(key);
     }
     reply_codes(step, &said)
 }
@@ -186,9 +186,9 @@ fn get_and(step: &mut Step<'_, '_, '_>, fields: &[&[u8]], life: Life) -> Outcome
     }
     let has_one = hash.is_some_and(|hash| fields.iter().any(|field| hash.get(field).is_some()));
     if has_one && life.until().is_some() {
-        step.scope.spoil_watches(key);
+        step.scope.observers().spoil_watches(key);
     }
-    step.scope.call_it(life.notified());
+    step.scope.notification.name = life.notified();
     step.scope.edit(key, |hash: &mut Hash<'_>| {
         // One that is named again may be gone.
         for field in fields {
@@ -232,7 +232,8 @@ fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
         Ok(true)
     })?;
     if is_set {
-        step.scope.spoil_watches(step.key(1));
+        let key = step.key(1);
+        step.scope.observers().spoil_watches(key);
     }
     if is_set && matches!(life, Life::Until(_)) {
         step.scope.notify(step.key(1), Notification::of_group("hash", life.notified()));

@@ -100,7 +100,7 @@ fn count<N: Number>(step: &mut Step<'_, '_, '_>, options: &Options<'_>) -> Outco
         step.scope.remove(key);
         return Ok(());
     }
-    step.scope.call_it(N::NOTIFIED);
+    step.scope.notification.name = N::NOTIFIED;
     step.scope.put_string(key, new.text().as_bytes(), wanted.or(present));
     if wanted.is_some() {
         step.scope.notify(key, Notification::EXPIRE);

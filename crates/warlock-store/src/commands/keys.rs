@@ -6,6 +6,7 @@ use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse}
 use crate::base::placement::Hasher;
 use crate::commands::legacy::Version;
 use crate::commands::spec::{CommandSpec, read, write};
+use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::Ranking;
 use crate::value::item::Item;
 use crate::value::list::List;
@@ -93,12 +94,12 @@ fn del(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn exists(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     count_present(step)
 }
 
 fn touch(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.scope.count_uses(true);
+    step.scope.uses.count(true);
     count_present(step)
 }
 
@@ -112,7 +113,7 @@ fn count_present(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn kind(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     let kind = step.scope.get(step.key(1))?.map_or("none", |item| item.kind().name());
     step.reply.simple(kind);
     Ok(())
@@ -193,7 +194,7 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let (key, hasher) = (step.key(2), step.scope.hasher);
     let is_counted = matches!(step.scope.meter().ranking, Ranking::Frequency { .. });
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     let Some(item) = step.scope.get(key)? else { return step.null() };
     match &word[..] {
         b"encoding" => step.reply.bulk(encoding(item, hasher).as_bytes()),
@@ -209,10 +210,10 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
             step.reply.integer(0);
         }
         b"idletime" => {
-            let seconds = step.scope.use_of(key)?.idle_us() / 1_000_000;
+            let seconds = UseRecord::of(step.scope, key)?.known().idle_us() / 1_000_000;
             step.reply.integer(seconds.cast_signed());
         }
-        _ if is_counted => step.reply.integer(step.scope.use_of(key)?.count.into()),
+        _ if is_counted => step.reply.integer(UseRecord::of(step.scope, key)?.known().count.into()),
         _ => {
             return refuse(
                 "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \

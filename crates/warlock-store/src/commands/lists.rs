@@ -201,7 +201,7 @@ fn take(step: &mut Step<'_, '_, '_>, key: Key<'_>, end: End, count: u64) -> Outc
     {
         step.scope.work_on(list.iter_from(list.ends(end, count).start).take(to_usize(count)), 1)?;
     }
-    step.scope.call_it(if end == End::Left { "lpop" } else { "rpop" });
+    step.scope.notification.name = if end == End::Left { "lpop" } else { "rpop" };
     step.scope.edit(key, |list: &mut List<'_>| {
         let range = list.ends(end, count);
         let length = to_usize(range.end - range.start);
@@ -349,7 +349,7 @@ fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     let list = step.scope.copy::<List<'_>>(step.key(1))?;
-    step.scope.note_work(list.as_ref().map_or(0, |list| list.len()) / SEARCHED);
+    step.scope.budget.charge(list.as_ref().map_or(0, |list| list.len()) / SEARCHED);
     step.scope.release()?;
     let wanted = if count == Some(0) { usize::MAX } else { count.unwrap_or(1) };
     let skipped = to_usize(rank.unsigned_abs() - 1);
@@ -412,7 +412,7 @@ fn move_element(step: &mut Step<'_, '_, '_>, from: End, to: End) -> Outcome {
     let list = step.scope.view::<List<'_>>(source)?;
     let element = list.and_then(|list| list.get(list.ends(from, 1).start).map(<[u8]>::to_vec));
     let Some(element) = element else { return step.null() };
-    step.scope.call_it(if to == End::Left { "lpush" } else { "rpush" });
+    step.scope.notification.name = if to == End::Left { "lpush" } else { "rpush" };
     step.scope.edit(target, |list: &mut List<'_>| {
         list.push(to, &element);
         Ok(())

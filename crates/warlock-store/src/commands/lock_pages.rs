@@ -107,7 +107,7 @@ impl Names<'_> {
         let mut end = PageEnd::default();
         for shard in scope.hasher.shard(from)..scope.shared.shards() {
             scope.lock(shard)?;
-            for (hash, item) in scope.some_items(shard, from) {
+            for (hash, item) in scope.locked().some_of(shard, from) {
                 if !end.admits(hash, item.key(), if self.is_full() { 0 } else { u64::MAX }) {
                     break;
                 }
@@ -144,7 +144,7 @@ fn scan_locks(step: &mut Step<'_, '_, '_>) -> Outcome {
         Names { options: &options, visibility: &visibility, found: Vec::new(), work: 0 };
     let gather = if options.is_by_wait { Names::by_wait } else { Names::by_hash };
     let next = Locks::with(step.scope, |locks| gather(&mut names, locks))?;
-    step.scope.note_work(names.work);
+    step.scope.budget.charge(names.work);
     if !options.has_info {
         begin_page(next, names.found.len(), step.reply);
         names.found.iter().for_each(|name| step.reply.bulk(name));

@@ -88,7 +88,7 @@ enum Acquired {
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut claim, mut waiting) = parse_claim(step.args(1))?;
     step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
-    (claim.since_ms, claim.user) = (step.scope.now_ms(), step.scope.state().user);
+    (claim.since_ms, claim.user) = (step.scope.moment.log_ms(), step.scope.state().user);
     match (waiting, step.caller()) {
         (Waiting::Block(_), Some(caller)) => claim.client = Some(make_ready(step.scope, caller)),
         (Waiting::Block(_), None) => waiting = Waiting::None,
@@ -113,7 +113,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
     }
     if let [name] = &claim.names[..]
         && !locks.has_line(name)?
-        && !locks.scope.lacks_room_for(Need::NativeLock)
+        && !locks.scope.state().lacks_room_for(Need::NativeLock)
     {
         // Most locks are free, and then there is no earlier claim to look at.
         locks.refuse_if_late(&claim)?;
@@ -127,7 +127,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         locks.end(number, &old, EXPIRED)?;
     }
     // The command lacks the flag `denyoom`, because a repeated claim needs no room.
-    if locks.scope.lacks_room_for(Need::NativeLock) {
+    if locks.scope.state().lacks_room_for(Need::NativeLock) {
         return refuse(NO_ROOM);
     }
     locks.has_room(&claim)?;

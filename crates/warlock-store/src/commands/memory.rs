@@ -29,7 +29,7 @@ fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {
             return Err(SYNTAX);
         }
     }
-    step.scope.count_uses(false);
+    step.scope.uses.count(false);
     reply_number(step.scope.get(step.key(2))?.map(|item| item.footprint()), step.reply);
     Ok(())
 }

@@ -138,7 +138,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             mem::swap(&mut self.scope.budget, &mut self.reads);
         }
         // Each of many reads in a transaction may be long.
-        match is_read && self.scope.is_exhausted() && !mutant!(AnyAmountOfWork) {
+        match is_read && self.scope.budget.is_exhausted() && !mutant!(AnyAmountOfWork) {
             true => self.reply.error(&TOO_MUCH.text(spec.name)),
             false => self.execute(spec),
         }
@@ -146,7 +146,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             if self.is_read_cut() {
                 // Others would not find room either, and only after as much work.
                 self.reply_max = 0;
-                self.scope.note_work(self.scope.shared.work_max() / CUT_REPLIES_MAX);
+                self.scope.budget.charge(self.scope.shared.work_max() / CUT_REPLIES_MAX);
                 self.reply.refuse_if_cut(REPLY_TOO_LONG);
             }
             mem::swap(&mut self.scope.budget, &mut self.reads);
@@ -164,7 +164,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     #[inline]
     pub(crate) fn conclude(&mut self, spec: &CommandSpec, outcome: Outcome) {
         if let Err(error) = outcome {
-            self.scope.note_error(&error);
+            self.scope.compound.note_error(&error);
             self.reply.take_back();
             self.reply.error(&error.text(spec.name));
         }
@@ -331,7 +331,7 @@ pub(crate) fn look<'s>(
         _ if step.scope.is_overtaken() => Some(Retry::InLog),
         Err(CommandError::Contended(shard)) => Some(Retry::From(shard)),
         Err(CommandError::Long) => Some(Retry::Long),
-        _ if !step.scope.is_consistent() => Some(Retry::From(step.scope.first_lock())),
+        _ if !step.scope.is_consistent() => Some(Retry::From(step.scope.locks.first())),
         Err(error) => {
             step.reply.take_back();
             step.reply.error(&error.text(spec.name));

@@ -80,7 +80,10 @@ impl Step<'_, '_, '_> {
             // The node lets every call pass when it is full, because a repeat must get its reply.
             let state = scope.state();
             let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
-            if last.has_flag("denyoom") && !last.renews(&words) && scope.lacks_room_for(need) {
+            if last.has_flag("denyoom")
+                && !last.renews(&words)
+                && scope.state().lacks_room_for(need)
+            {
                 return reply.error(NO_ROOM);
             }
             Step::new(scope, Some(executor), request, reply).run(spec);

@@ -222,7 +222,7 @@ impl Step<'_, '_, '_> {
             let work =
                 if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
             #[expect(clippy::disallowed_methods, reason = "the reply is the script's")]
-            self.scope.note_work(work + self.reply.length() as u64 / ELEMENT_BYTES);
+            self.scope.budget.charge(work + self.reply.length() as u64 / ELEMENT_BYTES);
         }
         if let Err(error) = outcome {
             self.reply.take_back();

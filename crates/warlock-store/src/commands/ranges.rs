@@ -150,7 +150,7 @@ fn index_of(scope: &mut Scope<'_>, query: &Query, visibility: &KeyVisibility) ->
     let (span, most, is_reversed) = (&query.span, query.limit, query.is_reversed());
     scope.lock_all()?;
     let (mut keys, mut seen) = (BTreeMap::new(), 0);
-    for item in scope.all_items().filter(|item| span.contains(item.key())) {
+    for item in scope.locked().all().filter(|item| span.contains(item.key())) {
         let is_seen = visibility.shows(item.key()) && scope.sees(item.deadline())?;
         keys.insert(item.key().to_vec(), is_seen);
         seen += usize::from(is_seen);
@@ -169,7 +169,7 @@ pub(super) fn present<'k>(
     mut keys: impl Iterator<Item = &'k [u8]>,
     most: usize,
 ) -> Outcome<Vec<&'k [u8]>> {
-    scope.count_uses(false);
+    scope.uses.count(false);
     let (mut found, is_any_due) = (Vec::new(), scope.is_any_due());
     while found.len() < most
         && let Some(key) = keys.next()

@@ -62,7 +62,7 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     step.scope.lock_all()?;
     let (mut found, mut looked_at) = (Vec::new(), 0);
-    for item in step.scope.all_items() {
+    for item in step.scope.locked().all() {
         looked_at += 1 + wanted.cost(item.key());
         if step.scope.stops_script(looked_at) {
             break;
@@ -80,7 +80,7 @@ fn keys(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.reply.array(found.len());
     found.iter().for_each(|key| step.reply.bulk(key));
     drop(found);
-    step.scope.note_work(looked_at);
+    step.scope.budget.charge(looked_at);
     Ok(())
 }
 
@@ -191,9 +191,9 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     reply_cursor(page.end.cursor(), step.reply);
     step.reply_array(&page.keys)?;
-    step.scope.note_work(page.work());
+    step.scope.budget.charge(page.work());
     if Version(step.scope.shared.version()).charges_searches() {
-        step.scope.note_work(shards / SHARDS_PER_WORK);
+        step.scope.budget.charge(shards / SHARDS_PER_WORK);
     }
     Ok(())
 }
@@ -208,7 +208,7 @@ fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
         index %= keys;
         found = key_behind(step.scope, place, index, &mut passed)?;
     }
-    step.scope.note_work(match Version(step.scope.shared.version()).charges_searches() {
+    step.scope.budget.charge(match Version(step.scope.shared.version()).charges_searches() {
         true => NEAR + passed / SHARDS_PER_WORK,
         false => step.scope.shared.shards() as u64,
     });
@@ -234,7 +234,7 @@ fn key_behind(
         *passed += 1;
         let from = if turn == 0 { place } else { 0 };
         let is_new = |hash| turn == 0 || shard != start || hash < place;
-        for (_, item) in scope.some_items(shard, from).take_while(|(hash, _)| is_new(*hash)) {
+        for (_, item) in scope.locked().some_of(shard, from).take_while(|(hash, _)| is_new(*hash)) {
             *passed += SHARDS_PER_WORK * (1 + (item.key().len() / LONG_KEY) as u64);
             if visibility.shows(item.key()) && scope.sees(item.deadline())? {
                 if keys == index {
@@ -295,7 +295,7 @@ impl Page {
     /// Takes the keys of a shard with a hash of at least `from`.
     fn take(&mut self, scope: &mut Scope<'_>, shard: usize, from: u64) -> Outcome {
         scope.lock(shard)?;
-        for (hash, item) in scope.some_items(shard, from) {
+        for (hash, item) in scope.locked().some_of(shard, from) {
             if !self.end.admits(hash, item.key(), self.options.count) {
                 break;
             }
@@ -429,7 +429,7 @@ pub(super) fn look<V: View<'static> + Scanned>(step: &mut Step<'_, '_, '_>) -> O
     step.scope.release()?;
     let options = ScanOptions::of_value(cursor, step.request, step.version())?;
     value.write_page(&options, step.reply, &mut begin_page);
-    step.scope.note_work(options.spent.get());
+    step.scope.budget.charge(options.spent.get());
     Ok(())
 }
 

@@ -143,7 +143,7 @@ impl Step<'_, '_, '_> {
         let only_reads = match flags {
             Some(flags) if flags.only_reads() => true,
             Some(_) if only_reads => return refuse(NOT_READ_ONLY),
-            Some(flags) if !flags.ignores_memory() && self.scope.lacks_room_for(need) => {
+            Some(flags) if !flags.ignores_memory() && self.scope.state().lacks_room_for(need) => {
                 return refuse(NO_ROOM);
             }
             Some(_) | None => only_reads,
@@ -151,7 +151,7 @@ impl Step<'_, '_, '_> {
         // In a transaction it is that which is taken back.
         let is_alone = self.scope.state().undo.is_none();
         if is_alone {
-            self.scope.begin_changes();
+            self.scope.state_mut().begin_changes();
         }
         let used_bytes = self.scope.state().stats.used_bytes;
         let result = self.interpret(only_reads, may_grow, |interpreter, allowance, host, reply| {
@@ -163,7 +163,7 @@ impl Step<'_, '_, '_> {
                 self.scope.undo_changes();
                 self.executor().scripts.has_written = false;
             }
-            (_, true) => self.scope.end_changes(),
+            (_, true) => self.scope.state_mut().end_changes(),
             (_, false) => {}
         }
         if !is_alone {
@@ -263,7 +263,7 @@ impl Step<'_, '_, '_> {
         scripts.trial = scripts.trial.map(|trial| trial - used);
         self.scope.select(db);
         (self.scope.budget, self.scope.is_scripted) = (budget, false);
-        self.scope.note_work(used / (SCRIPT_FUEL / TRANSACTION_WORK_MAX));
+        self.scope.budget.charge(used / (SCRIPT_FUEL / TRANSACTION_WORK_MAX));
         result
     }
 
@@ -274,7 +274,7 @@ impl Step<'_, '_, '_> {
             return self.defer();
         }
         let was_cut_short = spent >= BATCH_FUEL;
-        self.scope.note_work(u64::MAX);
+        self.scope.budget.charge(u64::MAX);
         CommandError::refused(match what {
             _ if self.scope.shared.redis.is_some() => STOPPED,
             Exhausted::Fuel if was_cut_short => BUSY,
@@ -285,7 +285,7 @@ impl Step<'_, '_, '_> {
 
     fn defer(&mut self) -> CommandError {
         self.executor().scripts.is_deferred = true;
-        self.scope.note_work(u64::MAX);
+        self.scope.budget.charge(u64::MAX);
         CommandError::Long
     }
 }
@@ -361,7 +361,7 @@ impl Commands<'_, '_> {
         if let Err(denial) = self.judge(spec, request) {
             if self.scope.is_outside_log() {
                 // The log refuses it too, and reports that (A16).
-                self.scope.obstruct(Obstacle::Unsuited);
+                self.scope.compound.obstruct(Obstacle::Unsuited);
                 return Err(NOT_ALLOWED.into());
             }
             let text = self.scope.state_mut().deny(&denial, Context::Script);
@@ -375,7 +375,7 @@ impl Commands<'_, '_> {
                 return Err("ERR Write commands are not allowed from read-only scripts.".into());
             }
             Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL.into()),
-            Class::Write if !self.may_grow && self.scope.lacks_room() && grows() => {
+            Class::Write if !self.may_grow && self.scope.state().lacks_room() && grows() => {
                 return Err(NO_ROOM.into());
             }
             Class::Write => (self.may_grow, self.executor.scripts.has_written) = (true, true),
@@ -401,7 +401,10 @@ impl Commands<'_, '_> {
     /// Whether an admitted command ends the trial that the script is in.
     fn ends_trial(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
         match self.scope.is_outside_log() {
-            true => self.scope.is_obstructed() || !spec.suits_compound(&request, self.scope.shared),
+            true => {
+                self.scope.compound.is_obstructed()
+                    || !spec.suits_compound(&request, self.scope.shared)
+            }
             false => self.is_tried && (spec.is_heavy(&request) || spec.moves_value()),
         }
     }
@@ -448,7 +451,7 @@ impl Dispatcher for Commands<'_, '_> {
             Class::Read | Class::Write => step.execute(spec),
         }
         step.end_observed(begun);
-        if self.scope.is_exhausted() || self.scope.is_obstructed() {
+        if self.scope.budget.is_exhausted() || self.scope.compound.is_obstructed() {
             return Err(Exhausted::Fuel);
         }
         Ok((self.scope.budget.spent() + WORK_PER_COMMAND + request.len() as u64) * FUEL_PER_WORK)
@@ -469,7 +472,7 @@ impl Dispatcher for Commands<'_, '_> {
 
     fn log(&mut self, line: &[u8]) {
         if self.scope.is_outside_log() {
-            self.scope.obstruct(Obstacle::Unsuited);
+            self.scope.compound.obstruct(Obstacle::Unsuited);
         } else if let Some(left) = self.lines.checked_sub(1) {
             self.lines = left;
             let line = line[..line.len().min(LOGGED_LENGTH)].escape_ascii();

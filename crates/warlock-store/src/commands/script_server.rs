@@ -74,7 +74,7 @@ fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
             |word: &[u8]| names.iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
         if request.len() == 1 || request.args().skip(1).any(is_named) {
             page.extend([if page.is_empty() { "# " } else { "\r\n# " }, title, "\r\n"]);
-            step.scope.note_work(DESCRIPTION_WORK);
+            step.scope.budget.charge(DESCRIPTION_WORK);
             write(step.scope, &mut page);
         }
     }
@@ -132,7 +132,7 @@ fn keyspace(scope: &mut Scope<'_>, page: &mut String) {
 
 fn charged_key_counts(scope: &mut Scope<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
     if scope.shared.redis.is_some() {
-        scope.note_work(HEAVY_EXCHANGE_WORK);
+        scope.budget.charge(HEAVY_EXCHANGE_WORK);
     }
     key_counts(scope).into_iter()
 }

@@ -75,7 +75,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 fn evaluate(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let (source, words) = (step.arg(1), keys_and_arguments(step)?);
     let (sha, chunk, flags) = prepare(step, source)?;
-    if !step.scope.lacks_room() {
+    if !step.scope.state().lacks_room() {
         step.scope.within(PARTS, |scope| keep(scope, sha, source, false))?;
     }
     run(step, (sha, &chunk, flags), &words, only_reads)

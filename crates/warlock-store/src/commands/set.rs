@@ -101,7 +101,7 @@ fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
         if matches!(options.condition, Condition::Absent)
             || matches!(options.life, Life::Session(_))
         {
-            step.scope.pin(key);
+            step.scope.editor().pin(key);
         }
         if matches!(options.life, Life::Until(_)) {
             step.scope.notify(key, Notification::EXPIRE);
@@ -161,7 +161,7 @@ fn msetex(step: &mut Step<'_, '_, '_>) -> Outcome {
             if matches!(options.life, Life::Keep) { step.scope.deadline(key)? } else { new };
         step.scope.set_string(key, value, deadline);
         if wanted == Some(false) {
-            step.scope.pin(key);
+            step.scope.editor().pin(key);
         }
         if new.is_some() {
             step.scope.notify(key, Notification::EXPIRE);
@@ -175,7 +175,7 @@ fn setnx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let is_free = step.scope.get(key)?.is_none();
     if is_free {
         step.scope.set_string(key, step.arg(2), None);
-        step.scope.pin(key);
+        step.scope.editor().pin(key);
     }
     step.count(usize::from(is_free))
 }
@@ -205,7 +205,7 @@ fn getex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let Some(string) = step.scope.string(key)? else { return step.null() };
     let length = string.len();
     reply_string(Some(&string), step.reply);
-    step.scope.note_work((length / COPIED_BYTES) as u64);
+    step.scope.budget.charge((length / COPIED_BYTES) as u64);
     // As in Redis, a wrong time is an error only for a key that exists.
     let deadline = expiry.map(|expiry| expiry.deadline(step.scope)).transpose()?;
     if deadline.is_some_and(|deadline| step.scope.moment.log.is_due(deadline)) {

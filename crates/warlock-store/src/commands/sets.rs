@@ -164,9 +164,9 @@ fn smove(step: &mut Step<'_, '_, '_>) -> Outcome {
     let is_member = set.contains(member);
     step.scope.view::<Set<'_>>(target)?;
     if is_member && source.bytes != target.bytes {
-        step.scope.call_it("srem");
+        step.scope.notification.name = "srem";
         edit_members(step.scope, source, |set| set.remove(member))?;
-        step.scope.call_it("sadd");
+        step.scope.notification.name = "sadd";
         edit_members(step.scope, target, |set| set.add(member))?;
     }
     step.count(usize::from(is_member))

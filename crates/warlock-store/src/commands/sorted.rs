@@ -211,7 +211,7 @@ pub(super) fn put_all(
     rules: &Rules,
 ) -> Outcome {
     let (mut added, mut changed, mut last) = (0, 0, None);
-    step.scope.call_it(if rules.is_increment { "zincr" } else { "zadd" });
+    step.scope.notification.name = if rules.is_increment { "zincr" } else { "zadd" };
     step.scope.edit(step.key(1), |set: &mut SortedSet<'_>| {
         for &(score, member) in members {
             last = match rules.need_old_score() {
@@ -324,7 +324,7 @@ fn take(
         let first = if extreme == Extreme::Min { 0 } else { set.len().saturating_sub(count) };
         step.scope.work_on(set.iter_from(first).zip(0..count).map(|((it, _), _)| it), REMOVED)?;
     }
-    step.scope.call_it(if extreme == Extreme::Min { "zpopmin" } else { "zpopmax" });
+    step.scope.notification.name = if extreme == Extreme::Min { "zpopmin" } else { "zpopmax" };
     step.scope.edit(key, |set: &mut SortedSet<'_>| {
         let length = set.len();
         let count = count.min(length);

@@ -348,7 +348,7 @@ fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;
     step.scope.release()?;
-    step.scope.note_work(stream.members());
+    step.scope.budget.charge(stream.members());
     match &word[..] {
         b"groups" => info::show_groups(step, &stream),
         b"consumers" => info::show_consumers(step, &stream),

@@ -312,7 +312,7 @@ fn msetnx(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     put_all(step)?;
-    step.keys(1).step_by(2).for_each(|key| step.scope.pin(key));
+    step.keys(1).step_by(2).for_each(|key| step.scope.editor().pin(key));
     step.count(1)
 }
 
@@ -340,12 +340,12 @@ fn lcs(step: &mut Step<'_, '_, '_>) -> Outcome {
                 false => error,
             })?;
         *string = found.map_or(Vec::new(), |string| string.bytes().into_owned());
-        step.scope.note_work(string.len() as u64 / MOVED_BYTES);
+        step.scope.budget.charge(string.len() as u64 / MOVED_BYTES);
     }
     step.scope.release()?;
     let options = LcsOptions::parse(step)?;
     let [a, b] = strings;
-    step.scope.note_work(a.len().saturating_mul(b.len()) as u64 / COMPARED);
+    step.scope.budget.charge(a.len().saturating_mul(b.len()) as u64 / COMPARED);
     let Some(lengths) = Lengths::new(&a, &b) else {
         return refuse(
             "ERR the strings are too long to be compared: the product of their lengths is above \

@@ -106,7 +106,7 @@ fn newcomer(scope: &mut Scope<'_>, newcomers: &mut Vec<(usize, u64)>) -> Option<
     let policy = scope.state().settings.eviction;
     std::iter::from_fn(|| newcomers.pop()).find_map(|(table, hash)| {
         scope.select_table(table);
-        scope.key_with_hash(hash, &|item| victims::may_take(policy, item))
+        scope.editor().key_with_hash(hash, &|item| victims::may_take(policy, item))
     })
 }
 
@@ -143,7 +143,9 @@ fn random_deadline(scope: &mut Scope<'_>) -> Option<(usize, (Deadline, u64))> {
 
 fn volatile(scope: &mut Scope<'_>, table: usize, deadline: Deadline, hash: u64) -> Option<Vec<u8>> {
     scope.select_table(table);
-    scope.key_with_hash(hash, &|item| item.deadline() == Some(deadline) && !item.is_pinned())
+    scope
+        .editor()
+        .key_with_hash(hash, &|item| item.deadline() == Some(deadline) && !item.is_pinned())
 }
 
 /// Some that follow a random hash: to find several costs as much as to find one.
@@ -174,7 +176,7 @@ fn neighbours(scope: &mut Scope<'_>, passed_max: u64, most: usize) -> (Vec<Vec<u
     let (mut found, mut passed) = (Vec::new(), 0);
     for (turn, shard) in (start..shards).chain(0..=start).enumerate() {
         scope.lock(shard).expect("the applier waits for any lock");
-        for (_, item) in scope.items(shard, if turn == 0 { place } else { 0 }) {
+        for (_, item) in scope.locked().of(shard, if turn == 0 { place } else { 0 }) {
             match item.is_protected() {
                 true => passed += 1,
                 false => found.push(item.key().to_vec()),

@@ -40,9 +40,10 @@ impl Record {
     /// Stores it, and puts it into force.
     fn write(&self, scope: &mut Scope<'_>) {
         let bytes = wincode::serialize(self).expect("limits keep the record small");
-        scope.note_work((self.feeds.len() * self.feeds.len() + bytes.len()) as u64 / 16);
+        scope.budget.charge((self.feeds.len() * self.feeds.len() + bytes.len()) as u64 / 16);
         scope.within(PARTS, |scope| scope.put_string(scope.key(FEEDS), &bytes, None));
-        scope.set_feeds(self.index(scope));
+        let index = self.index(scope);
+        scope.feeds().set(index);
     }
 
     /// The first position of a new feed. Both numbers are beyond those of any dropped feed, so
@@ -89,10 +90,11 @@ pub(crate) fn create(scope: &mut Scope<'_>, feed: &Feed) -> Outcome {
     if !exists {
         // A key of this name may have expired and not be removed yet.
         scope.remove(key);
-        scope.put_feed(key, &feed.prefix, record.first_id(scope.date_ms()));
+        let first = record.first_id(scope.moment.date_ms());
+        scope.feeds().put(key, &feed.prefix, first);
     }
     record.write(scope);
-    scope.trim_feed(&index, feed);
+    scope.feeds().trim(&index, feed);
     Ok(())
 }
 
@@ -109,7 +111,7 @@ pub(crate) fn remove(scope: &mut Scope<'_>, name: &[u8]) -> Outcome<bool> {
     record.feeds.retain(|it| (it.db.into(), &it.name[..]) != (scope.db, name));
     let [ms, sequence] = record.dropped.unwrap_or_default();
     record.dropped = Some([ms.max(last.ms), sequence.max(last.sequence)]);
-    scope.remove_feed(key);
+    scope.feeds().remove(key);
     record.write(scope);
     Ok(true)
 }
@@ -118,7 +120,7 @@ pub(crate) fn remove(scope: &mut Scope<'_>, name: &[u8]) -> Outcome<bool> {
 pub(crate) fn load(keyspace: &mut Keyspace) {
     let mut scope = keyspace.scope(PARTS);
     let index = Record::read(&mut scope).expect(WHOLE).index(&scope);
-    scope.set_feeds(index);
+    scope.feeds().set(index);
 }
 
 /// Removes the entries that have become too old, or too many for a lower memory limit.
@@ -126,7 +128,8 @@ pub(crate) fn trim(keyspace: &mut Keyspace) {
     let State { feeds, clock, .. } = &keyspace.state;
     let is_due = clock.is_due(Deadline::new(feeds.due_ms.min(Deadline::MAX_MS), true));
     let Some(index) = feeds.index.as_ref().filter(|_| is_due).cloned() else { return };
-    let dates = index.all().map(|(feed, _)| keyspace.scope(feed.db.into()).trim_feed(&index, feed));
+    let dates =
+        index.all().map(|(feed, _)| keyspace.scope(feed.db.into()).feeds().trim(&index, feed));
     keyspace.state.feeds.due_ms = dates.min().unwrap_or(u64::MAX);
 }
 

@@ -60,7 +60,7 @@ pub(crate) fn load(keyspace: &mut Keyspace) {
     for (table, hash) in feeds.chain(records).collect::<BTreeSet<_>>() {
         let mut scope = keyspace.scope(0);
         scope.select_table(table);
-        scope.count_histories(hash);
+        scope.feeds().count_histories(hash);
     }
 }
 
@@ -82,7 +82,7 @@ fn shrink_feeds(keyspace: &mut Keyspace, bytes: u64) {
     let Some(index) = keyspace.state.feeds.index.clone() else { return };
     for (feed, hash) in index.all() {
         if keyspace.state.feed_bytes(feed, hash) > bytes {
-            keyspace.scope(feed.db.into()).shrink_feed(Key { bytes: &feed.name, hash }, bytes);
+            keyspace.scope(feed.db.into()).feeds().shrink(Key { bytes: &feed.name, hash }, bytes);
         }
     }
 }
@@ -96,7 +96,7 @@ fn shrink_objects(keyspace: &mut Keyspace, bytes: u64, objects_max: u64) -> bool
     for _ in 0..objects_max {
         let Some(hash) = next(&keyspace.state) else { break };
         let mut scope = keyspace.scope(PARTS);
-        let name = scope.key_with_hash(hash, &|item| history_bytes(item, PARTS) > 0);
+        let name = scope.editor().key_with_hash(hash, &|item| history_bytes(item, PARTS) > 0);
         scope.remove(Key { bytes: &name.expect("a counted history exists"), hash });
     }
     next(&keyspace.state).is_some()

@@ -221,9 +221,9 @@ impl<'a> Locks<'_, 'a> {
         if let Some(number) = number {
             self.forget(number, &claim)?;
         }
-        let waited_ms = number.map(|_| self.scope.now_ms().saturating_sub(claim.since_ms));
+        let waited_ms = number.map(|_| self.scope.moment.log_ms().saturating_sub(claim.since_ms));
         self.note_change(LockChange::Granted { waited_ms });
-        (claim.since_ms, claim.missing, claim.client) = (self.scope.now_ms(), None, None);
+        (claim.since_ms, claim.missing, claim.client) = (self.scope.moment.log_ms(), None, None);
         claim.deadline_ms = claim.ttl_ms.map(|ttl_ms| claim.since_ms + ttl_ms);
         for name in &claim.names {
             self.stand(name, &claim.owner, Some((token, true)))?;
@@ -236,7 +236,7 @@ impl<'a> Locks<'_, 'a> {
 
     /// Has a grant last for at least so long from now.
     pub(crate) fn extend(&mut self, token: u64, mut claim: Claim, ms: u64) -> Outcome {
-        claim.deadline_ms = claim.deadline_ms.map(|old| old.max(self.scope.now_ms() + ms));
+        claim.deadline_ms = claim.deadline_ms.map(|old| old.max(self.scope.moment.log_ms() + ms));
         self.put_claim(token, &claim)
     }
 
@@ -332,7 +332,7 @@ impl<'a> Locks<'_, 'a> {
                 && self.admit_next(&name)?
             {}
             if !self.has_time(ADMISSION_WORK_MAX) {
-                self.rank(&[POSTPONED], &name, Some(self.scope.now_ms() as f64))?;
+                self.rank(&[POSTPONED], &name, Some(self.scope.moment.log_ms() as f64))?;
             }
         }
         Ok(())
@@ -400,7 +400,7 @@ impl<'a> Locks<'_, 'a> {
         let is_forced = self.is_forced(number, claim)?;
         let word = if is_forced { FORCED_WORD } else { word };
         // The time is one after which its owner may have asked again on purpose.
-        let (now_ms, is_waiting) = (self.scope.now_ms(), claim.missing.is_some());
+        let (now_ms, is_waiting) = (self.scope.moment.log_ms(), claim.missing.is_some());
         let ran_out_ms = claim.deadline_ms.filter(|ms| is_waiting && (1..=now_ms).contains(ms));
         if let Some(ms) = ran_out_ms.or(is_forced.then_some(claim.since_ms)) {
             self.note_ending_at(&claim.names[0], &claim.owner, ms * MICROSECONDS, None)?;

@@ -14,12 +14,12 @@ use crate::base::limits::{PART_KEPT_MS, RESETS_APART_MS};
 use crate::keyspace::scope::Scope;
 
 pub(crate) fn keep(scope: &mut Scope<'_>, name: &[u8], part: &[u8]) {
-    let deadline = Deadline::new(scope.now_ms() + PART_KEPT_MS, false);
+    let deadline = Deadline::new(scope.moment.log_ms() + PART_KEPT_MS, false);
     scope.put_string(scope.key(name), part, Some(deadline));
 }
 
 pub(crate) fn allow_reset(scope: &mut Scope<'_>, node: &[u8]) -> bool {
-    let deadline = Deadline::new(scope.now_ms() + RESETS_APART_MS, false);
+    let deadline = Deadline::new(scope.moment.log_ms() + RESETS_APART_MS, false);
     let key = scope.key(RESET);
     let last = scope.string(key).expect(STRINGS);
     let is_free = last.is_none_or(|last| last.is(node));

@@ -62,7 +62,7 @@ pub(crate) fn load(keyspace: &Keyspace) {
     let keys: Vec<PassKey> = {
         let mut scope = keyspace.view(PARTS);
         scope.lock_all().expect("the applier waits for no shard");
-        let names = scope.all_items();
+        let names = scope.locked().all();
         names.filter_map(|item| item.key().strip_prefix(PREFIX)?.try_into().ok()).collect()
     };
     let mut passes = Passes::default();

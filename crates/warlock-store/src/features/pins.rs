@@ -43,7 +43,7 @@ fn unpin(scope: &mut Scope<'_>, from: PassPosition, budget: &mut u64) -> Option<
     scope.select_table(from.table);
     scope.lock(from.shard).expect("the applier waits for any lock");
     let (mut large, mut rest) = (Vec::new(), None);
-    for (hash, item) in scope.items(from.shard, from.hash) {
+    for (hash, item) in scope.locked().of(from.shard, from.hash) {
         if *budget == 0 && hash > from.hash {
             rest = Some(hash);
             break;
@@ -53,7 +53,7 @@ fn unpin(scope: &mut Scope<'_>, from: PassPosition, budget: &mut u64) -> Option<
             large.push((hash, item.key().to_vec()));
         }
     }
-    large.iter().for_each(|(hash, bytes)| scope.unpin(Key { bytes, hash: *hash }));
+    large.iter().for_each(|(hash, bytes)| scope.editor().unpin(Key { bytes, hash: *hash }));
     rest
 }
 

@@ -7,6 +7,7 @@
 
 use crate::base::deadline::Deadline;
 use crate::base::limits::DATABASES;
+use crate::base::placement::Key;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::Deadlines;
@@ -31,14 +32,15 @@ pub(crate) fn expire(
     let deadlines = scope.redis().execute(probes);
     for (index, (db, key)) in found.iter().enumerate() {
         scope.select(*db);
+        let key = scope.key(key);
         match deadlines.integer(index).and_then(deadline_of) {
             Some(deadline) if is_over(deadline) => {
-                removals.push_plain(*db, &[b"UNLINK", key]);
+                removals.push_plain(*db, &[b"UNLINK", key.bytes]);
                 scope.count_expired();
-                scope.touch(scope.key(key), Notification::EXPIRED);
-                scope.spoil_watches(scope.key(key));
+                scope.touch(key, Notification::EXPIRED);
+                scope.observers().spoil_watches(key);
             }
-            other => scope.shadow(scope.key(key), other),
+            other => scope.editor().shadow(key, other),
         }
     }
     scope.select(own);
@@ -66,9 +68,9 @@ fn take_shadow(
         is_over(found.0).then_some((table, found))
     })?;
     scope.select_table(table);
-    let key = scope.key_with_hash(hash, &|item| item.deadline() == Some(deadline));
+    let key = scope.editor().key_with_hash(hash, &|item| item.deadline() == Some(deadline));
     let Some(key) = key else { unreachable!("an item has each deadline of the index") };
-    scope.shadow(scope.key(&key), None);
+    scope.editor().shadow(Key { bytes: &key, hash }, None);
     Some((scope.db, key))
 }
 

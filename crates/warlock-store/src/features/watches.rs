@@ -34,7 +34,7 @@ pub(crate) fn register(scope: &mut Scope<'_>, content: &[u8], reply: &mut ReplyW
         if scope.is_overfull() || scope.state().clients.watches.has(watch) {
             continue;
         }
-        let (now_ms, record) = (scope.now_ms(), watch.record());
+        let (now_ms, record) = (scope.moment.log_ms(), watch.record());
         let value = [&now_ms.to_le_bytes()[..], key].concat();
         scope.within(CLIENTS, |scope| scope.put_string(scope.key(&record), &value, None));
         scope.state_mut().clients.watches.insert(watch, now_ms);
@@ -57,8 +57,9 @@ pub(crate) fn conclude<'w>(scope: &mut Scope<'_>, words: impl Iterator<Item = &'
         let watch = ticket.map(|ticket| Watch::new(origin, ticket, (db, key.hash)));
         let watch = watch.filter(|watch| scope.state().clients.watches.has(*watch));
         let is_proven = watch.is_some() && !mutant!(WatchedInGroups);
-        has_changed =
-            has_changed || (!is_proven && scope.touched_since(key, slot)) || scope.is_due(key);
+        has_changed = has_changed
+            || (!is_proven && scope.observers().touched_since(key, slot))
+            || scope.editor().is_due(key);
         // A command may name a key twice.
         ended.extend(watch);
     }
@@ -74,12 +75,14 @@ pub(crate) fn note_replacement(scope: &mut Scope<'_>, db: usize, other: Option<u
     if watches.is_empty() {
         return;
     }
-    scope.note_work(watches.len() as u64);
+    scope.budget.charge(watches.len() as u64);
     let names: Vec<Vec<u8>> = watches.into_iter().map(|watch| key_of(scope, watch)).collect();
     for holder in [db].into_iter().chain(other) {
         let found = scope.within(holder, |scope| existing(scope, &names));
-        scope
-            .within(db, |scope| found.iter().for_each(|name| scope.spoil_watches(scope.key(name))));
+        for name in &found {
+            let key = scope.key(name);
+            scope.within(db, |scope| scope.observers().spoil_watches(key));
+        }
     }
 }
 
@@ -100,7 +103,9 @@ fn settle(scope: &mut Scope<'_>) {
 
 fn forget_overdue(scope: &mut Scope<'_>, most: usize) {
     for _ in 0..most {
-        let Some(watch) = scope.state().clients.watches.overdue(scope.now_ms()) else { break };
+        let Some(watch) = scope.state().clients.watches.overdue(scope.moment.log_ms()) else {
+            break;
+        };
         forget(scope, watch);
     }
 }
@@ -114,7 +119,7 @@ fn forget(scope: &mut Scope<'_>, watch: Watch) {
 
 /// Removes a key that has expired, which would otherwise count as a change later.
 fn remove_if_due(scope: &mut Scope<'_>, key: Key<'_>) {
-    if scope.is_due(key) {
+    if scope.editor().is_due(key) {
         scope.remove(key);
     }
 }
@@ -126,7 +131,7 @@ fn existing<'n>(scope: &mut Scope<'_>, names: &'n [Vec<u8>]) -> Vec<&'n [u8]> {
         let exists = |name: &&[u8]| {
             let key = scope.key(name);
             remove_if_due(scope, key);
-            scope.has_item(key)
+            scope.editor().has_item(key)
         };
         return names.filter(exists).collect();
     }

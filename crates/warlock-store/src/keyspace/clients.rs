@@ -157,7 +157,7 @@ impl Clients {
         if keyspace.state.stats.databases[CLIENTS].keys > 0 && !mutant!(ClientsNotRestored) {
             let mut scope = keyspace.view(CLIENTS);
             scope.lock_all().expect("the applier waits for any lock");
-            let mut items: Vec<_> = scope.all_items().collect();
+            let mut items: Vec<_> = scope.locked().all().collect();
             // Nodes come first: they tell which clients belong to this process.
             items.sort_by_key(|item| item.key().first() != Some(&NODE));
             for item in items.into_iter().filter(|item| item.kind() == Text::NEW.kind()) {

@@ -3,28 +3,36 @@
 //! A shard is locked when it is first touched and stays locked until the command ends, which makes
 //! the command atomic.
 //!
-//! *Lock order.* The single writer takes locks in any order. A reader never waits while it holds a
-//! lock: it releases all and starts again, and after a few attempts sends the command through the
-//! log. There is therefore no deadlock.
+//! A scope reads and changes keys. Its other jobs belong to parts, which it lends to a command:
+//!
+//! | part | job |
+//! |---|---|
+//! | [`ItemEditor`](editor::ItemEditor) | changes an item, and keeps statistics, snapshots and the undo log in step |
+//! | [`Observers`](observers::Observers) | tells watches, blocked clients, trackers and subscribers of a change |
+//! | [`FeedWriter`](feeding::FeedWriter) | appends changes to feeds |
+//! | [`UseRecord`] | records the use of a key, for eviction |
+//! | [`CompoundRead`] | keeps several reads atomic |
 
 mod changes;
 pub(crate) mod compound;
-mod guard;
+mod editor;
+mod feeding;
+mod locks;
+mod observers;
 pub(crate) mod statistics;
-mod uses;
+pub(crate) mod uses;
 
 use std::borrow::Cow;
 use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use smallvec::SmallVec;
 use warlock_resp::mutant;
 
-use self::compound::Attempt;
-use self::guard::Guard;
-use self::uses::Noting;
-use crate::base::deadline::{Clock, Deadline, MICROSECONDS, Moment, Presence};
+use self::compound::CompoundRead;
+use self::locks::{LockedItems, Locker, ShardLocks};
+use self::uses::{UseCounting, UseRecord};
+use crate::base::deadline::{Clock, Deadline, Moment, Presence};
 use crate::base::error::{CommandError, FEED_DENIED, Outcome, TOO_MUCH};
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, SHORT_READ};
 use crate::base::placement::{Hasher, Key, ODD, Order};
@@ -32,13 +40,10 @@ use crate::keyspace::counts::LookupCounter;
 use crate::keyspace::feeds::FeedIndex;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::pending::{Name, Outlook};
-use crate::keyspace::room::Need;
-use crate::keyspace::settings::Policy;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::state::State;
 use crate::keyspace::visibility::{Asker, KeyVisibility};
 use crate::log::entry::User;
-use crate::storage::Holder;
 use crate::storage::redis::BackingRedis;
 use crate::value::item::Item;
 use crate::value::string::Text;
@@ -59,6 +64,15 @@ impl Budget {
 
     pub(crate) const fn spent(self) -> u64 {
         self.spent
+    }
+
+    /// Charges for work that has its own limit. Only later work is refused.
+    pub(crate) const fn charge(&mut self, amount: u64) {
+        self.spent = self.spent.saturating_add(amount);
+    }
+
+    pub(crate) const fn is_exhausted(self) -> bool {
+        self.spent > self.most
     }
 }
 
@@ -98,13 +112,12 @@ pub(crate) struct Scope<'a> {
     has_changed: bool,
     /// The item that was last asked for, if it was read from an engine.
     loaded: Option<Item>,
-    noting: Noting,
-    /// Present if a reader executes several commands as one.
-    attempt: Option<&'a mut Attempt>,
+    pub(crate) uses: UseCounting,
+    pub(crate) compound: CompoundRead<'a>,
     /// Present if a reader holds a read lease, and batches are pending.
     pub(crate) outlook: Option<&'a Outlook<'a>>,
     role: Role<'a>,
-    locks: Locks<'a>,
+    pub(crate) locks: ShardLocks<'a>,
 }
 
 #[derive(Debug)]
@@ -129,7 +142,7 @@ impl<'a> Scope<'a> {
         let role = Role::Reader(User::ANONYMOUS);
         let mut scope = Self::new(shared, db, Moment { log, now }, now_us, role);
         if let Some(shard) = first {
-            scope.locks.push((shard, Guard::Read(shared.read(shard))));
+            scope.lock(shard).expect("a reader waits for its first lock");
         }
         scope
     }
@@ -181,11 +194,11 @@ impl<'a> Scope<'a> {
             lookups: LookupCounter::default(),
             has_changed: false,
             loaded: None,
-            noting: Noting::default(),
-            attempt: None,
+            uses: UseCounting::default(),
+            compound: CompoundRead::default(),
             outlook: None,
             role,
-            locks: Locks::default(),
+            locks: ShardLocks::default(),
         }
     }
 
@@ -202,27 +215,9 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() { None } else { Some(self.moment.log) }
     }
 
-    /// Log time in milliseconds, rounded up so that no key with a relative TTL expires early.
-    pub(crate) const fn now_ms(&self) -> u64 {
-        self.moment.log.log_time_us.div_ceil(MICROSECONDS)
-    }
-
     /// Whether the data takes far more memory than it may.
     pub(crate) fn is_overfull(&self) -> bool {
         matches!(&self.role, Role::Writer(state) if state.is_overfull())
-    }
-
-    /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
-    pub(crate) fn lacks_room(&self) -> bool {
-        let state = self.state();
-        state.shortage.is_some()
-            || state.is_overfull()
-            || (state.is_full() && state.settings.eviction == Policy::None)
-    }
-
-    /// The same for a command that may use the reserve for locks.
-    pub(crate) fn lacks_room_for(&self, need: Need) -> bool {
-        self.lacks_room() && !self.state().has_reserve_for(need)
     }
 
     /// The number of keys that have not expired.
@@ -231,7 +226,7 @@ impl<'a> Scope<'a> {
             let keys = self.shared.keys(self.table);
             let is_due = self.moment.now.log_time_us >= self.shared.first_due_us(self.table);
             // No lock ties the counter to what other commands of a compound read see.
-            let is_open = is_due || self.attempt.is_some();
+            let is_open = is_due || self.compound.is_on();
             return if is_open { Err(CommandError::Undecided) } else { Ok(keys) };
         }
         let db_stats = &self.state().stats.databases[self.table];
@@ -270,7 +265,7 @@ impl<'a> Scope<'a> {
 
     /// The feeds, if there are any and this scope may change keys.
     #[inline]
-    pub(crate) fn feeds(&self) -> Option<&FeedIndex> {
+    pub(crate) fn feed_index(&self) -> Option<&FeedIndex> {
         if let Role::Writer(state) = &self.role { state.feeds.index.as_deref() } else { None }
     }
 
@@ -284,10 +279,9 @@ impl<'a> Scope<'a> {
             outlook.check()?;
         }
         let shard = self.lock(self.hasher.shard(key.hash))?;
-        if self.attempt.is_some() {
-            self.note_if_cold(shard, key)?;
-        }
-        let item = match self.locks[shard].1.tables[self.table].find(self.hasher, key) {
+        let table = &self.locks[shard].tables[self.table];
+        self.compound.note_if_cold(table, key)?;
+        let item = match table.find(self.hasher, key) {
             Some(Cow::Borrowed(item)) => item,
             Some(Cow::Owned(item)) => {
                 self.loaded = Some(item);
@@ -301,9 +295,7 @@ impl<'a> Scope<'a> {
         if let Some(outlook) = outlook {
             outlook.depend_on_item(item);
         }
-        if let Some(attempt) = &mut self.attempt {
-            attempt.note_item(item, self.shared.has_engine)?;
-        }
+        self.compound.note_item(item, self.shared.has_engine)?;
         let is_there = self.sees(item.deadline())?;
         let has_due_field = || {
             item.first_field_deadlines().into_iter().flatten().any(|deadline| {
@@ -314,24 +306,20 @@ impl<'a> Scope<'a> {
         if self.is_outside_log() && has_due_field() {
             return Err(CommandError::Undecided);
         }
-        if item.is_feed() && self.judges_feeds {
-            self.judge_feed(item)?;
+        // A feed tells of every key under its prefix (C4).
+        let is_denied = || item.feed_prefix().is_some_and(|it| !self.may_read_prefix(it));
+        if item.is_feed() && self.judges_feeds && is_denied() {
+            return Err(FEED_DENIED.into());
         }
         let item = Some(item).filter(|_| is_there && !item.is_over(self.moment.log));
         self.lookups.note(item.is_some());
-        Ok(item.inspect(|_| self.note_use(shard, key)))
+        Ok(item.inspect(|_| UseRecord::at(self, shard, key).note_read()))
     }
 
     /// Whether a pending batch may change what this reader has looked at.
     #[inline]
     pub(crate) fn is_overtaken(&self) -> bool {
         self.outlook.is_some_and(|outlook| outlook.awaited().is_some())
-    }
-
-    /// A feed tells of every key under its prefix (C4).
-    fn judge_feed(&self, item: &Item) -> Outcome {
-        let is_allowed = item.feed_prefix().is_none_or(|prefix| self.may_read_prefix(prefix));
-        if is_allowed { Ok(()) } else { Err(FEED_DENIED.into()) }
     }
 
     /// What `key` holds, if it is there; an error if that is of another type.
@@ -366,9 +354,9 @@ impl<'a> Scope<'a> {
     /// Releases the locks of a command that has copied all it needs, unless it has changed keys.
     pub(crate) fn release(&mut self) -> Outcome {
         if !self.is_consistent() {
-            return Err(CommandError::Contended(self.first_lock()));
+            return Err(CommandError::Contended(self.locks.first()));
         }
-        if !self.has_changed && self.prepare_release() {
+        if !self.has_changed && self.compound.prepare_release(&self.locks, self.shared) {
             self.locks.clear();
         }
         Ok(())
@@ -377,8 +365,8 @@ impl<'a> Scope<'a> {
     /// Charges for visiting `amount` elements. The charge depends only on the state and the
     /// command, so all replicas refuse the same commands.
     pub(crate) fn work(&mut self, amount: u64) -> Outcome {
-        self.note_work(amount);
-        if self.is_exhausted() && !mutant!(AnyAmountOfWork) {
+        self.budget.charge(amount);
+        if self.budget.is_exhausted() && !mutant!(AnyAmountOfWork) {
             return Err(TOO_MUCH);
         }
         let is_long = self.budget.spent > SHORT_READ && !self.locks.is_empty();
@@ -400,20 +388,11 @@ impl<'a> Scope<'a> {
         if is_announced { Ok(()) } else { Err(CommandError::Long) }
     }
 
-    /// Charges for work that has its own limit. Only later work is refused.
-    pub(crate) const fn note_work(&mut self, amount: u64) {
-        self.budget.spent = self.budget.spent.saturating_add(amount);
-    }
-
     /// Whether a script or a compound read will be stopped once `amount` is charged, so that its
     /// command may as well stop now.
     pub(crate) const fn stops_script(&self, amount: u64) -> bool {
-        (self.is_scripted || self.attempt.is_some())
+        (self.is_scripted || self.compound.is_on())
             && self.budget.spent.saturating_add(amount) > self.budget.most
-    }
-
-    pub(crate) const fn is_exhausted(&self) -> bool {
-        self.budget.spent > self.budget.most
     }
 
     /// Where the next random choice comes from.
@@ -478,7 +457,7 @@ impl<'a> Scope<'a> {
     /// Locks every shard, which takes a while also if there is nothing in them.
     pub(crate) fn lock_all(&mut self) -> Outcome {
         self.take_long()?;
-        self.note_work(self.shared.shards() as u64);
+        self.budget.charge(self.shared.shards() as u64);
         (0..self.shared.shards()).try_for_each(|shard| self.lock(shard).map(|_| ()))
     }
 
@@ -488,7 +467,7 @@ impl<'a> Scope<'a> {
             return Ok(None);
         }
         let lock = self.lock(0)?;
-        Ok(self.locks[lock].1.tables[self.table].index().cloned())
+        Ok(self.locks[lock].tables[self.table].index().cloned())
     }
 
     /// Whether a key may have expired and not be removed yet.
@@ -512,38 +491,6 @@ impl<'a> Scope<'a> {
         matches!(self.role, Role::Reader(_))
     }
 
-    /// All items, there or due, in the order of their hashes. Every shard is locked.
-    pub(crate) fn all_items(&self) -> impl Iterator<Item = Cow<'_, Item>> {
-        (0..self.locks.len()).flat_map(|shard| self.items(shard, 0)).map(|(_, item)| item)
-    }
-
-    /// The items of a locked shard with a hash of at least `from`, there or due, in that order.
-    pub(crate) fn items(
-        &self,
-        shard: usize,
-        from: u64,
-    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
-        let (table, from) = self.locked_table(shard, from);
-        table.walk(self.hasher, shard, from)
-    }
-
-    /// The same for a command that may stop after a few.
-    pub(crate) fn some_items(
-        &self,
-        shard: usize,
-        from: u64,
-    ) -> impl Iterator<Item = (u64, Cow<'_, Item>)> {
-        let (table, from) = self.locked_table(shard, from);
-        table.walk_some(self.hasher, shard, from)
-    }
-
-    /// The table of a locked shard, and where in it the hashes of at least `from` begin.
-    fn locked_table(&self, shard: usize, from: u64) -> (&Holder, u64) {
-        let lock = self.locks.binary_search_by_key(&shard, |(locked, _)| *locked);
-        let table = &self.locks[lock.expect("the shard is locked")].1.tables[self.table];
-        (table, if self.hasher.shard(from) == shard { from } else { 0 })
-    }
-
     /// Whether all that was seen was there at one moment. Log time does not wait for readers: a
     /// key may have expired before another one, that was locked later, became what was seen.
     pub(crate) fn is_consistent(&self) -> bool {
@@ -553,46 +500,25 @@ impl<'a> Scope<'a> {
         let first = self.first_due_us.get();
         let clock = self.shared.clock();
         let had_one_moment = first == u64::MAX
-            || (self.locks.len() < 2 && self.attempt.is_none())
+            || (self.locks.len() < 2 && !self.compound.is_on())
             || (clock.log_time_us < first && clock.date_ahead_us == self.moment.log.date_ahead_us);
         // The database is still the one that was meant.
         had_one_moment && self.shared.order() == self.order
     }
 
-    /// The first shard that was touched, in their order.
-    pub(crate) fn first_lock(&self) -> usize {
-        self.locks.first().map_or(0, |(shard, _)| *shard)
-    }
-
-    /// Locks a shard, unless it is locked; returns where the lock is.
+    /// Locks a shard, unless it is locked. Returns the place of its lock.
     #[inline]
     pub(crate) fn lock(&mut self, shard: usize) -> Outcome<usize> {
-        // Most commands touch one shard.
-        let guard = match (&self.locks[..], &self.role) {
-            ([(only, _)], _) if *only == shard => return Ok(0),
-            ([], Role::Writer(_)) => Guard::Write(self.shared.write(shard)),
-            ([], _) => Guard::Read(self.shared.read(shard)),
-            _ => return self.lock_another(shard),
+        let locker = match self.role {
+            Role::Writer(_) => Locker::Writer,
+            Role::LogReader(_) => Locker::LogReader,
+            Role::Reader(_) => Locker::Reader,
         };
-        self.locks.push((shard, guard));
-        Ok(0)
+        self.locks.lock(self.shared, shard, locker)
     }
 
-    fn lock_another(&mut self, shard: usize) -> Outcome<usize> {
-        let place = match self.locks.binary_search_by_key(&shard, |(locked, _)| *locked) {
-            Ok(place) => return Ok(place),
-            Err(place) => place,
-        };
-        let guard = match &self.role {
-            Role::Writer(_) => Guard::Write(self.shared.write(shard)),
-            Role::Reader(_) => {
-                let free = self.shared.try_read(shard);
-                Guard::Read(free.ok_or(CommandError::Contended(shard))?)
-            }
-            Role::LogReader(_) => Guard::Read(self.shared.read(shard)),
-        };
-        self.locks.insert(place, (shard, guard));
-        Ok(place)
+    pub(crate) const fn locked(&self) -> LockedItems<'_, 'a> {
+        LockedItems { locks: &self.locks, table: self.table, hasher: self.hasher }
     }
 }
 
@@ -609,7 +535,6 @@ impl Drop for Scope<'_> {
     }
 }
 
-/// The locked shards, in ascending order. Most commands lock one or two, lock commands four.
-type Locks<'a> = SmallVec<[(usize, Guard<'a>); 4]>;
-
 const WRITER: &str = "only the applier changes keys, in commands that may";
+
+const SEEN: &str = "the command saw the key";

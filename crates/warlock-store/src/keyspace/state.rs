@@ -13,7 +13,7 @@ use super::feeds::{Feed, FeedIndex, Feeds};
 use super::image::{Image, Past};
 use super::refusals::Context;
 use super::room::{Need, Shortage};
-use super::settings::Settings;
+use super::settings::{Policy, Settings};
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
 use crate::access::{Access, Account, Denial};
@@ -182,6 +182,18 @@ impl State {
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
     }
 
+    /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.shortage.is_some()
+            || self.is_overfull()
+            || (self.is_full() && self.settings.eviction == Policy::None)
+    }
+
+    /// Like [`lacks_room`](Self::lacks_room), for a command that may use the reserve for locks.
+    pub(crate) fn lacks_room_for(&self, need: Need) -> bool {
+        self.lacks_room() && !self.has_reserve_for(need)
+    }
+
     /// Whether the data is halfway to being [overfull](Self::is_overfull), and cannot wait for the
     /// master's victims any longer.
     pub(crate) fn is_out_of_patience(&self) -> bool {
@@ -217,6 +229,28 @@ impl State {
         let full_at = self.shortage.and_then(|it| it.full_at).filter(|_| need != Need::Data);
         let end = full_at.zip(self.memory_max).map(|(at, most)| at + need.reserve(most));
         self.settings.keeps_reserve() && end.is_some_and(|end| self.stats.used_bytes < end)
+    }
+
+    /// Keeps what changes from here on, so that it can be undone.
+    pub(crate) fn begin_changes(&mut self) {
+        self.undo = Some(Undo {
+            order: self.order,
+            events: self.events.len(),
+            watched_changes: self.clients.watches.changes(),
+            newcomers: self.newcomers.len(),
+            lock_tally: self.lock_tally.mark(),
+            keys: std::mem::take(&mut self.spare),
+            flushed: Vec::new(),
+            subscriptions: Vec::new(),
+            feeds: self.feeds.index.clone(),
+        });
+    }
+
+    /// Makes the changes since [`begin_changes`](Self::begin_changes) final.
+    pub(crate) fn end_changes(&mut self) {
+        let undo = self.undo.take().expect("changes have begun");
+        undo.flushed.into_iter().for_each(|flushed| self.keep_flushed(flushed));
+        self.spare = undo.keys.emptied();
     }
 
     /// Whether a snapshot or a transaction needs the old versions of keys.

@@ -120,7 +120,7 @@ impl LockListing {
         let mut scope = Scope::of_reader(&self.shared, LOCKS, 0, None);
         scope.lock(self.shard)?;
         let visibility = &self.visibility;
-        for (_, item) in scope.items(self.shard, 0) {
+        for (_, item) in scope.locked().of(self.shard, 0) {
             let word = match (&self.subject, item.key().split_first()) {
                 (Subject::Names(pattern), Some((&LINE, name)))
                     if pattern.matches(name) && visibility.shows(name) =>

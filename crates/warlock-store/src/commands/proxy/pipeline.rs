@@ -161,7 +161,7 @@ impl Run {
             scope.within(db, |scope| {
                 let key = scope.key(key);
                 if let Some(ms) = is_probed.then(|| self.answers.integer(probe)).flatten() {
-                    scope.shadow(key, deadline_of(ms));
+                    scope.editor().shadow(key, deadline_of(ms));
                     if ms >= 0 && deadline_of(ms).is_none() {
                         self.strays.insert((db, key.bytes.to_vec()));
                     } else if !self.strays.is_empty() {

@@ -55,7 +55,7 @@ impl Witness {
         let probe: &[u8] =
             if matches!(spec.name, "xackdel" | "xdelex") { b"XLEN" } else { b"EXISTS" };
         for (db, name) in named {
-            if scope.watched_place(db, scope.key(name)).is_some() {
+            if scope.state().watched_place(db, scope.key(name)).is_some() {
                 let exists = [exchange.push_plain(db, &[probe, name]); 2];
                 keys.push(WatchedKey { db, name: name.to_vec(), exists });
             }
@@ -107,7 +107,8 @@ impl Witness {
                 _ => is_counted && (existed || exists),
             };
             if has_changed {
-                scope.within(key.db, |scope| scope.spoil_watches(scope.key(&key.name)));
+                let name = scope.key(&key.name);
+                scope.within(key.db, |scope| scope.observers().spoil_watches(name));
             }
         }
     }

@@ -145,7 +145,7 @@ pub(super) fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
             let consumer = step.arg(4);
             let remove = |stream: &mut Stream<'_>| Ok(stream.remove_consumer(name, consumer));
             let pending = step.scope.edit(key, remove)?;
-            step.scope.note_work(pending.saturating_mul(given(name, consumer)));
+            step.scope.budget.charge(pending.saturating_mul(given(name, consumer)));
             step.reply_integer(pending.cast_signed())
         }
     }

@@ -29,13 +29,13 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let stream = stream.ok_or_else(|| no_group(key.bytes, group))?;
     step.scope.release()?;
     let Some((idle_ms, (start, end), count, consumer)) = range else {
-        step.scope.note_work(stream.members());
+        step.scope.budget.charge(stream.members());
         summarise(&stream, group, ages.version, step.reply);
         return Ok(());
     };
     let idle = |pending: &Pending| ages.idle_ms(pending).map(u64::cast_signed);
     let wanted = stream.pending(group, start).take_while(|(id, _)| *id <= end);
-    let wanted = wanted.inspect(|_| step.scope.note_work(1));
+    let wanted = wanted.inspect(|_| step.scope.budget.charge(1));
     let wanted = wanted.filter(|(_, it)| consumer.is_none_or(|consumer| consumer == it.consumer));
     let found: Vec<_> =
         wanted.filter(|(_, it)| idle(it).is_none_or(|ms| ms >= idle_ms)).take(count).collect();

@@ -50,7 +50,7 @@ pub(crate) fn evict_named(keyspace: &mut Keyspace, content: &[u8]) {
         let mut scope = keyspace.scope(0);
         scope.select_table(table);
         let is_it = |item: &Item| may_take(policy, item) && item.digest(table) == digest;
-        if let Some(key) = scope.key_with_hash(hash, &is_it) {
+        if let Some(key) = scope.editor().key_with_hash(hash, &is_it) {
             evicted += u64::from(scope.remove_as(scope.key(&key), Notification::EVICTED));
         }
     }

@@ -71,7 +71,7 @@ impl Locks<'_, '_> {
 
     /// Uses the next serial of a session for this call.
     pub(crate) fn keep(&mut self, id: u64, call: &Kept) -> Outcome {
-        let (mut calls, now_ms) = (self.calls(id)?.unwrap_or_default(), self.scope.now_ms());
+        let (mut calls, now_ms) = (self.calls(id)?.unwrap_or_default(), self.scope.moment.log_ms());
         let record = call.encode(now_ms);
         let charge = Kept::charge(&record);
         self.scope.edit(self.scope.key(&numbered(KEPT, id)), |records: &mut List<'_>| {

@@ -85,7 +85,7 @@ impl Locks<'_, '_> {
         let (mut bucket, by) = (self.bucket(key)?, by.map_or(0, hash_of));
         bucket.insert(Ending { request, time_us, by }, self.scope.moment.log.log_time_us);
         let record = bucket.encoded();
-        let deadline = Deadline::new(self.scope.now_ms() + ENDING_KEPT_MS + 1, false);
+        let deadline = Deadline::new(self.scope.moment.log_ms() + ENDING_KEPT_MS + 1, false);
         self.note_item(record.len());
         self.scope
             .within(PARTS, |scope| scope.put_string(scope.key(&key), &record, Some(deadline)));

@@ -56,7 +56,7 @@ pub(crate) fn count_lines(keyspace: &mut Keyspace) {
     if keyspace.state.stats.databases[LOCKS].keys > 0 {
         let mut scope = keyspace.view(LOCKS);
         scope.lock_all().expect("the applier waits for any lock");
-        lines = scope.all_items().filter(|item| item.key().first() == Some(&LINE)).count();
+        lines = scope.locked().all().filter(|item| item.key().first() == Some(&LINE)).count();
     }
     keyspace.state.lock_tally.lines = lines as u64;
 }

@@ -73,10 +73,10 @@ impl Locks<'_, '_> {
     /// What follows the first byte in the keys of one kind, in ascending order.
     pub(super) fn keys_of(&mut self, kind: u8) -> Outcome<Vec<Vec<u8>>> {
         self.scope.lock_all()?;
-        let items = self.scope.all_items();
+        let items = self.scope.locked().all();
         let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
         let mut keys: Vec<Vec<u8>> = keys.collect();
-        self.scope.note_work(self.scope.keys()?);
+        self.scope.budget.charge(self.scope.keys()?);
         keys.iter().for_each(|key| self.note_item(key.len()));
         self.scope.release()?;
         keys.sort_unstable();
@@ -115,7 +115,7 @@ impl Locks<'_, '_> {
     pub(super) fn note_item(&mut self, bytes: usize) {
         let work = 3 + bytes as u64 / 16;
         self.work += work;
-        self.scope.note_work(work);
+        self.scope.budget.charge(work);
     }
 }
 

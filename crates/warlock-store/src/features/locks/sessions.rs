@@ -35,7 +35,7 @@ pub(crate) struct Session {
 impl Locks<'_, '_> {
     /// Begins a session; returns its number.
     pub(crate) fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
-        let (id, since_ms, user) = (self.next_number()?, self.scope.now_ms(), self.user());
+        let (id, since_ms, user) = (self.next_number()?, self.scope.moment.log_ms(), self.user());
         let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0, user };
         self.index(Index::Sessions, id, true)?;
         self.renew(id, session).map(|()| id)
@@ -43,7 +43,7 @@ impl Locks<'_, '_> {
 
     /// Has a session last for its whole time to live from now.
     pub(crate) fn renew(&mut self, id: u64, mut session: Session) -> Outcome {
-        session.deadline_ms = self.scope.now_ms() + session.ttl_ms;
+        session.deadline_ms = self.scope.moment.log_ms() + session.ttl_ms;
         self.put_with_user(&numbered(SESSION, id), &session, session.user);
         self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
     }
@@ -92,11 +92,11 @@ impl Locks<'_, '_> {
                     None => self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), None)?,
                 }
             }
-            self.scope.note_work(1);
+            self.scope.budget.charge(1);
             *most -= 1;
         }
         // It stays due, but behind all else that is: one large session is to hold up no other.
-        let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.now_ms() };
+        let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.moment.log_ms() };
         let over_ms = self.reprieve()?.map_or(u64::MAX, |it| it.at_us / MICROSECONDS);
         self.schedule(&key, Some(now_ms.saturating_sub(1).min(over_ms))).map(|()| false)
     }
@@ -146,7 +146,7 @@ impl Locks<'_, '_> {
         let found = (0..DATABASES).find_map(|it| Some((it, stats[it].deadlines.any_at(mark)?)));
         let Some((table, hash)) = found else { return false };
         self.scope.select_table(table);
-        let key = self.scope.key_with_hash(hash, &|item| item.deadline() == Some(mark));
+        let key = self.scope.editor().key_with_hash(hash, &|item| item.deadline() == Some(mark));
         let key = key.expect("the index has the deadlines of the keys");
         self.scope.remove_as(self.scope.key(&key), Notification::EXPIRED);
         self.scope.select(LOCKS);

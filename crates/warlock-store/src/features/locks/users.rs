@@ -78,14 +78,16 @@ impl Locks<'_, '_> {
         for table in 0..DATABASES {
             let hashes =
                 Vec::from_iter(self.scope.state().stats.databases[table].deadlines.all_at(mark));
-            self.scope.note_work(hashes.len() as u64);
+            self.scope.budget.charge(hashes.len() as u64);
             self.scope.select_table(table);
             let db = u8::try_from(self.scope.db).unwrap_or(u8::MAX);
             let is_foreign = |item: &Item| {
                 item.deadline() == Some(mark) && !account.may_write_key(db, item.key())
             };
             may_write = may_write
-                && hashes.iter().all(|hash| self.scope.key_with_hash(*hash, &is_foreign).is_none());
+                && hashes
+                    .iter()
+                    .all(|hash| self.scope.editor().key_with_hash(*hash, &is_foreign).is_none());
         }
         self.scope.select(LOCKS);
         Ok(may_write)

@@ -52,9 +52,9 @@ impl Clients {
 
     /// The last serial number of a client for which the user of this step may act.
     pub(super) fn admit(&self, scope: &Scope<'_>, client: ClientId) -> Outcome<u64> {
-        if client.expires_ms <= scope.date_ms() {
+        if client.expires_ms <= scope.moment.date_ms() {
             return Err(EXPIRED);
-        } else if !is_current(client, scope.date_ms()) {
+        } else if !is_current(client, scope.moment.date_ms()) {
             return Err(TOO_EARLY);
         }
         let known = self.0.as_ref().and_then(|hash| hash.get(&field(SERIAL, client, b"")));
@@ -91,7 +91,7 @@ pub(super) fn record(
     operations: &[(u64, Operation)],
 ) -> Outcome<(u64, Vec<u64>)> {
     let name = record_name(scope, OBJECT_CLIENTS_PREFIX, key);
-    let (user, date_ms, mut voided) = (user_of(scope), scope.date_ms(), Vec::new());
+    let (user, date_ms, mut voided) = (user_of(scope), scope.moment.date_ms(), Vec::new());
     let clock = scope.moment.log;
     let edit = |hash: &mut Hash<'_>| {
         for (serial, operation) in operations {

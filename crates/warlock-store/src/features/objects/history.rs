@@ -94,7 +94,7 @@ pub(super) fn append(
     }
     let name = record_name(scope, OBJECT_HISTORY_PREFIX, key);
     scope.within(PARTS, |scope| {
-        let (key, kept_ms) = (scope.key(&name), scope.now_ms() + OBJECT_HISTORY_MS);
+        let (key, kept_ms) = (scope.key(&name), scope.moment.log_ms() + OBJECT_HISTORY_MS);
         let edit = |entries: &mut List<'_>| {
             entries.push(End::Right, &entry);
             while entries.bytes() > OBJECT_HISTORY_BYTES {

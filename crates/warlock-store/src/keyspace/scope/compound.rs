@@ -8,9 +8,11 @@
 use warlock_resp::mutant;
 
 use super::Scope;
+use super::locks::{Locker, ShardLocks};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::COMPOUND_ENGINE_READS;
 use crate::base::placement::Key;
+use crate::keyspace::shared::Shared;
 use crate::storage::Holder;
 use crate::value::item::Item;
 
@@ -40,46 +42,35 @@ pub(crate) enum Obstacle {
     Unsuited,
 }
 
-impl Attempt {
-    /// The nodes of a large value are in the engine, if there is one.
-    #[inline]
-    pub(super) fn note_item(&mut self, item: &Item, has_engine: bool) -> Outcome {
-        let is_large = matches!(item, Item::Large(_));
-        self.has_large |= is_large;
-        if is_large && has_engine { self.note_engine_read() } else { Ok(()) }
-    }
+/// The attempt of a scope, if its reader executes several commands as one.
+#[derive(Debug, Default)]
+pub(crate) struct CompoundRead<'a>(Option<&'a mut Attempt>);
 
+impl Attempt {
     fn note_engine_read(&mut self) -> Outcome {
         self.engine_reads += 1;
         if self.engine_reads > COMPOUND_ENGINE_READS { Err(CommandError::Long) } else { Ok(()) }
     }
 }
 
-impl<'a> Scope<'a> {
-    /// Makes all commands of this reader one compound read.
-    pub(crate) fn begin_attempt(&mut self, attempt: &'a mut Attempt) {
-        debug_assert!(self.is_outside_log(), "a step of the log is atomic by itself");
-        self.attempt = Some(attempt);
+impl<'a> CompoundRead<'a> {
+    /// Makes all commands of a reader one compound read.
+    pub(crate) const fn begin(&mut self, attempt: &'a mut Attempt) {
+        self.0 = Some(attempt);
     }
 
-    /// Begins the next command of a compound read.
-    pub(crate) fn begin_read(&mut self) {
-        if let Some(attempt) = &mut self.attempt {
-            attempt.has_large = false;
-            if mutant!(CompoundReadTorn) {
-                self.locks.clear();
-            }
-        }
+    pub(super) const fn is_on(&self) -> bool {
+        self.0.is_some()
     }
 
-    /// Ends a compound read without a result, as soon as possible.
+    /// Ends the read without a result, as soon as possible.
     pub(crate) fn obstruct(&mut self, obstacle: Obstacle) {
-        if let Some(attempt) = &mut self.attempt {
+        if let Some(attempt) = &mut self.0 {
             attempt.obstacle.get_or_insert(obstacle);
         }
     }
 
-    /// The same if the error of a command is no reply for a client.
+    /// Obstructs the read if the error of a command is no reply for a client.
     pub(crate) fn note_error(&mut self, error: &CommandError) {
         match error {
             CommandError::Contended(shard) => self.obstruct(Obstacle::Locked(*shard)),
@@ -93,19 +84,60 @@ impl<'a> Scope<'a> {
     }
 
     pub(crate) fn is_obstructed(&self) -> bool {
-        self.attempt.as_ref().is_some_and(|attempt| attempt.obstacle.is_some())
+        self.0.as_ref().is_some_and(|attempt| attempt.obstacle.is_some())
+    }
+
+    /// Counts a key that is about to be read from the disk.
+    #[inline]
+    pub(super) fn note_if_cold(&mut self, table: &Holder, key: Key<'_>) -> Outcome {
+        match (&mut self.0, table) {
+            (Some(attempt), Holder::Disk(table)) if table.is_cold(key.hash) => {
+                attempt.note_engine_read()
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Counts an item that was found. The nodes of a large value are in the engine, if there is
+    /// one.
+    #[inline]
+    pub(super) fn note_item(&mut self, item: &Item, has_engine: bool) -> Outcome {
+        let (Some(attempt), Item::Large(_)) = (&mut self.0, item) else { return Ok(()) };
+        attempt.has_large = true;
+        if has_engine { attempt.note_engine_read() } else { Ok(()) }
+    }
+
+    /// Whether the locks may be released. If so, it records what they have guarded.
+    pub(super) fn prepare_release(&mut self, locks: &ShardLocks<'_>, shared: &Shared) -> bool {
+        let Some(attempt) = &mut self.0 else { return true };
+        if attempt.has_large {
+            attempt.released.extend(locks.shards().map(|shard| (shard, shared.generation(shard))));
+        }
+        attempt.has_large
+    }
+}
+
+impl Scope<'_> {
+    /// Begins the next command of a compound read.
+    pub(crate) fn begin_read(&mut self) {
+        if let Some(attempt) = &mut self.compound.0 {
+            attempt.has_large = false;
+            if mutant!(CompoundReadTorn) {
+                self.locks.clear();
+            }
+        }
     }
 
     /// Whether all that the compound read has seen is there at this moment, and was not too much.
     pub(crate) fn conclude_attempt(&self) -> Result<(), Obstacle> {
-        let Some(attempt) = &self.attempt else { return Ok(()) };
+        let Some(attempt) = &self.compound.0 else { return Ok(()) };
         let is_unchanged = |(shard, generation): &(usize, u64)| {
             self.shared.generation(*shard) == *generation || mutant!(ReleasedShardNotCompared)
         };
         match attempt.obstacle {
             Some(obstacle) => Err(obstacle),
             None if self.is_overtaken() => Err(Obstacle::Undecided),
-            None if self.is_exhausted() => Err(Obstacle::Unsuited),
+            None if self.budget.is_exhausted() => Err(Obstacle::Unsuited),
             None if self.is_consistent() && attempt.released.iter().all(is_unchanged) => Ok(()),
             None => Err(Obstacle::Changed),
         }
@@ -113,30 +145,7 @@ impl<'a> Scope<'a> {
 
     /// Locks the shard of `key` for a reader that must not wait at all.
     pub(crate) fn try_lock(&mut self, key: Key<'_>) -> Outcome {
-        self.lock_another(self.hasher.shard(key.hash)).map(drop)
-    }
-
-    pub(crate) fn has_locks(&self) -> bool {
-        !self.locks.is_empty()
-    }
-
-    /// Whether the locks may be released, and notes what they have guarded if so.
-    pub(super) fn prepare_release(&mut self) -> bool {
-        let Some(attempt) = &mut self.attempt else { return true };
-        if attempt.has_large {
-            let shards = self.locks.iter().map(|(shard, _)| *shard);
-            attempt.released.extend(shards.map(|shard| (shard, self.shared.generation(shard))));
-        }
-        attempt.has_large
-    }
-
-    /// Counts a key that is about to be read from the disk. Its shard has this lock.
-    pub(super) fn note_if_cold(&mut self, lock: usize, key: Key<'_>) -> Outcome {
-        match (&mut self.attempt, &self.locks[lock].1.tables[self.table]) {
-            (Some(attempt), Holder::Disk(table)) if table.is_cold(key.hash) => {
-                attempt.note_engine_read()
-            }
-            _ => Ok(()),
-        }
+        debug_assert!(self.is_outside_log(), "the applier waits for any lock");
+        self.locks.lock_another(self.shared, self.hasher.shard(key.hash), Locker::Reader).map(drop)
     }
 }

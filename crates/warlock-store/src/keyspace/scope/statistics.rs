@@ -37,8 +37,8 @@ impl Tally<'_, '_> {
         let scope = self.0;
         let key = scope.key(name);
         let shard = scope.hasher.shard(key.hash);
-        if let Ok(lock) = scope.locks.binary_search_by_key(&shard, |(locked, _)| *locked) {
-            self.count_in(&scope.locks[lock].1, key);
+        if let Some(locked) = scope.locks.find(shard) {
+            self.count_in(locked, key);
         } else if scope.locks.is_empty() || !scope.is_outside_log() {
             self.count_in(&scope.shared.read(shard), key);
         } else if let Some(shard) = scope.shared.try_read(shard) {

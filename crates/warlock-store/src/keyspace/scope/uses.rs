@@ -2,7 +2,8 @@
 
 use std::cell::Cell;
 
-use super::{Scope, WRITER};
+use super::Scope;
+use super::editor::Change;
 use crate::base::error::Outcome;
 use crate::base::limits::DATABASES;
 use crate::base::placement::Key;
@@ -10,7 +11,7 @@ use crate::storage::uses::{Meter, Ranking, Tag, Use, Uses};
 
 /// Whether the keys that a scope accesses count as used.
 #[derive(Debug, Default)]
-pub(super) struct Noting {
+pub(crate) struct UseCounting {
     /// Only those of a command do.
     is_on: bool,
     /// The command is executed by this replica alone, so the others need to be told.
@@ -21,107 +22,100 @@ pub(super) struct Noting {
     last: Cell<Option<Tag>>,
 }
 
+/// What this replica knows of the use of one key, whose shard is locked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UseRecord<'s, 'a> {
+    scope: &'s Scope<'a>,
+    uses: &'s Uses,
+    tag: Tag,
+}
+
+impl UseCounting {
+    /// Has commands not count, except one that [insists](Self::count).
+    pub(crate) const fn decline(&mut self) {
+        self.is_declined = true;
+    }
+
+    /// Sets whether the rest of this command counts. One that only asks about a key does not.
+    pub(crate) const fn count(&mut self, counts: bool) {
+        self.is_on = counts;
+    }
+}
+
 impl Scope<'_> {
     /// Has the keys that are accessed from here on count as used by another command.
     #[inline]
     pub(crate) fn begin_uses(&mut self, is_read: bool) {
-        let is_news = is_read && (!self.is_reply_shared() || self.is_outside_log());
-        let noting = &mut self.noting;
-        (noting.is_on, noting.is_news) = (!noting.is_declined, is_news);
-        noting.last.set(None);
-    }
-
-    /// Has commands not count, except one that [insists](Self::count_uses).
-    pub(crate) const fn decline_uses(&mut self) {
-        self.noting.is_declined = true;
-    }
-
-    /// Sets whether the rest of this command counts. One that only asks about a key does not.
-    pub(crate) const fn count_uses(&mut self, counts: bool) {
-        self.noting.is_on = counts;
-    }
-
-    /// What this replica knows of the use of `key`, which exists.
-    ///
-    /// A script runs on all replicas, and may store the answer. To it every key seems new.
-    pub(crate) fn use_of(&mut self, key: Key<'_>) -> Outcome<Use> {
-        if self.is_reply_shared() {
-            return Ok(Use::NEW);
-        }
-        let lock = self.lock(self.hasher.shard(key.hash))?;
-        Ok(self.shared.usage.of(self.uses(lock), self.tag(key), self.use_time_us()))
-    }
-
-    /// The record of `key`, if it has one, to be [given](Self::set_use) to another key.
-    pub(super) fn recorded_use(&mut self, key: Key<'_>) -> Option<Use> {
-        let lock = self.lock(self.hasher.shard(key.hash)).ok()?;
-        self.uses(lock).of(self.tag(key), self.meter())
-    }
-
-    /// Replaces what is known of the use of `key`.
-    pub(crate) fn set_use(&mut self, key: Key<'_>, known: Use) {
-        if let Ok(lock) = self.lock(self.hasher.shard(key.hash)) {
-            self.uses(lock).set(self.tag(key), known, self.meter());
-        }
-    }
-
-    /// Counts a read of `key`, which exists in the shard that has this lock.
-    #[inline]
-    pub(super) fn note_use(&self, lock: usize, key: Key<'_>) {
-        let meter = self.meter();
-        if meter.ranking != Ranking::Change {
-            self.count_use(lock, key, meter);
-        }
-    }
-
-    #[inline]
-    fn count_use(&self, lock: usize, key: Key<'_>, meter: Meter) {
-        let (noting, tag) = (&self.noting, self.tag(key));
-        if noting.is_on
-            && self.table < DATABASES
-            && noting.last.replace(Some(tag)) != Some(tag)
-            && self.uses(lock).note(tag, meter, noting.is_news)
-        {
-            self.shared.usage.note_news();
-        }
-    }
-
-    /// Counts a change of `key`, after which it `exists` or not.
-    #[inline]
-    pub(super) fn note_change(&mut self, key: Key<'_>, exists: bool, is_new: bool) {
-        if self.table >= DATABASES {
-            return;
-        }
-        let lock = self.lock(self.hasher.shard(key.hash)).expect(WRITER);
-        if !exists {
-            self.uses(lock).forget(self.tag(key));
-        } else if is_new {
-            self.uses(lock).set(self.tag(key), Use::NEW, self.meter());
-            self.noting.last.set(Some(self.tag(key)));
-        } else {
-            self.count_use(lock, key, self.meter());
-        }
+        self.uses.is_news = is_read && (!self.is_reply_shared() || self.is_outside_log());
+        self.uses.is_on = !self.uses.is_declined;
+        self.uses.last.set(None);
     }
 
     #[inline]
     pub(crate) fn meter(&self) -> Meter {
-        self.shared.usage.meter(self.use_time_us())
+        self.shared.usage.meter(self.moment.known_time_us())
+    }
+}
+
+impl<'s, 'a> UseRecord<'s, 'a> {
+    #[inline]
+    pub(crate) fn of(scope: &'s mut Scope<'a>, key: Key<'_>) -> Outcome<Self> {
+        let lock = scope.lock(scope.hasher.shard(key.hash))?;
+        Ok(Self::at(scope, lock, key))
     }
 
-    /// A reader without an estimate of log time passes the end of time.
+    /// The record of a key whose shard has this lock.
     #[inline]
-    const fn use_time_us(&self) -> u64 {
-        let now_us = self.moment.now.log_time_us;
-        if now_us == u64::MAX { self.moment.log.log_time_us } else { now_us }
+    pub(super) fn at(scope: &'s Scope<'a>, lock: usize, key: Key<'_>) -> Self {
+        Self { scope, uses: &scope.locks[lock].uses, tag: Tag::of(scope.table, key.hash) }
+    }
+
+    /// The use of the key, which exists. A script runs on all replicas and may store the answer, so
+    /// to a script every key seems new.
+    pub(crate) fn known(self) -> Use {
+        let Self { scope, uses, tag } = self;
+        let time_us = scope.moment.known_time_us();
+        if scope.is_reply_shared() { Use::NEW } else { scope.shared.usage.of(uses, tag, time_us) }
+    }
+
+    pub(super) fn recorded(self) -> Option<Use> {
+        self.uses.of(self.tag, self.scope.meter())
+    }
+
+    pub(crate) fn set(self, known: Use) {
+        self.uses.set(self.tag, known, self.scope.meter());
+    }
+
+    /// Counts a read of the key, which exists.
+    #[inline]
+    pub(super) fn note_read(self) {
+        let meter = self.scope.meter();
+        if meter.ranking != Ranking::Change {
+            self.count(meter);
+        }
     }
 
     #[inline]
-    fn uses(&self, lock: usize) -> &Uses {
-        &self.locks[lock].1.uses
+    pub(super) fn note_change(self, change: Change) {
+        if !change.exists {
+            self.uses.forget(self.tag);
+        } else if change.is_new {
+            self.set(Use::NEW);
+            self.scope.uses.last.set(Some(self.tag));
+        } else {
+            self.count(self.scope.meter());
+        }
     }
 
     #[inline]
-    fn tag(&self, key: Key<'_>) -> Tag {
-        Tag::of(self.table, key.hash)
+    fn count(self, meter: Meter) {
+        let Self { scope, uses, tag } = self;
+        if scope.uses.is_on
+            && scope.table < DATABASES
+            && scope.uses.last.replace(Some(tag)) != Some(tag)
+            && uses.note(tag, meter, scope.uses.is_news)
+        {
+            scope.shared.usage.note_news();
+        }
     }
 }
