@@ -1,4 +1,4 @@
-//! The arguments of `MIGRATE`. The connection carries it out (`connection/jobs/migration.rs`).
+//! The arguments of `MIGRATE`. The connection carries it out (`connection/ongoing/migration.rs`).
 
 use warlock_paxos::Span;
 use warlock_resp::encode_request;

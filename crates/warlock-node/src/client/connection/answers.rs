@@ -5,7 +5,8 @@ use warlock_store::{Event, Refusal};
 
 use super::Connection;
 use super::pipeline::Pipeline;
-use super::rights::note_denial;
+use super::pushes::Pushes;
+use super::recording::note_denial;
 use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
 use crate::client::commands::{NodeView, configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
@@ -88,9 +89,17 @@ impl<C: Connections> Courier<'_, C> {
     fn push<T>(
         &mut self,
         id: ConnectionId,
-        take: impl FnOnce(&mut Pipeline, &mut Turn) -> T,
+        take: impl FnOnce(&mut Pushes<'_>, &mut Turn) -> T,
     ) -> Option<T> {
-        self.connections.touch(id, false).map(|it| take(&mut it.pipeline, self.turn))
+        let connection = self.connections.touch(id, false)?;
+        Some(connection.pipeline.with_pushes(|it| take(it, self.turn)))
+    }
+
+    /// Delivers the end of a blocked command.
+    fn wake(&mut self, id: ConnectionId, take: impl FnOnce(&mut Pipeline, &mut Turn)) {
+        if let Some(connection) = self.connections.touch(id, false) {
+            take(&mut connection.pipeline, self.turn);
+        }
     }
 
     fn indexed(&mut self, ticket: u64, allowed: bool) {
@@ -162,10 +171,10 @@ impl<C: Connections> Courier<'_, C> {
         match event {
             Event::Woken { connection, reply } => {
                 self.invalidate_gathered(gathered, Some(*connection));
-                self.push(*connection, |it, turn| it.on_woken(reply, turn));
+                self.wake(*connection, |it, turn| it.on_woken(reply, turn));
             }
             Event::Forgotten { connection, reason } => {
-                self.push(*connection, |it, turn| it.on_forgotten(reason, turn));
+                self.wake(*connection, |it, turn| it.on_forgotten(reason, turn));
             }
             Event::Message { to, push } => {
                 for id in to.iter() {
@@ -193,7 +202,7 @@ impl<C: Connections> Courier<'_, C> {
             Event::Denied(refusal) => self.denied(refusal),
             Event::PatternsUntried => {
                 for id in self.turn.subscribers.bound().clone() {
-                    self.push(id, Pipeline::on_patterns_untried);
+                    self.push(id, |it, turn| it.on_patterns_untried(turn));
                 }
             }
             Event::Dismissed { connection: Some(id), reason } => self.dismiss(*id, reason),
@@ -225,7 +234,7 @@ impl<C: Connections> Courier<'_, C> {
             Bulletin::MonitorsOverrun => self.dismiss_monitors("one batch has too many commands"),
             Bulletin::AccessChanged => {
                 for client in self.turn.front.registry.all() {
-                    self.push(client.connection(), Pipeline::follow_users);
+                    self.push(client.connection(), |it, turn| it.follow_users(turn));
                 }
             }
             Bulletin::Maintenance(notice) => {
@@ -240,7 +249,7 @@ impl<C: Connections> Courier<'_, C> {
             Bulletin::Interrupted { reason, parked } => {
                 for id in self.turn.subscribers.bound().clone() {
                     if parked.binary_search(&id).is_err() {
-                        self.push(id, |it, turn| it.give_up_blocked(reason, turn));
+                        self.wake(id, |it, turn| it.give_up_blocked(reason, turn));
                     }
                     self.dismiss(id, reason);
                 }
@@ -263,7 +272,7 @@ impl<C: Connections> Courier<'_, C> {
             match (disclosure, prefix) {
                 (Some(Disclosure::Name), None) => self.invalidate(id, Some(&[key])),
                 (Some(Disclosure::Name), Some(prefix)) => {
-                    let listener = self.push(id, |it, _| it.listener()).unwrap_or(id);
+                    let listener = self.push(id, |it, _| it.state.listener()).unwrap_or(id);
                     if gathered.add(listener, (id, prefix), key) {
                         self.invalidate_gathered(gathered, None);
                     }

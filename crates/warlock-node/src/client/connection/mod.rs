@@ -4,22 +4,19 @@ mod admit;
 mod answers;
 mod arrivals;
 mod closing;
-mod exec;
-mod jobs;
-mod listing;
-mod local;
-mod order;
+mod ongoing;
 mod pipeline;
+mod proof;
 mod pushes;
+mod queueing;
 mod queues;
-mod read;
 mod read_grant;
-mod replies;
-mod request;
-mod rights;
+mod reader;
+mod recording;
+mod sender;
+mod step;
 mod subscriptions;
 mod wait;
-mod write;
 
 use std::io::{self, Write};
 use std::mem;
@@ -72,7 +69,7 @@ impl Connection {
         client.assign(turn.batcher.worker(), id);
         let login = Login::new(Origin::default(), turn.shared.store.access(), turn.now);
         let authenticated = login.is_let_in();
-        let pipeline = Pipeline::new(id, client, login, turn);
+        let pipeline = Pipeline::new(client, login, turn);
         Self {
             pipeline,
             parser: RequestParser::new(turn.front.limits.request(authenticated)),
@@ -152,7 +149,7 @@ impl Connection {
     /// Cancels a blocked command, because the node is stopping.
     pub fn stop(&mut self, turn: &mut Turn) {
         if self.is_parked() {
-            self.pipeline.cancel(turn);
+            self.pipeline.with_pushes(|it| it.cancel(turn));
         }
     }
 
@@ -265,7 +262,7 @@ impl Connection {
     /// The id of the connection in chunks and answers.
     #[must_use]
     pub const fn id(&self) -> ConnectionId {
-        self.pipeline.id
+        self.pipeline.state.id
     }
 
     /// What other connections can see of this one.
@@ -310,7 +307,7 @@ impl Connection {
     #[must_use]
     pub fn memory(&self) -> usize {
         let requests = self.input.capacity() + self.pipeline.buffered_bytes();
-        requests + self.parser.memory() + self.pipeline.listing_bytes() + self.unsent()
+        requests + self.parser.memory() + self.pipeline.ongoing.memory().1 + self.unsent()
     }
 
     /// Whether the client stopped sending in the middle of a request.
@@ -322,7 +319,8 @@ impl Connection {
     /// Whether the reason for which the connection stopped is gone.
     #[must_use]
     pub fn may_resume(&self, turn: &Turn) -> bool {
-        (self.pipeline.is_interrupted(turn.now) && !self.pipeline.is_output_full(turn))
+        (self.pipeline.is_interrupted(turn.now)
+            && !self.pipeline.output.is_full(&self.pipeline.state.login, turn))
             || (self.stalled && !self.pipeline.is_stalled(turn))
     }
 
@@ -351,7 +349,9 @@ impl Connection {
             return Some("its unsent replies are past client.output_bytes_max");
         }
         let stalled = pipeline.output.stalled_for(turn.now);
-        if pipeline.is_over_soft_limit(turn) && stalled > limits.output_stall {
+        if pipeline.output.is_over_soft_limit(&pipeline.state.login, turn)
+            && stalled > limits.output_stall
+        {
             return Some("it does not read its replies");
         }
         if pipeline.subscriptions.is_dismissed() && self.unsent() > 0 && stalled > DISMISSAL_MAX {
@@ -397,8 +397,11 @@ impl Connection {
                 break;
             }
             let rest = &input[start..];
-            if commands % LOOKED_AHEAD == 0 && rest.len() >= LOOKED_AHEAD_MIN {
-                self.pipeline.look_ahead(rest, turn);
+            if commands % LOOKED_AHEAD == 0
+                && rest.len() >= LOOKED_AHEAD_MIN
+                && self.pipeline.unanswered() == 0
+            {
+                reader::look_ahead(&self.pipeline.state, rest, turn);
             }
             match self.parser.parse(rest, spans) {
                 Ok(Progress::Complete { consumed }) => {

@@ -1,5 +1,5 @@
-//! Delivers what a client gets without asking: messages, invalidations, monitor lines, and the
-//! reply that ends a blocked command. A client that would miss one of them is closed.
+//! Delivers what a client gets without asking: messages, invalidations and monitor lines. A client
+//! that would miss one of them is closed.
 //!
 //! It gets an error reply first only if it has asked for one (`CLIENT CLOSE-REASON`). Redis sends
 //! none, so libraries reconnect after a close but pass an error on, and workers exit at it.
@@ -7,33 +7,80 @@
 use std::mem;
 
 use warlock_paxos::mutant;
-use warlock_resp::{Protocol, ReplyWriter, Request};
-use warlock_store::{Class, CommandSpec, LiveChange};
+use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::LiveChange;
 
-use super::closing::Fault;
-use super::pipeline::Pipeline;
-use super::subscriptions::Pending;
-use super::wait::Awaiting;
+use super::closing::{Closing, Fault};
+use super::queues::output::Output;
+use super::subscriptions::Subscriptions;
 use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::client::limits::SUBSCRIBER_OUTPUT_MAX;
-use crate::client::state::Replies;
+use crate::client::state::login::Bar;
 use crate::client::state::tracking::{Disclosure, Mode};
 use crate::client::state::watch::Watch;
+use crate::client::state::{ConnectionState, Replies};
 use crate::client::worker::Turn;
 
-impl Pipeline {
-    /// Records that a command on its way to the log may register the connection.
-    pub(super) fn bind(&mut self, pending: Pending, turn: &mut Turn) {
-        if self.subscriptions.expect(pending) {
-            turn.subscribers.bind(self.id, &turn.shared);
+/// The parts of a connection that a push needs.
+#[derive(Debug)]
+pub(super) struct Pushes<'a> {
+    pub(super) state: &'a mut ConnectionState,
+    pub(super) output: &'a mut Output,
+    pub(super) subscriptions: &'a mut Subscriptions,
+    pub(super) closing: &'a mut Closing,
+    /// A command is blocked in the state machine.
+    pub(super) is_blocked: bool,
+    /// The connection has to drop its deferred requests, and to close.
+    pub(super) is_expelled: bool,
+}
+
+impl Pushes<'_> {
+    /// Catches up with the users of the local state. Returns whether the connection may go on.
+    #[inline]
+    pub(super) fn follow_users(&mut self, turn: &mut Turn) -> bool {
+        let is_stale = !self.state.login.is_current(&turn.shared.store);
+        if is_stale && !mutant!(ReadJudgedByStaleUsers) {
+            self.state.login.follow(&turn.shared.store, turn.now);
+            self.enforce_login(turn);
         }
+        !self.state.login.is_revoked()
+    }
+
+    /// Closes the connection if its user is gone, or if it waits for what it may no longer get.
+    #[cold]
+    pub(super) fn enforce_login(&mut self, turn: &mut Turn) {
+        let state = &mut self.state;
+        let listens = state.is_subscribed() || state.tracking.is_some() || state.watch.is_some();
+        let has_lost = match state.login.bar() {
+            _ if state.login.awaits_act() && state.login.is_anonymous() => false,
+            _ if state.is_monitor && !state.login.may_monitor() => true,
+            _ if state.watch.as_ref().is_some_and(|it| !it.suits(state.login.account())) => true,
+            None => false,
+            // The state machine ends the wait, with a reply.
+            Some(Bar::NoLogin) => listens,
+            Some(Bar::Protected | Bar::NoTls) => listens || self.is_blocked,
+        };
+        if has_lost {
+            state.login.revoke();
+        }
+        if !state.login.is_revoked() {
+            state.publish_login();
+        } else if self.subscriptions.dismiss() {
+            self.expel(Fault::Untold, turn);
+        }
+    }
+
+    /// Ends all that the state machine may know of a connection whose outcome is unknown.
+    pub(super) fn give_up(&mut self, reason: &str, turn: &mut Turn) {
+        self.dismiss_if_subscribed(reason, turn);
+        self.cancel(turn);
     }
 
     /// Removes the connection from the state machine, after all commands that it has sent.
     pub(super) fn cancel(&mut self, turn: &mut Turn) {
         if self.subscriptions.unbind() {
             turn.batcher.flush(turn.now);
-            turn.batcher.ask(|_| WorkerRequest::Cancel(self.id));
+            turn.batcher.ask(|_| WorkerRequest::Cancel(self.state.id));
         }
     }
 
@@ -42,87 +89,18 @@ impl Pipeline {
         self.state.subscriptions = [0; 3];
         self.state.track(None, &mut turn.tracked);
         if mem::take(&mut self.state.is_monitor) {
-            turn.subscribers.set_monitor(self.id, false, &turn.shared);
+            turn.subscribers.set_monitor(self.state.id, false, &turn.shared);
         }
         if self.state.watch.take().is_some() {
-            turn.subscribers.set_watcher(self.id, false, &turn.shared);
+            turn.subscribers.set_watcher(self.state.id, false, &turn.shared);
         }
         self.cancel(turn);
-    }
-
-    /// Tracks the keys that a command reads, which ran or `is_in_log`.
-    #[inline]
-    pub(super) fn observe(
-        &mut self,
-        spec: &'static CommandSpec,
-        request: Request<'_>,
-        is_in_log: bool,
-        turn: &mut Turn,
-    ) {
-        let Some(tracking) = &mut self.state.tracking else { return };
-        // All declared keys of a script count. The store reports the others that it reads.
-        let reads = spec.class_of(&request) == Class::Read || spec.group == "scripting";
-        if tracking.tracks_next() && reads {
-            let keys = spec.keys_named(&request).into_iter();
-            tracking.queued.extend(keys.map(|key| turn.shared.store.hash(key)));
-        }
-        if self.state.transaction.is_open() {
-            return;
-        }
-        // An invalidation that is pushed before the reply must not end the tracking of its key.
-        if !is_in_log || mutant!(TrackedTooEarly) {
-            turn.tracked.remember(tracking.queued.drain(..), self.id);
-        } else if !tracking.queued.is_empty() {
-            tracking.in_log.push_back((self.in_flight.sent(), mem::take(&mut tracking.queued)));
-        }
-        tracking.is_exception &= spec.name == "client";
     }
 
     /// Tracks a key that a script has read in the log. The reply of the script has come.
     pub(super) fn on_read(&self, hash: u64, turn: &mut Turn) {
         if self.state.tracking.as_ref().is_some_and(|it| it.mode != Mode::Broadcast) {
-            turn.tracked.remember([hash], self.id);
-        }
-    }
-
-    /// Takes the reply to the blocked command.
-    pub(super) fn on_woken(&mut self, reply: &[u8], turn: &mut Turn) {
-        let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
-        self.wait.end(&turn.front);
-        self.arrivals.note_wait_ended(turn.now);
-        self.deliver(spec, reply, turn);
-    }
-
-    /// Ends the wait of a client that the state machine has removed from its queues.
-    pub(super) fn on_forgotten(&mut self, reason: &str, turn: &mut Turn) {
-        if turn.stopping && self.wait.is_blocked() {
-            self.wait.end(&turn.front);
-            return self.drop_deferred_and_close();
-        }
-        self.break_wait(
-            &format!("-UNBLOCKED {reason}; the command took nothing\r\n"),
-            reason,
-            turn,
-        );
-    }
-
-    /// Ends a wait with an error if the client has asked for that, and else closes the connection.
-    fn break_wait(&mut self, error: &str, reason: &str, turn: &mut Turn) {
-        if self.state.wants_close_reason {
-            self.on_woken(error.as_bytes(), turn);
-        } else if self.wait.is_blocked() {
-            self.wait.end(&turn.front);
-            self.dismiss(reason, turn);
-        }
-    }
-
-    /// Ends the wait of a client that may have been served without this node knowing.
-    pub(super) fn give_up_blocked(&mut self, reason: &str, turn: &mut Turn) {
-        if self.wait.is_blocked() {
-            let text = format!("-UNKNOWN {reason}; the command may or may not take effect\r\n");
-            self.break_wait(&text, reason, turn);
-            self.dismiss_if_subscribed(reason, turn);
-            self.cancel(turn);
+            turn.tracked.remember([hash], self.state.id);
         }
     }
 
@@ -186,20 +164,14 @@ impl Pipeline {
         let Some(tracking) = tracking else { return Disclosure::Nothing };
         let (access, user) = (self.state.login.access(), self.state.login.user());
         let may_read = access.users.acting(user).is_ok_and(|it| it.may_read_key(db, key));
-        if may_read && !(tracking.skips_own && by == Some(self.id)) {
+        if may_read && !(tracking.skips_own && by == Some(self.state.id)) {
             return Disclosure::Name;
         }
         // The client keeps its own change, or the key of another database, in its cache.
         if tracking.mode != Mode::Broadcast {
-            turn.tracked.remember([hash], self.id);
+            turn.tracked.remember([hash], self.state.id);
         }
         if may_read { Disclosure::Nothing } else { tracking.hide((access.version, user)) }
-    }
-
-    /// The connection that gets the invalidations of this one.
-    pub(super) fn listener(&self) -> ConnectionId {
-        let redirect = self.state.tracking.as_ref().and_then(|it| it.redirect.as_ref());
-        redirect.map_or(self.id, |client| client.connection())
     }
 
     /// Handles a change of tracked keys, or of all keys. Returns the connection that gets the
@@ -272,7 +244,7 @@ impl Pipeline {
     }
 
     /// Closes a dismissed connection once it has the replies to the commands that are in the log.
-    pub(super) fn expel(&mut self, fault: Fault, turn: &mut Turn) {
+    fn expel(&mut self, fault: Fault, turn: &mut Turn) {
         // Not every client empties its cache when a connection ends.
         match self.state.tracking.as_ref().map(|tracking| &tracking.redirect) {
             Some(Some(other)) => {
@@ -284,10 +256,14 @@ impl Pipeline {
             }
             Some(None) | None => {}
         }
-        self.drop_deferred();
         self.unsubscribe_all(turn);
         self.state.replies = Replies::All;
-        self.fail(fault);
+        self.closing.fail(fault);
+        self.is_expelled = true;
+    }
+
+    fn reply(&mut self) -> ReplyWriter<'_> {
+        ReplyWriter::new(self.output.buffer(), self.state.protocol)
     }
 }
 

@@ -4,10 +4,8 @@ use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
 use warlock_store::{Class, CommandSpec, ConnectionCommand, Stop};
 
-use crate::client::commands::{Command, Needs, Next};
-use crate::client::connection::order::Start;
-use crate::client::connection::pipeline::Pipeline;
-use crate::client::connection::request::Step;
+use crate::client::commands::{Command, Next};
+use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Share;
 use crate::client::state::load::Load;
 use crate::client::state::transaction::Occasion;
@@ -16,117 +14,106 @@ use crate::client::worker::Turn;
 const NOT_UPGRADED: &str = "ERR Command not allowed inside a transaction: that needs a newer \
                             feature version. See `warlock-admin upgrade status`";
 
-impl Pipeline {
-    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`.
-    pub(in crate::client::connection) fn queue(
-        &mut self,
-        command: Command,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Step {
-        let is_for_node =
-            command.spec.class_of(&request) == Class::Connection(ConnectionCommand::Other);
-        let is_immediate = !is_for_node && !command.is_never_queued();
-        if !self.may_start(if is_immediate { Start::Immediate } else { Start::Alone }, turn) {
-            return Step::Blocked;
-        }
-        if command.is_never_queued() {
-            return self.run_here(command, Needs::Nothing, request, turn);
-        }
-        self.state.note_command(command.spec, request);
-        let queued = match is_for_node {
-            true => self.queue_here(command, request, turn),
-            false => self.queue_for_log(command, request, turn),
-        };
-        match queued {
-            Ok(()) => self.reply().simple("QUEUED"),
-            Err(text) => {
-                let text = self.state.transaction.note_refusal(false, text.to_owned());
-                self.reply().error(&text);
-            }
-        }
-        Step::Done
-    }
+/// Whether queueing a command looks at neither the data nor the node.
+pub(super) fn is_immediate(command: Command, request: Request<'_>) -> bool {
+    !is_for_node(command, request) && !command.is_never_queued()
+}
 
-    fn queue_for_log(
-        &mut self,
-        Command { spec, .. }: Command,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Result<(), &'static str> {
-        let store = &turn.shared.store;
-        if spec.is_subscription() && !store.has_stops() {
-            return Err(NOT_UPGRADED);
-        }
-        if spec.name == CommandSpec::ONCE {
-            return Err(CommandSpec::ONCE_QUEUED);
-        }
-        let transaction = &mut self.state.transaction;
-        let database = transaction.database().unwrap_or(self.state.database);
-        transaction.note_load(Load::of_queued(spec, request, database, store));
-        transaction.note_suitability(|| turn.compounds.admits(spec, request));
-        if spec.class == Class::Read || spec.group == "scripting" {
-            transaction
-                .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());
-        }
-        transaction.queue(spec, request, turn.front.limits.request.request_length)
-    }
+/// Adds a request to the open transaction. An error is the reply, and dooms the transaction.
+pub(super) fn queue(
+    state: &mut ConnectionState,
+    command: Command,
+    request: Request<'_>,
+    turn: &mut Turn,
+) -> Result<(), String> {
+    state.note_command(command.spec, request);
+    let queued = match is_for_node(command, request) {
+        true => queue_here(state, command, request, turn),
+        false => queue_for_log(state, command, request, turn),
+    };
+    queued.map_err(|text| state.transaction.note_refusal(false, text.to_owned()))
+}
 
-    fn queue_here(
-        &mut self,
-        command: Command,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Result<(), &'static str> {
-        command.refusal_in_transaction().map_or(Ok(()), Err)?;
-        let (name, has_stops) = (command.name_of_row(), turn.shared.store.has_stops());
-        if matches!(name, Some("client|kill" | "client|unblock")) {
-            self.state.transaction.admit_end_of_waits()?;
-        }
-        let is_for_log = has_stops && !self.state.transaction.is_sealed();
-        let act = (is_for_log && command.acts()).then(|| self.act_of(command, request, turn));
-        let login = &self.state.login;
-        let act = act.flatten().map(|act| {
-            (login.is_anonymous() && act.ends_anonymity(&login.access().users), act.encode())
-        });
-        let is_on = request.arg(2).is_some_and(|word| word.eq_ignore_ascii_case(b"ON"));
-        let (share, stop) = match (name, &act, protocol_of(command, request)) {
-            _ if !has_stops => (Share::None, Stop::Look),
-            (_, &Some((ends_anonymity, ref act)), _) => {
-                (Share::Act { ends_anonymity }, Stop::Act(act))
-            }
-            (Some("client|tracking"), ..) if is_for_log && is_on => (Share::Tracking, Stop::Track),
-            (Some("info"), ..) => (Share::Glimpse, Stop::Count),
-            // With an option it might fail.
-            (.., Some(protocol)) if request.len() == 2 => (Share::Glimpse, Stop::Speak(protocol)),
-            _ => (Share::Glimpse, Stop::Look),
-        };
-        let transaction = &mut self.state.transaction;
-        transaction.queue_here(request, (share, stop), turn.front.limits.request.request_length)?;
-        if matches!(name, Some("client|caching" | "client|tracking")) {
-            transaction.note_tracking();
-        }
-        let spoken = transaction.protocol().unwrap_or(self.state.protocol);
-        if protocol_of(command, request).is_some_and(|wanted| wanted != spoken)
-            || user_of(command, request).is_some_and(|user| user != login.name().as_bytes())
-        {
-            transaction.seal();
-        }
-        Ok(())
-    }
+fn is_for_node(command: Command, request: Request<'_>) -> bool {
+    command.spec.class_of(&request) == Class::Connection(ConnectionCommand::Other)
+}
 
-    /// The act that a command would send to the log. If it has none, it is run like any other.
-    fn act_of(
-        &mut self,
-        command: Command,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Option<Box<Act>> {
-        self.state.transaction.occasion = Occasion::Queued;
-        let next = command.call(request, &mut self.state, &mut Vec::new(), turn);
-        self.state.transaction.occasion = Occasion::Alone;
-        if let Next::Act(act) = next { Some(act) } else { None }
+fn queue_for_log(
+    state: &mut ConnectionState,
+    Command { spec, .. }: Command,
+    request: Request<'_>,
+    turn: &mut Turn,
+) -> Result<(), &'static str> {
+    let store = &turn.shared.store;
+    if spec.is_subscription() && !store.has_stops() {
+        return Err(NOT_UPGRADED);
     }
+    if spec.name == CommandSpec::ONCE {
+        return Err(CommandSpec::ONCE_QUEUED);
+    }
+    let transaction = &mut state.transaction;
+    let database = transaction.database().unwrap_or(state.database);
+    transaction.note_load(Load::of_queued(spec, request, database, store));
+    transaction.note_suitability(|| turn.compounds.admits(spec, request));
+    if spec.class == Class::Read || spec.group == "scripting" {
+        transaction
+            .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());
+    }
+    transaction.queue(spec, request, turn.front.limits.request.request_length)
+}
+
+fn queue_here(
+    state: &mut ConnectionState,
+    command: Command,
+    request: Request<'_>,
+    turn: &mut Turn,
+) -> Result<(), &'static str> {
+    command.refusal_in_transaction().map_or(Ok(()), Err)?;
+    let (name, has_stops) = (command.name_of_row(), turn.shared.store.has_stops());
+    if matches!(name, Some("client|kill" | "client|unblock")) {
+        state.transaction.admit_end_of_waits()?;
+    }
+    let is_for_log = has_stops && !state.transaction.is_sealed();
+    let act = (is_for_log && command.acts()).then(|| act_of(state, command, request, turn));
+    let login = &state.login;
+    let act = act.flatten().map(|act| {
+        (login.is_anonymous() && act.ends_anonymity(&login.access().users), act.encode())
+    });
+    let is_on = request.arg(2).is_some_and(|word| word.eq_ignore_ascii_case(b"ON"));
+    let (share, stop) = match (name, &act, protocol_of(command, request)) {
+        _ if !has_stops => (Share::None, Stop::Look),
+        (_, &Some((ends_anonymity, ref act)), _) => (Share::Act { ends_anonymity }, Stop::Act(act)),
+        (Some("client|tracking"), ..) if is_for_log && is_on => (Share::Tracking, Stop::Track),
+        (Some("info"), ..) => (Share::Glimpse, Stop::Count),
+        // With an option it might fail.
+        (.., Some(protocol)) if request.len() == 2 => (Share::Glimpse, Stop::Speak(protocol)),
+        _ => (Share::Glimpse, Stop::Look),
+    };
+    let transaction = &mut state.transaction;
+    transaction.queue_here(request, (share, stop), turn.front.limits.request.request_length)?;
+    if matches!(name, Some("client|caching" | "client|tracking")) {
+        transaction.note_tracking();
+    }
+    let spoken = transaction.protocol().unwrap_or(state.protocol);
+    if protocol_of(command, request).is_some_and(|wanted| wanted != spoken)
+        || user_of(command, request).is_some_and(|user| user != login.name().as_bytes())
+    {
+        transaction.seal();
+    }
+    Ok(())
+}
+
+/// The act that a command would send to the log. If it has none, it is run like any other.
+fn act_of(
+    state: &mut ConnectionState,
+    command: Command,
+    request: Request<'_>,
+    turn: &mut Turn,
+) -> Option<Box<Act>> {
+    state.transaction.occasion = Occasion::Queued;
+    let next = command.call(request, state, &mut Vec::new(), turn);
+    state.transaction.occasion = Occasion::Alone;
+    if let Next::Act(act) = next { Some(act) } else { None }
 }
 
 /// The protocol that a request asks for.

@@ -1,46 +1,66 @@
-//! Answers reads from the local store or the backing Redis, after a read index if they need one.
+//! Answers reads from the local store, after a read index if they need one.
 
 mod compound;
 
+use std::mem;
+
 use warlock_paxos::{Slot, mutant};
-use warlock_resp::{Request, glance};
+use warlock_resp::{ReplyWriter, Request, glance};
 use warlock_store::{CommandSpec, Lookups, ReadOutcome};
 
-use super::order::Start;
-use super::pipeline::Pipeline;
-use super::queues::in_flight::Entry;
-use super::read_grant::{Obstacle, Permit};
-use super::request::Step;
+use super::ongoing::Ongoing;
+use super::ongoing::listing::{Slice, SlicedListing};
+use super::queues::output::Output;
+use super::read_grant::{Obstacle, Permit, ReadGrant};
+use super::step::Step;
 use crate::api::replies::NO_MASTER;
 use crate::client::commands::Needs;
-use crate::client::state::ReadLevel;
-use crate::client::state::load::Load;
+use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 
-impl Pipeline {
-    /// Prefetches the keys of the reads at the start of `input`, if they are about to run.
-    pub(super) fn look_ahead(&self, input: &[u8], turn: &Turn) {
-        let (next, store, database) = (glance(input), &turn.shared.store, self.state.database);
-        let looks = |[name, ..]: [&[u8]; 3]| {
-            warlock_store::lookup(name).is_some_and(|it| it.is_looked_up(store.has_long(database)))
-        };
-        if self.unanswered() == 0 && next.clone().next().is_some_and(looks) {
-            store.look_ahead(database, next);
-        }
-    }
+/// The parts of a connection that a read needs. All its earlier requests have their replies.
+#[derive(Debug)]
+pub(super) struct LocalReader<'a> {
+    pub(super) state: &'a mut ConnectionState,
+    pub(super) output: &'a mut Output,
+    pub(super) read_grant: &'a mut ReadGrant,
+    pub(super) ongoing: &'a mut Ongoing,
+    pub(super) is_interrupted: &'a mut bool,
+}
 
+/// What became of a read.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Verdict {
+    Answered,
+    /// It waits, or has failed for lack of a master.
+    Unanswered(Step),
+    NeedsLog,
+}
+
+/// Prefetches the keys of the reads at the start of `input`.
+pub(super) fn look_ahead(state: &ConnectionState, input: &[u8], turn: &Turn) {
+    let (next, store, database) = (glance(input), &turn.shared.store, state.database);
+    let looks = |[name, ..]: [&[u8]; 3]| {
+        warlock_store::lookup(name).is_some_and(|it| it.is_looked_up(store.has_long(database)))
+    };
+    if next.clone().next().is_some_and(looks) {
+        store.look_ahead(database, next);
+    }
+}
+
+impl LocalReader<'_> {
     pub(super) fn read(
         &mut self,
         spec: &'static CommandSpec,
         request: Request<'_>,
         turn: &mut Turn,
-    ) -> Step {
-        if let Some(running) = self.listing.take() {
-            return self.continue_listing(running, turn);
+    ) -> Verdict {
+        if matches!(self.ongoing, Ongoing::Listing(_)) {
+            return self.continue_listing(turn);
         }
         let (now_us, level) = (turn.log_time_us(), self.state.reads);
         let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
-            return self.await_read_index(turn);
+            return Verdict::Unanswered(self.await_read_index(turn));
         };
         self.state.note_command(spec, request);
         let is_leased = permit.is_leased();
@@ -49,19 +69,20 @@ impl Pipeline {
             if let Some(obstacle) = permit.obstacle() {
                 return self.await_pending(obstacle, turn);
             }
-            if let Some(running) = self.start_listing(&permit, spec, request, now_us, turn) {
+            if let Some(listing) = self.start_listing(&permit, spec, request, now_us, turn) {
                 // Only a key that is there has too many fields for one step.
                 turn.stats.count_lookups(Lookups { hits: spec.lists_fields().into(), misses: 0 });
                 turn.stats.count_leased(is_leased);
                 turn.stats.count_read();
-                return self.continue_listing(running, turn);
+                self.ongoing.begin(Ongoing::Listing(listing));
+                return self.continue_listing(turn);
             }
         }
         let (store, start) = (self.state.reader(&turn.shared.store), self.output.buffer().len());
         let mut lookups = Lookups::default();
         let mut read_at = |permit: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
-            let mut reply = self.reply();
+            let mut reply = ReplyWriter::new(self.output.buffer(), self.state.protocol);
             reply.limit(turn.memory.reply_limit(turn.now));
             let at = (now_us, permit.outlook());
             let outcome = store.read_beside(spec, asker, &request, at, &mut reply, &mut lookups);
@@ -79,60 +100,66 @@ impl Pipeline {
         if let Some(obstacle) = permit.obstacle() {
             return self.await_pending(obstacle, turn);
         }
-        if !is_answered {
-            let step = self.write(spec, request, turn);
-            assert!(step == Step::Done || mutant!(RepliesOutOfOrder), "a read runs alone");
-        } else if self.must_read_again(turn) {
+        if is_answered && self.must_read_again(turn) {
             self.output.buffer().truncate(start);
-            return Step::Blocked;
-        } else {
-            turn.stats.count_read();
+            return Verdict::Unanswered(Step::Blocked);
         }
         turn.stats.count_lookups(lookups);
-        turn.stats.count_leased(is_leased && is_answered);
-        Step::Done
+        if !is_answered {
+            return Verdict::NeedsLog;
+        }
+        turn.stats.count_read();
+        turn.stats.count_leased(is_leased);
+        Verdict::Answered
     }
 
-    /// Passes a read to the backing Redis if that is possible now. Returns whether it did.
-    pub(super) fn proxy(
-        &mut self,
-        spec: &'static CommandSpec,
+    /// Starts a listing, if the request needs one. The permit covers all its steps: the local state
+    /// only moves forward, so any later moment includes what the permit vouches for (L3).
+    fn start_listing(
+        &self,
+        permit: &Permit<'_>,
+        spec: &CommandSpec,
         request: Request<'_>,
-        turn: &mut Turn,
-    ) -> bool {
-        if !self.may_start(Start::Proxy, turn) {
-            return false;
+        now_us: u64,
+        turn: &Turn,
+    ) -> Option<Box<SlicedListing>> {
+        // A key is tracked from its reply on, so a change between the slices would go unreported.
+        if spec.lists_fields() && self.state.tracking.is_some() {
+            return None;
         }
-        let (level, database) = (self.state.reads, self.state.database);
-        let mut now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
-        let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
-            return false;
+        let store = self.state.reader(&turn.shared.store);
+        // A client that accepts any staleness does not wait for the log to expire keys.
+        let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
+        // A pending batch may have expired the key, and another node may have revealed that.
+        let now_us = permit.outlook().map_or(now_us, |outlook| outlook.time_us(now_us));
+        let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));
+        let (login, database) = (&self.state.login, self.state.database);
+        let listing = store.listing(spec, (login.user(), database), request, now_us, reply)?;
+        Some(Box::new(SlicedListing::new(listing, login.access().version)))
+    }
+
+    /// Runs the next slice of the listing. One that is outdated begins again.
+    fn continue_listing(&mut self, turn: &mut Turn) -> Verdict {
+        let Ongoing::Listing(listing) = mem::take(self.ongoing) else {
+            unreachable!("a listing has begun")
         };
-        if let Some(outlook) = permit.outlook() {
-            turn.shared.store.judge_words(spec, request, outlook);
-            now_us = outlook.time_us(now_us);
+        match listing.run(&mut ReplyWriter::new(self.output.buffer(), self.state.protocol), turn) {
+            Slice::Replied => return Verdict::Answered,
+            Slice::More(listing) => *self.ongoing = Ongoing::Listing(listing),
+            Slice::Outdated => {}
         }
-        let (needs_lease, is_leased) = (permit.needs_lease(), permit.is_leased());
-        let batch = turn.batcher.proxied_batch();
-        let is_next = self.in_flight.all() == 0 || self.in_flight.proxied_batch() == Some(batch);
-        // The reply to a tracked read could arrive after the invalidation of its key.
-        let may_pass = is_next && self.state.tracking.is_none() && permit.obstacle().is_none();
-        if !may_pass || !turn.shared.store.proxies(spec, database, now_us) {
-            return false;
-        }
-        self.state.note_command(spec, request);
-        let (caller, now_us) = (self.caller(), turn.log_time_us());
-        let (login, named) = (&self.state.login, spec.specific(&request).unwrap_or(spec));
-        let length = turn.batcher.proxy(now_us, |it| {
-            it.note_judged(login.access().version);
-            it.push(caller, (login.user(), database), (named.name, request), needs_lease)
-        });
-        self.in_flight.note_proxied(batch);
-        let load = Load { heavy_commands: spec.is_heavy(&request).into(), ..Load::default() };
-        self.in_flight.push(named, length, &Entry { load, weight: 0 }, turn);
-        turn.stats.submitted(named);
-        turn.stats.count_leased(is_leased);
-        true
+        *self.is_interrupted = true;
+        Verdict::Unanswered(Step::Blocked)
+    }
+
+    /// Whether the users have changed since the request was judged, so that it may have read data
+    /// that it must not see. The connection then continues in the next turn.
+    #[inline]
+    fn must_read_again(&mut self, turn: &Turn) -> bool {
+        let is_stale = !self.state.login.is_current(&turn.shared.store)
+            && !mutant!(ReadJudgedByStaleUsers, UsersNotComparedAfterRead);
+        *self.is_interrupted |= is_stale;
+        is_stale
     }
 
     /// Whether a connection command with these needs cannot run without a read index.
@@ -160,40 +187,26 @@ impl Pipeline {
         if self.read_grant.is_answered() {
             let unready = turn.shared.status.lock().unready.clone();
             let error = unready.map(|reason| format!("CLUSTERDOWN {reason}"));
-            self.reply().error(error.as_deref().unwrap_or(NO_MASTER));
+            ReplyWriter::new(self.output.buffer(), self.state.protocol)
+                .error(error.as_deref().unwrap_or(NO_MASTER));
             return Step::Done;
         }
         if self.read_grant.want(None) {
-            turn.read_indexes.want(self.id, None);
+            turn.read_indexes.want(self.state.id, None);
         }
         Step::Blocked
     }
 
     /// Has a read under a read lease wait until the batches that may change its reply are applied.
     #[cold]
-    fn await_pending(&mut self, obstacle: Obstacle, turn: &mut Turn) -> Step {
+    fn await_pending(&mut self, obstacle: Obstacle, turn: &mut Turn) -> Verdict {
         turn.stats.count_waited(self.read_grant.is_idle());
         let level = self.read_grant.level_in_force(self.state.reads, &turn.shared);
         // Only a ticket for every write lets later reads that accept some staleness pass.
         let obstacle = Some(obstacle).filter(|_| level == ReadLevel::Linearizable);
         if self.read_grant.want(obstacle) {
-            turn.read_indexes.want(self.id, obstacle.map(|it| Slot::new(it.awaited)));
+            turn.read_indexes.want(self.state.id, obstacle.map(|it| Slot::new(it.awaited)));
         }
-        Step::Blocked
-    }
-
-    /// Has the reads of a pipeline wait together, or each of them might wait for a later write.
-    pub(super) fn share_ticket(&mut self, turn: &mut Turn) {
-        if self.deferred_count() > 1 && self.read_grant.widen() {
-            turn.read_indexes.widen();
-        }
-    }
-
-    /// Takes the answer to a read index request.
-    pub(crate) fn on_indexed(&mut self, ticket: u64, allowed: bool, turn: &mut Turn) {
-        let next_slot = turn.shared.store.next_slot();
-        if self.read_grant.answer((ticket, allowed), next_slot, self.deferred.as_deref()) {
-            self.advance(turn);
-        }
+        Verdict::Unanswered(Step::Blocked)
     }
 }

@@ -1,39 +1,40 @@
-//! Sends requests to the log.
+//! Sends requests to the log, and reads to the backing Redis.
 
-use warlock_paxos::FeatureVersion;
 use warlock_resp::Request;
+use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, Head, Kind};
 use warlock_store::{Bond, CommandSpec, Directive, Transaction};
 
-use super::order::Start;
-use super::pipeline::Pipeline;
-use super::queues::in_flight::Entry;
-use super::request::Step;
-use super::subscriptions::Pending;
+use super::arrivals::Arrivals;
+use super::queues::in_flight::{Entry, InFlight};
+use super::read_grant::ReadGrant;
+use super::subscriptions::{Pending, Subscriptions};
 use crate::client::state::load::{Effect, Load};
+use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
 
-/// Visiting a byte of a value is this many times cheaper than logging a byte of a command.
-const VALUES_PER_COMMAND: usize = 4;
+/// The parts of a connection that submitting a request needs. The pipeline has decided that the
+/// request may start.
+#[derive(Debug)]
+pub(super) struct Sender<'a> {
+    pub(super) state: &'a mut ConnectionState,
+    pub(super) in_flight: &'a mut InFlight,
+    pub(super) arrivals: &'a Arrivals,
+    pub(super) read_grant: &'a mut ReadGrant,
+    pub(super) subscriptions: &'a mut Subscriptions,
+}
 
-impl Pipeline {
-    /// Sends a data command to the log, unless it must wait for those in flight.
-    pub(super) fn write(
+impl Sender<'_> {
+    /// Submits a data command.
+    #[inline]
+    pub(super) fn submit_command(
         &mut self,
         spec: &'static CommandSpec,
         request: Request<'_>,
+        entry: &Entry,
         turn: &mut Turn,
-    ) -> Step {
-        let load = Load::of(spec, request, self.state.database, &turn.shared.store);
-        let entry = self.entry(load, turn);
+    ) {
         let bond = spec.bond(&request);
-        let start = match bond {
-            Some(Bond::Listens) => Start::Subscription(&entry),
-            Some(Bond::Waits) | None => Start::Log(&entry),
-        };
-        if !self.may_start(start, turn) {
-            return Step::Blocked;
-        }
         self.state.note_command(spec, request);
         let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
         let is_flush = |name| matches!(name, "flushall" | "flushdb" | "swapdb");
@@ -58,28 +59,8 @@ impl Pipeline {
         turn.batcher.note_urgency(spec.is_unhurried);
         let named = spec.specific(&request).unwrap_or(spec);
         self.note_peer(turn);
-        self.submit(named, head, request.args(), &entry, turn);
+        self.submit(named, head, request.args(), entry, turn);
         turn.stats.submitted(named);
-        Step::Done
-    }
-
-    /// Decides how a load enters the log. It gets a weight if it is long, or visits much.
-    #[inline]
-    pub(super) fn entry(&self, load: Load, turn: &Turn) -> Entry {
-        let long_command = turn.front.limits.long_command;
-        let is_long = load.length >= long_command && !self.fits_whole(load.length, turn);
-        let is_weighty = is_long || load.work.visited >= long_command * VALUES_PER_COMMAND;
-        let weight = if is_weighty { load.length.saturating_add(load.work.visited) } else { 0 };
-        Entry { load, weight }
-    }
-
-    /// Whether a long command needs no parts, which would cost it a second round.
-    fn fits_whole(&self, length: usize, turn: &Turn) -> bool {
-        let whole_time = turn.front.limits.whole_command_time;
-        // Release 0.1.0 cannot take part in an election with large batches.
-        !self.in_flight.is_long()
-            && length <= turn.batcher.shares.whole_length(whole_time, &turn.shared.pace)
-            && turn.shared.store.feature_version() > FeatureVersion::FIRST.number()
     }
 
     pub(super) fn submit_transaction(
@@ -87,12 +68,13 @@ impl Pipeline {
         spec: &'static CommandSpec,
         transaction: &Transaction,
         load: Load,
+        has_agenda: bool,
         turn: &mut Turn,
     ) {
-        let head = self.head(Kind::Transaction, self.execution.is_some(), turn);
+        let head = self.head(Kind::Transaction, has_agenda, turn);
         let head = Head { arrival: self.arrival(turn), ..head };
         self.note_peer(turn);
-        self.submit(spec, head, transaction.words(), &self.entry(load, turn), turn);
+        self.submit(spec, head, transaction.words(), &self.in_flight.entry(load, turn), turn);
         turn.stats.submitted(spec);
     }
 
@@ -105,7 +87,7 @@ impl Pipeline {
     ) {
         let head = self.head(Kind::Directive, true, turn);
         let words = directive.words();
-        let entry = self.entry(Load::of_length(words[1].len()), turn);
+        let entry = self.in_flight.entry(Load::of_length(words[1].len()), turn);
         self.submit(spec, head, words.into_iter(), &entry, turn);
         turn.stats.submitted(spec);
     }
@@ -120,9 +102,63 @@ impl Pipeline {
     ) {
         let head = self.head(kind, kind == Kind::Directive, turn);
         let load = Load::of_length(words.iter().map(|word| word.len()).sum());
-        let entry = self.entry(Load { heavy_commands: 1, effect: Effect::Unknown, ..load }, turn);
+        let entry =
+            self.in_flight.entry(Load { heavy_commands: 1, effect: Effect::Unknown, ..load }, turn);
         self.note_peer(turn);
         self.submit(spec, head, words.iter().copied(), &entry, turn);
+    }
+
+    /// Sends an administrative act to the log. Later requests wait, because it may concern them.
+    pub(super) fn submit_act(&mut self, spec: &'static CommandSpec, act: &Act, turn: &mut Turn) {
+        let login = &mut self.state.login;
+        login.begin_act(login.is_anonymous() && act.ends_anonymity(&login.access().users));
+        self.submit_directive(spec, Directive::Admin(&act.encode()), turn);
+    }
+
+    /// Passes a read to the backing Redis if that is possible now. Returns whether it did.
+    pub(super) fn proxy(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> bool {
+        let (level, database) = (self.state.reads, self.state.database);
+        let mut now_us = if level == ReadLevel::Any { 0 } else { turn.log_time_us() };
+        let Some(permit) = self.read_grant.permit(level, &turn.front, &turn.shared) else {
+            return false;
+        };
+        if let Some(outlook) = permit.outlook() {
+            turn.shared.store.judge_words(spec, request, outlook);
+            now_us = outlook.time_us(now_us);
+        }
+        let (needs_lease, is_leased) = (permit.needs_lease(), permit.is_leased());
+        let batch = turn.batcher.proxied_batch();
+        let is_next = self.in_flight.all() == 0 || self.in_flight.proxied_batch() == Some(batch);
+        // The reply to a tracked read could arrive after the invalidation of its key.
+        let may_pass = is_next && self.state.tracking.is_none() && permit.obstacle().is_none();
+        if !may_pass || !turn.shared.store.proxies(spec, database, now_us) {
+            return false;
+        }
+        self.state.note_command(spec, request);
+        let (caller, now_us) = (self.state.caller(), turn.log_time_us());
+        let (login, named) = (&self.state.login, spec.specific(&request).unwrap_or(spec));
+        let length = turn.batcher.proxy(now_us, |it| {
+            it.note_judged(login.access().version);
+            it.push(caller, (login.user(), database), (named.name, request), needs_lease)
+        });
+        self.in_flight.note_proxied(batch);
+        let load = Load { heavy_commands: spec.is_heavy(&request).into(), ..Load::default() };
+        self.in_flight.push(named, length, &Entry { load, weight: 0 }, turn);
+        turn.stats.submitted(named);
+        turn.stats.count_leased(is_leased);
+        true
+    }
+
+    /// Records that a command on its way to the log may register the connection.
+    pub(super) fn bind(&mut self, pending: Pending, turn: &mut Turn) {
+        if self.subscriptions.expect(pending) {
+            turn.subscribers.bind(self.state.id, &turn.shared);
+        }
     }
 
     #[inline]
@@ -134,7 +170,7 @@ impl Pipeline {
         entry: &Entry,
         turn: &mut Turn,
     ) {
-        let length = turn.batcher.submit(self.caller(), head, words, entry.weight, turn.now);
+        let length = turn.batcher.submit(self.state.caller(), head, words, entry.weight, turn.now);
         self.in_flight.push(spec, length, entry, turn);
         // A later read must see this command, so an earlier read index proves nothing for it.
         self.read_grant.revoke();
@@ -158,7 +194,7 @@ impl Pipeline {
         Head {
             kind,
             user: self.state.login.user(),
-            caller: is_named.then(|| self.caller()),
+            caller: is_named.then(|| self.state.caller()),
             arrival: None,
         }
     }
@@ -166,6 +202,6 @@ impl Pipeline {
     /// How the request that is being submitted has reached the node.
     fn arrival(&self, turn: &Turn) -> Option<Arrival> {
         let since = self.arrivals.earliest([turn.stall, turn.shared.stalls.pause(turn.now)]);
-        turn.shared.arrival(turn.now, since, self.id)
+        turn.shared.arrival(turn.now, since, self.state.id)
     }
 }

@@ -3,11 +3,15 @@
 use std::mem;
 use std::sync::atomic::Ordering;
 
+use warlock_paxos::NodeId;
 use warlock_store::CommandSpec;
 use warlock_store::access::Act;
 
+use crate::api::operations::Operation;
 use crate::client::commands::{OperationReply, ReplicasReply};
+use crate::client::connection::recording::record;
 use crate::client::front::Front;
+use crate::client::worker::Turn;
 
 /// What a command waits for.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +37,7 @@ pub(super) struct Wait {
     /// What the audit trail gets if the awaited operation succeeds.
     pub(super) record: Option<Box<Act>>,
     /// The last operation that was recorded before its outcome.
-    pub(super) requested: Option<Box<Act>>,
+    requested: Option<Box<Act>>,
 }
 
 impl Wait {
@@ -55,6 +59,31 @@ impl Wait {
             (false, true) => _ = front.blocked.fetch_add(1, Ordering::Relaxed),
             (true, false) => _ = front.blocked.fetch_sub(1, Ordering::Relaxed),
             _ => {}
+        }
+    }
+
+    /// Keeps the entry of the audit trail until the operation succeeds. A node that removes
+    /// itself cannot propose anything then, so it records the request, once for all retries.
+    pub(super) fn prepare_record(
+        &mut self,
+        act: Option<Box<Act>>,
+        operation: &Operation,
+        turn: &mut Turn,
+    ) {
+        let local = NodeId::new(turn.front.identity.node);
+        let is_master = turn.shared.lease.held(|| turn.now).is_some();
+        let may_succeed = is_master || matches!(operation, Operation::Relayed(_));
+        match act {
+            Some(act) if may_succeed && operation.removes(local) => {
+                if self.requested.as_ref() != Some(&act) {
+                    record(
+                        &Act { text: format!("{} (requested)", act.text), ..*act.clone() },
+                        turn,
+                    );
+                    self.requested = Some(act);
+                }
+            }
+            act => self.record = act,
         }
     }
 

@@ -12,6 +12,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use warlock_resp::{Protocol, Request};
+use warlock_store::entry::{Caller, ConnectionId};
 use warlock_store::{CommandSpec, Reader};
 
 use self::login::Login;
@@ -26,6 +27,7 @@ pub(super) const DATABASES: u8 = 16;
 /// What a client has selected, enabled and begun on its connection.
 #[derive(Debug)]
 pub(crate) struct ConnectionState {
+    pub(super) id: ConnectionId,
     /// What other connections can see of this one.
     pub(super) client: Arc<Client>,
     pub(super) login: Login,
@@ -65,6 +67,7 @@ pub(crate) struct SyncOptions {
 impl ConnectionState {
     pub(super) fn new(client: Arc<Client>, login: Login) -> Self {
         Self {
+            id: client.connection(),
             client,
             login,
             has_proof: false,
@@ -92,7 +95,7 @@ impl ConnectionState {
 
     /// Replaces the tracking options; `None` turns tracking off.
     pub(super) fn track(&mut self, tracking: Option<Box<Tracking>>, tracked: &mut TrackedKeys) {
-        let id = self.client.connection();
+        let id = self.id;
         for prefix in self.tracking.iter().flat_map(|old| &old.prefixes) {
             tracked.remove_prefix(prefix, id);
         }
@@ -100,6 +103,16 @@ impl ConnectionState {
             tracked.add_prefix(prefix.clone(), id);
         }
         self.tracking = tracking;
+    }
+
+    pub(super) const fn caller(&self) -> Caller {
+        Caller { connection: self.id, protocol: self.protocol }
+    }
+
+    /// The connection that gets the invalidations of this one.
+    pub(super) fn listener(&self) -> ConnectionId {
+        let redirect = self.tracking.as_ref().and_then(|it| it.redirect.as_ref());
+        redirect.map_or(self.id, |client| client.connection())
     }
 
     /// Whether the keys of the next read are tracked.

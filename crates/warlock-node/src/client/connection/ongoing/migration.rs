@@ -9,10 +9,11 @@
 //! nothing but also counts the writes to other keys.
 
 use warlock_resp::{Frames, decimal, encode_request};
-use warlock_store::Transaction;
+use warlock_store::{CommandSpec, Transaction};
 
-use crate::api::jobs::SendJob;
+use crate::api::jobs::{BackgroundJob, SendJob};
 use crate::client::commands::Migrate;
+use crate::client::worker::Turn;
 
 const CHANGED: &str = "ERR a key may have changed or expired while it was migrated, so none was \
                        deleted. The target has the earlier values: repeat the command with \
@@ -20,11 +21,10 @@ const CHANGED: &str = "ERR a key may have changed or expired while it was migrat
 
 /// What the connection has to do next.
 #[derive(Debug)]
-pub(super) enum Task {
+pub(crate) enum Task {
     /// Submit a watch directive with this content.
     Watch(Vec<u8>),
     Execute(Transaction),
-    Send(Box<SendJob>),
     /// End the command with this encoded reply.
     Reply(Vec<u8>),
 }
@@ -33,6 +33,8 @@ pub(super) enum Task {
 enum Stage {
     Watching,
     Reading,
+    /// The job waits for the end of a pause.
+    Prepared,
     Sending,
     /// The streams are read again. The state had this slot next before that.
     Comparing(u64),
@@ -40,10 +42,11 @@ enum Stage {
 }
 
 #[derive(Debug)]
-pub(super) struct Migration {
+pub(crate) struct Migration {
+    spec: &'static CommandSpec,
     stage: Stage,
     task: Option<Task>,
-    /// Until it is sent.
+    /// Until the owner of the connection takes it.
     job: Option<Box<SendJob>>,
     /// Those that are asked for, then those that exist, then those that the target has confirmed.
     keys: Vec<Key>,
@@ -71,9 +74,16 @@ struct Key {
 type Seal = (usize, Option<[u8; 8]>);
 
 impl Migration {
-    pub(super) fn new(command: Migrate, database: u8, number: Option<u64>, slot: u64) -> Self {
+    pub(crate) fn new(
+        spec: &'static CommandSpec,
+        command: Migrate,
+        database: u8,
+        turn: &Turn,
+    ) -> Self {
+        let store = &turn.shared.store;
         let Migrate { job, keys, is_copy, replaces } = command;
         let mut migration = Self {
+            spec,
             stage: Stage::Watching,
             task: None,
             job: Some(job),
@@ -81,8 +91,8 @@ impl Migration {
             database,
             is_copy,
             replaces,
-            number,
-            slot,
+            number: store.registers_watches().then(|| turn.front.jobs.next_number()),
+            slot: store.next_slot(),
             sent: 0,
             error: None,
         };
@@ -93,12 +103,24 @@ impl Migration {
         migration
     }
 
-    pub(super) const fn take_task(&mut self) -> Option<Task> {
+    pub(crate) const fn spec(&self) -> &'static CommandSpec {
+        self.spec
+    }
+
+    /// Goes on, which a pause of writes forbids. Returns what the connection has to do now.
+    pub(crate) fn advance(&mut self) -> Option<Task> {
+        if self.stage == Stage::Prepared {
+            self.stage = Stage::Sending;
+        }
         self.task.take()
     }
 
+    pub(super) fn take_job(&mut self) -> Option<BackgroundJob> {
+        self.job.take_if(|_| self.stage == Stage::Sending).map(BackgroundJob::Send)
+    }
+
     /// Takes the log's reply to the last task.
-    pub(super) fn note_reply(&mut self, reply: &[u8]) {
+    pub(crate) fn note_reply(&mut self, reply: &[u8]) {
         let mut replies = Frames::split(Frames::body(reply));
         let mut all = std::iter::once(reply).chain(Frames::split(Frames::body(reply)));
         if let Some(error) = all.find(|it| it.starts_with(b"-")) {
@@ -117,12 +139,14 @@ impl Migration {
             }
             Stage::Deleting if replies.next().is_none() => self.end(Some(CHANGED.to_owned())),
             Stage::Deleting => self.end(None),
-            Stage::Sending => unreachable!("nothing is in the log while the keys are sent"),
+            Stage::Prepared | Stage::Sending => {
+                unreachable!("nothing is in the log while the keys are sent")
+            }
         }
     }
 
     /// Takes the target's verdict on each key. The state has `slot` next.
-    pub(super) fn note_sent(&mut self, confirmed: &[bool], error: Option<String>, slot: u64) {
+    pub(crate) fn note_sent(&mut self, confirmed: &[bool], error: Option<String>, slot: u64) {
         let mut confirmed = confirmed.iter();
         self.keys.retain(|_| confirmed.next() == Some(&true));
         (self.error, self.sent) = (error, 0);
@@ -170,14 +194,13 @@ impl Migration {
             encode_request(words.into_iter().take(4 + usize::from(self.replaces)), &mut commands);
             true
         });
-        (self.stage, self.sent) = (Stage::Sending, commands.len());
-        self.task = Some(match self.job.take().filter(|_| !self.keys.is_empty()) {
-            Some(mut job) => {
+        match self.job.as_mut().filter(|_| !self.keys.is_empty()) {
+            Some(job) => {
+                (self.stage, self.sent) = (Stage::Prepared, commands.len());
                 job.rounds[1] = (commands, self.keys.len());
-                Task::Send(job)
             }
-            None => Task::Reply(b"+NOKEY\r\n".to_vec()),
-        });
+            None => self.task = Some(Task::Reply(b"+NOKEY\r\n".to_vec())),
+        }
     }
 
     /// The streams were unchanged in `slot` or later.

@@ -1,62 +1,34 @@
-//! Carries out `SYNC` and `MIGRATE`, which take several steps and a [`BackgroundJob`].
-//!
-//! The request stays first among the deferred ones meanwhile, so no other request of its connection
-//! runs, and every reply from the log belongs to it.
-
-mod migration;
+//! Drives `SYNC` and `MIGRATE`, which take several steps and a [`BackgroundJob`].
 
 use bytes::Bytes;
-use warlock_paxos::Slot;
 use warlock_store::entry::Kind;
-use warlock_store::{Class, CommandSpec, Directive, ExportOptions};
+use warlock_store::{CommandSpec, Directive};
 
-use self::migration::{Migration, Task};
-use super::local::record;
-use super::pipeline::Pipeline;
-use super::request::Step;
-use super::wait::Awaiting;
-use crate::api::jobs::{BackgroundJob, ExportJob, Permit, Report};
+use super::Pipeline;
+use crate::api::jobs::{BackgroundJob, Report};
 use crate::api::operations::Operation;
 use crate::api::worker::WorkerRequest;
 use crate::client::commands::Migrate;
+use crate::client::connection::ongoing::Ongoing;
+use crate::client::connection::ongoing::export::Export;
+use crate::client::connection::ongoing::migration::{Migration, Task};
+use crate::client::connection::recording::record;
+use crate::client::connection::step::Step;
+use crate::client::connection::wait::Awaiting;
 use crate::client::limits::EXPORT_PART_LENGTH;
 use crate::client::worker::Turn;
-
-/// The command that is under way.
-#[derive(Debug)]
-pub(super) struct Running {
-    work: Work,
-    /// What the owner of the connection has not taken yet.
-    job: Option<BackgroundJob>,
-}
-
-#[derive(Debug)]
-enum Work {
-    /// `SYNC` waits for its snapshot.
-    Snapshot {
-        options: ExportOptions,
-        takes_mark: bool,
-        permit: Permit,
-    },
-    /// The client may have a part of the file.
-    Export {
-        has_begun: bool,
-    },
-    Migration(&'static CommandSpec, Box<Migration>),
-}
 
 impl Pipeline {
     /// Has the host take a snapshot, as for a backup.
     pub(super) fn begin_export(
         &mut self,
         spec: &'static CommandSpec,
-        (options, takes_mark, permit): (ExportOptions, bool, Permit),
+        export: Export,
         turn: &mut Turn,
     ) -> Step {
-        let (connection, operation) = (self.id, Operation::Backup);
+        let (connection, operation) = (self.state.id, Operation::Backup);
         turn.batcher.ask(|worker| WorkerRequest::Operate { worker, connection, operation });
-        let work = Work::Snapshot { options, takes_mark, permit };
-        self.running = Some(Box::new(Running { work, job: None }));
+        self.ongoing.begin(Ongoing::Export(Box::new(export)));
         self.await_host(spec, Awaiting::BackgroundJob, turn)
     }
 
@@ -66,11 +38,8 @@ impl Pipeline {
         command: Migrate,
         turn: &mut Turn,
     ) -> Step {
-        let store = &turn.shared.store;
-        let number = store.registers_watches().then(|| turn.front.jobs.next_number());
-        let migration = Migration::new(command, self.state.database, number, store.next_slot());
-        let work = Work::Migration(spec, Box::new(migration));
-        self.running = Some(Box::new(Running { work, job: None }));
+        let migration = Migration::new(spec, command, self.state.database, turn);
+        self.ongoing.begin(Ongoing::Migration(Box::new(migration)));
         // The first task is for the log, so the request is deferred before it ends.
         self.pursue_migration(turn);
         self.await_host(spec, Awaiting::BackgroundJob, turn)
@@ -78,109 +47,64 @@ impl Pipeline {
 
     /// Takes the host's description of the snapshot for `SYNC`.
     pub(super) fn on_snapshot(&mut self, outcome: Result<Bytes, String>, turn: &mut Turn) {
-        let Some(Running { work: Work::Snapshot { options, takes_mark, permit }, .. }) =
-            self.running.take().map(|running| *running)
-        else {
-            unreachable!("the host answers each operation once");
-        };
-        let description = match outcome {
-            Ok(description) => serde_json::from_slice::<serde_json::Value>(&description).ok(),
-            Err(text) => return self.end_host_wait(turn, |reply| reply.error(&text)),
-        };
-        let Some(slot) = description.and_then(|it| it["slot"].as_u64()) else {
-            return self.end_host_wait(turn, |reply| reply.error("ERR there is no snapshot"));
-        };
+        let Ongoing::Export(export) = &mut self.ongoing else { return };
+        if let Err(text) = outcome.and_then(|description| export.note_snapshot(&description)) {
+            self.ongoing = Ongoing::Nothing;
+            return self.end_host_wait(turn, |reply| reply.error(&text));
+        }
         if let Some(act) = self.wait.record.take() {
             record(&act, turn);
         }
         // The job reads the file by itself.
-        turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection: self.id });
-        let job = ExportJob { slot: Slot::new(slot), options, takes_mark, permit };
-        let (work, job) = (Work::Export { has_begun: false }, Some(BackgroundJob::Export(job)));
-        self.running = Some(Box::new(Running { work, job }));
+        turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection: self.state.id });
     }
 
-    pub(super) fn on_report(&mut self, report: Report, turn: &mut Turn) {
-        let Some(Running { work, job }) = self.running.as_deref_mut() else { return };
-        match (report, work) {
-            (Report::Part(bytes), Work::Export { has_begun }) => {
-                (*has_begun, *job) = (true, Some(BackgroundJob::More));
+    pub(crate) fn on_report(&mut self, report: Report, turn: &mut Turn) {
+        match (report, &mut self.ongoing) {
+            (Report::Part(bytes), Ongoing::Export(export)) => {
+                export.note_part();
                 self.output.buffer().extend_from_slice(&bytes);
             }
-            (Report::Exported(Err(text)), Work::Export { has_begun: false }) => {
-                self.running = None;
+            (Report::Exported(Err(text)), Ongoing::Export(export)) if !export.has_begun() => {
+                self.ongoing = Ongoing::Nothing;
                 self.end_host_wait(turn, |reply| reply.error(&text));
             }
             // The close tells a client that its file is incomplete, or that no writes follow.
-            (Report::Exported(_), _) => {
-                self.running = None;
+            (Report::Exported(_), Ongoing::Export(_)) => {
+                self.ongoing = Ongoing::Nothing;
                 self.wait.end(&turn.front);
                 self.drop_deferred_and_close();
             }
-            (Report::Sent { confirmed, error }, Work::Migration(_, migration)) => {
+            (Report::Sent { confirmed, error }, Ongoing::Migration(migration)) => {
                 migration.note_sent(&confirmed, error, turn.shared.store.next_slot());
             }
-            (Report::Part(_) | Report::Sent { .. }, _) => {}
+            (Report::Part(_) | Report::Exported(_) | Report::Sent { .. }, _) => {}
         }
     }
 
-    /// Takes a reply from the log if it belongs to a migration. Returns whether it does.
+    /// The job that is due, if any. A connection that is being closed has dropped its request.
     #[inline]
-    pub(super) fn takes_for_job(&mut self, reply: &[u8]) -> bool {
-        let Some(Running { work: Work::Migration(_, migration), .. }) = self.running.as_deref_mut()
-        else {
-            return false;
-        };
-        migration.note_reply(reply);
-        true
+    pub(crate) fn take_job(&mut self) -> Option<BackgroundJob> {
+        let has_room = self.output.pending() < EXPORT_PART_LENGTH;
+        if self.deferred_count() > 0 { self.ongoing.take_job(has_room) } else { None }
     }
 
     /// Starts the next task of a migration, if it has one.
-    #[inline]
-    pub(super) fn pursue_job(&mut self, turn: &mut Turn) {
-        // A connection that is being closed has dropped its requests.
-        if self.running.is_some() && self.deferred_count() > 0 && !turn.orders.pauses(Class::Write)
-        {
-            self.pursue_migration(turn);
-        }
-    }
-
-    /// The job that is due, if any. The next part of a file waits until the client has room.
-    #[inline]
-    pub(super) fn take_job(&mut self) -> Option<BackgroundJob> {
-        let is_wanted = self.running.is_some() && self.deferred_count() > 0;
-        let has_room = || self.output.pending() < EXPORT_PART_LENGTH;
-        let running = self.running.as_mut().filter(|_| is_wanted)?;
-        running.job.take_if(|job| !matches!(job, BackgroundJob::More) || has_room())
-    }
-
-    /// Bytes of the keys and values that a migration holds.
-    pub(super) fn job_bytes(&self) -> usize {
-        match self.running.as_deref() {
-            Some(Running { work: Work::Migration(_, migration), .. }) => migration.bytes(),
-            _ => 0,
-        }
-    }
-
-    fn pursue_migration(&mut self, turn: &mut Turn) {
-        let Some(Running { work: Work::Migration(spec, migration), job }) =
-            self.running.as_deref_mut()
-        else {
-            return;
-        };
-        let spec = *spec;
-        match migration.take_task() {
+    pub(super) fn pursue_migration(&mut self, turn: &mut Turn) {
+        let Ongoing::Migration(migration) = &mut self.ongoing else { return };
+        let spec = migration.spec();
+        match migration.advance() {
             None => {}
             Some(Task::Watch(content)) => {
-                self.submit_step(spec, Kind::Directive, &Directive::Watch(&content).words(), turn);
+                let words = Directive::Watch(&content).words();
+                self.sender().submit_step(spec, Kind::Directive, &words, turn);
             }
             Some(Task::Execute(transaction)) => {
                 let words = Vec::from_iter(transaction.words());
-                self.submit_step(spec, Kind::Transaction, &words, turn);
+                self.sender().submit_step(spec, Kind::Transaction, &words, turn);
             }
-            Some(Task::Send(commands)) => *job = Some(BackgroundJob::Send(commands)),
             Some(Task::Reply(encoded)) => {
-                self.running = None;
+                self.ongoing = Ongoing::Nothing;
                 self.end_host_wait(turn, |reply| reply.encoded(&encoded));
             }
         }

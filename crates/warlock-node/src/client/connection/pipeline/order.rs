@@ -5,9 +5,9 @@
 
 use warlock_paxos::mutant;
 
-use super::pipeline::Pipeline;
-use super::queues::in_flight::Entry;
-use super::subscriptions::Pending;
+use super::Pipeline;
+use crate::client::connection::queues::in_flight::Entry;
+use crate::client::connection::subscriptions::Pending;
 use crate::client::state::Replies;
 use crate::client::worker::Turn;
 
@@ -47,7 +47,8 @@ pub(super) enum Start<'a> {
 impl Pipeline {
     #[inline]
     pub(super) fn awaited(&self) -> Awaited {
-        if self.wait.is_waiting() || self.state.login.awaits_act() || self.execution.is_some() {
+        if self.wait.is_waiting() || self.state.login.awaits_act() || self.ongoing.is_transaction()
+        {
             return Awaited::Completion;
         }
         match self.subscriptions.pending() {

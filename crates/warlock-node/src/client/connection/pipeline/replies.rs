@@ -2,11 +2,12 @@
 
 use warlock_store::CommandSpec;
 
-use super::pipeline::Pipeline;
-use super::queues::in_flight::Due;
-use super::subscriptions::Conclusion;
-use super::wait::Awaiting;
+use super::Pipeline;
 use crate::api::replies::UNKNOWN;
+use crate::client::connection::ongoing::Ongoing;
+use crate::client::connection::queues::in_flight::Due;
+use crate::client::connection::subscriptions::Conclusion;
+use crate::client::connection::wait::Awaiting;
 use crate::client::worker::Turn;
 
 impl Pipeline {
@@ -23,7 +24,7 @@ impl Pipeline {
     }
 
     /// Answers all commands in flight with `-UNKNOWN` if the log is overdue. Returns whether it is.
-    pub(super) fn give_up(&mut self, turn: &mut Turn) -> bool {
+    pub(crate) fn give_up(&mut self, turn: &mut Turn) -> bool {
         self.in_flight.note_check(turn.now);
         let is_over = |patience| self.in_flight.is_overdue(patience, turn.now);
         let configured = turn.front.limits.answer;
@@ -40,8 +41,8 @@ impl Pipeline {
 
     fn take_reply(&mut self, due: Due, reply: &[u8], turn: &mut Turn) {
         const UNCERTAIN: &str = "it is unknown what became of its last command";
-        if self.takes_for_job(reply) {
-            return;
+        if let Ongoing::Migration(migration) = &mut self.ongoing {
+            return migration.note_reply(reply);
         }
         let spec = due.spec;
         let is_last = !self.awaits_log();
@@ -56,8 +57,10 @@ impl Pipeline {
             self.in_flight.release_replies(due, self.output.buffer());
         }
         if is_last && self.state.login.awaits_act() {
-            let of_acts = self.execution.as_ref().and_then(|it| it.has_ended_anonymity());
-            self.end_act(of_acts.unwrap_or(!reply.starts_with(b"-")), turn);
+            let of_acts = self.ongoing.execution().and_then(|it| it.has_ended_anonymity());
+            let has_succeeded = of_acts.unwrap_or(!reply.starts_with(b"-"));
+            self.state.login.end_act(has_succeeded, &turn.shared.store, turn.now);
+            self.with_pushes(|it| it.enforce_login(turn));
         }
         match self.subscriptions.conclude(reply, is_last) {
             Conclusion::Unchanged => {}
@@ -66,23 +69,62 @@ impl Pipeline {
             // The later commands of the same chunk are about to get the same reply.
             Conclusion::Uncertain { was_subscription } => {
                 if was_subscription || closes_instead {
-                    self.dismiss(UNCERTAIN, turn);
+                    self.with_pushes(|it| it.dismiss(UNCERTAIN, turn));
                 }
                 if is_last {
-                    self.dismiss_if_subscribed(UNCERTAIN, turn);
-                    self.cancel(turn);
+                    self.with_pushes(|it| it.give_up(UNCERTAIN, turn));
                 }
             }
         }
-        if self.execution.is_some() {
+        if self.ongoing.is_transaction() {
             // Before the next event, which may concern what the transaction has begun to track.
             self.complete_execution(turn);
         }
     }
 
+    /// Takes the reply to the blocked command.
+    pub(crate) fn on_woken(&mut self, reply: &[u8], turn: &mut Turn) {
+        let Some(Awaiting::Data(spec)) = self.wait.awaiting() else { return };
+        self.wait.end(&turn.front);
+        self.arrivals.note_wait_ended(turn.now);
+        self.deliver(spec, reply, turn);
+    }
+
+    /// Ends the wait of a client that the state machine has removed from its queues.
+    pub(crate) fn on_forgotten(&mut self, reason: &str, turn: &mut Turn) {
+        if turn.stopping && self.wait.is_blocked() {
+            self.wait.end(&turn.front);
+            return self.drop_deferred_and_close();
+        }
+        self.break_wait(
+            &format!("-UNBLOCKED {reason}; the command took nothing\r\n"),
+            reason,
+            turn,
+        );
+    }
+
+    /// Ends a wait with an error if the client has asked for that, and else closes the connection.
+    fn break_wait(&mut self, error: &str, reason: &str, turn: &mut Turn) {
+        if self.state.wants_close_reason {
+            self.on_woken(error.as_bytes(), turn);
+        } else if self.wait.is_blocked() {
+            self.wait.end(&turn.front);
+            self.with_pushes(|it| it.dismiss(reason, turn));
+        }
+    }
+
+    /// Ends the wait of a client that may have been served without this node knowing.
+    pub(crate) fn give_up_blocked(&mut self, reason: &str, turn: &mut Turn) {
+        if self.wait.is_blocked() {
+            let text = format!("-UNKNOWN {reason}; the command may or may not take effect\r\n");
+            self.break_wait(&text, reason, turn);
+            self.with_pushes(|it| it.give_up(reason, turn));
+        }
+    }
+
     /// Gives the client a reply from the log, and starts tracking the keys that its command read.
     #[inline]
-    pub(super) fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
+    fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
         turn.stats.replied(Some(spec.name), reply);
         if reply.starts_with(b"-") && spec.name == "watch" {
             self.state.transaction.note_failed_watch();
@@ -92,15 +134,16 @@ impl Pipeline {
         }
         self.state.replies.begin();
         // The confirmation of a subscription counts as a message, which `CLIENT REPLY` lets pass.
-        if self.execution.is_some() {
-            self.take_from_log(reply, turn);
+        if let Some(execution) = self.ongoing.execution() {
+            self.output.hold();
+            execution.take_from_log(reply, turn);
         } else if self.state.replies.end() || (spec.is_subscription() && !reply.starts_with(b"-")) {
             self.output.append_from_log(reply);
         }
         if let Some(tracking) = &mut self.state.tracking {
             let answered = self.in_flight.answered();
             while let Some((_, keys)) = tracking.in_log.pop_front_if(|(it, _)| *it <= answered) {
-                turn.tracked.remember(keys, self.id);
+                turn.tracked.remember(keys, self.state.id);
             }
         }
     }

@@ -1,4 +1,4 @@
-//! The path of every request. [`Connection`](super::Connection) has parsed it; here it is
+//! The path of every request. [`Connection`](crate::client::Connection) has parsed it; here it is
 //!
 //! 1. looked up in the command tables,
 //! 2. [admitted](admit) or refused, by users that are [new enough](super::rights),
@@ -8,33 +8,26 @@
 //! [`order`](super::order) decides that.
 
 use warlock_resp::{Request, looks_like_http};
-use warlock_store::Class;
+use warlock_store::{Class, CommandSpec};
 
-use super::admit::admit;
-use super::closing::Fault;
+use super::Pipeline;
 use super::order::{Awaited, Start};
-use super::pipeline::Pipeline;
-use super::queues::deferred::DeferredKind;
 use crate::client::commands::{self, Command, Needs, Route};
-use crate::client::front::registry::Mark;
+use crate::client::connection::admit::{Admitted, admit};
+use crate::client::connection::closing::Fault;
+use crate::client::connection::proof::proof_needed;
+use crate::client::connection::recording::{
+    count_call, note_refusal, show_to_monitors, track_reads,
+};
+use crate::client::connection::step::Step;
 use crate::client::limits::TOO_MANY_CONNECTIONS;
+use crate::client::state::ConnectionState;
 use crate::client::state::login::Refusal;
 use crate::client::worker::Turn;
 
-/// What became of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// It was answered or sent to the log.
-    Done,
-    /// It was answered, and the connection closes.
-    Last,
-    /// It must wait.
-    Blocked,
-}
-
 impl Pipeline {
     /// Takes the next request of the client.
-    pub(super) fn accept(&mut self, request: Request<'_>, is_inline: bool, turn: &mut Turn) {
+    pub(crate) fn accept(&mut self, request: Request<'_>, is_inline: bool, turn: &mut Turn) {
         turn.stats.count_request();
         let is_http_line = || request.arg(2).is_some_and(|word| word.starts_with(b"HTTP/"));
         if looks_like_http(request.name()) || (is_inline && is_http_line()) {
@@ -48,17 +41,12 @@ impl Pipeline {
             return self.fail(Fault::Told(TOO_MANY_CONNECTIONS.to_owned()));
         }
         if self.deferred_count() > 0 {
-            let kind = self.deferred_kind(request, turn);
-            self.defer(request, kind);
-            if kind == DeferredKind::Write && self.has_reads_before_only_write(turn) {
-                self.run_deferred(turn);
-            }
-            return self.share_ticket(turn);
+            return self.defer(request, turn);
         }
         match self.step(request, false, turn) {
             Step::Done => {}
             Step::Last => self.closing.begin(),
-            Step::Blocked => self.defer(request, self.deferred_kind(request, turn)),
+            Step::Blocked => self.defer(request, turn),
         }
     }
 
@@ -83,7 +71,7 @@ impl Pipeline {
         };
         let mut verdict = admit(command, request, &self.state, turn);
         if !matches!(verdict, Err(Refusal::Other(_)))
-            && let Some(proof) = self.proof_needed(command, request, verdict.is_err(), turn)
+            && let Some(proof) = proof_needed(&self.state, command, request, verdict.is_err(), turn)
         {
             if let Err(step) = self.prove(proof, command, request, turn) {
                 return step;
@@ -96,8 +84,75 @@ impl Pipeline {
             }),
             // The error must not overtake the replies from the log.
             Err(_) if self.awaits_log() => Step::Blocked,
-            Err(refusal) => self.deny(request, refusal, turn),
+            Err(refusal) => self.refuse(request, note_refusal(&self.state, refusal, turn), turn),
         }
+    }
+
+    /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,
+    /// monitors, key tracking and `CLIENT REPLY`.
+    #[inline]
+    fn measured(
+        &mut self,
+        admitted: Admitted,
+        request: Request<'_>,
+        turn: &mut Turn,
+        run: impl FnOnce(&mut Self, &mut Turn) -> Step,
+    ) -> Step {
+        let spec = admitted.command().spec;
+        let (start, in_flight) = (self.output.buffer().len(), self.in_flight.all());
+        self.state.replies.begin();
+        let is_queued = self.state.transaction.is_open() && admitted.command().is_queued();
+        let is_heavy = spec.is_heavy(&request);
+        let began = turn.time_slice.start(is_heavy, &turn.front);
+        let step = run(self, turn);
+        let is_in_log = self.in_flight.all() > in_flight;
+        if step != Step::Blocked {
+            track_reads(
+                &mut self.state,
+                spec,
+                request,
+                is_in_log.then(|| self.in_flight.sent()),
+                turn,
+            );
+            if !is_queued && turn.shared.counters.statistics.is_monitored() {
+                let is_in_log = is_in_log && self.in_flight.proxied_batch().is_none();
+                show_to_monitors(&self.state, spec, request, is_in_log, turn);
+            }
+        }
+        if step == Step::Blocked || is_in_log {
+            self.state.replies.postpone();
+            return step;
+        }
+        let reply = &self.output.buffer()[start..];
+        turn.memory.note_reply(reply.len());
+        turn.time_slice.note_work(self.state.id, is_heavy, reply.len());
+        let took = began.map(|began| turn.time_slice.stop(began, &turn.front));
+        let name = spec.name_of(&request);
+        if !is_queued {
+            turn.stats.replied(Some(name), reply);
+            count_call(&self.state, name, request, took, turn);
+        } else if reply.starts_with(b"-") {
+            turn.stats.rejected(Some(name), reply);
+        }
+        self.end_reply(start);
+        step
+    }
+
+    /// Answers a request that was not found or not admitted.
+    pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
+        let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
+        // The gateway sends a transaction in one piece. Without `MULTI`, its commands would run.
+        if self.state.login.origin().is_gateway && spec.is_some_and(|it| it.name == "multi") {
+            self.state.transaction.begin(self.state.database);
+        }
+        let is_exec =
+            spec.is_some_and(|it| it.name == "exec" || commands::is_exec_once(it, request));
+        let text = self.state.transaction.note_refusal(is_exec, text);
+        turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
+        self.state.replies.begin();
+        self.reply().error(&text);
+        self.end_reply(start);
+        Step::Done
     }
 
     /// Sends an admitted request to the log, reads it from the store, or runs it here.
@@ -110,7 +165,11 @@ impl Pipeline {
         turn: &mut Turn,
     ) -> Step {
         let (spec, route) = (command.spec, command.route(request));
-        if self.is_held_by_pause(spec, route, request, turn) {
+        let is_paused = turn.orders.pauses(Class::Write)
+            && is_held_by_pause(&self.state, spec, route, request, turn);
+        self.wait.note_paused(is_paused, &turn.front);
+        if is_paused {
+            self.state.note_command(spec, request);
             return Step::Blocked;
         }
         if self.state.transaction.is_open() && route != Route::Here(Needs::Transaction) {
@@ -120,7 +179,11 @@ impl Pipeline {
             Route::Log if !self.is_reading_script(spec, request, turn) => {
                 self.write(spec, request, turn)
             }
-            Route::Read if turn.shared.store.has_redis() && self.proxy(spec, request, turn) => {
+            Route::Read
+                if turn.shared.store.has_redis()
+                    && self.may_start(Start::Proxy, turn)
+                    && self.sender().proxy(spec, request, turn) =>
+            {
                 Step::Done
             }
             Route::Read | Route::Log if precedes_write && self.reads_through_log(turn) => {
@@ -134,71 +197,32 @@ impl Pipeline {
                 let start = if command.is_immediate() { Start::Immediate } else { Start::Alone };
                 if !self.may_start(start, turn) {
                     Step::Blocked
-                } else if self.lacks_read_index(needs, turn) {
-                    self.await_read_index(turn)
+                } else if self.reader().lacks_read_index(needs, turn) {
+                    self.reader().await_read_index(turn)
                 } else {
                     self.run_here(command, needs, request, turn)
                 }
             }
         }
     }
+}
 
-    /// Runs `EXEC`, by itself or under `SESSION.ONCE`.
-    fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
-        let transaction = &self.state.transaction;
-        // A serial is used in the log, also by a transaction of reads.
-        let is_read = exec.spec.name == "exec" && transaction.as_read().is_some();
-        let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
-        let entry = load.map(|load| self.entry(load, turn));
-        if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
-            Step::Blocked
-        } else if is_read {
-            self.read_transaction(exec, request, turn)
-        } else {
-            self.run_here(exec, Needs::Transaction, request, turn)
-        }
-    }
-
-    /// Whether a read that holds up a write goes to the log instead of waiting. They then cost one
-    /// round together; a pipeline of read-write pairs would otherwise cost one for each pair.
-    fn reads_through_log(&self, turn: &Turn) -> bool {
-        let lacks_permit =
-            || self.read_grant.permit(self.state.reads, &turn.front, &turn.shared).is_none();
-        (self.awaits_log() || lacks_permit())
-            && !turn.orders.pauses(Class::Write)
-            // In the log a read counts as a use.
-            && !self.state.marks.has(Mark::NoTouch)
-    }
-
-    /// How a request that is about to be deferred affects those after it.
-    fn deferred_kind(&self, request: Request<'_>, turn: &mut Turn) -> DeferredKind {
-        // A request that cannot run as it is needs a read index, for its refusal or for its login.
-        let command = commands::look_up(request, &turn.shared.store).ok().filter(|command| {
-            admit(*command, request, &self.state, turn).is_ok()
-                && !(command.is_on_data()
-                    && self.proof_needed(*command, request, false, turn).is_some())
-        });
-        let mut only_reads =
-            |it: Command| it.spec.runs_script() && turn.compounds.admits(it.spec, request);
-        match command.map(|command| command.route(request)) {
-            _ if self.state.transaction.is_open() => DeferredKind::Local,
-            // In the log it would delay everybody.
-            Some(Route::Read) if command.is_some_and(|it| it.spec.is_listing()) => {
-                DeferredKind::Local
-            }
-            Some(Route::Here(_)) if command.is_some_and(Command::is_immediate) => {
-                DeferredKind::Immediate
-            }
-            Some(Route::Read) => DeferredKind::Read,
-            Some(Route::Log) if command.is_some_and(&mut only_reads) => DeferredKind::Read,
-            Some(Route::Log) if command.is_some_and(|it| it.spec.class == Class::Write) => {
-                DeferredKind::Write
-            }
-            Some(Route::Log | Route::Here(Needs::Replicas | Needs::Target)) => {
-                DeferredKind::Barrier
-            }
-            // That includes `EXEC`: the writes of its transaction stand before it.
-            Some(Route::Here(_)) | None => DeferredKind::Local,
-        }
-    }
+/// Whether the pause in force holds a request. It never holds the renewal of a lease: the lease
+/// runs on during the pause, so its holder would lose it.
+#[cold]
+fn is_held_by_pause(
+    state: &ConnectionState,
+    spec: &CommandSpec,
+    route: Route,
+    request: Request<'_>,
+    turn: &Turn,
+) -> bool {
+    let writes = match (route, spec.class_of(&request)) {
+        (Route::Here(Needs::Transaction), Class::Connection(_)) => state.transaction.has_writes(),
+        (Route::Here(Needs::Target), _) => true,
+        (_, Class::Connection(_)) => return false,
+        _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,
+        _ => !turn.shared.store.only_reads(spec, &request),
+    };
+    writes || turn.orders.pauses(Class::Read)
 }

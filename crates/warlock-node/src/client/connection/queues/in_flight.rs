@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{FeatureVersion, Instant, Span};
 use warlock_store::CommandSpec;
 use warlock_store::limits::SHORT_VALUE;
 
@@ -16,6 +16,9 @@ use crate::client::limits::{
 use crate::client::state::load::{Effect, Load, ReplySize};
 use crate::client::worker::Turn;
 use crate::client::worker::batcher::Batcher;
+
+/// Visiting a byte of a value is this many times cheaper than logging a byte of a command.
+const VALUES_PER_COMMAND: usize = 4;
 
 /// An entry that is about to be sent to the log.
 #[derive(Clone, Copy, Debug)]
@@ -148,6 +151,25 @@ impl InFlight {
 
     pub(crate) const fn proxied_batch(&self) -> Option<u64> {
         self.proxied_batch
+    }
+
+    /// Decides how a load enters the log. It gets a weight if it is long, or visits much.
+    #[inline]
+    pub(crate) fn entry(&self, load: Load, turn: &Turn) -> Entry {
+        let long_command = turn.front.limits.long_command;
+        let is_long = load.length >= long_command && !self.fits_whole(load.length, turn);
+        let is_weighty = is_long || load.work.visited >= long_command * VALUES_PER_COMMAND;
+        let weight = if is_weighty { load.length.saturating_add(load.work.visited) } else { 0 };
+        Entry { load, weight }
+    }
+
+    /// Whether a long command needs no parts, which would cost it a second round.
+    fn fits_whole(&self, length: usize, turn: &Turn) -> bool {
+        let whole_time = turn.front.limits.whole_command_time;
+        // Release 0.1.0 cannot take part in an election with large batches.
+        !self.is_long
+            && length <= turn.batcher.shares.whole_length(whole_time, &turn.shared.pace)
+            && turn.shared.store.feature_version() > FeatureVersion::FIRST.number()
     }
 
     /// Whether an entry may follow these commands into the log, without waiting for their replies.

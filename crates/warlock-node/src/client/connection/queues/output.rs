@@ -2,9 +2,11 @@
 
 use std::io::{self, ErrorKind, Write};
 
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{Instant, Span, mutant};
 
 use crate::client::limits::{BUFFER_RETAINED, SENDS_FIRST_MIN};
+use crate::client::state::login::Login;
+use crate::client::worker::Turn;
 
 /// The output buffer of one client, and how well the client keeps up with it.
 #[derive(Debug)]
@@ -70,8 +72,16 @@ impl Output {
         self.last_sent
     }
 
-    pub(crate) const fn sends_first(&self) -> bool {
-        self.sends_first
+    /// Whether the client must read before it gets more replies. One that sends its whole pipeline
+    /// first may go on up to the hard limit, or each side would wait for the other.
+    pub(crate) fn is_full(&self, login: &Login, turn: &Turn) -> bool {
+        self.is_over_soft_limit(login, turn)
+            && !(self.sends_first && login.is_let_in() && !turn.memory.is_crowded())
+    }
+
+    pub(crate) fn is_over_soft_limit(&self, login: &Login, turn: &Turn) -> bool {
+        let soft = turn.front.limits.output_soft(login.is_let_in(), turn.memory.is_crowded());
+        self.pending() >= soft && !mutant!(OutputUnbounded)
     }
 
     pub(crate) fn exceeds(&self, hard_limit: usize) -> bool {

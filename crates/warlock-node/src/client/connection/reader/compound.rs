@@ -2,86 +2,24 @@
 //! the store declines goes to the log.
 
 use warlock_paxos::mutant;
-use warlock_resp::{ReplyWriter, Request};
-use warlock_store::{Addressee, Asking, CommandSpec, Compound, ReadOutcome};
+use warlock_resp::ReplyWriter;
+use warlock_store::{Addressee, Asking, Compound, ReadOutcome};
 
-use crate::client::commands::{Command, Needs};
-use crate::client::connection::pipeline::Pipeline;
+use super::{LocalReader, Verdict};
 use crate::client::connection::read_grant::Permit;
-use crate::client::connection::request::Step;
+use crate::client::connection::step::Step;
 use crate::client::front::registry::Mark;
-use crate::client::limits::SCRIPTS_FOLLOWING;
 use crate::client::state::ReadLevel;
 use crate::client::worker::Turn;
 use crate::statistics::SlowCommand;
 
-/// What became of a compound read.
-#[derive(Clone, Copy, Debug)]
-enum Verdict {
-    Answered,
-    /// It waits, or has failed for lack of a master.
-    Unanswered(Step),
-    NeedsLog,
-}
-
-impl Pipeline {
-    /// Whether a request for the log is a script to be tried beside it first.
-    #[inline]
-    pub(in crate::client::connection) fn is_reading_script(
-        &mut self,
-        spec: &CommandSpec,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> bool {
-        if !spec.runs_script() || !turn.compounds.admits(spec, request) {
-            return false;
-        }
-        let follows = self.scripts_following > 0 && self.awaits_log();
-        self.scripts_following -= u8::from(follows);
-        !follows
-    }
-
-    pub(in crate::client::connection) fn read_script(
-        &mut self,
-        spec: &'static CommandSpec,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Step {
-        self.state.note_command(spec, request);
-        self.scripts_following = 0;
-        match self.read_compound(Some(Compound::Script(spec, request)), turn) {
-            Verdict::Answered => Step::Done,
-            Verdict::Unanswered(step) => step,
-            Verdict::NeedsLog => {
-                self.scripts_following = SCRIPTS_FOLLOWING;
-                self.write(spec, request, turn)
-            }
-        }
-    }
-
-    /// Runs the `EXEC` of a transaction of reads.
-    pub(in crate::client::connection) fn read_transaction(
-        &mut self,
-        exec: Command,
-        request: Request<'_>,
-        turn: &mut Turn,
-    ) -> Step {
-        self.state.note_command(exec.spec, request);
-        match self.read_compound(None, turn) {
-            Verdict::Answered => {
-                let state = &mut self.state;
-                state.database = state.transaction.database().unwrap_or(state.database);
-            }
-            Verdict::Unanswered(Step::Done) => {}
-            Verdict::Unanswered(step @ (Step::Blocked | Step::Last)) => return step,
-            Verdict::NeedsLog => return self.run_here(exec, Needs::Transaction, request, turn),
-        }
-        self.state.transaction.discard();
-        Step::Done
-    }
-
+impl LocalReader<'_> {
     /// Tries a script, or else the open transaction.
-    fn read_compound(&mut self, script: Option<Compound<'_>>, turn: &mut Turn) -> Verdict {
+    pub(crate) fn read_compound(
+        &mut self,
+        script: Option<Compound<'_>>,
+        turn: &mut Turn,
+    ) -> Verdict {
         let (now_us, level) = (turn.log_time_us(), self.state.reads);
         let permit = self.read_grant.permit(level, &turn.front, &turn.shared);
         if permit.is_none() && !mutant!(CompoundReadStale) {
@@ -93,7 +31,7 @@ impl Pipeline {
         let asking = Asking {
             access: state.login.access(),
             user: state.login.user(),
-            client: Addressee { worker: turn.batcher.worker(), connection: self.id },
+            client: Addressee { worker: turn.batcher.worker(), connection: self.state.id },
             db: state.database,
             now_us,
             accepts_due_keys: level == ReadLevel::Any,
@@ -111,11 +49,11 @@ impl Pipeline {
         let outcome = turn.compounds.read(compound, (&asking, outlook), peer, reply);
         let read_keys = turn.compounds.take_keys();
         // Each may use its whole budget, so a pipeline of them has to yield to other clients.
-        turn.time_slice.note_work(self.id, true, 0);
+        turn.time_slice.note_work(self.state.id, true, 0);
         let is_leased = permit.as_ref().is_some_and(Permit::is_leased);
         if outcome == ReadOutcome::NeedsLog {
             return match permit.and_then(|permit| permit.obstacle()) {
-                Some(obstacle) => Verdict::Unanswered(self.await_pending(obstacle, turn)),
+                Some(obstacle) => self.await_pending(obstacle, turn),
                 None => Verdict::NeedsLog,
             };
         }
@@ -128,7 +66,7 @@ impl Pipeline {
             let now = turn.front.surroundings.wall();
             turn.front.slow_log.enter(Some(&self.state.client), words, took, now);
         }
-        turn.tracked.remember(read_keys, self.id);
+        turn.tracked.remember(read_keys, self.state.id);
         turn.stats.count_leased(is_leased);
         turn.stats.count_read();
         Verdict::Answered

@@ -1,0 +1,153 @@
+//! Starts the commands on data: writes, reads, scripts and transactions.
+
+use warlock_paxos::mutant;
+use warlock_resp::Request;
+use warlock_store::{Class, CommandSpec, Compound};
+
+use super::Pipeline;
+use super::order::Start;
+use crate::client::commands::{Command, Needs};
+use crate::client::connection::queueing;
+use crate::client::connection::reader::Verdict;
+use crate::client::connection::step::Step;
+use crate::client::front::registry::Mark;
+use crate::client::limits::SCRIPTS_FOLLOWING;
+use crate::client::state::load::Load;
+use crate::client::worker::Turn;
+
+impl Pipeline {
+    /// Sends a data command to the log, unless it must wait for those in flight.
+    pub(super) fn write(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        let load = Load::of(spec, request, self.state.database, &turn.shared.store);
+        let entry = self.in_flight.entry(load, turn);
+        let start =
+            if spec.is_subscription() { Start::Subscription(&entry) } else { Start::Log(&entry) };
+        if !self.may_start(start, turn) {
+            return Step::Blocked;
+        }
+        self.sender().submit_command(spec, request, &entry, turn);
+        Step::Done
+    }
+
+    /// Answers a read from the local store, or else sends it to the log.
+    #[inline]
+    pub(super) fn read(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        match self.reader().read(spec, request, turn) {
+            Verdict::Answered => Step::Done,
+            Verdict::Unanswered(step) => step,
+            Verdict::NeedsLog => {
+                let step = self.write(spec, request, turn);
+                assert!(step == Step::Done || mutant!(RepliesOutOfOrder), "a read runs alone");
+                step
+            }
+        }
+    }
+
+    /// Whether a request for the log is a script to be tried beside it first.
+    #[inline]
+    pub(super) fn is_reading_script(
+        &mut self,
+        spec: &CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> bool {
+        if !spec.runs_script() || !turn.compounds.admits(spec, request) {
+            return false;
+        }
+        let follows = self.scripts_following > 0 && self.awaits_log();
+        self.scripts_following -= u8::from(follows);
+        !follows
+    }
+
+    pub(super) fn read_script(
+        &mut self,
+        spec: &'static CommandSpec,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        self.state.note_command(spec, request);
+        self.scripts_following = 0;
+        match self.reader().read_compound(Some(Compound::Script(spec, request)), turn) {
+            Verdict::Answered => Step::Done,
+            Verdict::Unanswered(step) => step,
+            Verdict::NeedsLog => {
+                self.scripts_following = SCRIPTS_FOLLOWING;
+                self.write(spec, request, turn)
+            }
+        }
+    }
+
+    /// Handles a request between `MULTI` and `EXEC`. Nothing goes to the log until `EXEC`.
+    pub(super) fn queue(
+        &mut self,
+        command: Command,
+        request: Request<'_>,
+        turn: &mut Turn,
+    ) -> Step {
+        let is_immediate = queueing::is_immediate(command, request);
+        if !self.may_start(if is_immediate { Start::Immediate } else { Start::Alone }, turn) {
+            return Step::Blocked;
+        }
+        if command.is_never_queued() {
+            return self.run_here(command, Needs::Nothing, request, turn);
+        }
+        match queueing::queue(&mut self.state, command, request, turn) {
+            Ok(()) => self.reply().simple("QUEUED"),
+            Err(text) => self.reply().error(&text),
+        }
+        Step::Done
+    }
+
+    /// Runs `EXEC`, by itself or under `SESSION.ONCE`.
+    pub(super) fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
+        let transaction = &self.state.transaction;
+        // A serial is used in the log, also by a transaction of reads.
+        let is_read = exec.spec.name == "exec" && transaction.as_read().is_some();
+        let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
+        let entry = load.map(|load| self.in_flight.entry(load, turn));
+        if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
+            Step::Blocked
+        } else if is_read {
+            self.read_transaction(exec, request, turn)
+        } else {
+            self.run_here(exec, Needs::Transaction, request, turn)
+        }
+    }
+
+    /// Whether a read that holds up a write goes to the log instead of waiting. They then cost one
+    /// round together; a pipeline of read-write pairs would otherwise cost one for each pair.
+    pub(super) fn reads_through_log(&self, turn: &Turn) -> bool {
+        let lacks_permit =
+            || self.read_grant.permit(self.state.reads, &turn.front, &turn.shared).is_none();
+        (self.awaits_log() || lacks_permit())
+            && !turn.orders.pauses(Class::Write)
+            // In the log a read counts as a use.
+            && !self.state.marks.has(Mark::NoTouch)
+    }
+
+    /// Runs the `EXEC` of a transaction of reads.
+    fn read_transaction(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
+        self.state.note_command(exec.spec, request);
+        match self.reader().read_compound(None, turn) {
+            Verdict::Answered => {
+                let state = &mut self.state;
+                state.database = state.transaction.database().unwrap_or(state.database);
+            }
+            Verdict::Unanswered(Step::Done) => {}
+            Verdict::Unanswered(step @ (Step::Blocked | Step::Last)) => return step,
+            Verdict::NeedsLog => return self.run_here(exec, Needs::Transaction, request, turn),
+        }
+        self.state.transaction.discard();
+        Step::Done
+    }
+}
