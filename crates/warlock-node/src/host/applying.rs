@@ -1,15 +1,14 @@
 //! Dispatch for decided batches, and for snapshots of peers that replace the state.
 
-use std::mem;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Batch, Instant, Slot, Span, mutant};
-use warlock_store::Restored;
+use warlock_store::{Directive, Restored};
 use warlock_wal::SnapshotMeta;
 
 use super::{Effect, Fatal, Host, answer_all, count};
 use crate::api::roles::{ToLeader, ToReplica};
-use crate::api::worker::Bulletin;
+use crate::api::worker::Chunk;
 use crate::apply::liveness::SKIPPED;
 use crate::apply::machine::{Decided, Work};
 use crate::apply::runner::SLOW_BATCH;
@@ -34,11 +33,12 @@ impl Host {
         if self.runner.is_outdated() {
             return;
         }
-        let chunks = tickets.iter().map(|(_, ticket)| self.proposer.resolve(*ticket)).collect();
+        let chunks =
+            tickets.iter().map(|(_, ticket)| self.proposing.proposer.resolve(*ticket)).collect();
         // An expiry that a new master sets counts from that master's clock, which may be behind.
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let decided = Decided { slot, batch, tickets, chunks };
-        self.runner.machine().chooses_victims = self.overview.is_master();
+        self.runner.machine().chooses_victims = self.health.overview.is_master();
         let statistics = &self.shared.counters.statistics;
         self.runner.machine().monitor(statistics.is_monitored());
         self.runner.machine().applier().describe_changes(statistics.is_watched());
@@ -56,14 +56,14 @@ impl Host {
             out.push(Effect::Fatal(Fatal::Engine(error)));
         }
         answer_all(answers, out);
-        self.announce_access(out);
+        self.workers.announce_access(out);
         self.follow_placement(now, out);
         if let Some(since) = self.runner.finish(machine, decided.slot) {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
             let is_long = took > SLOW_BATCH || store.has_engine() || store.has_redis();
-            self.snapshots.note_work(took, is_long);
-            self.uploads.note_standstill(now, since);
+            self.snapshots.policy.note_work(took, is_long);
+            self.proposing.uploads.note_standstill(now, since);
         }
         count(&self.shared.counters.commands_applied, progress.commands);
         count(&self.shared.counters.slots_decided, 1);
@@ -78,13 +78,13 @@ impl Host {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
         let is_digest_due = Divergence::is_due_between(began, machine.log_time());
-        self.liveness.note_state(now, machine);
+        self.proposing.liveness.note_state(now, machine);
         if let Some(end) = self.runner.replay_end() {
             self.handle_replayed(now, end);
         }
         self.report_expiry(out);
         if is_digest_due {
-            self.report_digest(out);
+            self.health.report_digest(self.runner.applied(), out);
         }
         if let Some((node, is_allowed)) = reset {
             self.handle_reset(now, node, is_allowed, out);
@@ -93,29 +93,34 @@ impl Host {
         self.check_memory(now, out);
         self.continue_eviction(now, progress.victims, out);
         self.propose(now, out);
-        if self.queries.awaits_log() {
+        if self.operating.queries.awaits_log() {
             self.with_queries(now, out, Queries::go_on);
         }
         self.report_liveness(now, out);
         self.continue_lock_work(now, out);
-        if !self.uploads.is_idle() {
+        if !self.proposing.uploads.is_idle() {
             let proposals = decided.batch.proposals();
             for (index, ticket) in &decided.tickets {
-                self.uploads.applied(now, decided.slot, *ticket, proposals[*index].origin);
+                self.proposing.uploads.applied(
+                    now,
+                    decided.slot,
+                    *ticket,
+                    proposals[*index].origin,
+                );
             }
-            self.upload(now, out);
+            self.proposing.upload(now, out);
         }
         if self.shared.store.has_engine() {
-            self.consider_write_back(out);
+            self.saving().consider_write_back(out);
         }
-        if let Some((log, ballot)) = self.snapshots.take_postponed() {
-            self.consider_snapshot(now, log, ballot, out);
+        if let Some((log, ballot)) = self.snapshots.policy.take_postponed() {
+            self.saving().consider_snapshot(now, log, ballot, out);
         }
     }
 
     /// Records how long a batch took that was applied inline.
     pub fn note_pace(&mut self, now: Instant, took: Span) {
-        self.snapshots.note_work(took, false);
+        self.snapshots.policy.note_work(took, false);
         self.runner.note_pace(now, took);
     }
 
@@ -153,25 +158,25 @@ impl Host {
         restored: Restored,
         out: &mut Vec<Effect>,
     ) {
-        self.transfers.note_received();
+        self.snapshots.transfers.note_received();
         let (slot, covered) = (meta.slot, restored.checkpoint().next_slot);
         if covered != slot.position() {
             tracing::error!(%slot, covered, "a snapshot's header and content name different slots");
             return out.push(Effect::Replica(ToReplica::SnapshotRefused));
         }
         // The log is truncated before anything is recorded on top of the snapshot.
-        self.log.note_installed(slot);
+        self.snapshots.log.note_installed(slot);
         out.push(Effect::Truncate(slot));
         let replaced = self.runner.install(meta, restored);
         out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
-        self.write_backs.note_installed();
-        self.samples.usage_sync.restart();
-        self.announce_access(out);
+        self.snapshots.write_backs.note_installed();
+        self.uses.samples.usage_sync.restart();
+        self.workers.announce_access(out);
         self.follow_placement(now, out);
-        self.liveness.note_state(now, self.runner.machine());
+        self.proposing.liveness.note_state(now, self.runner.machine());
         let blocked = self.runner.machine().applier().own_blocked();
         if !mutant!(SkippedStepsUntold) {
-            self.interrupt(SKIPPED, blocked, out);
+            self.workers.interrupt(SKIPPED, blocked, out);
         }
         self.report_expiry(out);
         count(&self.shared.counters.snapshots, 1);
@@ -179,17 +184,15 @@ impl Host {
         out.push(Effect::Installed { slot, log_time: meta.log_time });
     }
 
-    /// Gives the leader the digest of the state. No batch may be running.
-    pub(super) fn report_digest(&mut self, out: &mut Vec<Effect>) {
-        self.divergence.note_reported(self.applied());
-        out.push(Effect::Leader(ToLeader::Digest(self.applied(), self.shared.store.digest())));
-    }
-
-    /// Has the workers judge all their connections again, if the users have changed (A4).
-    fn announce_access(&mut self, out: &mut Vec<Effect>) {
-        let version = self.shared.store.access_version();
-        if mem::replace(&mut self.access_version, version) != version {
-            self.broadcast(vec![Bulletin::AccessChanged], out);
+    /// Follows a batch, after which the master may have chosen `victims`. They pass the commands
+    /// that are held back, which would need their room.
+    fn continue_eviction(&mut self, now: Instant, victims: Option<Vec<u8>>, out: &mut Vec<Effect>) {
+        if let Some(victims) = victims {
+            self.proposing.submit(now, Chunk::of(Directive::Evict(&victims)), out);
+        }
+        if self.shared.store.evicts_by_use() {
+            self.uses.share(now, &self.health, out);
+            self.uses.learn(now, &self.health, self.runner.applied(), out);
         }
     }
 

@@ -4,27 +4,28 @@
 //! The parts live in the lower layers and own all state. The host changes only memory, and returns
 //! the effects in the order in which they must be carried out.
 //!
-//! | file | connects |
+//! | part | job |
 //! |---|---|
-//! | `proposing` | commands of clients to the log |
-//! | `applying` | decided batches to the state machine |
-//! | `evicting` | reads of keys to the peers, and victims to the log |
-//! | `snapshots` | snapshots, write-backs, backups and truncation to the disk |
-//! | `health` | facts about this node and its peers to `status` |
-//! | `operating` | requests of operators to the leader |
-//! | `placing` | wished holders of read leases, and priorities, to the roles |
-//! | `querying` | `CLIENT` commands to the other members |
+//! | [`Proposing`] | commands on their way into the log, and the clients that wait for it |
+//! | [`Snapshots`] | snapshots, write-backs, backups and the truncation of the log |
+//! | [`Health`] | the condition of this node and its peers, and `status` |
+//! | [`Operating`] | operator commands and cluster-wide queries |
+//!
+//! The methods of [`Host`] handle the inputs that concern several parts.
 
 mod applying;
 mod effect;
-mod evicting;
+mod facts;
 mod health;
 mod operating;
-mod placing;
 mod proposing;
 mod querying;
-mod reporting;
+mod requests;
+mod snapshot_events;
 mod snapshots;
+mod submitting;
+mod uses;
+mod workers;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,30 +33,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use warlock_paxos::{Ballot, Incarnation, Instant, NodeId, Notice, Slot, Span, Support};
 
 pub use self::effect::{Control, Effect, Fatal};
+use self::health::Health;
+use self::operating::{Operating, answer_relayed, deliver};
+use self::proposing::Proposing;
+use self::snapshots::Snapshots;
+use self::uses::UseExchange;
+use self::workers::Workers;
 use crate::api::notes::{Note, NoteKind};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
-use crate::api::worker::{Answer, WorkerRequest};
-use crate::apply::liveness::{ClientLiveness, cancellation};
+use crate::api::worker::{Answer, Maintenance, WorkerRequest};
+use crate::apply::liveness::{CUT_OFF, cancellation};
 use crate::apply::machine::Machine;
-use crate::apply::proposer::Proposer;
 use crate::apply::runner::BatchRunner;
-use crate::apply::samples::Samples;
-use crate::apply::uploads::Uploads;
-use crate::apply::waits::{ReadTickets, Replication, Wait};
-use crate::cluster::operator::Operations;
+use crate::apply::waits::Wait;
 use crate::cluster::queries::Queries;
-use crate::cluster::succession::Succession;
-use crate::health::capacity::Capacity;
-use crate::health::disk_reads::DiskReads;
-use crate::health::divergence::Divergence;
 use crate::health::overview::Overview;
-use crate::snapshot::backups::Backups;
 use crate::snapshot::job::SnapshotJob;
-use crate::snapshot::policy::{LogUse, SnapshotPolicy};
-use crate::snapshot::retention::LogRetention;
-use crate::snapshot::transfers::Transfers;
-use crate::snapshot::write_backs::WriteBacks;
+use crate::snapshot::policy::LogUse;
 
 /// How often [`Host::handle_tick`] must be called.
 pub const TICK: Span = Span::from_millis(100);
@@ -97,34 +92,14 @@ pub struct HostOptions {
 #[derive(Debug)]
 pub struct Host {
     node: NodeId,
-    /// The number of I/O workers.
-    workers: usize,
     shared: Arc<Shared>,
-
-    overview: Overview,
-    capacity: Capacity,
-    divergence: Divergence,
-    disk_reads: DiskReads,
-
-    proposer: Proposer,
-    uploads: Uploads,
+    workers: Workers,
     runner: BatchRunner,
-    reads: ReadTickets,
-    replication: Replication,
-    liveness: ClientLiveness,
-    samples: Samples,
-    /// The version of the users that the workers were last told of.
-    access_version: u64,
-
-    snapshots: SnapshotPolicy,
-    write_backs: WriteBacks,
-    log: LogRetention,
-    transfers: Transfers,
-    backups: Backups,
-
-    succession: Succession,
-    operations: Operations,
-    queries: Queries,
+    uses: UseExchange,
+    proposing: Proposing,
+    snapshots: Snapshots,
+    health: Health,
+    operating: Operating,
 }
 
 impl Host {
@@ -138,36 +113,16 @@ impl Host {
         applied: Slot,
         log_bytes: u64,
     ) -> Self {
-        let HostOptions { mut overview, snapshot_after_bytes: after, memory_max, .. } = options;
-        overview.note_support(options.support);
-        shared.counters.activity.memory_max.store(memory_max, Ordering::Relaxed);
-        *shared.membership.lock() = Arc::new(overview.membership().clone());
-        let fallback = options.fallback.filter(|_| !shared.store.has_engine());
-        let (slots, used) = ((options.kept, applied), shared.store.used_bytes());
         Self {
             node: options.node,
-            workers: machine.workers(),
-            queries: Queries::new(machine.workers()),
-            divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
-            access_version: shared.store.access_version(),
-            shared,
-            overview,
-            capacity: Capacity::new(options.log_reserve_bytes, memory_max),
-            disk_reads: DiskReads::default(),
-            proposer: Proposer::new(options.request_timeout),
-            uploads: Uploads::new(options.long_command),
+            workers: Workers::new(machine.workers(), Arc::clone(&shared)),
+            operating: Operating::new(options.node, machine.workers()),
             runner: BatchRunner::new(machine, applied, options.support.newest, options.long_batch),
-            reads: ReadTickets::default(),
-            replication: Replication::default(),
-            liveness: ClientLiveness::default(),
-            samples: Samples::default(),
-            snapshots: SnapshotPolicy::new(after, memory_max, log_bytes),
-            write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes, used),
-            log: LogRetention::new(applied, fallback, options.log_start, after),
-            transfers: Transfers::default(),
-            backups: Backups::default(),
-            succession: Succession::default(),
-            operations: Operations::default(),
+            uses: UseExchange::new(Arc::clone(&shared)),
+            proposing: Proposing::new(&options, Arc::clone(&shared)),
+            snapshots: Snapshots::new(&options, &shared, applied, log_bytes),
+            health: Health::new(options, Arc::clone(&shared)),
+            shared,
         }
     }
 
@@ -175,31 +130,37 @@ impl Host {
     pub fn handle_ask(&mut self, now: Instant, request: WorkerRequest, out: &mut Vec<Effect>) {
         match request {
             WorkerRequest::Write(chunk) if chunk.weight > 0 => {
-                self.uploads.begin(now, chunk);
-                self.pace_uploads(now, out);
+                self.proposing.uploads.begin(now, chunk);
+                self.proposing.pace_uploads(now, &self.health.overview, out);
             }
             WorkerRequest::Write(chunk) => {
                 if chunk.whole_bytes > 0 {
-                    self.uploads.note_whole(self.applied(), chunk.whole_bytes);
-                    self.pace_uploads(now, out);
+                    self.proposing.uploads.note_whole(self.applied(), chunk.whole_bytes);
+                    self.proposing.pace_uploads(now, &self.health.overview, out);
                 }
                 self.enqueue(now, chunk, out);
             }
             WorkerRequest::Cancel(connection) => {
                 self.enqueue(now, cancellation(vec![connection]), out);
             }
-            WorkerRequest::Tell(bulletins) => self.broadcast(bulletins, out),
+            WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
             WorkerRequest::Index { worker, ticket, needs } => {
                 let asks_master = self.shared.read_lease.held(|| now).is_none();
                 count(&self.shared.counters.reads_confirmed, asks_master.into());
-                let ticket = self.reads.open(worker, ticket);
-                let deadline = now.after(self.proposer.timeout());
+                let ticket = self.proposing.reads.open(worker, ticket);
+                let deadline = now.after(self.proposing.proposer.timeout());
                 out.push(Effect::Replica(ToReplica::Read { ticket, deadline, needs }));
             }
             WorkerRequest::Wait { worker, connection, replicas, deadline } => {
                 let slot = self.applied();
-                self.replication.wait(Wait { worker, connection, slot, replicas, deadline });
-                answer_all(self.replication.take_due(now, &self.overview), out);
+                self.proposing.replication.wait(Wait {
+                    worker,
+                    connection,
+                    slot,
+                    replicas,
+                    deadline,
+                });
+                answer_all(self.proposing.replication.take_due(now, &self.health.overview), out);
             }
             WorkerRequest::Operate { worker, connection, operation } => {
                 self.operate(now, (worker, connection), operation, out);
@@ -211,17 +172,17 @@ impl Host {
                 self.with_queries(now, out, |it, at| it.handle_served(at, id, result, awaits_log));
             }
             WorkerRequest::Forget { worker, connection } => {
-                self.queries.forget((worker, connection));
-                self.operations.changes.forget((worker, connection));
-                self.operations.relay.forget((worker, connection));
-                out.extend(self.backups.forget((worker, connection)).map(Effect::Snapshot));
-                self.cancel_upload(now, worker, connection, out);
-                self.replication.forget(worker, connection);
+                self.operating.forget((worker, connection));
+                out.extend(
+                    self.snapshots.backups.forget((worker, connection)).map(Effect::Snapshot),
+                );
+                self.proposing.cancel_upload(now, &self.health.overview, worker, connection, out);
+                self.proposing.replication.forget(worker, connection);
             }
-            WorkerRequest::HungUp { .. } if self.overview.master().is_some() => {}
+            WorkerRequest::HungUp { .. } if self.health.overview.master().is_some() => {}
             WorkerRequest::HungUp { worker, connection } => {
-                self.proposer.note_hung_up(worker, connection);
-                self.cancel_upload(now, worker, connection, out);
+                self.proposing.proposer.note_hung_up(worker, connection);
+                self.proposing.cancel_upload(now, &self.health.overview, worker, connection, out);
             }
         }
     }
@@ -230,13 +191,17 @@ impl Host {
     pub fn handle_notice(&mut self, now: Instant, notice: Notice, out: &mut Vec<Effect>) {
         match notice {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
-            Notice::Failed { ticket, fate } => self.handle_failed(now, ticket, fate, out),
+            Notice::Failed { ticket, fate } => {
+                self.proposing.handle_failed(ticket, fate, out);
+                self.propose(now, out);
+                self.proposing.upload(now, out);
+            }
             Notice::ReadReady { ticket, allowed } => {
-                answer_all(self.reads.close(ticket, allowed), out);
+                answer_all(self.proposing.reads.close(ticket, allowed), out);
             }
             Notice::Serve(end) => {
                 self.shared.lease.publish(end);
-                self.overview.note_lease(end);
+                self.health.overview.note_lease(end);
                 self.report_liveness(now, out);
             }
             Notice::Timing(timing) => self.handle_timing(now, timing),
@@ -245,42 +210,51 @@ impl Host {
                 self.runner.note_pending(slot, &batch, &self.shared.store);
             }
             Notice::ReadLease(end) => self.shared.read_lease.publish(end),
-            Notice::Holders(nodes) => self.overview.note_holders(nodes),
+            Notice::Holders(nodes) => self.health.overview.note_holders(nodes),
             Notice::Master(master) => self.handle_master(now, master, out),
             Notice::Held(held) => {
-                self.replication.note_held(held);
-                answer_all(self.replication.take_due(now, &self.overview), out);
-                self.pace_uploads(now, out);
+                self.proposing.replication.note_held(held);
+                answer_all(self.proposing.replication.take_due(now, &self.health.overview), out);
+                self.proposing.pace_uploads(now, &self.health.overview, out);
             }
             Notice::Clocks { log, wall_micros, at } => {
                 self.shared.log_clock.publish(log, at);
-                self.note_wall_clock(at, self.node, wall_micros);
+                self.health.note_wall_clock(at, self.node, wall_micros);
             }
-            Notice::RoundTrips(round_trips) => self.handle_round_trips(round_trips),
-            Notice::SnapshotWanted => self.snapshots.want(),
-            Notice::ReadLog { to, from, bytes } if from >= self.log.start() => {
+            Notice::RoundTrips(round_trips) => self.health.overview.note_round_trips(round_trips),
+            Notice::SnapshotWanted => self.snapshots.policy.want(),
+            Notice::ReadLog { to, from, bytes } if from >= self.snapshots.log.start() => {
                 out.push(Effect::Snapshot(SnapshotJob::ReadLog { to, from, bytes }));
             }
             Notice::ReadLog { to, from, .. } => {
                 out.push(Effect::Replica(ToReplica::LogRead { to, from, batches: Vec::new() }));
             }
             Notice::ReadSnapshot { to, slot, offset } => {
-                self.read_snapshot(now, to, slot, offset, out);
+                self.saving().read_snapshot(now, to, slot, offset, out);
             }
             Notice::WriteSnapshot { slot, offset, total, bytes } => {
-                self.transfers.note_receiving(now, slot, offset + bytes.len() as u64, total);
-                self.write_snapshot(slot, offset, total, bytes, out);
+                self.snapshots.transfers.note_receiving(
+                    now,
+                    slot,
+                    offset + bytes.len() as u64,
+                    total,
+                );
+                self.saving().write_snapshot(slot, offset, total, bytes, out);
             }
             Notice::InstallSnapshot { .. } => {
-                self.transfers.note_installing();
+                self.snapshots.transfers.note_installing();
                 out.push(Effect::Snapshot(SnapshotJob::Install));
             }
             Notice::Diverged { fault, right } => self.handle_diverged(now, fault, right, out),
-            Notice::Confirmed(slot) => self.release_backups(now, Some(slot), out),
+            Notice::Confirmed(slot) => self.saving().release_backups(now, Some(slot), out),
             Notice::Fault { node, fault } => self.handle_fault(now, node, fault),
             Notice::HandedOver => out.push(Effect::Control(Control::HandedOver)),
             Notice::ChangeAnswered { ticket, verdict } => {
-                self.handle_verdict(now, ticket, &verdict, out);
+                let checks = self.health.checks(now, &self.runner);
+                deliver(
+                    self.operating.operations.changes.decided(&checks, now, ticket, &verdict),
+                    out,
+                );
             }
             Notice::InForce(membership) => self.handle_membership(now, membership, out),
             Notice::Retired => self.retire(now, out),
@@ -294,17 +268,20 @@ impl Host {
             NoteKind::Clients => {
                 self.with_queries(now, out, |it, at| it.handle_note(at, from, &note.body));
             }
-            NoteKind::Usage => self.merge_uses(now, &note.body),
-            NoteKind::UsageWanted => self.recall_uses(from, &note.body, out),
+            NoteKind::Usage => self.uses.merge(now, &note.body),
+            NoteKind::UsageWanted => self.uses.recall(from, self.applied(), &note.body, out),
             NoteKind::UsageRecalled => {
-                self.samples.usage_sync.handle_piece(from, &note.body);
-                self.learn_uses(now, out);
+                self.uses.samples.usage_sync.handle_piece(from, &note.body);
+                self.uses.learn(now, &self.health, self.runner.applied(), out);
             }
-            NoteKind::ReportWanted => self.send_report(from, out),
-            NoteKind::Report => self.note_report(now, from, &note.body),
-            NoteKind::Operation => self.serve_relayed(now, from, &note.body, out),
+            NoteKind::ReportWanted => self.health.send_report(from, out),
+            NoteKind::Report => self.health.note_report(now, from, &note.body),
+            NoteKind::Operation => {
+                let checks = self.health.checks(now, &self.runner);
+                self.operating.serve_relayed(&self.health.overview, &checks, from, &note.body, out);
+            }
             NoteKind::Outcome => {
-                operating::answer_relayed(self.operations.relay.take_reply(&note.body), out);
+                answer_relayed(self.operating.operations.relay.take_reply(&note.body), out);
             }
         }
     }
@@ -323,26 +300,32 @@ impl Host {
         self.report_stall(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
-        self.check_cut_off(now, out);
+        if self.proposing.is_cut_off(now, &self.health.overview) {
+            self.workers.interrupt(CUT_OFF, Vec::new(), out);
+        }
         self.name_module_commands(now, out);
-        self.propose_acts(now, out);
+        self.proposing.propose_acts(now, &self.health.overview, out);
         self.follow_placement(now, out);
-        self.share_uses(now, out);
-        self.learn_uses(now, out);
-        self.sample_activity(now, out);
-        self.give_up_reset(now, out);
-        operating::answer_relayed(self.operations.relay.expire(now), out);
+        self.uses.share(now, &self.health, out);
+        self.uses.learn(now, &self.health, self.runner.applied(), out);
+        self.health.sample_activity(now, out);
+        self.operating.expire(now, out);
         self.with_queries(now, out, Queries::handle_tick);
-        answer_all(self.replication.take_due(now, &self.overview), out);
-        self.follow_distance(now);
-        self.pace_uploads(now, out);
-        self.refuse_slow_uploads(now, out);
+        answer_all(self.proposing.replication.take_due(now, &self.health.overview), out);
+        self.proposing.follow_distance(now, &self.health.overview);
+        self.proposing.pace_uploads(now, &self.health.overview, out);
+        self.proposing.refuse_slow_uploads(now, self.runner.busy_since().is_some(), out);
         if self.runner.is_stalled(now, &self.shared.store) {
             out.push(Effect::Leader(ToLeader::Transfer(None)));
         }
-        self.expire_transfers(now, out);
+        self.saving().expire_transfers(now, out);
         self.check_health(now, log, out);
-        self.compact(now, log, ballot, out);
+        self.saving().compact(now, log, ballot, out);
+    }
+
+    /// Asks the clients that accept maintenance notices to move to another node.
+    pub fn drain(&self, out: &mut Vec<Effect>) {
+        self.workers.notify(Maintenance::Moving, out);
     }
 
     /// The first slot that is not applied.

@@ -19,18 +19,18 @@ impl Host {
         out: &mut Vec<Effect>,
         act: impl FnOnce(&mut Queries, &Situation<'_>) -> Actions,
     ) {
-        let membership = self.overview.membership();
+        let membership = self.health.overview.membership();
         let members = membership.members().iter().map(|member| member.node);
         let situation = Situation {
             now,
             local: self.node,
             membership,
-            heard: members.filter(|node| self.overview.answers(now, *node)).collect(),
-            round_trip: self.overview.round_trips().longest(),
-            chunks: self.proposer.progress(),
-            is_uploading: !self.uploads.is_idle(),
+            heard: members.filter(|node| self.health.overview.answers(now, *node)).collect(),
+            round_trip: self.health.overview.round_trips().longest(),
+            chunks: self.proposing.proposer.progress(),
+            is_uploading: !self.proposing.uploads.is_idle(),
         };
-        let Actions { notes, answers } = act(&mut self.queries, &situation);
+        let Actions { notes, answers } = act(&mut self.operating.queries, &situation);
         for (to, body) in notes {
             out.push(Effect::SendNote { to, note: Note { kind: NoteKind::Clients, body } });
         }

@@ -3,19 +3,19 @@
 
 use bytes::Bytes;
 use warlock_errors::ErrorCode;
-use warlock_paxos::{ChangeRequest, Instant, Membership, NodeId, Refusal, Slot, Verdict};
+use warlock_paxos::{Instant, Membership, NodeId, Refusal, Slot};
 use warlock_store::Directive;
 use warlock_wal::ClusterId;
 
+use super::operating::{answer, deliver, transfer};
 use super::{Control, Effect, Fatal, Host};
 use crate::api::notes::{Note, NoteKind};
-use crate::api::operations::{Client, MembershipRequest, Operation, OperatorError};
+use crate::api::operations::{Client, Operation, OperatorError};
 use crate::api::roles::{ToLeader, ToReplica};
-use crate::api::worker::{Answer, Chunk};
+use crate::api::worker::Chunk;
 use crate::cluster::operator::admission::{judge_token, needs_no_token};
-use crate::cluster::operator::changes::{ChangeReply, JoinReply, JoinRequest};
-use crate::cluster::operator::checks::Checks;
-use crate::cluster::operator::relay::{self, Asker, Relay};
+use crate::cluster::operator::changes::{JoinReply, JoinRequest};
+use crate::cluster::operator::relay::{self, Asker};
 
 impl Host {
     /// Handles an operator command. `client` gets its reply now or later.
@@ -28,26 +28,6 @@ impl Host {
     ) {
         if let Some(outcome) = self.start_operation(now, client, operation, out).transpose() {
             answer(client, outcome.map(Bytes::from), out);
-        }
-    }
-
-    /// Carries out a command that another member has passed on.
-    pub(super) fn serve_relayed(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        body: &[u8],
-        out: &mut Vec<Effect>,
-    ) {
-        let request = self.operations.relay.take_request(from, self.overview.master(), body);
-        let Some((asker, operation)) = request else { return };
-        let outcome = match operation {
-            Some(Operation::Transfer(to)) => self.transfer(now, to, out).map(Some),
-            Some(Operation::Change(change)) => self.change(asker, change, out).map(|()| None),
-            _ => Err(OperatorError::try_again(ErrorCode::MasterNotReady, "the master has changed")),
-        };
-        if let Some(outcome) = outcome.transpose() {
-            reply(asker, outcome.map(String::from), out);
         }
     }
 
@@ -64,8 +44,8 @@ impl Host {
         judged: Result<Membership, Refusal>,
         out: &mut Vec<Effect>,
     ) {
-        let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        deliver(self.operations.changes.judged(&checks, ticket, judged), out);
+        let checks = self.health.checks(now, &self.runner);
+        deliver(self.operating.operations.changes.judged(&checks, ticket, judged), out);
     }
 
     /// Checks that a node may join (A11). Only the master judges a token, and only under its lease,
@@ -83,20 +63,24 @@ impl Host {
         let is_open = self.shared.closure().is_none() && self.runner.recovered().is_some();
         let is_current = self.shared.lease.held(|| now).is_some();
         let access = self.shared.store.access();
-        let is_member = self.overview.membership().node_of(request.incarnation).is_some();
+        let is_member = self.health.overview.membership().node_of(request.incarnation).is_some();
         if !is_open {
             return Err(later("the node there is starting"));
         } else if needs_no_token(&access, request.credential, is_member) {
             return Ok(());
         }
         let Some(date_us) = self.working_date(now).filter(|_| is_current) else {
-            let master = self.overview.master().map(|ballot| self.overview.peer_addr(ballot.node));
+            let master = self
+                .health
+                .overview
+                .master()
+                .map(|ballot| self.health.overview.peer_addr(ballot.node));
             return Err(JoinReply::Elsewhere(master.unwrap_or_default().to_owned()));
         };
         let due = judge_token(&access, request, is_member, date_us).map_err(JoinReply::Refused)?;
         let Some(act) = due else { return Ok(()) };
         self.shared.propose(act);
-        self.propose_acts(now, out);
+        self.proposing.propose_acts(now, &self.health.overview, out);
         Err(later("the use of the token is being recorded"))
     }
 
@@ -110,24 +94,15 @@ impl Host {
         out: &mut Vec<Effect>,
     ) {
         let vetted = self.vet_join(now, &request, out);
-        let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        match vetted.and_then(|()| self.operations.changes.join(&checks, question, request)) {
+        let checks = self.health.checks(now, &self.runner);
+        match vetted
+            .and_then(|()| self.operating.operations.changes.join(&checks, question, request))
+        {
             Ok((ticket, request)) => {
                 out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run: false }));
             }
             Err(reply) => out.push(Effect::Control(Control::Joined(question, reply))),
         }
-    }
-
-    pub(super) fn handle_verdict(
-        &mut self,
-        now: Instant,
-        ticket: u64,
-        verdict: &Verdict,
-        out: &mut Vec<Effect>,
-    ) {
-        let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
-        deliver(self.operations.changes.decided(&checks, now, ticket, verdict), out);
     }
 
     /// Takes the log's answer to [`Self::ask_for_reset`] of any node.
@@ -145,18 +120,13 @@ impl Host {
             }
             return;
         }
-        let Some((client, permitted)) = self.operations.reset.answered(now, is_granted) else {
+        let Some((client, permitted)) = self.operating.operations.reset.answered(now, is_granted)
+        else {
             return;
         };
         let outcome = permitted.and_then(|()| self.begin_reset(now, out));
         if let Some(client) = client {
             answer(client, outcome.map(|()| r#"{"reset":"begun"}"#.into()), out);
-        }
-    }
-
-    pub(super) fn give_up_reset(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        if let Some((client, error)) = self.operations.reset.expire(now) {
-            answer(client, Err(error), out);
         }
     }
 
@@ -168,19 +138,19 @@ impl Host {
         operation: Operation,
         out: &mut Vec<Effect>,
     ) -> Result<Option<&'static str>, OperatorError> {
-        let checks = Checks::new(&self.overview, self.node, now, self.runner.recovered());
+        let checks = self.health.checks(now, &self.runner);
         match operation {
-            Operation::Transfer(to) => return self.transfer(now, to, out).map(Some),
+            Operation::Transfer(to) => return transfer(&checks, to, out).map(Some),
             Operation::Relayed(words) => {
                 let can_relay = self.shared.store.feature_version() >= relay::FEATURE_VERSION;
                 let Some(master) =
-                    self.overview.master().filter(|it| it.node != self.node && can_relay)
+                    self.health.overview.master().filter(|it| it.node != self.node && can_relay)
                 else {
                     let operation = Operation::of_relayed(&words).ok_or(OperatorError::NoMaster)?;
                     return self.start_operation(now, client, operation, out);
                 };
-                let view = self.overview.membership().view();
-                let body = self.operations.relay.ask(now, client, (master, view), words);
+                let view = self.health.overview.membership().view();
+                let body = self.operating.operations.relay.ask(now, client, (master, view), words);
                 let note = Note { kind: NoteKind::Operation, body };
                 out.push(Effect::SendNote { to: master.node, note });
             }
@@ -200,50 +170,29 @@ impl Host {
                 out.push(Effect::Control(Control::Join { address, observer }));
                 return Ok(Some(r#"{"join":"begun"}"#));
             }
-            Operation::Change(change) => self.change(Asker::Client(client), change, out)?,
+            Operation::Change(change) => {
+                self.operating.change(&self.health.overview, Asker::Client(client), change, out)?
+            }
             Operation::Reset => self.ask_for_reset(now, Some(client), out)?,
             Operation::Save => {
                 self.check_saving()?;
-                self.backups.begin_save(client, self.applied());
-                self.snapshots.want();
+                self.snapshots.backups.begin_save(client, self.applied());
+                self.snapshots.policy.want();
             }
             Operation::Backup => {
                 self.check_saving()?;
-                self.backups.begin_backup(client, self.applied())?;
-                self.snapshots.want();
+                self.snapshots.backups.begin_backup(client, self.applied())?;
+                self.snapshots.policy.want();
             }
             Operation::BackupPart { slot, offset } => {
                 // The difference may have been found after the snapshot was taken.
-                self.check_state()?;
-                out.push(Effect::Snapshot(self.backups.read_part(now, client, slot, offset)?));
+                self.health.check_state()?;
+                out.push(Effect::Snapshot(
+                    self.snapshots.backups.read_part(now, client, slot, offset)?,
+                ));
             }
         }
         Ok(None)
-    }
-
-    fn transfer(
-        &self,
-        now: Instant,
-        to: Option<NodeId>,
-        out: &mut Vec<Effect>,
-    ) -> Result<&'static str, OperatorError> {
-        Checks::new(&self.overview, self.node, now, self.runner.recovered()).transfer(to)?;
-        out.push(Effect::Leader(ToLeader::Transfer(to)));
-        Ok(r#"{"transfer":"begun"}"#)
-    }
-
-    fn change(
-        &mut self,
-        asker: Asker,
-        MembershipRequest { edit, view, dry_run }: MembershipRequest,
-        out: &mut Vec<Effect>,
-    ) -> Result<(), OperatorError> {
-        let before = self.overview.membership().clone();
-        let change = edit.change(self.node, &before)?;
-        let request = ChangeRequest { view: view.unwrap_or(before.view()), change };
-        let ticket = self.operations.changes.request(asker, before);
-        out.push(Effect::Leader(ToLeader::Change { ticket, request, dry_run }));
-        Ok(())
     }
 
     /// Asks the log for permission to reset this node.
@@ -253,20 +202,25 @@ impl Host {
         client: Option<Client>,
         out: &mut Vec<Effect>,
     ) -> Result<(), OperatorError> {
-        Checks::new(&self.overview, self.node, now, self.runner.recovered())
-            .reset(self.log.start(), self.applied())?;
-        let deadline = self.operations.reset.ask(now, client)?;
+        self.health.checks(now, &self.runner).reset(self.snapshots.log.start(), self.applied())?;
+        let deadline = self.operating.operations.reset.ask(now, client)?;
         let chunk = Chunk::of(Directive::Reset(&self.node.number().to_le_bytes()));
-        out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
+        out.push(Effect::Replica(self.proposing.proposer.submit(chunk, deadline)));
         Ok(())
     }
 
     fn begin_reset(&mut self, now: Instant, out: &mut Vec<Effect>) -> Result<(), OperatorError> {
-        let safe = Checks::new(&self.overview, self.node, now, self.runner.recovered())
-            .reset(self.log.start(), self.applied())?;
-        let covered = self.write_backs.newest(self.log.covered()).max(self.log.start());
-        let covered = Some(covered).filter(|_| !self.snapshots.is_running());
-        let below = self.operations.reset.begin(safe, self.applied(), covered)?;
+        let safe = self
+            .health
+            .checks(now, &self.runner)
+            .reset(self.snapshots.log.start(), self.applied())?;
+        let covered = self
+            .snapshots
+            .write_backs
+            .newest(self.snapshots.log.covered())
+            .max(self.snapshots.log.start());
+        let covered = Some(covered).filter(|_| !self.snapshots.policy.is_running());
+        let below = self.operating.operations.reset.begin(safe, self.applied(), covered)?;
         out.push(Effect::Fatal(Fatal::Reset(below)));
         Ok(())
     }
@@ -277,52 +231,6 @@ impl Host {
             let message = "there is nothing to back up: this node has no data";
             return Err(OperatorError::refused(ErrorCode::NothingToBackUp, message));
         }
-        self.check_state()
+        self.health.check_state()
     }
-
-    pub(super) fn check_state(&self) -> Result<(), OperatorError> {
-        if self.divergence.is_fenced() {
-            let message = "the data of this node differs from that of other nodes";
-            return Err(OperatorError::refused(ErrorCode::StateDiverged, message));
-        }
-        Ok(())
-    }
-}
-
-fn deliver(due: Option<ChangeReply>, out: &mut Vec<Effect>) {
-    match due {
-        Some(ChangeReply::Operator(asker, plan)) => reply(asker, plan, out),
-        Some(ChangeReply::Joiner(question, reply)) => {
-            out.push(Effect::Control(Control::Joined(question, reply)));
-        }
-        None => {}
-    }
-}
-
-fn reply(asker: Asker, outcome: Result<String, OperatorError>, out: &mut Vec<Effect>) {
-    match asker {
-        Asker::Client(client) => answer(client, outcome.map(Bytes::from), out),
-        Asker::Member(to, id) => {
-            let body = Relay::reply(id, outcome.map_err(|error| error.to_string()));
-            out.push(Effect::SendNote { to, note: Note { kind: NoteKind::Outcome, body } });
-        }
-    }
-}
-
-/// Gives clients the replies to the commands that were passed to the master.
-pub(super) fn answer_relayed(
-    replies: impl IntoIterator<Item = (Client, Result<String, String>)>,
-    out: &mut Vec<Effect>,
-) {
-    for ((worker, connection), outcome) in replies {
-        let answer = Answer::Operated { connection, outcome: outcome.map(Bytes::from) };
-        out.push(Effect::Answer { worker, answer });
-    }
-}
-
-/// Replies to an operator command.
-pub(super) fn answer(client: Client, outcome: Result<Bytes, OperatorError>, out: &mut Vec<Effect>) {
-    let (worker, connection) = client;
-    let outcome = outcome.map_err(|error| error.to_string());
-    out.push(Effect::Answer { worker, answer: Answer::Operated { connection, outcome } });
 }

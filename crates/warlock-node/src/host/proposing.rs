@@ -1,0 +1,172 @@
+//! The commands of this node on their way into the log, and the clients that wait for it.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use warlock_paxos::{Fate, Instant, NodeId};
+use warlock_store::{Directive, access};
+
+use super::{Effect, HostOptions, answer_all, count};
+use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
+use crate::api::shared::Shared;
+use crate::api::worker::{Chunk, ConnectionId};
+use crate::apply::liveness::ClientLiveness;
+use crate::apply::machine::refusal;
+use crate::apply::proposer::Proposer;
+use crate::apply::uploads::Uploads;
+use crate::apply::waits::{ReadTickets, Replication};
+use crate::health::overview::Overview;
+
+/// A long command may take this many times the request timeout.
+const LONG_PATIENCE: u64 = 3;
+
+#[derive(Debug)]
+pub(super) struct Proposing {
+    node: NodeId,
+    shared: Arc<Shared>,
+    pub(super) proposer: Proposer,
+    pub(super) uploads: Uploads,
+    pub(super) reads: ReadTickets,
+    pub(super) replication: Replication,
+    pub(super) liveness: ClientLiveness,
+}
+
+impl Proposing {
+    pub(super) fn new(options: &HostOptions, shared: Arc<Shared>) -> Self {
+        Self {
+            node: options.node,
+            shared,
+            proposer: Proposer::new(options.request_timeout),
+            uploads: Uploads::new(options.long_command),
+            reads: ReadTickets::default(),
+            replication: Replication::default(),
+            liveness: ClientLiveness::default(),
+        }
+    }
+
+    /// Submits a chunk of the host itself, ahead of those that are queued.
+    pub(super) fn submit(&mut self, now: Instant, chunk: Chunk, out: &mut Vec<Effect>) {
+        let deadline = now.after(self.proposer.timeout());
+        out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
+    }
+
+    /// Answers the clients whose commands were not applied on this node.
+    pub(super) fn handle_failed(&mut self, ticket: u64, fate: Fate, out: &mut Vec<Effect>) {
+        let not_executed = self.not_executed();
+        let error = match fate {
+            Fate::NotExecuted => &not_executed,
+            Fate::Unknown => {
+                count(&self.shared.counters.proposals_unknown, 1);
+                UNKNOWN
+            }
+        };
+        let chunk = self.proposer.resolve(ticket);
+        self.liveness.note_failure(&chunk);
+        answer_all(refusal(&chunk, error), out);
+        self.uploads.failed(ticket);
+    }
+
+    /// Submits the administrative acts of this node itself.
+    pub(super) fn propose_acts(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        out: &mut Vec<Effect>,
+    ) {
+        let acts = std::mem::take(&mut *self.shared.acts.lock());
+        let has_users = self.shared.store.feature_version() >= access::FEATURE_VERSION;
+        if has_users && overview.master().is_some() {
+            for act in acts {
+                self.submit(now, Chunk::of(Directive::Admin(&act.encode())), out);
+            }
+        }
+    }
+
+    /// The error for a command that was not executed, with the cause if that is known.
+    fn not_executed(&self) -> String {
+        let unready = self.shared.status.lock().unready.clone();
+        let explain = |reason| format!("CLUSTERDOWN {reason}; the command was not executed");
+        unready.map_or_else(|| NOT_EXECUTED.to_owned(), explain)
+    }
+
+    /// Has the windows of this node follow the round trips that its writes need.
+    pub(super) fn follow_distance(&mut self, now: Instant, overview: &Overview) {
+        let (membership, is_loaded) = (overview.membership(), self.proposer.is_loaded());
+        let peers = membership.everyone().iter().copied();
+        let measured = peers.filter_map(|it| Some((it, overview.round_trip(now, it)?)));
+        self.proposer.distance.note(measured, is_loaded);
+        if let Some(master) = overview.master() {
+            let distance = self.proposer.distance.of_write(self.node, master.node, membership);
+            self.uploads.set_distance(now, distance);
+            self.shared.pace.publish(distance, self.uploads.bytes_ahead());
+        }
+    }
+
+    /// Submits the long commands, and parts of them, that may go now.
+    pub(super) fn upload(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        while let Some(chunk) = self.uploads.next_lost(now) {
+            answer_all(refusal(&chunk, &self.not_executed()), out);
+        }
+        let deadline = now.after(self.proposer.timeout());
+        self.uploads.go_on(now, |chunk| {
+            let ticket = self.proposer.next_ticket();
+            out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
+            ticket
+        });
+    }
+
+    /// Continues long commands at the pace of the reachable voters.
+    pub(super) fn pace_uploads(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        out: &mut Vec<Effect>,
+    ) {
+        if !self.uploads.is_idle() || self.uploads.has_trail() {
+            self.uploads.note_held(now, self.replication.voters(now, overview));
+            self.shared.pace.publish_lag(self.uploads.has_lagging_voter(now));
+            self.upload(now, out);
+        }
+    }
+
+    /// Refuses the long commands of a connection whose client is gone.
+    pub(super) fn cancel_upload(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        worker: usize,
+        connection: ConnectionId,
+        out: &mut Vec<Effect>,
+    ) {
+        self.uploads.forget(worker, connection);
+        self.pace_uploads(now, overview, out);
+    }
+
+    /// Refuses the long commands that have taken, or would take, too long.
+    pub(super) fn refuse_slow_uploads(
+        &mut self,
+        now: Instant,
+        is_applying: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        let patience = self.proposer.timeout().per_mille(1000 * LONG_PATIENCE);
+        while let Some(chunk) = self.uploads.overdue(now, patience) {
+            answer_all(refusal(&chunk, NO_TURN), out);
+        }
+        // While a long batch is applied, the speed of the links cannot be measured.
+        while !is_applying && let Some(hopeless) = self.uploads.hopeless(now, patience) {
+            answer_all(refusal(&hopeless.chunk, &hopeless.reply(patience)), out);
+            self.upload(now, out);
+        }
+    }
+
+    /// Whether this node has just lost touch with the log.
+    pub(super) fn is_cut_off(&mut self, now: Instant, overview: &Overview) -> bool {
+        let is_in_touch =
+            overview.master().is_some() && self.shared.recovered.load(Ordering::Relaxed);
+        // An election takes three round trips.
+        let round_trip = overview.round_trips().longest();
+        let timeout = self.proposer.timeout().with_round_trips(2, round_trip);
+        self.liveness.is_cut_off(now, is_in_touch, timeout)
+    }
+}
