@@ -1,5 +1,6 @@
 //! What an error reply says about the effects of its command. Replies are given without their `-`.
 
+use crate::texts::{EXEC_REFUSED, script};
 use crate::{ErrorCode, HttpError, split_reply};
 
 /// The errors with which a node turns a command down, whatever the command does.
@@ -22,14 +23,16 @@ const REFUSALS: &[ErrorCode] = &[
 
 /// The starts of the other errors of a script that has not run, or was rolled back.
 const BEFORE_SCRIPTS: &[&str] = &[
-    "ERR Bad number of keys",
-    "ERR Error compiling script",
-    "ERR Function not found",
-    "ERR Invalid script shebang",
-    "ERR Number of keys can't be",
-    "ERR a script has at most",
-    "ERR the script was stopped, as it needs too much memory: it has had no effect",
-    "ERR the script was stopped, as it would hold up everybody: it has had no effect",
+    script::BAD_KEY_COUNT,
+    script::NEGATIVE_KEY_COUNT,
+    script::TOO_MANY_KEYS,
+    script::NOT_COMPILED,
+    script::NO_FUNCTION,
+    script::BAD_SHEBANG,
+    script::SOURCE_TOO_LONG,
+    script::OUT_OF_MEMORY,
+    script::OUT_OF_FUEL,
+    // Redis defines these.
     "ERR wrong number of arguments for 'eval",
     "ERR wrong number of arguments for 'fcall",
 ];
@@ -58,5 +61,5 @@ pub fn is_raised_by_script(reply: &str) -> bool {
 /// The error for which `EXEC` was refused. Any other reply is returned as it is.
 #[must_use]
 pub fn reason_for_abort(reply: &str) -> &str {
-    reply.strip_prefix("EXECABORT Transaction discarded because of: ").unwrap_or(reply)
+    reply.strip_prefix(EXEC_REFUSED).unwrap_or(reply)
 }

@@ -50,6 +50,7 @@ mod exits;
 mod http;
 mod once;
 mod reply;
+pub mod texts;
 
 pub use codes::ErrorCode;
 pub use effects::{is_raised_by_script, is_refusal, is_refusal_of_script, reason_for_abort};

@@ -20,5 +20,5 @@ pub fn is_final_unknown(reply: &str) -> bool {
 /// The next serial of the session, if the reply is a `SERIAL` error.
 #[must_use]
 pub fn expected_serial(reply: &str) -> Option<u64> {
-    reply.strip_prefix("SERIAL expected ")?.split(' ').next()?.parse().ok()
+    reply.strip_prefix(crate::texts::SERIAL_EXPECTED)?.split(' ').next()?.parse().ok()
 }

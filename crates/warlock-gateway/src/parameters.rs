@@ -62,6 +62,8 @@ enum Value {
     Number(u64),
 }
 
+const MALFORMED_FORM: &str = "the form has an unknown parameter, or an & or % that is not encoded";
+
 /// The members of a JSON object, repeated ones included.
 struct Members<'a>(Vec<(String, &'a RawValue)>);
 
@@ -74,7 +76,7 @@ impl Given {
         body: &[u8],
     ) -> Result<Self, Problem> {
         let mut given = Self { known, values: Vec::new() };
-        given.add_form(uri.query().unwrap_or_default().as_bytes())?;
+        given.add_form(uri.query().unwrap_or_default().as_bytes(), false)?;
         let mut credentials = known.iter().filter(|it| matches!(it.kind, Kind::Credential));
         let is_private = credentials.clone().next().is_some();
         if let Some(Parameter { name, .. }) = credentials.find(|it| given.value(it.name).is_some())
@@ -87,15 +89,7 @@ impl Given {
         }
         match json::without_mark(body).trim_ascii() {
             [b'{' | b'[' | b'"', ..] => given.add_json(body)?,
-            // Any part of a form that is not encoded may be a part of a password.
-            form if is_private => given.add_form(form).map_err(|problem| {
-                let starts_with_input = problem.detail().starts_with('\'');
-                if !starts_with_input {
-                    return problem;
-                }
-                given.refusal("the form has an unknown parameter, or an & or % that is not encoded")
-            })?,
-            form => given.add_form(form)?,
+            form => given.add_form(form, is_private)?,
         }
         Ok(given)
     }
@@ -105,16 +99,22 @@ impl Given {
         let mut given = Self { known, values: Vec::new() };
         let is_known = |pair: &&str| known.iter().any(|it| pair.split('=').next() == Some(it.name));
         let mut pairs = uri.query().unwrap_or_default().split('&').filter(is_known);
-        pairs.try_for_each(|pair| given.add_form(pair.as_bytes())).map(|()| given)
+        pairs.try_for_each(|pair| given.add_form(pair.as_bytes(), false)).map(|()| given)
     }
 
-    fn add_form(&mut self, form: &[u8]) -> Result<(), Problem> {
+    /// The error for a form that `is_private` repeats no part of it. If the form is not encoded,
+    /// any part may belong to a password.
+    fn add_form(&mut self, form: &[u8], is_private: bool) -> Result<(), Problem> {
         for pair in form.split(|it| *it == b'&').filter(|it| !it.is_empty()) {
             let pair: Vec<_> = pair.iter().map(|it| if *it == b'+' { b' ' } else { *it }).collect();
             let mut parts = pair.splitn(2, |it| *it == b'=');
-            let parameter = self.find(&text::from_url(parts.next().unwrap_or_default())?)?;
+            let discreet =
+                |problem| if is_private { self.refusal(MALFORMED_FORM) } else { problem };
+            let name = text::from_url(parts.next().unwrap_or_default()).map_err(discreet)?;
+            let parameter = self.find(&name).map_err(discreet)?;
             let bare: &[u8] = if matches!(parameter.kind, Kind::Flag) { b"true" } else { b"" };
-            self.add(parameter, &text::from_url(parts.next().unwrap_or(bare))?)?;
+            let value = text::from_url(parts.next().unwrap_or(bare)).map_err(discreet)?;
+            self.add(parameter, &value)?;
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
+use warlock_errors::texts::DENIED_IN_SCRIPT;
 use warlock_errors::{ErrorCode, HttpError, split_reply};
 
 use crate::budget::{Purpose, Shortage};
@@ -203,7 +204,8 @@ impl Problem {
 
     /// The same for a script that has changed nothing: a right that it lacked is the caller's.
     pub(crate) fn of_script(self) -> Self {
-        let Some(denial) = self.detail.strip_prefix("ACL failure in script: ") else { return self };
+        let (_, start, _) = split_reply(DENIED_IN_SCRIPT);
+        let Some(denial) = self.detail.strip_prefix(start) else { return self };
         Self::new(ErrorCode::NoPerm, denial.rsplit_once(" script: ").map_or(denial, |it| it.0))
     }
 

@@ -72,6 +72,7 @@ pub use snapshot::policy::LogUse;
 pub use snapshot::worker::SnapshotWorker;
 pub use statistics::counters::Counters;
 pub use statistics::histogram::{Distribution, Histogram};
+pub use util::address::split_address;
 pub use util::date::Date;
 pub use util::throttle::LogThrottle;
 pub use util::window::SendWindow;

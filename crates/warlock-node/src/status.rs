@@ -1,18 +1,22 @@
 //! What a node knows of its cluster, as `WARLOCK STATUS`, `INFO`, `ROLE` and the status page show
-//! it.
+//! it. The tools read these types too, also from nodes of earlier releases.
 
 mod lease;
+mod membership;
+mod memory;
 
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
 
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
+pub use self::membership::MembershipFacts;
+pub use self::memory::{FeedStatus, MemoryStatus};
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// Name of the cluster.
     pub cluster: String,
@@ -36,8 +40,12 @@ pub struct Status {
     #[serde(skip)]
     pub ballot: String,
     /// When this was true; not part of the JSON.
-    #[serde(skip)]
+    #[serde(skip, default = "long_ago")]
     pub at: Instant,
+}
+
+const fn long_ago() -> Instant {
+    Instant::from_nanos(0)
 }
 
 impl Status {
@@ -87,7 +95,7 @@ impl Status {
 }
 
 /// One member of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
     /// Node id.
     pub id: u16,
@@ -119,16 +127,16 @@ pub struct NodeStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub snapshot: Option<SnapshotProgress>,
     /// Whether its disk is nearly full, as it said last.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disk_full: bool,
     /// Whether the data takes as much memory as it may there, as it said last.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub memory_full: bool,
     /// The newest feature version that it supports, as it said last.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub feature_version_max: Option<u32>,
     /// Whether its setting `cluster.upgrade` is `manual`, as it said last.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub upgrade_manual: bool,
     /// Whether the reporting node's connections to it use TLS; `None` if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -154,16 +162,16 @@ impl NodeStatus {
 }
 
 /// What an operator wants of a member, and whether it has its read lease.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodePlacement {
     /// Whether it should hold a read lease.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub local_reads: bool,
     /// Whether it should, and holds one now or is the master.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub read_lease: bool,
     /// The healthy voter with the highest priority becomes the master.
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(default, skip_serializing_if = "is_default")]
     pub priority: u32,
 }
 
@@ -178,12 +186,12 @@ pub const fn placed(member: &Member) -> Placed {
 }
 
 /// What is wrong with a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Trouble {
     /// A sentence about the node.
     pub reason: String,
     /// Whether somebody runs there and is refused, or refuses.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_refused: bool,
     /// For how many milliseconds that has been so, as far as is known.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -201,7 +209,7 @@ impl fmt::Display for Trouble {
 }
 
 /// How far a node is with the snapshot of a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotProgress {
     /// It covers every slot below.
     pub slot: u64,
@@ -214,7 +222,7 @@ pub struct SnapshotProgress {
 }
 
 /// What a node does with the snapshot of a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SnapshotStage {
     /// It comes.
@@ -224,7 +232,7 @@ pub enum SnapshotStage {
 }
 
 /// What a node does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// Holds the master lease.
@@ -236,7 +244,7 @@ pub enum Role {
 }
 
 /// Whether a node answers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum State {
     /// It answers and is level, or nearly.
@@ -247,6 +255,18 @@ pub enum State {
     Recovering,
     /// It answers, but something is wrong with it: it does not count for what is to come.
     Faulty,
+}
+
+impl Role {
+    /// Its word in the JSON.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Master => "master",
+            Self::Follower => "follower",
+            Self::Observer => "observer",
+        }
+    }
 }
 
 impl State {

@@ -18,7 +18,9 @@ use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use warlock_gateway::limits::{LINKS_MAX, WORKER_BYTES_MAX};
-use warlock_gateway::server::{self, Limits, Options, Site, Stage, Standing, Statistics};
+use warlock_gateway::server::{
+    self, Encryption, Limits, Options, Site, Stage, Standing, Statistics,
+};
 use warlock_gateway::sockets::{Merger, Voters};
 use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
@@ -253,7 +255,7 @@ fn is_own_machine(address: &str) -> bool {
     address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| is_own(it.ip()))
 }
 
-impl Site for Host {
+impl Encryption for Host {
     type Encrypted = TlsStream<TcpStream>;
 
     async fn shake_hands(
@@ -273,7 +275,9 @@ impl Site for Host {
         });
         Some((stream, names))
     }
+}
 
+impl Site for Host {
     fn app(&self, host: &str) -> Option<Arc<App>> {
         self.app_or_former(host).flatten()
     }

@@ -1,19 +1,17 @@
 //! The metrics that the log and the peer connections update.
 //!
-//! A counter costs its writer one relaxed atomic addition, a histogram one uncontended lock. The
+//! A counter costs its writer one relaxed atomic addition. The
 //! HTTP server reads all other metrics from the node at each scrape. No label ever holds a key
 //! name.
 
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
 
 use prometheus_client::encoding::text;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::{Registry, Unit};
 use warlock_paxos::NodeId;
@@ -29,8 +27,6 @@ pub(crate) const PREFIX: &str = "warlock";
 
 pub(crate) struct Metrics {
     registry: Registry,
-    pub(crate) wal_syncs: Counter,
-    pub(crate) wal_fsync: Histogram,
     pub(crate) wal_written_bytes: Counter,
     pub(crate) wal_bytes: Gauge,
     peers: PeerFamilies,
@@ -58,30 +54,16 @@ impl Metrics {
         let families = PeerFamilies::register(&mut registry);
         // A peer that was never met shows with zeros.
         peers.into_iter().for_each(|peer| drop(families.of(peer)));
-        let mut counter = |name: &str, help: &str| {
-            let counter: Counter = Counter::default();
-            registry.register(name, help, counter.clone());
-            counter
-        };
-        let wal_written_bytes =
-            counter("wal_written_bytes", "Bytes appended to the write-ahead log");
-        let wal_syncs = counter("wal_syncs", "Syncs of the write-ahead log");
+        let wal_written_bytes = Counter::default();
+        let help = "Bytes appended to the write-ahead log";
+        registry.register("wal_written_bytes", help, wal_written_bytes.clone());
         let wal_bytes = Gauge::default();
         registry.register("wal_bytes", "Size of the write-ahead log", wal_bytes.clone());
-        // From 16 us, a fast disk, to 8 s, one that stalls.
-        let wal_fsync = Histogram::new(exponential_buckets(16e-6, 2.0, 20));
-        let help = "Duration of syncs of the write-ahead log";
-        registry.register_with_unit("wal_fsync", help, Unit::Seconds, wal_fsync.clone());
-        Self { registry, wal_syncs, wal_fsync, wal_written_bytes, wal_bytes, peers: families }
+        Self { registry, wal_written_bytes, wal_bytes, peers: families }
     }
 
     pub(crate) fn peer(&self, peer: NodeId) -> PeerMetrics {
         self.peers.of(peer)
-    }
-
-    pub(crate) fn synced(&self, duration: Duration) {
-        self.wal_syncs.inc();
-        self.wal_fsync.observe(duration.as_secs_f64());
     }
 
     /// Everything, and what `more` collects at this moment, in the OpenMetrics text format.
@@ -156,14 +138,11 @@ mod tests {
         let metrics = Metrics::new([NodeId::new(2), NodeId::new(3)]);
         metrics.wal_written_bytes.inc_by(7);
         metrics.wal_bytes.set(4096);
-        metrics.synced(Duration::from_micros(20));
         metrics.peer(NodeId::new(2)).rtt_seconds.set(0.25);
         let text = metrics.encode(&Registry::default()).unwrap();
         for line in [
             "warlock_wal_written_bytes_total 7",
             "warlock_wal_bytes 4096",
-            "warlock_wal_fsync_seconds_count 1",
-            "warlock_wal_fsync_seconds_bucket{le=\"0.000016\"} 0",
             "warlock_peer_rtt_seconds{peer=\"2\"} 0.25",
             "warlock_peer_up{peer=\"3\"} 0",
             concat!("warlock_build_info{version=\"", env!("CARGO_PKG_VERSION"), "\"} 1"),

@@ -51,7 +51,7 @@ pub use apply::outline::{Impact, Outline};
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use base::error::CommandError;
 pub use base::limits;
-pub use base::number::first_release_float_sum;
+pub use base::number::{first_release_float_sum, human};
 pub use base::pattern::Pattern;
 pub use commands::legacy::{FEATURE_VERSION, REDIS_VERSION};
 pub use commands::listing::{Listing, ListingStep};

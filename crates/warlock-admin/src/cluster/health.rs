@@ -6,8 +6,10 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use serde::Serialize;
+use warlock_errors::texts::NO_MASTER;
+use warlock_node::status::{Role, ShortLease, State};
 
-use super::status::{CertificateNotice, Node, ShortLease, Status};
+use super::status::{CertificateNotice, Node, Status};
 use crate::output::failures;
 
 /// No cluster has more voters.
@@ -28,13 +30,13 @@ pub(crate) enum Health {
 /// The status according to the node that was asked, and according to the others that replied.
 #[derive(Debug)]
 pub(crate) struct Survey {
-    asked: u64,
+    asked: u16,
     status: Status,
-    others: Vec<(u64, Status)>,
+    others: Vec<(u16, Status)>,
 }
 
 impl Survey {
-    pub(crate) fn new(asked: u64, mut status: Status, others: Vec<(u64, Status)>) -> Self {
+    pub(crate) fn new(asked: u16, mut status: Status, others: Vec<(u16, Status)>) -> Self {
         // Only a node itself knows that it waits for a command or for its backing Redis.
         for node in status.nodes.iter_mut().filter(|node| node.is_healthy()) {
             let own = others.iter().find(|(id, _)| *id == node.id);
@@ -64,13 +66,13 @@ impl Survey {
     }
 
     /// Notes a node that could not be asked, because its certificate was refused.
-    pub(crate) fn note_refused_certificate(&mut self, node: u64, message: String) {
+    pub(crate) fn note_refused_certificate(&mut self, node: u16, message: String) {
         let kind = "tls.cert_file".to_owned();
         self.status.certificates.push(CertificateNotice { node, kind, is_unusable: true, message });
     }
 
     /// The nodes with a certificate that clients or peers refuse.
-    fn uncertified(&self) -> BTreeSet<u64> {
+    fn uncertified(&self) -> BTreeSet<u16> {
         self.status.certificates.iter().filter(|it| it.is_unusable).map(|it| it.node).collect()
     }
 
@@ -85,7 +87,7 @@ impl Survey {
     }
 
     /// The report of `node`, if it replied.
-    pub(crate) fn report_of(&self, node: u64) -> Option<&Status> {
+    pub(crate) fn report_of(&self, node: u16) -> Option<&Status> {
         let other = self.others.iter().find(|(id, _)| *id == node).map(|(_, status)| status);
         if node == self.asked { Some(&self.status) } else { other }
     }
@@ -109,7 +111,7 @@ impl Survey {
     /// One line on whether the cluster serves, how many nodes may fail, and what to do.
     pub(crate) fn verdict(&self) -> String {
         if let Some(reason) = &self.status.unready {
-            return match (self.status.master, reason.strip_prefix("no master: ")) {
+            return match (self.status.master, reason.strip_prefix(NO_MASTER)) {
                 (None, Some(reason)) => format!("stopped: {reason}"),
                 _ => format!("not ready: {reason}"),
             };
@@ -151,67 +153,67 @@ impl Survey {
 
     /// Whether the nodes `left` could elect a master: one of them is connected to a majority of
     /// `voters`, itself included.
-    pub(crate) fn can_elect(&self, left: &[u64], voters: usize) -> bool {
+    pub(crate) fn can_elect(&self, left: &[u16], voters: usize) -> bool {
         let reached =
-            |master: u64| left.iter().filter(|node| self.are_connected(master, **node)).count();
+            |master: u16| left.iter().filter(|node| self.are_connected(master, **node)).count();
         left.iter().any(|master| reached(*master) > voters / 2)
     }
 
     /// Whether the cluster would serve as before if `node` stopped.
-    pub(crate) fn can_spare(&self, node: u64) -> bool {
+    pub(crate) fn can_spare(&self, node: u16) -> bool {
         let takes_writes =
             self.write_obstacle(Some(node)).is_none() || self.write_obstacle(None).is_some();
-        let left: Vec<u64> = self.voter_ids().filter(|voter| *voter != node).collect();
+        let left: Vec<u16> = self.voter_ids().filter(|voter| *voter != node).collect();
         self.can_elect(&left, self.voters().count()) && takes_writes
     }
 
     /// Why too few voters can accept writes that need space, not counting the node `without`.
-    pub(crate) fn write_obstacle(&self, without: Option<u64>) -> Option<String> {
+    pub(crate) fn write_obstacle(&self, without: Option<u16>) -> Option<String> {
         let others = || self.voters().filter(|node| Some(node.id) != without);
         let able = others().filter(|node| node.is_healthy() && !node.is_full()).count();
         // Nodes whose disks are full or hang still respond, so the master keeps its lease.
-        let unable = others().filter(|node| node.is_full() || node.state == "faulty");
+        let unable = others().filter(|node| node.is_full() || node.state == State::Faulty);
         let unable: Vec<String> = unable.map(problem).collect();
         (!unable.is_empty() && able <= self.voters().count() / 2).then(|| unable.join(", "))
     }
 
     /// Whether a voter is missing, or a voter or a link has a problem.
     pub(crate) fn lacks_voter(&self) -> bool {
-        let is_whole = |one: u64| self.voter_ids().all(|other| self.are_connected(one, other));
+        let is_whole = |one: u16| self.voter_ids().all(|other| self.are_connected(one, other));
         !self.voter_ids().all(is_whole)
     }
 
     fn voters(&self) -> impl Iterator<Item = &Node> {
-        self.status.nodes.iter().filter(|node| node.role != "observer")
+        self.status.nodes.iter().filter(|node| node.role != Role::Observer)
     }
 
-    fn voter_ids(&self) -> impl Iterator<Item = u64> {
+    fn voter_ids(&self) -> impl Iterator<Item = u16> {
         self.voters().map(|node| node.id)
     }
 
     /// Whether two nodes see each other as healthy, and both know the master. A node that did not
     /// reply is assumed to see the same as the node that was asked.
-    fn are_connected(&self, one: u64, other: u64) -> bool {
-        let sees = |node: u64, peer: u64| {
+    fn are_connected(&self, one: u16, other: u16) -> bool {
+        let sees = |node: u16, peer: u16| {
             self.report_of(node).unwrap_or(&self.status).node(peer).is_some_and(Node::is_healthy)
         };
-        let serves = |node: u64| !self.misses_master(node);
+        let serves = |node: u16| !self.misses_master(node);
         sees(one, other) && sees(other, one) && serves(one) && serves(other)
     }
 
     /// Whether `node` reports no master, although the node that was asked knows one.
-    fn misses_master(&self, node: u64) -> bool {
+    fn misses_master(&self, node: u16) -> bool {
         self.status.master.is_some() && self.report_of(node).is_some_and(|it| it.master.is_none())
     }
 
     /// How many nodes may fail, whichever they are, without affecting the service.
     fn tolerance(&self) -> u32 {
         let usable = self.voters().filter(|node| !node.is_full());
-        let usable: Vec<u64> = usable.map(|node| node.id).take(VOTERS_MAX).collect();
+        let usable: Vec<u16> = usable.map(|node| node.id).take(VOTERS_MAX).collect();
         // Each bit of `failed` stands for one node.
         let stops = |failed: &u32| {
             let is_left = |index: &usize| failed & (1 << index) == 0;
-            let left: Vec<u64> = (0..usable.len()).filter(is_left).map(|it| usable[it]).collect();
+            let left: Vec<u16> = (0..usable.len()).filter(is_left).map(|it| usable[it]).collect();
             !self.can_elect(&left, self.voters().count())
         };
         let fatal = (0..1 << usable.len()).filter(stops).map(u32::count_ones).min();
@@ -219,14 +221,14 @@ impl Survey {
     }
 
     /// The pairs of voters that are both running but not connected.
-    fn cuts(&self) -> Vec<(u64, u64)> {
-        let runs = |id: &u64| self.reports().filter_map(|it| it.node(*id)).any(|it| !it.is_down());
-        let misses = |node: u64, peer: u64| {
+    fn cuts(&self) -> Vec<(u16, u16)> {
+        let runs = |id: &u16| self.reports().filter_map(|it| it.node(*id)).any(|it| !it.is_down());
+        let misses = |node: u16, peer: u16| {
             self.report_of(node).and_then(|it| it.node(peer)).is_some_and(Node::is_down)
         };
-        let running: Vec<u64> = self.voter_ids().filter(runs).collect();
+        let running: Vec<u16> = self.voter_ids().filter(runs).collect();
         let pairs = running.iter().flat_map(|one| running.iter().map(move |other| (*one, *other)));
-        let is_cut = |(one, other): &(u64, u64)| {
+        let is_cut = |(one, other): &(u16, u16)| {
             one < other && (misses(*one, *other) || misses(*other, *one))
         };
         pairs.filter(is_cut).collect()
@@ -236,13 +238,13 @@ impl Survey {
 /// What is wrong with a node, or what to do about it, in a few words.
 fn problem(node: &Node) -> String {
     let id = node.id;
-    match node.state.as_str() {
-        "down" if node.is_refused() => format!("see why n{id} is not connected"),
-        "down" => format!("start n{id}"),
-        "up" if node.disk_full => format!("disk full on n{id}"),
-        "up" if node.memory_full => format!("memory full on n{id}"),
-        "up" => format!("something is wrong with n{id}"),
-        state => format!("n{id} is {state}"),
+    match node.state {
+        State::Down if node.is_refused() => format!("see why n{id} is not connected"),
+        State::Down => format!("start n{id}"),
+        State::Up if node.disk_full => format!("disk full on n{id}"),
+        State::Up if node.memory_full => format!("memory full on n{id}"),
+        State::Up => format!("something is wrong with n{id}"),
+        state @ (State::Recovering | State::Faulty) => format!("n{id} is {}", state.name()),
     }
 }
 
@@ -253,8 +255,8 @@ mod tests {
     use super::*;
 
     /// A report of three nodes, of which some have full disks and some are down.
-    fn status(full: &[u64], down: &[u64]) -> Status {
-        let node = |id: u64| {
+    fn status(full: &[u16], down: &[u16]) -> Status {
+        let node = |id: u16| {
             let role = if id == 1 { "master" } else { "follower" };
             let state = if down.contains(&id) { "down" } else { "up" };
             json!({
@@ -268,7 +270,7 @@ mod tests {
         serde_json::from_value(status).unwrap()
     }
 
-    fn with_full(full: &[u64]) -> Survey {
+    fn with_full(full: &[u16]) -> Survey {
         Survey::new(1, status(full, &[]), Vec::new())
     }
 
@@ -283,9 +285,9 @@ mod tests {
     #[test]
     fn a_master_whose_writes_no_majority_confirms_takes_none() {
         let mut survey = with_full(&[]);
-        survey.status.nodes[2].state = "faulty".to_owned();
+        survey.status.nodes[2].state = State::Faulty;
         assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
-        survey.status.nodes[1].state = "down".to_owned();
+        survey.status.nodes[1].state = State::Down;
         assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
     }
 

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Options, Value};
 use warlock_errors::{ErrorCode, split_reply};
+use warlock_node::status::MembershipFacts;
 
 use super::distance::{Distance, REQUEST_MAX};
 use super::query::describe;
-use super::status::{Membership, Status};
+use super::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -122,7 +123,7 @@ impl Operator {
         Ok(())
     }
 
-    pub(crate) async fn membership(&self) -> Result<Membership, Failure> {
+    pub(crate) async fn membership(&self) -> Result<MembershipFacts, Failure> {
         describe(&self.client, "MEMBERSHIP").await
     }
 

@@ -1,6 +1,9 @@
-//! The replies to `WARLOCK STATUS` and `WARLOCK MEMBERSHIP`: the cluster as one node sees it.
+//! The cluster as `status` prints it: the reply of any release to `WARLOCK STATUS`, in one form.
 
 use serde::{Deserialize, Deserializer, Serialize};
+use warlock_node::status::{
+    LeaseStatus, MemoryStatus, Role, SnapshotProgress, SnapshotStage, State, Trouble,
+};
 
 use crate::output::counted;
 
@@ -12,7 +15,7 @@ const MIB: u64 = 1024 * 1024;
 pub(crate) struct Status {
     pub(crate) cluster: String,
     pub(crate) view: u64,
-    pub(crate) master: Option<u64>,
+    pub(crate) master: Option<u16>,
     /// Why the node does not serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) unready: Option<String>,
@@ -21,10 +24,10 @@ pub(crate) struct Status {
     pub(crate) feature_version: Option<u32>,
     /// Release 0.1.0 does not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lease: Option<Lease>,
+    pub(crate) lease: Option<LeaseStatus>,
     /// Releases before 0.3.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) memory: Option<Memory>,
+    pub(crate) memory: Option<MemoryStatus>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
@@ -40,68 +43,22 @@ pub(crate) struct Status {
 pub(crate) struct CertificateNotice {
     /// 0 in a node's report about itself.
     #[serde(default)]
-    pub(crate) node: u64,
+    pub(crate) node: u16,
     pub(crate) kind: String,
     pub(crate) is_unusable: bool,
     pub(crate) message: String,
 }
 
-/// What takes the memory of the state.
-#[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Memory {
-    pub(crate) used_bytes: u64,
-    pub(crate) max_bytes: Option<u64>,
-    pub(crate) keys_bytes: u64,
-    pub(crate) feeds_bytes: u64,
-    pub(crate) object_history_bytes: u64,
-    pub(crate) locks_bytes: u64,
-    pub(crate) other_bytes: u64,
-    pub(crate) largest_feeds: Vec<Feed>,
-}
-
-/// The memory of the entries of one feed.
-#[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Feed {
-    pub(crate) db: u8,
-    pub(crate) name: String,
-    pub(crate) bytes: u64,
-}
-
-/// The length of the master lease on a node.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Lease {
-    pub(crate) length_ms: u64,
-    /// `settings`, `cluster` or `change`.
-    pub(crate) source: String,
-    pub(crate) wished_by: Vec<u64>,
-    heartbeat_ms: u64,
-    pub(crate) setting_ms: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) cluster_ms: Option<u64>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) too_short: Option<ShortLease>,
-}
-
-/// A link for which the lease is too short.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct ShortLease {
-    node: u64,
-    round_trip_ms: u64,
-    pub(crate) needed_ms: u64,
-    pub(crate) only_read_leases: bool,
-    pub(crate) reason: String,
-}
-
 /// One member.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Node {
-    pub(crate) id: u64,
+    pub(crate) id: u16,
     #[serde(deserialize_with = "known_text")]
     pub(crate) addr: Option<String>,
     #[serde(deserialize_with = "known_text")]
     pub(crate) peer: Option<String>,
-    pub(crate) role: String,
-    pub(crate) state: String,
+    pub(crate) role: Role,
+    pub(crate) state: State,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trouble: Option<Trouble>,
     pub(crate) applied: Option<u64>,
@@ -115,7 +72,7 @@ pub(crate) struct Node {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) round_trip_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) snapshot: Option<Snapshot>,
+    pub(crate) snapshot: Option<SnapshotProgress>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) disk_full: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -138,43 +95,8 @@ pub(crate) struct Node {
     pub(crate) version: Option<String>,
 }
 
-/// What is wrong with a node.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Trouble {
-    pub(crate) reason: String,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    is_refused: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lasts_ms: Option<u64>,
-}
-
-/// A node's progress with a snapshot from a peer.
-#[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Snapshot {
-    slot: u64,
-    bytes: u64,
-    total: u64,
-    stage: String,
-}
-
-/// The reply to `WARLOCK MEMBERSHIP`.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Membership {
-    /// The node that replied.
-    pub(crate) node: u64,
-    pub(crate) view: u64,
-    pub(crate) transitional: bool,
-    members: Vec<Member>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Member {
-    id: u64,
-    seat: String,
-}
-
 impl Status {
-    pub(crate) fn node(&self, id: u64) -> Option<&Node> {
+    pub(crate) fn node(&self, id: u16) -> Option<&Node> {
         self.nodes.iter().find(|node| node.id == id)
     }
 
@@ -195,11 +117,11 @@ impl Status {
 
 impl Node {
     pub(crate) fn is_healthy(&self) -> bool {
-        self.state == "up" && self.trouble.is_none()
+        self.state == State::Up && self.trouble.is_none()
     }
 
     pub(crate) fn is_down(&self) -> bool {
-        self.state == "down"
+        self.state == State::Down
     }
 
     /// Whether it is running, but the peer connection is refused.
@@ -212,18 +134,20 @@ impl Node {
     }
 
     pub(crate) fn is_caught_up(&self) -> bool {
-        self.state == "up" && self.lag.is_some_and(|lag| lag < 100)
+        self.state == State::Up && self.lag.is_some_and(|lag| lag < 100)
     }
 
     /// How far the node has caught up, as a sentence without its subject.
     pub(crate) fn progress(&self) -> String {
         match (&self.snapshot, self.lag) {
-            (Some(Snapshot { slot, bytes, total, stage }), _) if stage == "receiving" => {
+            (Some(SnapshotProgress { slot, bytes, total, stage }), _)
+                if *stage == SnapshotStage::Receiving =>
+            {
                 let (done, all) = (bytes / MIB, total.div_ceil(MIB));
                 let percent = bytes.saturating_mul(100) / total.max(&1);
                 format!("is receiving the snapshot s{slot}: {done} of {all} MiB, {percent} %")
             }
-            (Some(Snapshot { slot, total, .. }), _) => {
+            (Some(SnapshotProgress { slot, total, .. }), _) => {
                 format!("is restoring the snapshot s{slot} of {} MiB", total.div_ceil(MIB))
             }
             (None, Some(lag)) => format!("is {} behind the master", counted(lag, "slot")),
@@ -232,19 +156,12 @@ impl Node {
     }
 }
 
-impl Membership {
-    /// The members whose seat is `voter`, `observer` or `leaving`.
-    pub(crate) fn seated(&self, seat: &str) -> Vec<u64> {
-        self.members.iter().filter(|member| member.seat == seat).map(|member| member.id).collect()
-    }
-}
-
 fn nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Node>, D::Error> {
     let mut nodes = Vec::<Node>::deserialize(deserializer)?;
-    let has_master = nodes.iter().any(|node| node.role == "master");
+    let has_master = nodes.iter().any(|node| node.role == Role::Master);
     for node in &mut nodes {
         // The bootstrap is the first slot, so zero means that the node was never heard.
-        node.applied.take_if(|applied| *applied == 0 && node.state == "down");
+        node.applied.take_if(|applied| *applied == 0 && node.state == State::Down);
         node.lag.take_if(|_| !has_master || node.applied.is_none());
     }
     Ok(nodes)

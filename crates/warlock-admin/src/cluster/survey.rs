@@ -7,11 +7,12 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
+use warlock_node::status::MembershipFacts;
 
 use super::distance::Distance;
 use super::health::Survey;
 use super::query::describe;
-use super::status::{Membership, Node, Status};
+use super::status::{Node, Status};
 use crate::output::failure::Failure;
 
 /// How long the others may take to hear a node that has just started.
@@ -26,7 +27,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 pub(crate) async fn survey(
     client: &Client,
     patience: Duration,
-) -> Result<(Membership, Survey), Failure> {
+) -> Result<(MembershipFacts, Survey), Failure> {
     let began = Instant::now();
     loop {
         let (membership, status) = report(client).await?;
@@ -77,7 +78,7 @@ pub(crate) async fn ready_node(client: &Client) -> Result<Client, Failure> {
     Ok(client.clone())
 }
 
-async fn report(client: &Client) -> Result<(Membership, Status), Failure> {
+async fn report(client: &Client) -> Result<(MembershipFacts, Status), Failure> {
     Ok((describe(client, "MEMBERSHIP").await?, describe(client, "STATUS").await?))
 }
 
@@ -101,10 +102,10 @@ pub(crate) fn try_once(address: String, options: &Options, patience: Duration) -
 
 /// Asks all nodes but `asked` concurrently, and returns the replies by node.
 async fn ask_others(
-    asked: u64,
+    asked: u16,
     status: &Status,
     client: &Client,
-) -> Vec<(u64, Result<Status, Failure>)> {
+) -> Vec<(u16, Result<Status, Failure>)> {
     let mut answers = JoinSet::new();
     for node in status.members().iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };

@@ -6,11 +6,12 @@ use serde_json::json;
 use warlock_client::internal::Login;
 use warlock_client::{Client, Command, Options};
 use warlock_errors::{ErrorCode, split_reply};
+use warlock_node::status::MembershipFacts;
 
 use crate::cli::values::peer_address;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, warlock};
-use crate::cluster::status::{Membership, Node, Status};
+use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::try_once;
 use crate::output::failure::Failure;
 use crate::output::{Output, reply};
@@ -32,7 +33,7 @@ pub(super) async fn peer_of(
     let options = try_once(member.to_owned(), &Options::new([member]), timeout.min(ANSWER_MAX));
     let client = Client::with_login(options, login);
     let asked = async {
-        let node = describe::<Membership>(&client, "MEMBERSHIP").await?.node;
+        let node = describe::<MembershipFacts>(&client, "MEMBERSHIP").await?.node;
         let status = describe::<Status>(&client, "STATUS").await?;
         status.node(node).and_then(|it| it.peer.clone()).ok_or(Failure::unexpected("STATUS"))
     };
@@ -109,7 +110,7 @@ pub(super) async fn reset(operator: &Operator, output: &Output) -> Result<(), Fa
 /// What `node` is doing, unless it has left this `boot` and has all that it had `applied` then.
 async fn refilling(
     operator: &Operator,
-    node: u64,
+    node: u16,
     boot: &str,
     applied: Option<u64>,
 ) -> Option<String> {

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use warlock_client::{Command, Error};
 use warlock_errors::ErrorCode;
+use warlock_node::status::{LeaseSource, LeaseStatus};
 
 use crate::cluster::health::Survey;
 use crate::cluster::operator::Operator;
-use crate::cluster::status::Lease;
 use crate::cluster::survey::survey;
 use crate::output::Output;
 use crate::output::failure::Failure;
@@ -36,9 +36,9 @@ pub(super) async fn run(
         let left_ms = left_ms.filter(|left| *left > lease.length_ms);
         let mut all = survey.reports().filter_map(|it| it.lease.as_ref());
         if let Some(other) =
-            wanted.and_then(|millis| all.find(|it| !it.has_reached(millis, &survey)))
+            wanted.and_then(|millis| all.find(|it| !has_reached(it, millis, &survey)))
         {
-            operator.pause(&format!("it is stored, but {}", other.summary())).await?;
+            operator.pause(&format!("it is stored, but {}", summary(other))).await?;
         } else if wanted.is_none()
             || left_ms.is_none_or(|left| left > LONGER_LEASE_WAIT_MS)
             || operator.pause("the longer lease is still running").await.is_err()
@@ -52,7 +52,7 @@ pub(super) async fn run(
         format!("a longer one runs for another {seconds} s, and a failover would wait for it")
     });
     let warning = lease.too_short.as_ref().map(|it| format!("warning: {}", it.reason));
-    let lines = [Some(lease.summary()), longer, warning].into_iter().flatten();
+    let lines = [Some(summary(&lease)), longer, warning].into_iter().flatten();
     output.show(&lease, &(Vec::from_iter(lines).join("\n") + "\n"));
     Ok(())
 }
@@ -61,10 +61,10 @@ pub(super) async fn run(
 pub(super) fn notes(survey: &Survey) -> impl Iterator<Item = String> {
     let leases = || survey.reports().filter_map(|it| it.lease.as_ref());
     let is_unusual = leases().any(|it| it.cluster_ms.is_some() || it.length_ms != it.setting_ms);
-    let summary = survey.status().lease.as_ref().filter(|_| is_unusual).map(Lease::summary);
+    let line = survey.status().lease.as_ref().filter(|_| is_unusual).map(summary);
     // The verdict of a node that is not ready says only what that node has found.
     let too_short = survey.short_lease().filter(|it| !survey.verdict().contains(&it.reason));
-    summary.into_iter().chain(too_short.map(|it| it.reason.clone()))
+    line.into_iter().chain(too_short.map(|it| it.reason.clone()))
 }
 
 /// Repeats the command until the log has it. A node without a master may use the new length to
@@ -83,36 +83,36 @@ async fn store(millis: u64, operator: &Operator) -> Result<(), Failure> {
     }
 }
 
-impl Lease {
-    /// Whether the node has stored `millis`, or nothing for zero, and goes by that.
-    fn has_reached(&self, millis: u64, survey: &Survey) -> bool {
-        // A node's last heartbeat may still have wished the stored length.
-        let may_be_setting_of = |node: &u64| {
-            let lease = survey.report_of(*node).and_then(|it| it.lease.as_ref());
-            lease.is_none_or(|it| it.setting_ms == self.length_ms)
-        };
-        match millis {
-            0 => {
-                self.cluster_ms.is_none()
-                    && self.source == "settings"
-                    && self.length_ms >= self.setting_ms
-                    && self.wished_by.iter().all(may_be_setting_of)
-            }
-            _ => self.cluster_ms == Some(millis) && self.length_ms == millis,
+/// Whether the node has stored `millis`, or nothing for zero, and goes by that.
+fn has_reached(lease: &LeaseStatus, millis: u64, survey: &Survey) -> bool {
+    // A node's last heartbeat may still have wished the stored length.
+    let may_be_setting_of = |node: &u16| {
+        let own = survey.report_of(*node).and_then(|it| it.lease.as_ref());
+        own.is_none_or(|it| it.setting_ms == lease.length_ms)
+    };
+    match millis {
+        0 => {
+            lease.cluster_ms.is_none()
+                && lease.source == LeaseSource::Settings
+                && lease.length_ms >= lease.setting_ms
+                && lease.wished_by.iter().all(may_be_setting_of)
         }
+        _ => lease.cluster_ms == Some(millis) && lease.length_ms == millis,
     }
+}
 
-    /// The length in force, and where it comes from.
-    fn summary(&self) -> String {
-        let nodes = Vec::from_iter(self.wished_by.iter().map(|id| format!("n{id}"))).join(", ");
-        let source = match (self.source.as_str(), self.cluster_ms) {
-            ("cluster", _) => "as set for the cluster".to_owned(),
-            ("settings", None) => format!("from consensus.lease_ms in the settings of {nodes}"),
-            ("settings", Some(stored)) => format!(
-                "from the settings of {nodes}, in place of the {stored} ms set for the cluster"
-            ),
-            _ => "and is being changed".to_owned(),
-        };
-        format!("the lease is {} ms, {source}", self.length_ms)
-    }
+/// The length in force, and where it comes from.
+fn summary(lease: &LeaseStatus) -> String {
+    let nodes = Vec::from_iter(lease.wished_by.iter().map(|id| format!("n{id}"))).join(", ");
+    let source = match (lease.source, lease.cluster_ms) {
+        (LeaseSource::Cluster, _) => "as set for the cluster".to_owned(),
+        (LeaseSource::Settings, None) => {
+            format!("from consensus.lease_ms in the settings of {nodes}")
+        }
+        (LeaseSource::Settings, Some(stored)) => {
+            format!("from the settings of {nodes}, in place of the {stored} ms set for the cluster")
+        }
+        (LeaseSource::Change, _) => "and is being changed".to_owned(),
+    };
+    format!("the lease is {} ms, {source}", lease.length_ms)
 }

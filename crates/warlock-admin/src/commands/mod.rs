@@ -144,10 +144,10 @@ async fn dispatch(
             change(operator, consent).run(&["PROMOTE", &node.to_string()]).await?;
         }
         Action::Readdress { node, peer, consent } => {
-            change(operator, consent).readdress(u64::from(*node), peer).await?;
+            change(operator, consent).readdress(*node, peer).await?;
         }
         Action::TransferMaster { node } => {
-            transfer::transfer(operator, node.map(u64::from), output).await?;
+            transfer::transfer(operator, *node, output).await?;
         }
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
         Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,

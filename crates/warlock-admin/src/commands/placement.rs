@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use warlock_client::{Command, Value};
 use warlock_errors::ErrorCode;
+use warlock_node::status::Role;
 
 use crate::cli::placement::{LocalReadsAction, Priority, Subject};
 use crate::cluster::operator::{ELECTION_MAX, Operator};
@@ -27,7 +28,7 @@ struct Listed<T> {
 /// A node that should hold a read lease.
 #[derive(Debug, Deserialize, Serialize)]
 struct Holder {
-    id: u64,
+    id: u16,
     read_lease: bool,
     /// Why it does not hold its lease now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -36,7 +37,7 @@ struct Holder {
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Ranked {
-    id: u64,
+    id: u16,
     priority: u32,
 }
 
@@ -91,7 +92,7 @@ pub(super) async fn priority(
         return Ok(());
     }
     let listed: Listed<Ranked> = parse(&ask(operator, &command, output).await?, "PRIORITY")?;
-    let Some(node) = node.map(u64::from) else {
+    let Some(node) = node else {
         let mut table = output.table(&["NODE", "PRIORITY"]);
         for Ranked { id, priority } in &listed.nodes {
             table.add_row([format!("n{id}"), priority.to_string()]);
@@ -124,9 +125,9 @@ pub(super) fn summary(status: &Status) -> String {
 }
 
 /// The voter that has a higher priority than `master`, healthy ones first, and a sentence on it.
-pub(super) fn preferred_to(status: &Status, master: u64) -> Option<(u64, String)> {
+pub(super) fn preferred_to(status: &Status, master: u16) -> Option<(u16, String)> {
     let least = status.node(master)?.priority;
-    let higher = status.nodes.iter().filter(|it| it.role != "observer" && it.priority > least);
+    let higher = status.nodes.iter().filter(|it| it.role != Role::Observer && it.priority > least);
     let Node { id, .. } = higher.max_by_key(|it| (it.is_healthy(), it.priority, it.id))?;
     let note = format!(
         "n{id} has a higher priority than n{master}: the leadership moves to it once it has been \
@@ -165,7 +166,7 @@ async fn list_holders(
 }
 
 /// Waits until `node` holds its read lease, or returns why it does not.
-async fn await_lease(operator: &Operator, node: u64) -> Option<String> {
+async fn await_lease(operator: &Operator, node: u16) -> Option<String> {
     let began = Instant::now();
     loop {
         let seen = match survey(operator.client(), Duration::ZERO).await {
@@ -182,7 +183,7 @@ async fn await_lease(operator: &Operator, node: u64) -> Option<String> {
 }
 
 /// Why a node holds no read lease; `None` if it holds one.
-fn obstacle(status: &Status, id: u64) -> Option<String> {
+fn obstacle(status: &Status, id: u16) -> Option<String> {
     let Some(node) = status.node(id) else { return Some("it is no member".to_owned()) };
     Some(match &node.trouble {
         _ if node.read_lease => return None,
@@ -220,7 +221,7 @@ mod tests {
     use super::*;
 
     fn status(nodes: &[serde_json::Value]) -> Status {
-        let node = |(id, more): (u64, &serde_json::Value)| {
+        let node = |(id, more): (u16, &serde_json::Value)| {
             let role = if id == 1 { "master" } else { "follower" };
             let mut node = json!({
                 "id": id, "addr": "", "peer": "", "role": role, "state": "up", "applied": 1,

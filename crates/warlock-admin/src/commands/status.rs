@@ -7,13 +7,13 @@ use serde::Serialize;
 use serde_json::json;
 use warlock_client::Client;
 use warlock_errors::{AdminExit, ErrorCode};
+use warlock_node::status::{FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble};
 
-use super::lease;
-use super::placement;
 use super::upgrade::Progress;
+use super::{lease, placement};
 use crate::cluster::health::Health;
 use crate::cluster::query::describe;
-use crate::cluster::status::{Feed, Membership, Memory, Node, Status, Trouble};
+use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::{SETTLING_MAX, ready_node, survey};
 use crate::output::failure::Failure;
 use crate::output::{Output, bytes, counted, known, render};
@@ -84,9 +84,9 @@ pub(super) async fn check(
     node: Option<u16>,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
-    let asked = describe::<Membership>(client, "MEMBERSHIP").await?.node;
+    let asked = describe::<MembershipFacts>(client, "MEMBERSHIP").await?.node;
     let (membership, survey) = survey(&ready_node(client).await?, SETTLING_MAX).await?;
-    let node = node.map_or(asked, u64::from);
+    let node = node.unwrap_or(asked);
     if node != asked && survey.status().node(node).is_none() {
         let failure = Failure::new(ErrorCode::InvalidUsage, format!("n{node} is no member"));
         return Err(failure.advise(ErrorCode::NotAMember.remedy()));
@@ -122,12 +122,12 @@ fn certificates(status: &Status) -> impl Iterator<Item = String> {
 
 /// The columns NODE, ROLE, STATE and ADDRESS.
 fn first_cells(node: &Node) -> [Cell; 4] {
-    let role = Cell::new(&node.role);
-    let role = if node.role == "master" { role.add_attribute(Attribute::Bold) } else { role };
-    let state = Cell::new(&node.state).fg(match node.state.as_str() {
-        "up" => Color::Green,
-        "down" | "faulty" => Color::Red,
-        _ => Color::Yellow,
+    let role = Cell::new(node.role.name());
+    let role = if node.role == Role::Master { role.add_attribute(Attribute::Bold) } else { role };
+    let state = Cell::new(node.state.name()).fg(match node.state {
+        State::Up => Color::Green,
+        State::Down | State::Faulty => Color::Red,
+        State::Recovering => Color::Yellow,
     });
     [Cell::new(format!("n{}", node.id)), role, state, Cell::new(known(&node.addr))]
 }
@@ -165,7 +165,7 @@ fn notes(nodes: &[Node]) -> impl Iterator<Item = String> {
 }
 
 /// A paragraph about what takes the memory.
-fn memory_summary(memory: &Memory) -> String {
+fn memory_summary(memory: &MemoryStatus) -> String {
     let limit = memory.max_bytes.map(|most| format!(" of {}", bytes(most))).unwrap_or_default();
     let parts = [
         ("feeds", memory.feeds_bytes),
@@ -178,14 +178,14 @@ fn memory_summary(memory: &Memory) -> String {
         format!("\nmemory {}{limit}: keys {}", bytes(memory.used_bytes), bytes(memory.keys_bytes));
     text.extend(parts.map(|(name, size)| format!(", {name} {}", bytes(size))));
     text.push('\n');
-    text.extend(memory.largest_feeds.iter().map(|Feed { db, name, bytes: size }| {
+    text.extend(memory.largest_feeds.iter().map(|FeedStatus { db, name, bytes: size }| {
         format!("  feed '{}' in database {db}: {}\n", name.escape_debug(), bytes(*size))
     }));
     text
 }
 
 /// A line about the distances of the node that was asked, unless all peers are on its LAN.
-fn round_trips(from: u64, nodes: &[Node]) -> Option<String> {
+fn round_trips(from: u16, nodes: &[Node]) -> Option<String> {
     let measured = || nodes.iter().filter_map(|node| Some((node.id, node.round_trip_ms?)));
     let each: Vec<String> = measured().map(|(id, ms)| format!("n{id} {ms} ms")).collect();
     let is_far = measured().any(|(_, ms)| ms >= DISTANT_MS);

@@ -17,7 +17,7 @@ const TRANSFERS_MAX: usize = 12;
 /// Makes `to`, or any other voter, the master.
 pub(super) async fn transfer(
     mut operator: Operator,
-    to: Option<u64>,
+    to: Option<u16>,
     output: &Output,
 ) -> Result<(), Failure> {
     let before = await_master(&operator, output).await?;
@@ -53,9 +53,9 @@ pub(super) async fn transfer(
 /// Asks the master `before` to transfer the leadership, and returns the next master.
 pub(super) async fn hand_over(
     operator: &mut Operator,
-    to: Option<u64>,
-    before: u64,
-) -> Result<u64, Failure> {
+    to: Option<u16>,
+    before: u16,
+) -> Result<u16, Failure> {
     operator.ask_master(&warlock("TRANSFER").args(to.map(|node| node.to_string()))).await?;
     let mut has_ended = false;
     loop {
@@ -68,7 +68,7 @@ pub(super) async fn hand_over(
 }
 
 /// The master, after an election if one is under way.
-async fn await_master(operator: &Operator, output: &Output) -> Result<u64, Failure> {
+async fn await_master(operator: &Operator, output: &Output) -> Result<u16, Failure> {
     let began = Instant::now();
     loop {
         if let Some(master) = operator.status().await?.master {

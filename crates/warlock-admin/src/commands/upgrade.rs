@@ -30,7 +30,7 @@ pub(super) struct Progress {
 
 #[derive(Debug, Serialize)]
 struct Member {
-    id: u64,
+    id: u16,
     /// Of `warlockd`.
     version: Option<String>,
     feature_version_max: Option<u32>,

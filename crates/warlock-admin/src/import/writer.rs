@@ -13,6 +13,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use warlock_errors::ErrorCode;
+use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::cluster::{AttemptError, Cluster};
@@ -387,7 +388,7 @@ impl Writer {
 }
 
 fn is_out_of_memory(text: &[u8]) -> bool {
-    text.starts_with(b"OOM") || text.starts_with(b"EXECABORT Transaction discarded because of: OOM")
+    text.strip_prefix(EXEC_REFUSED.as_bytes()).unwrap_or(text).starts_with(b"OOM")
 }
 
 fn cluster_full(text: &[u8]) -> Failure {

@@ -185,3 +185,10 @@ pub(crate) fn bytes(bytes: u64) -> String {
     };
     format!("{:.1} {unit}", bytes as f64 / f64::from(size))
 }
+
+/// A text from the cluster that cannot control a terminal, or pose as another line.
+pub(crate) fn printable(text: &str) -> String {
+    let escape =
+        |it: char| if it.is_control() { it.escape_default().collect() } else { it.to_string() };
+    text.chars().map(escape).collect()
+}

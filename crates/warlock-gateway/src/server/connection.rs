@@ -9,17 +9,17 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use hyper::Request;
 use hyper::body::{Body as _, Incoming};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, timeout, timeout_at};
 
-use super::Site;
-use super::front::Front;
+use super::Encryption;
+use super::body::Outgoing;
 use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
 use super::stream::Watched;
@@ -30,12 +30,26 @@ use crate::link::{AppPort, Peer};
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;
 
-pub(super) async fn run<S: Site>(
+/// What answers the requests of a port.
+pub(super) trait Responder: Send + Sync + 'static {
+    type Encryption: Encryption;
+
+    fn encryption(&self) -> &Self::Encryption;
+
+    fn answer(
+        &self,
+        request: Request<Incoming>,
+        peer: Peer,
+        seat: Arc<Seat>,
+    ) -> impl Future<Output = Response<Outgoing>> + Send;
+}
+
+pub(super) async fn run<R: Responder>(
     stream: TcpStream,
     address: SocketAddr,
     port: Option<AppPort>,
     seat: Seat,
-    front: Arc<Front<S>>,
+    responder: Arc<R>,
 ) {
     let (deadline, mut first) = (Instant::now() + seat.limits().head_time, [0]);
     if stream.set_nodelay(true).is_err()
@@ -46,25 +60,26 @@ pub(super) async fn run<S: Site>(
     let mut peer =
         Peer { address, is_tls: first[0] == TLS_HANDSHAKE, certificate: None, app: None };
     if !peer.is_tls {
-        return serve(stream, peer, port, Arc::new(seat), front).await;
+        return serve(stream, peer, port, Arc::new(seat), responder).await;
     }
     // The state of TLS is large, and a plain connection shall not carry room for it.
     let encrypted = Box::pin(async move {
-        let handshake = timeout_at(deadline, front.site.shake_hands(stream, address)).await;
+        let handshake =
+            timeout_at(deadline, responder.encryption().shake_hands(stream, address)).await;
         if let Ok(Some((stream, certificate))) = handshake {
             peer.certificate = certificate;
-            serve(stream, peer, port, Arc::new(seat), front).await;
+            serve(stream, peer, port, Arc::new(seat), responder).await;
         }
     });
     encrypted.await;
 }
 
-async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+async fn serve<R: Responder, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
     stream: T,
     peer: Peer,
     port: Option<AppPort>,
     seat: Arc<Seat>,
-    front: Arc<Front<S>>,
+    responder: Arc<R>,
 ) {
     let (limits, own) = (*seat.limits(), Arc::clone(&seat));
     let visit = Visit::default();
@@ -75,11 +90,11 @@ async fn serve<S: Site, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
             request.extensions_mut().insert(port.clone());
         }
         own.activity().phase = Phase::Running;
-        let (front, peer, seat, visit) =
-            (Arc::clone(&front), peer.clone(), Arc::clone(&own), visit.clone());
+        let (responder, peer, seat, visit) =
+            (Arc::clone(&responder), peer.clone(), Arc::clone(&own), visit.clone());
         visit.set_open_ended(false);
         async move {
-            let response = front.answer(request, peer, seat).await;
+            let response = responder.answer(request, peer, seat).await;
             visit.set_open_ended(response.size_hint().exact().is_none());
             Ok::<_, Infallible>(response)
         }

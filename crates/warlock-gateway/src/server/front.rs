@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tower::Service as _;
 
 use super::body::{self, Outgoing};
+use super::connection::Responder;
 use super::limits::SMALL_BODY;
 use super::refusal::Refusal;
 use super::sites::{Sites, Visitor};
@@ -38,7 +39,7 @@ const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 
 pub(super) struct Front<S> {
     node: HeaderValue,
-    pub(super) site: Arc<S>,
+    site: Arc<S>,
     routers: Routers,
     sites: Sites,
     wordings: Vec<Wording>,
@@ -66,7 +67,60 @@ impl<S: Site> Front<S> {
         }
     }
 
-    pub(super) async fn answer(
+    /// An error is a refusal that may have left a part of the body unread.
+    async fn route(
+        &self,
+        router: &Router,
+        request: Request<Incoming>,
+        peer: Peer,
+        seat: &Seat,
+    ) -> Result<Response<Body>, Refusal> {
+        seat.refusal.clone().map_or(Ok(()), Err)?;
+        match self.site.standing(peer.is_tls) {
+            Standing::Open => {}
+            Standing::Starting => return Err(Refusal::Starting),
+            Standing::NeedsTls(setting) => return Err(Refusal::NeedsTls(setting)),
+        }
+        let (head, incoming) = request.into_parts();
+        let mut request = Request::from_parts(head, Body::empty());
+        let mut bytes = Bytes::new();
+        if !incoming.is_end_stream() {
+            // Hyper undoes only the last coding.
+            let mut codings = request.headers().get_all(TRANSFER_ENCODING).iter();
+            let is_chunked = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"chunked");
+            if !codings.next().is_none_or(is_chunked) || codings.next().is_some() {
+                return Err(Refusal::Coding);
+            }
+            bytes = body::read(incoming, seat).await?;
+            seat.activity().phase = Phase::Running;
+            DefaultBodyLimit::disable().apply(&mut request);
+        }
+        let is_renewal = may_renew(request.method(), request.uri(), &bytes);
+        let _renewal = is_renewal.then(|| self.site.announce_renewal());
+        let length = bytes.len();
+        if length > 0 {
+            *request.body_mut() = bytes.into();
+        }
+        request.extensions_mut().insert(peer);
+        let Ok(response) = match refuse_unheeded_headers(&request) {
+            Ok(()) => router.clone().call(request).await,
+            Err(problem) => Ok(problem.into_response()),
+        };
+        if length > SMALL_BODY {
+            seat.release();
+        }
+        Ok(if is_rejection(&response) { Refusal::of_rejection(response).await } else { response })
+    }
+}
+
+impl<S: Site> Responder for Front<S> {
+    type Encryption = S;
+
+    fn encryption(&self) -> &S {
+        &self.site
+    }
+
+    async fn answer(
         &self,
         request: Request<Incoming>,
         peer: Peer,
@@ -126,51 +180,6 @@ impl<S: Site> Front<S> {
         seat.statistics().count(status.as_u16());
         seat.statistics().time(route, began.elapsed());
         response.map(|body| Outgoing::new(body, seat, status == StatusCode::SWITCHING_PROTOCOLS))
-    }
-
-    /// An error is a refusal that may have left a part of the body unread.
-    async fn route(
-        &self,
-        router: &Router,
-        request: Request<Incoming>,
-        peer: Peer,
-        seat: &Seat,
-    ) -> Result<Response<Body>, Refusal> {
-        seat.refusal.clone().map_or(Ok(()), Err)?;
-        match self.site.standing(peer.is_tls) {
-            Standing::Open => {}
-            Standing::Starting => return Err(Refusal::Starting),
-            Standing::NeedsTls(setting) => return Err(Refusal::NeedsTls(setting)),
-        }
-        let (head, incoming) = request.into_parts();
-        let mut request = Request::from_parts(head, Body::empty());
-        let mut bytes = Bytes::new();
-        if !incoming.is_end_stream() {
-            // Hyper undoes only the last coding.
-            let mut codings = request.headers().get_all(TRANSFER_ENCODING).iter();
-            let is_chunked = |it: &HeaderValue| it.as_bytes().eq_ignore_ascii_case(b"chunked");
-            if !codings.next().is_none_or(is_chunked) || codings.next().is_some() {
-                return Err(Refusal::Coding);
-            }
-            bytes = body::read(incoming, seat).await?;
-            seat.activity().phase = Phase::Running;
-            DefaultBodyLimit::disable().apply(&mut request);
-        }
-        let is_renewal = may_renew(request.method(), request.uri(), &bytes);
-        let _renewal = is_renewal.then(|| self.site.announce_renewal());
-        let length = bytes.len();
-        if length > 0 {
-            *request.body_mut() = bytes.into();
-        }
-        request.extensions_mut().insert(peer);
-        let Ok(response) = match refuse_unheeded_headers(&request) {
-            Ok(()) => router.clone().call(request).await,
-            Err(problem) => Ok(problem.into_response()),
-        };
-        if length > SMALL_BODY {
-            seat.release();
-        }
-        Ok(if is_rejection(&response) { Refusal::of_rejection(response).await } else { response })
     }
 }
 

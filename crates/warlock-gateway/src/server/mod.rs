@@ -8,6 +8,7 @@ mod body;
 mod connection;
 mod front;
 mod limits;
+mod pages;
 mod refusal;
 mod sites;
 mod statistics;
@@ -30,8 +31,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use utoipa_axum::router::OpenApiRouter;
 
+use self::connection::Responder;
 use self::front::Front;
 pub use self::limits::Limits;
+pub use self::pages::serve_pages;
 use self::sites::Sites;
 pub use self::statistics::{Statistics, Times};
 use self::table::ConnectionTable;
@@ -43,8 +46,8 @@ use crate::{apps, feeds, routes, sockets};
 /// How long to wait after an error that the next `accept` would meet again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// What the node does for the connections of its gateway.
-pub trait Site: Send + Sync + 'static {
+/// The TLS of a port.
+pub trait Encryption: Send + Sync + 'static {
     /// A connection with TLS.
     type Encrypted: AsyncRead + AsyncWrite + Send + Unpin + 'static;
 
@@ -55,7 +58,10 @@ pub trait Site: Send + Sync + 'static {
         stream: TcpStream,
         address: SocketAddr,
     ) -> impl Future<Output = Option<(Self::Encrypted, Option<CertificateNames>)>> + Send;
+}
 
+/// What the node does for the connections of its gateway.
+pub trait Site: Encryption {
     /// Whether the node takes a request now that comes with or without TLS.
     fn standing(&self, is_tls: bool) -> Standing;
 
@@ -176,12 +182,12 @@ pub async fn serve<S: Site>(
     }
 }
 
-/// Never returns: no error of one connection, and no lack of files, ends the gateway.
-async fn accept<S: Site>(
+/// Never returns: no error of one connection, and no lack of files, ends the server.
+async fn accept<R: Responder>(
     listener: TcpListener,
     port: Option<AppPort>,
     table: &Arc<ConnectionTable>,
-    front: &Arc<Front<S>>,
+    front: &Arc<R>,
 ) {
     // Accepted sockets inherit it. Without it, slow downloads only give way sooner.
     _ = SockRef::from(&listener).set_tcp_notsent_lowat(limits::UNSENT_BYTES);
@@ -198,7 +204,7 @@ async fn accept<S: Site>(
                 }
             }
             Err(error) => {
-                tracing::debug!(%error, "the gateway cannot accept a connection");
+                tracing::debug!(%error, "cannot accept an HTTP connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -34,7 +34,7 @@ impl Plain {
     }
 }
 
-impl Site for Plain {
+impl Encryption for Plain {
     type Encrypted = TcpStream;
 
     async fn shake_hands(
@@ -44,7 +44,9 @@ impl Site for Plain {
     ) -> Option<(TcpStream, Option<CertificateNames>)> {
         None
     }
+}
 
+impl Site for Plain {
     fn standing(&self, _: bool) -> Standing {
         *self.0.lock()
     }

@@ -1,10 +1,8 @@
 //! Operator commands: their syntax under `WARLOCK`, and their refusals.
 
-use serde::Serialize;
 use warlock_errors::ErrorCode;
 use warlock_paxos::{Change, Membership, NodeId, Slot, View};
 use warlock_resp::Request;
-use warlock_wal::ClusterId;
 
 use super::replies::NO_MASTER;
 use super::worker::ConnectionId;
@@ -269,51 +267,6 @@ pub(crate) fn node(word: &[u8]) -> Result<NodeId, String> {
     let digits = word.strip_prefix(b"n").or(word.strip_prefix(b"N")).unwrap_or(word);
     let node = number(digits).filter(|&id: &u16| id > 0).map(NodeId::new);
     node.ok_or_else(|| "ERR a node is a number from 1 to 65535".to_owned())
-}
-
-/// A membership as JSON: a public interface.
-#[derive(Debug, Serialize)]
-pub struct MembershipFacts {
-    /// The node that replies.
-    node: u16,
-    /// Tells clusters of the same name apart. Null if the node belongs to no cluster yet.
-    cluster_id: Option<String>,
-    /// Number of the view; zero if the node belongs to no cluster yet.
-    view: u64,
-    /// The voters of the previous view still count in elections.
-    transitional: bool,
-    members: Vec<MemberFacts>,
-}
-
-#[derive(Debug, Serialize)]
-struct MemberFacts {
-    id: u16,
-    /// `voter`, `observer` or `leaving`.
-    seat: String,
-    /// Address for peers.
-    peer: String,
-    /// The data directory.
-    incarnation: String,
-}
-
-impl MembershipFacts {
-    /// `membership` as `node` knows it.
-    #[must_use]
-    pub fn new(node: u16, cluster: Option<ClusterId>, membership: &Membership) -> Self {
-        let members = membership.members().iter().map(|member| MemberFacts {
-            id: member.node.number(),
-            seat: member.seat.to_string(),
-            peer: member.address.clone(),
-            incarnation: member.incarnation.to_string(),
-        });
-        Self {
-            node,
-            cluster_id: cluster.map(|id| id.to_string()),
-            view: membership.view().number(),
-            transitional: membership.is_transitional(),
-            members: members.collect(),
-        }
-    }
 }
 
 #[cfg(test)]

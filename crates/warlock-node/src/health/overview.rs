@@ -85,7 +85,7 @@ pub struct Overview {
     is_joining: bool,
     /// The last logged reason why there is no master, and when it was logged. Before the first
     /// line, an empty reason and the time when the master was lost.
-    vacancy_logged: Option<(String, Instant)>,
+    vacancy_logged: Option<(Option<report::Vacancy>, Instant)>,
 }
 
 impl Overview {

@@ -1,61 +1,36 @@
-//! Histograms of durations that any thread may add to.
-//!
-//! Each power of two of microseconds has four buckets, so a bound is at most a quarter too large.
+//! Distributions of durations. `INFO`, `LATENCY`, the metrics and the history share their buckets.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
 
+use parking_lot::Mutex;
 use warlock_paxos::Span;
 
-/// The last one takes everything above 2^32 microseconds, which are 72 minutes.
-const BUCKETS: usize = 125;
-
-/// Counts durations since the start of the node.
-#[derive(Debug)]
-pub struct Histogram {
-    counts: [AtomicU64; BUCKETS],
-    micros: AtomicU64,
-}
-
-/// The counts of a [`Histogram`] at one moment, or between two.
-#[derive(Clone, Debug)]
-pub struct Distribution {
-    counts: [u64; BUCKETS],
-    micros: u64,
-}
-
-/// Durations that one thread gathers, to add them to a [`Histogram`] together.
+/// Counts durations since the start of the node. Any thread may add to it.
 #[derive(Debug, Default)]
-pub(crate) struct Timings {
-    /// Each has a bucket, and how many durations in a row fell into it.
-    runs: Vec<(usize, u64)>,
-    micros: u64,
+pub struct Histogram(Mutex<Distribution>);
+
+/// Some durations, such as those of a [`Histogram`] at one moment.
+#[derive(Clone, Debug, Default)]
+pub struct Distribution {
+    /// By the upper bound of their bucket, in nanoseconds.
+    counts: BTreeMap<u64, u64>,
+    nanos: u128,
 }
 
-impl Default for Histogram {
-    fn default() -> Self {
-        Self { counts: [const { AtomicU64::new(0) }; BUCKETS], micros: AtomicU64::new(0) }
-    }
-}
-
-impl Default for Distribution {
-    fn default() -> Self {
-        Self { counts: [0; BUCKETS], micros: 0 }
-    }
-}
+/// Durations that one thread gathers, each with how often it came in a row.
+#[derive(Debug, Default)]
+pub(crate) struct Timings(Vec<(Span, u64)>);
 
 impl Histogram {
     /// Counts one duration.
     pub fn observe(&self, took: Span) {
-        let micros = took.nanos().div_ceil(1000);
-        self.counts[bucket(micros)].fetch_add(1, Ordering::Relaxed);
-        self.micros.fetch_add(micros, Ordering::Relaxed);
+        self.0.lock().add(took.nanos(), 1);
     }
 
     /// The counts so far.
     #[must_use]
     pub fn read(&self) -> Distribution {
-        let read = |count: &AtomicU64| count.load(Ordering::Relaxed);
-        Distribution { counts: self.counts.each_ref().map(read), micros: read(&self.micros) }
+        self.0.lock().clone()
     }
 }
 
@@ -63,36 +38,53 @@ impl Distribution {
     /// How many durations it has.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.counts.iter().sum()
+        self.counts.values().sum()
     }
 
     /// Their sum in microseconds.
     #[must_use]
-    pub const fn micros(&self) -> u64 {
-        self.micros
+    pub fn micros(&self) -> u64 {
+        u64::try_from(self.nanos / 1000).unwrap_or(u64::MAX)
     }
 
     /// How many are at most so many microseconds, which must be a power of two.
     #[must_use]
     pub fn at_most(&self, micros: u64) -> u64 {
-        self.counts[..=bucket(micros)].iter().sum()
+        self.counts.range(..=micros * 1000).map(|(_, count)| count).sum()
     }
 
-    pub(crate) fn since(&self, earlier: &Self) -> Self {
-        Self {
-            counts: std::array::from_fn(|it| self.counts[it].saturating_sub(earlier.counts[it])),
-            micros: self.micros.wrapping_sub(earlier.micros),
+    pub(super) fn add(&mut self, nanos: u64, count: u64) {
+        *self.counts.entry(bucket(nanos)).or_default() += count;
+        self.nanos += u128::from(nanos) * u128::from(count);
+    }
+
+    pub(super) fn since(&self, earlier: &Self) -> Self {
+        let mut later = Self { counts: self.counts.clone(), nanos: self.nanos - earlier.nanos };
+        for (bound, count) in &mut later.counts {
+            *count -= earlier.counts.get(bound).unwrap_or(&0);
         }
+        later
     }
 
-    /// The microseconds within which so many hundredths lie; `None` if it is empty.
-    pub(crate) fn percentile(&self, percent: u64) -> Option<u64> {
-        let (rank, mut seen) = (self.count().saturating_mul(percent).div_ceil(100).max(1), 0);
-        let place = self.counts.iter().position(|count| {
-            seen += count;
-            seen >= rank
-        });
-        place.map(bound)
+    /// The nanoseconds within which so many thousandths lie; `None` if it is empty.
+    pub(crate) fn percentile(&self, per_mille: u64) -> Option<u64> {
+        let rank = self.count().saturating_mul(per_mille).div_ceil(1000).max(1);
+        self.cumulative().find(|(_, count)| *count >= rank).map(|(bound, _)| bound)
+    }
+
+    /// How many are at most 1, 2, 4 and so on microseconds, wherever that number grows.
+    pub(crate) fn by_powers_of_two(&self) -> BTreeMap<u64, u64> {
+        let coarse = |(bound, count): (u64, u64)| (bound.div_ceil(1000).next_power_of_two(), count);
+        let mut counts = BTreeMap::new();
+        counts.extend(self.cumulative().map(coarse));
+        counts
+    }
+
+    fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.counts.iter().scan(0, |all, (bound, count)| {
+            *all += count;
+            Some((*bound, *all))
+        })
     }
 }
 
@@ -100,38 +92,28 @@ impl Timings {
     /// Notes that so many commands took this long each.
     #[inline]
     pub(crate) fn note(&mut self, took: Span, count: u64) {
-        let micros = took.nanos().div_ceil(1000);
-        self.micros = self.micros.wrapping_add(micros.wrapping_mul(count));
-        match self.runs.last_mut() {
-            Some((last, all)) if *last == bucket(micros) => *all += count,
-            _ => self.runs.push((bucket(micros), count)),
+        match self.0.last_mut() {
+            Some((last, all)) if *last == took => *all += count,
+            _ => self.0.push((took, count)),
         }
     }
 
     #[inline]
     pub(crate) fn move_to(&mut self, histogram: &Histogram) {
-        if self.runs.is_empty() {
-            return;
+        if !self.0.is_empty() {
+            let mut all = histogram.0.lock();
+            self.0.drain(..).for_each(|(took, count)| all.add(took.nanos(), count));
         }
-        for (bucket, count) in self.runs.drain(..) {
-            histogram.counts[bucket].fetch_add(count, Ordering::Relaxed);
-        }
-        histogram.micros.fetch_add(std::mem::take(&mut self.micros), Ordering::Relaxed);
     }
 }
 
-#[inline]
-fn bucket(micros: u64) -> usize {
-    let below = micros.saturating_sub(1);
-    let shift = below.max(4).ilog2() - 2;
-    let place = 4 * u64::from(shift) + (below >> shift);
-    usize::try_from(place).map_or(BUCKETS - 1, |place| place.min(BUCKETS - 1))
-}
-
-/// The most microseconds that fall into a bucket.
-fn bound(bucket: usize) -> u64 {
-    let shift = (bucket / 4).saturating_sub(1);
-    ((bucket - 4 * shift + 1) as u64) << shift
+/// The upper bound of the bucket of a time, both in nanoseconds. From 2 microseconds on it is at
+/// most a sixteenth too large, and every power of two of microseconds is a bound.
+pub(super) fn bucket(nanos: u64) -> u64 {
+    const UNIT: u64 = 125;
+    let units = nanos.div_ceil(UNIT).max(1);
+    let width = 1 << units.ilog2().saturating_sub(4);
+    units.next_multiple_of(width).saturating_mul(UNIT)
 }
 
 #[cfg(test)]
@@ -139,15 +121,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bound_is_at_most_a_quarter_too_large_and_each_power_of_two_is_one() {
-        for micros in (1..5000).chain((5000..1 << 32).step_by(999_983)) {
-            let bound = bound(bucket(micros));
-            assert!((micros..=micros + micros / 4).contains(&bound), "{micros}: {bound}");
+    fn a_bucket_is_narrow_and_ends_at_each_power_of_two() {
+        for nanos in (2_000..5_000_000).step_by(997) {
+            assert!((nanos..=nanos + nanos / 16 + 125).contains(&bucket(nanos)), "{nanos}");
         }
-        for power in (0..=32).map(|it| 1 << it) {
-            assert_eq!(bound(bucket(power)), power);
+        for power in (0..30).map(|it| 1000 << it) {
+            assert!(bucket(power) == power && bucket(power - 1) == power, "{power}");
+            assert!(bucket(power + 1) > power, "{power}");
         }
-        assert_eq!([bucket(0), bucket(u64::MAX)], [0, BUCKETS - 1]);
+        assert_eq!((bucket(0), bucket(u64::MAX)), (125, u64::MAX));
     }
 
     #[test]
@@ -155,13 +137,14 @@ mod tests {
         let (histogram, mut timings) = (Histogram::default(), Timings::default());
         histogram.observe(Span::from_millis(9000));
         let before = histogram.read();
-        assert_eq!(before.since(&before).percentile(50), None);
+        assert_eq!(before.since(&before).percentile(500), None);
         for (micros, count) in [(100, 50), (110, 48), (1000, 1), (4000, 1)] {
             timings.note(Span::from_nanos(micros * 1000), count);
         }
         timings.move_to(&histogram);
         let since = histogram.read().since(&before);
-        assert_eq!([50, 99, 100].map(|it| since.percentile(it)), [112, 1024, 4096].map(Some));
+        let micros = [500, 990, 1000].map(|it| since.percentile(it).unwrap() / 1000);
+        assert_eq!(micros, [100, 1024, 4096]);
         assert_eq!([since.count(), since.at_most(1024), since.micros()], [100, 99, 15_280]);
     }
 }

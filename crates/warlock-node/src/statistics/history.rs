@@ -126,7 +126,8 @@ impl Reading {
         let [read, write, sync, lock_wait] =
             std::array::from_fn(|it| self.durations[it].since(&earlier.durations[it]));
         let percentiles = |it: &Distribution| {
-            Some(Percentiles { p50_us: it.percentile(50)?, p99_us: it.percentile(99)? })
+            let micros = |per_mille| it.percentile(per_mille).map(|nanos| nanos.div_ceil(1000));
+            Some(Percentiles { p50_us: micros(500)?, p99_us: micros(990)? })
         };
         Rates {
             commands: rate(self.commands.saturating_sub(earlier.commands)),

@@ -3,6 +3,7 @@
 use warlock_paxos::Span;
 use warlock_store::Lookups;
 
+use super::histogram::bucket;
 use crate::limits::{ERROR_NAME_LENGTH, ERROR_NAMES_MAX};
 
 /// What some commands have done. It has few rows, so they are searched one by one, and emptying it
@@ -158,30 +159,9 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
     std::ptr::eq(one, other)
 }
 
-/// The upper bound of the bucket of a time, both in nanoseconds. From 2 microseconds on it is at
-/// most a sixteenth too large, and every power of two of microseconds is a bound.
-fn bucket(nanos: u64) -> u64 {
-    const UNIT: u64 = 125;
-    let units = nanos.div_ceil(UNIT).max(1);
-    let width = 1 << units.ilog2().saturating_sub(4);
-    units.next_multiple_of(width).saturating_mul(UNIT)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_bucket_is_narrow_and_ends_at_each_power_of_two() {
-        for nanos in (2_000..5_000_000).step_by(997) {
-            assert!((nanos..=nanos + nanos / 16 + 125).contains(&bucket(nanos)), "{nanos}");
-        }
-        for power in (0..30).map(|it| 1000 << it) {
-            assert!(bucket(power) == power && bucket(power - 1) == power, "{power}");
-            assert!(bucket(power + 1) > power, "{power}");
-        }
-        assert_eq!((bucket(0), bucket(u64::MAX)), (125, u64::MAX));
-    }
 
     #[test]
     fn names_of_errors_are_few_short_and_harmless() {

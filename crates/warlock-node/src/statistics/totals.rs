@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use warlock_paxos::{Instant, Span};
 use warlock_store::Lookups;
 
+use super::histogram::Distribution;
 use super::turn::Stats;
 use crate::statistics::tally::{Count, Errors};
 
@@ -41,8 +42,8 @@ pub(crate) struct Sums {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CommandSums {
     pub(crate) count: Count,
-    /// How many took at most so many nanoseconds, and longer than the bound before.
-    times: BTreeMap<u64, u64>,
+    /// A call that still waits for the log has no time yet.
+    pub(crate) times: Distribution,
 }
 
 impl Totals {
@@ -92,8 +93,7 @@ impl Sums {
             self.traffic[0] += count.calls;
         }
         for time in tally.times() {
-            let times = &mut self.commands.entry(time.name).or_default().times;
-            *times.entry(time.bound).or_default() += time.calls;
+            self.commands.entry(time.name).or_default().times.add(time.bound, time.calls);
         }
         for direction in 0..2 {
             self.traffic[1 + direction] += bytes[direction];
@@ -101,34 +101,6 @@ impl Sums {
         }
         self.errors.include(&tally.errors);
         self.lookups.include(tally.lookups);
-    }
-}
-
-impl CommandSums {
-    /// How many calls have a time. One that still waits for the log has none.
-    pub(crate) fn timed(&self) -> u64 {
-        self.times.values().sum()
-    }
-
-    /// The nanoseconds within which so many thousandths of the calls have ended.
-    pub(crate) fn percentile(&self, per_mille: u64) -> u64 {
-        let rank = self.timed().saturating_mul(per_mille).div_ceil(1000);
-        self.cumulative().find(|(_, calls)| *calls >= rank).map_or(0, |(bound, _)| bound)
-    }
-
-    /// How many calls took at most 1, 2, 4 and so on microseconds, wherever that number grows.
-    pub(crate) fn histogram(&self) -> BTreeMap<u64, u64> {
-        let coarse = |(bound, calls): (u64, u64)| (bound.div_ceil(1000).next_power_of_two(), calls);
-        let mut histogram = BTreeMap::new();
-        histogram.extend(self.cumulative().map(coarse));
-        histogram
-    }
-
-    fn cumulative(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.times.iter().scan(0, |all, (bound, calls)| {
-            *all += calls;
-            Some((*bound, *all))
-        })
     }
 }
 
@@ -207,10 +179,13 @@ mod tests {
         totals.add(&mut one, &AtomicU64::new(0), at(0));
         let get = totals.read(|sums| sums.commands["get"].clone());
         assert_eq!(
-            [500, 990, 999, 1000].map(|it| get.percentile(it)),
+            [500, 990, 999, 1000].map(|it| get.times.percentile(it).unwrap()),
             [1000, 3000, 4000, 1_024_000]
         );
-        assert_eq!(Vec::from_iter(get.histogram()), [(1, 500), (4, 999), (1024, 1000)]);
+        assert_eq!(
+            Vec::from_iter(get.times.by_powers_of_two()),
+            [(1, 500), (4, 999), (1024, 1000)]
+        );
     }
 
     #[test]

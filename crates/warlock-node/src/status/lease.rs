@@ -1,10 +1,10 @@
 //! The length of the master lease, as operators see it.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use warlock_paxos::{Span, Timing};
 
 /// The lease as one node has it. Its JSON form is a public interface.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseStatus {
     /// Milliseconds of the lease in force.
     pub length_ms: u64,
@@ -31,7 +31,7 @@ pub struct LeaseStatus {
 }
 
 /// Where the length of the lease in force comes from.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LeaseSource {
     /// The settings of a node.
@@ -44,7 +44,7 @@ pub enum LeaseSource {
 }
 
 /// A link for which the lease is too short.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShortLease {
     /// The node at the other end.
     pub node: u16,

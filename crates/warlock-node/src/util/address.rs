@@ -1,7 +1,8 @@
 //! Network addresses as text.
 
 /// Splits `host:port` or `[host]:port`. The port is 0 if it is missing or malformed.
-pub(crate) fn split_address(address: &str) -> (&str, u16) {
+#[must_use]
+pub fn split_address(address: &str) -> (&str, u16) {
     let Some((host, port)) = address.rsplit_once(':') else { return (address, 0) };
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     (host, port.parse().unwrap_or(0))

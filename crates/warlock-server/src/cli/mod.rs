@@ -2,6 +2,7 @@
 
 mod app;
 mod arguments;
+mod child;
 mod config;
 mod dev;
 pub(crate) mod manual;

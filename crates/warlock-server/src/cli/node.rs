@@ -10,7 +10,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use warlock_errors::DaemonExit;
 use warlock_paxos::Slot;
 
-use super::{Cli, Failure, Flags, config};
+use super::{Cli, Failure, Flags, child, config};
 use crate::backend::lsm::{self, damage};
 use crate::cluster::join_file::follow_join_file;
 use crate::daemon::{self, Restart, RunError};
@@ -51,7 +51,12 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
             watcher.dismiss();
             Err(execute_again(reason).into())
         }
-        Err(error) => Err(Failure(error.exit(), format!("{error} [{}]", error.code()))),
+        Err(error) => {
+            if cli.exit_with_stdin {
+                child::report_failure(&error);
+            }
+            Err(Failure(error.exit(), format!("{error} [{}]", error.code())))
+        }
     }
 }
 

@@ -8,11 +8,11 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use warlock_gateway::link::Peer;
 use warlock_node::access::openness::{Openness, Port};
 use warlock_node::{LoginVerdict, Patience, Shared};
 use warlock_store::authorize_name;
 
-use super::greeting::Visitor;
 use crate::keyring::Keyring;
 use crate::process::clock;
 
@@ -49,7 +49,7 @@ impl SecurityHints {
 pub(super) fn admit(
     shared: &Shared,
     hints: &SecurityHints,
-    visitor: Visitor,
+    visitor: &Peer,
     headers: &HeaderMap,
 ) -> Result<(), Refusal> {
     let is_behind = hints.are_ahead(shared);

@@ -6,19 +6,17 @@
 mod arrival;
 mod collector;
 mod exposition;
-mod greeting;
 mod guard;
-mod limited;
 mod page;
 
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 
 use axum::Router;
-use axum::extract::{ConnectInfo, Request, State};
+use axum::extract::{Extension, Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
@@ -26,19 +24,22 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
+use tokio::net::TcpStream;
 use tokio::sync::oneshot;
-use warlock_gateway::server::Statistics;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use warlock_gateway::link::{CertificateNames, Peer};
+use warlock_gateway::server::{Encryption, Statistics, serve_pages};
 use warlock_node::Shared;
 use warlock_node::status::Status;
 
 use self::arrival::Arrival;
 use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};
 use self::exposition::Format;
-use self::greeting::{GreetingListener, Visitor};
 pub(crate) use self::guard::SecurityHints;
-use self::limited::LimitedListener;
 use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
+use crate::process::files::HTTP_MAX;
 use crate::process::readiness::{RECOVERING, unready};
 use crate::tls::Certificates;
 
@@ -69,6 +70,23 @@ impl Sources {
     }
 }
 
+/// Speaks TLS to the clients whose first byte asks for it (A10).
+struct Tls(Arc<Certificates>);
+
+impl Encryption for Tls {
+    type Encrypted = TlsStream<TcpStream>;
+
+    async fn shake_hands(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
+        let handshake =
+            TlsAcceptor::from(Arc::clone(&self.0.current().for_http)).accept(stream).await;
+        Some((handshake.inspect_err(|error| self.0.note_failure(address, error)).ok()?, None))
+    }
+}
+
 const NO_SUCH_PAGE: &str = "this port has /, /metrics, /healthz and /readyz; the HTTP API is on \
                             the port of gateway.listen\n";
 
@@ -84,9 +102,9 @@ pub(crate) fn start(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let listener = {
         let _entered = runtime.enter();
-        LimitedListener::new(tokio::net::TcpListener::from_std(listener)?)
+        tokio::net::TcpListener::from_std(listener)?
     };
-    let listener = GreetingListener::new(listener, Arc::clone(&certificates));
+    let encryption = Tls(Arc::clone(&certificates));
     let (awaits_backend, node, gateway, arrival) = Default::default();
     let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway, arrival });
     let router = Router::new()
@@ -97,14 +115,11 @@ pub(crate) fn start(
         .route("/readyz", get(readyz))
         .route("/readyz/peers", get(readyz_with_peers))
         .fallback(|| async { (StatusCode::NOT_FOUND, NO_SUCH_PAGE) })
-        .with_state(Arc::clone(&sources))
-        .into_make_service_with_connect_info::<Visitor>();
+        .with_state(Arc::clone(&sources));
     let (stop, stopped) = oneshot::channel();
     let serve = async move {
         tokio::select! {
-            ended = async { axum::serve(listener, router).await } => {
-                tracing::error!(?ended, "the HTTP server stopped unexpectedly");
-            }
+            () = serve_pages(listener, encryption, router, HTTP_MAX) => {}
             _ = stopped => {}
         }
     };
@@ -147,12 +162,12 @@ impl Drop for HttpServer {
 /// Passes on the requests that the cluster's policy admits.
 async fn guarded(
     State(sources): State<Arc<Sources>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    Extension(visitor): Extension<Peer>,
     request: Request,
     next: Next,
 ) -> Response {
     let (node, headers) = (sources.node.get(), request.headers());
-    match node.map_or(Ok(()), |(shared, _, hints)| guard::admit(shared, hints, visitor, headers)) {
+    match node.map_or(Ok(()), |(shared, _, hints)| guard::admit(shared, hints, &visitor, headers)) {
         Ok(()) => next.run(request).await,
         Err(refusal) => refusal.into_response(),
     }
@@ -160,7 +175,7 @@ async fn guarded(
 
 async fn status_page(
     State(sources): State<Arc<Sources>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    Extension(visitor): Extension<Peer>,
     headers: HeaderMap,
 ) -> Response {
     if !visitor.is_tls && names_foreign_host(&headers, &sources.certificates) {
@@ -220,25 +235,25 @@ async fn metrics_text(State(sources): State<Arc<Sources>>, headers: HeaderMap) -
 
 async fn readyz(
     State(sources): State<Arc<Sources>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    Extension(visitor): Extension<Peer>,
     headers: HeaderMap,
 ) -> Response {
-    readiness(&sources, visitor, &headers, |_| None)
+    readiness(&sources, &visitor, &headers, |_| None)
 }
 
 async fn readyz_with_peers(
     State(sources): State<Arc<Sources>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
+    Extension(visitor): Extension<Peer>,
     headers: HeaderMap,
 ) -> Response {
-    readiness(&sources, visitor, &headers, |status| sources.arrival.obstacle(status, clock::now()))
+    readiness(&sources, &visitor, &headers, |status| sources.arrival.obstacle(status, clock::now()))
 }
 
 /// 200 with the master and any unhealthy members if this node is ready, or 503 with the reason.
 /// Whoever may not see the status page learns only which of the two it is.
 fn readiness(
     sources: &Sources,
-    visitor: Visitor,
+    visitor: &Peer,
     headers: &HeaderMap,
     further_obstacle: impl FnOnce(&Status) -> Option<String>,
 ) -> Response {

@@ -276,6 +276,7 @@ fn metrics_join_counters_and_facts() {
         "warlock_keys 0",
         "warlock_log_clock_seconds 0.0",
         "warlock_wal_fsync_seconds_count 0",
+        "warlock_wal_fsync_seconds_bucket{le=\"0.000016\"} 0",
         "warlock_peer_up{peer=\"2\"} 0",
     ] {
         assert!(response.lines().any(|seen| seen == line), "{line} is not in:\n{response}");
@@ -343,8 +344,12 @@ fn whoever_finishes_no_request_makes_room_for_others() {
         ask(&mut TcpStream::connect(address).unwrap());
         ask(&mut scraper);
     }
-    let ended = |stream: &mut TcpStream| matches!(stream.read(&mut [0; 512]), Ok(0) | Err(_));
-    assert!(ended(&mut slow[0]), "the first of them had to go");
+    slow[0].set_nonblocking(true).unwrap();
+    let read = slow[0].read(&mut [0; 512]).map_err(|error| error.kind());
+    assert!(
+        matches!(read, Ok(0) | Err(io::ErrorKind::ConnectionReset)),
+        "the first stays: {read:?}"
+    );
 }
 
 #[test]

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use warlock_wal::{ClusterId, Secret};
 
-use crate::process::files::replace_private;
+use crate::process::files::{PRIVATE, replace};
 pub(crate) use keys::{Fingerprint, Keys, Standing, fingerprint};
 
 const FILE: &str = "keyring";
@@ -92,7 +92,7 @@ impl Keyring {
         change(&mut keys);
         let bytes = format::file(&keys);
         if bytes != format::file(&before) {
-            replace_private(&self.directory, FILE, &bytes)
+            replace(&self.directory.join(FILE), &bytes, PRIVATE)
                 .map_err(|error| named(&self.directory.join(FILE), &error))?;
             self.keys.send_replace(Arc::new(keys));
         }

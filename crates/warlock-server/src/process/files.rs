@@ -1,9 +1,9 @@
 //! Divides the limit on open files between peers, HTTP, the log, the engine, the gateway and
 //! clients, and writes small private files.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt};
 use std::path::Path;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -69,16 +69,30 @@ pub(crate) fn of_engine() -> u64 {
     ((limit().max(LIMIT_MIN) - RESERVED) / 2).min(ENGINE_MAX)
 }
 
-/// Atomically and durably replaces a file that only its owner can read.
-pub(crate) fn replace_private(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    let temporary = directory.join(format!("{name}.tmp"));
+/// The mode of a file that only its owner can read.
+pub(crate) const PRIVATE: u32 = 0o600;
+
+/// Atomically and durably replaces a file, by way of `NAME.tmp`.
+pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    replace_through(&path.with_added_extension("tmp"), path, bytes, mode)
+}
+
+/// Like [`replace`], by way of a `draft` that no other process writes.
+pub(crate) fn replace_through(
+    draft: &Path,
+    path: &Path,
+    bytes: &[u8],
+    mode: u32,
+) -> io::Result<()> {
     // One that is left over may have other permissions. If it stays, the next step fails.
-    let _ = fs::remove_file(&temporary);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&temporary, directory.join(name))?;
-    File::open(directory)?.sync_all()
+    _ = fs::remove_file(draft);
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(PRIVATE).open(draft)?;
+    // Not every file system has modes.
+    _ = file.set_permissions(Permissions::from_mode(mode));
+    let written = file.write_all(bytes).and_then(|()| file.sync_all());
+    written.and_then(|()| fs::rename(draft, path)).inspect_err(|_| _ = fs::remove_file(draft))?;
+    let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
+    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()
 }
 
 /// Raises the limit as far as allowed, and returns it.

@@ -158,9 +158,7 @@ fn run_log(
         }
         if records > 0 {
             if wal.stats().syncs > before {
-                let took = began.elapsed();
-                metrics.synced(took);
-                let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+                let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
                 shared.counters.activity.syncs.observe(Span::from_nanos(nanos));
             }
             wal.seal()?;

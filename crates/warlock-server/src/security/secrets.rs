@@ -1,8 +1,8 @@
 //! The random source, keys and files that connection commands use.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io::{self, Read};
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use warlock_store::access::{Authority, Fingerprint};
 use warlock_wal::Secret;
 
 use crate::keyring::Keyring;
+use crate::process::files::{PRIVATE, replace_through};
 use crate::settings::Settings;
 use crate::tls::{Certificates, authority};
 
@@ -106,18 +107,8 @@ pub(super) fn random() -> Result<[u8; 32], String> {
 /// Replaces a file, or the target of a link, by way of a temporary one. It keeps its mode.
 fn replace(path: &Path, content: &[u8], suffix: u64) -> io::Result<()> {
     let path = fs::canonicalize(path).or_else(|_| std::path::absolute(path))?;
-    let temporary = path.with_extension(format!("{suffix:016x}.tmp"));
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    let mut finish = || {
-        if let Ok(old) = fs::metadata(&path) {
-            file.set_permissions(old.permissions())?;
-        }
-        file.write_all(content)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &path)
-    };
-    finish().inspect_err(|_| _ = fs::remove_file(&temporary))?;
-    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
+    let mode = fs::metadata(&path).map_or(PRIVATE, |old| old.permissions().mode());
+    replace_through(&path.with_extension(format!("{suffix:016x}.tmp")), &path, content, mode)
 }
 
 fn not_stored(error: &io::Error) -> String {

@@ -14,6 +14,7 @@ use super::files::Files;
 use super::hosts::Hosts;
 use super::limits::NOTICE_REPEATED;
 use crate::process::clock;
+use crate::process::files::replace;
 use crate::settings::Settings;
 
 /// The file in the data directory with the built-in authorities that are trusted.
@@ -84,15 +85,14 @@ impl Upkeep {
         }
     }
 
-    /// Needs no sync: each start compares the file with the state.
     fn write_bundle(&mut self, bundle: String) {
         if bundle == self.bundle {
             return;
         }
-        let (path, draft) = (&self.bundle_file, self.bundle_file.with_extension("new"));
+        let path = &self.bundle_file;
         let written = match fs::read_to_string(path).is_ok_and(|found| found == bundle) {
             true => Ok(()),
-            false => fs::write(&draft, &bundle).and_then(|()| fs::rename(&draft, path)),
+            false => replace(path, bundle.as_bytes(), 0o644),
         };
         match written {
             Ok(()) => self.bundle = bundle,

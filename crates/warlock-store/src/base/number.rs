@@ -424,6 +424,17 @@ const EXPONENT_CEILING: i64 = 1_000_000;
 /// Redis keeps a number in a buffer of 5 KiB while it reads it.
 const TEXT_LENGTH_MAX: usize = 5 * 1024;
 
+/// A size as `INFO` shows it: with two decimals and a unit.
+#[must_use]
+pub fn human(bytes: u64) -> String {
+    let unit = bytes.max(1).ilog(1024).min(4);
+    let hundredths = (u128::from(bytes) * 100) >> (10 * unit);
+    match ["B", "K", "M", "G", "T"][unit as usize] {
+        "B" => format!("{bytes}B"),
+        unit => format!("{}.{:02}{unit}", hundredths / 100, hundredths % 100),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

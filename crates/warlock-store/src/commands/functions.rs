@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use warlock_errors::texts::script;
 use warlock_lua::Chunk;
 use warlock_rdb::Budget;
 use warlock_resp::ReplyWriter;
@@ -97,8 +98,8 @@ struct Libraries {
 
 fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
     let name = step.arg(1).to_ascii_lowercase();
-    let function = find(step.scope, &name)?.ok_or("ERR Function not found")?;
-    step.integer(2).map_err(|_| "ERR Bad number of keys provided")?;
+    let function = find(step.scope, &name)?.ok_or(script::NO_FUNCTION)?;
+    step.integer(2).map_err(|_| script::BAD_KEY_COUNT)?;
     let (words, keys) = scripting::keys_and_arguments(step)?;
     let chunk = match step.compiled(Sha(function.sha), function.length)? {
         Some(chunk) => chunk,

@@ -56,6 +56,7 @@ pub(crate) mod table;
 use std::borrow::Cow;
 use std::mem;
 
+use warlock_errors::texts::script;
 use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 pub use self::args::{Args, parse_database};
@@ -396,8 +397,7 @@ pub(crate) const NO_ROOM: &str = "OOM disk or memory (backend.memory_max) full, 
 const NO_SUCH_KEY: CommandError = CommandError::refused("ERR no such key");
 const TOO_LONG: CommandError =
     CommandError::refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");
-const TOO_MANY_KEYS: CommandError =
-    CommandError::refused("ERR Number of keys can't be greater than number of args");
+const TOO_MANY_KEYS: CommandError = CommandError::refused(script::TOO_MANY_KEYS);
 const NO_KEYS: CommandError = CommandError::refused("ERR numkeys should be greater than 0");
 
 /// Fails with this error reply, which has no leading `-`.

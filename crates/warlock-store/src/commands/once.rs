@@ -5,6 +5,7 @@
 
 mod protocols;
 
+use warlock_errors::texts::SERIAL_EXPECTED;
 use warlock_errors::{REPLY_DROPPED, SESSION_ENDED};
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::Xxh3;
@@ -181,7 +182,7 @@ impl Call<'_> {
         if !(1..=last).contains(&serial) {
             let next = last + 1;
             return refuse(format!(
-                "SERIAL expected {next} and got {serial}: nothing was executed"
+                "{SERIAL_EXPECTED}{next} and got {serial}: nothing was executed"
             ));
         }
         let before_last = if mutant!(OnceRepeatsLastReply) { 0 } else { last - serial };

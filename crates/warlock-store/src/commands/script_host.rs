@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
+use warlock_errors::texts::{DENIED_IN_SCRIPT, script};
 use warlock_lua::{Allowance, COMPILING_FUEL, Chunk, Exhausted, compile};
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
@@ -278,8 +279,8 @@ impl Step<'_, '_, '_> {
         CommandError::refused(match what {
             _ if self.scope.shared.redis.is_some() => STOPPED,
             Exhausted::Fuel if was_cut_short => BUSY,
-            Exhausted::Fuel => TOO_LONG,
-            Exhausted::Memory => TOO_LARGE,
+            Exhausted::Fuel => script::OUT_OF_FUEL,
+            Exhausted::Memory => script::OUT_OF_MEMORY,
         })
     }
 
@@ -366,7 +367,7 @@ impl Commands<'_, '_> {
             }
             let text = self.scope.state_mut().deny(&denial, Context::Script);
             let text = text.strip_prefix("NOPERM ").unwrap_or(&text);
-            return Err(format!("ERR ACL failure in script: {text}").into());
+            return Err(format!("{DENIED_IN_SCRIPT}{text}").into());
         }
         let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
         match class {
@@ -494,10 +495,6 @@ const UNKNOWN: &str = "ERR Unknown Redis command called from script";
 const NOT_ALLOWED: &str = "ERR This Redis command is not allowed from script";
 const NOT_READ_ONLY: &str = "ERR Can not execute a script with write flag using *_ro command.";
 
-const TOO_LONG: &str = "ERR the script was stopped, as it would hold up everybody: it has had no \
-                        effect. Do less in one script";
-const TOO_LARGE: &str = "ERR the script was stopped, as it needs too much memory: it has had no \
-                         effect. Do less in one script";
 const STOPPED: &str = "ERR the script was stopped, as it would hold up everybody: with the back \
                        end redis, what it has done so far stays. Do less in one script";
 const BUSY: &str = "BUSY scripts before this one have taken too long: it has had no effect. Try \

@@ -16,6 +16,7 @@ use super::spec::CommandSpec;
 use super::table::{COMMANDS, command_reply_in, key_slot, lookup};
 use super::{Function, Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DESCRIPTION_WORK, ELEMENT_BYTES, HEAVY_EXCHANGE_WORK};
+use crate::base::number::human;
 use crate::keyspace::scope::Scope;
 
 /// What answers a request for a connection command, if a script may call that.
@@ -105,16 +106,6 @@ fn memory(scope: &mut Scope<'_>, page: &mut String) {
         line(page, &format!("{name}_human"), human(bytes));
     }
     line(page, "maxmemory_policy", state.settings.get("maxmemory-policy"));
-}
-
-/// A size with two decimals and a unit.
-fn human(bytes: u64) -> String {
-    let unit = bytes.max(1).ilog(1024).min(4);
-    let hundredths = (u128::from(bytes) * 100) >> (10 * unit);
-    match ["B", "K", "M", "G", "T"][unit as usize] {
-        "B" => format!("{bytes}B"),
-        unit => format!("{}.{:02}{unit}", hundredths / 100, hundredths % 100),
-    }
 }
 
 fn stats(scope: &mut Scope<'_>, page: &mut String) {

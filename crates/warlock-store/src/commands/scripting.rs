@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use warlock_errors::texts::script;
 use warlock_lua::Chunk;
 use warlock_resp::Request;
 
@@ -125,7 +126,7 @@ pub(super) fn keys_and_arguments<'s>(step: &Step<'s, '_, '_>) -> Outcome<(Words<
     match usize::try_from(step.integer(2)?) {
         Ok(keys) if keys <= words.len() => Ok((words, keys)),
         Ok(_) => Err(TOO_MANY_KEYS),
-        Err(_) => refuse("ERR Number of keys can't be negative"),
+        Err(_) => refuse(script::NEGATIVE_KEY_COUNT),
     }
 }
 
@@ -179,14 +180,14 @@ fn prepare(
 
 pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
     match source.len() > SCRIPT_LENGTH_MAX {
-        true => refuse(format!("ERR a script has at most {SCRIPT_LENGTH_MAX} bytes")),
+        true => refuse(format!("{} {SCRIPT_LENGTH_MAX} bytes", script::SOURCE_TOO_LONG)),
         false => Ok(Sha(sha1_hex(source))),
     }
 }
 
 fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
     let chunk = step.compile(sha, CHUNK, source);
-    Ok(chunk.map_err(|text| format!("ERR Error compiling script (new function): {text}"))?)
+    Ok(chunk.map_err(|text| format!("{} (new function): {text}", script::NOT_COMPILED))?)
 }
 
 /// Makes a script known: until it is flushed if it `is_loaded`.
@@ -263,7 +264,7 @@ pub(super) fn parse_flags(source: &[u8]) -> Outcome<Option<Flags>> {
     if !source.starts_with(b"#!") {
         return Ok(None);
     }
-    let mut words = first_words(source).ok_or("ERR Invalid script shebang")?;
+    let mut words = first_words(source).ok_or(script::BAD_SHEBANG)?;
     let refusal = |text: &str, word: &[u8]| format!("ERR {text}: {}", word.escape_ascii());
     if let Some(engine) = words.next().filter(|engine| *engine != b"#!lua") {
         return refuse(refusal("Unexpected engine in script shebang", engine));

@@ -6,6 +6,7 @@
 pub(crate) mod clients;
 pub(crate) mod history;
 
+use warlock_errors::texts::SERIAL_EXPECTED;
 use warlock_resp::mutant;
 
 use self::clients::Clients;
@@ -61,7 +62,7 @@ pub(crate) fn apply(
     let last = clients.admit(scope, client)?;
     if from > last + 1 {
         let next = last + 1;
-        return Err(format!("SERIAL expected {next} and got {from}: nothing was executed").into());
+        return Err(format!("{SERIAL_EXPECTED}{next} and got {from}: nothing was executed").into());
     }
     let is_new = |(serial, _): &(u64, Operation)| *serial > last || mutant!(OperationRunsAgain);
     let operations: Vec<_> = (from..).zip(operations).filter(is_new).collect();

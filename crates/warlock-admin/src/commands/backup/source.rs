@@ -7,10 +7,11 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Value};
 use warlock_errors::{ErrorCode, split_reply};
+use warlock_node::status::{MembershipFacts, State};
 
 use crate::cluster::operator::ELECTION_MAX;
 use crate::cluster::query::{parse, warlock};
-use crate::cluster::status::{Membership, Status};
+use crate::cluster::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -26,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The reply to `WARLOCK BACKUP`: the snapshot to copy.
 #[derive(Debug, Deserialize)]
 pub(super) struct Offer {
-    node: u64,
+    node: u16,
     slot: u64,
     pub(super) bytes: u64,
     /// Length of all parts but the last.
@@ -166,8 +167,8 @@ async fn trouble(client: &Client, patience: Duration) -> Option<String> {
     let [Ok(membership), Ok(status)] = &replies[..] else {
         return Some("it does not answer".to_owned());
     };
-    let node = parse::<Membership>(membership, "MEMBERSHIP").ok()?.node;
+    let node = parse::<MembershipFacts>(membership, "MEMBERSHIP").ok()?.node;
     let status = parse::<Status>(status, "STATUS").ok()?;
-    let own = status.node(node).filter(|it| it.state == "faulty")?;
+    let own = status.node(node).filter(|it| it.state == State::Faulty)?;
     own.trouble.as_ref().map(|it| it.reason.clone())
 }

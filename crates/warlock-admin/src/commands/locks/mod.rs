@@ -16,7 +16,7 @@ use warlock_errors::ErrorCode;
 use crate::cli::LockAction;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
-use crate::output::{Output, counted, render};
+use crate::output::{Output, counted, printable, render};
 
 pub(super) async fn run(
     action: &LockAction,
@@ -136,11 +136,6 @@ fn objects(claims: &[Claim]) -> Vec<serde_json::Value> {
         })
     };
     claims.iter().map(object).collect()
-}
-
-/// Any client can choose a name, and must not control the terminal through it.
-fn printable(text: &str) -> String {
-    text.replace(char::is_control, "?")
 }
 
 fn time(time: Duration) -> String {

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
+use warlock_node::status::MembershipFacts;
 
 use self::plan::{Members, Plan};
 use super::transfer::hand_over;
 use crate::cli::Consent;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, parse, warlock};
-use crate::cluster::status::Membership;
 use crate::cluster::survey::{SETTLING_MAX, survey};
 use crate::output::Output;
 use crate::output::failure::Failure;
@@ -46,7 +46,7 @@ impl<'a> Change<'a> {
 
     /// Gives `node` a new peer address. The master cannot check its own address, so it transfers
     /// the leadership first, unless it is the only voter.
-    pub(super) async fn readdress(mut self, node: u64, peer: &str) -> Result<(), Failure> {
+    pub(super) async fn readdress(mut self, node: u16, peer: &str) -> Result<(), Failure> {
         let (dry_run, output) = (self.consent.dry_run, self.output);
         let is_alone = self.operator.membership().await?.seated("voter").len() == 1;
         if self.operator.status().await?.master == Some(node) && !is_alone && !dry_run {
@@ -64,7 +64,7 @@ impl<'a> Change<'a> {
     pub(super) async fn leave(mut self) -> Result<(), Failure> {
         // The operator's client moves on to the master.
         let leaving = self.operator.client().current_node().await?;
-        let node = describe::<Membership>(&leaving, "MEMBERSHIP").await?.node;
+        let node = describe::<MembershipFacts>(&leaving, "MEMBERSHIP").await?.node;
         let change = &["REMOVE", &node.to_string()];
         let is_master = self.operator.status().await?.master == Some(node);
         let confirmed = self.confirm(change).await?;

@@ -21,14 +21,14 @@ pub(super) struct Plan {
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Members {
     pub(super) view: u64,
-    pub(super) voters: Vec<u64>,
-    pub(super) observers: Vec<u64>,
+    pub(super) voters: Vec<u16>,
+    pub(super) observers: Vec<u16>,
     survives: u64,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 struct Majority {
-    of: Vec<u64>,
+    of: Vec<u16>,
     quorum: u64,
 }
 
@@ -70,7 +70,7 @@ impl Display for Members {
     }
 }
 
-fn names(nodes: &[u64]) -> String {
+fn names(nodes: &[u16]) -> String {
     nodes.iter().map(|node| format!("n{node}")).collect::<Vec<_>>().join(" ")
 }
 
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn plans_are_sentences() {
-        let members = |view, voters: &[u64], survives| Members {
+        let members = |view, voters: &[u16], survives| Members {
             view,
             voters: voters.to_vec(),
             observers: vec![],

@@ -4,10 +4,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use warlock_client::Client;
 
-use super::printable;
 use crate::cluster::query::{parse, warlock};
 use crate::output::failure::Failure;
-use crate::output::{Output, render};
+use crate::output::{Output, printable, render};
 
 /// One act. Its JSON form is a public interface.
 #[derive(Debug, Deserialize, Serialize)]

@@ -9,13 +9,13 @@ use warlock_client::{Client, Credentials};
 use warlock_errors::ErrorCode;
 
 use super::report::{Report, Reports};
-use super::{await_keys, printable, require_all_up, text_of};
+use super::{await_keys, require_all_up, text_of};
 use crate::cli::Arguments;
 use crate::cluster::login::{credentials, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
-use crate::output::Output;
 use crate::output::failure::Failure;
+use crate::output::{Output, printable};
 
 pub(super) async fn init(
     file: &Path,

@@ -97,14 +97,7 @@ async fn text_of(client: &Client, command: &Command) -> Result<String, Failure> 
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
-fn names(ids: impl Iterator<Item = u64>) -> Option<String> {
+fn names(ids: impl Iterator<Item = u16>) -> Option<String> {
     let names: Vec<String> = ids.map(|id| format!("n{id}")).collect();
     (!names.is_empty()).then(|| names.join(", "))
-}
-
-/// A text from the cluster that cannot control a terminal, or pose as another line.
-fn printable(text: &str) -> String {
-    let escape =
-        |it: char| if it.is_control() { it.escape_default().collect() } else { it.to_string() };
-    text.chars().map(escape).collect()
 }

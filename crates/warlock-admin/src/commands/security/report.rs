@@ -7,27 +7,27 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use warlock_client::Client;
 
-use super::{names, printable};
+use super::names;
 use crate::cluster::query::{describe, parse, warlock};
 use crate::cluster::status::Status;
 use crate::cluster::survey::single_try;
-use crate::output::counted;
 use crate::output::failure::Failure;
+use crate::output::{counted, printable};
 
 /// The reply of one node.
 #[derive(Debug, Deserialize)]
 pub(super) struct Report {
-    node: u64,
+    node: u16,
     pub(super) authority: Option<String>,
     pub(super) next_authority: Option<String>,
     pub(super) secret: Option<String>,
-    pub(super) waiting_for: Option<Vec<u64>>,
+    pub(super) waiting_for: Option<Vec<u16>>,
     pub(super) policy: BTreeMap<String, String>,
     default_user: String,
     pub(super) own_certificate: bool,
     plain_clients: Stragglers,
     anonymous_clients: Stragglers,
-    pub(super) plain_peers: Vec<u64>,
+    pub(super) plain_peers: Vec<u16>,
     warnings: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ struct Stragglers {
 pub(super) struct Reports {
     pub(super) all: Vec<Report>,
     /// The others, each with the reason.
-    unreached: BTreeMap<u64, String>,
+    unreached: BTreeMap<u16, String>,
 }
 
 impl Report {

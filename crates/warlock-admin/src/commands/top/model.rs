@@ -21,12 +21,12 @@ const COMMANDS_MAX: usize = 20;
 pub(super) struct Sample {
     pub(super) cluster: String,
     /// The node whose status and events it has; `None` if no node answers.
-    pub(super) node: Option<u64>,
+    pub(super) node: Option<u16>,
     /// Since that node has answered.
     pub(super) age_ms: u64,
     pub(super) health: Option<Health>,
     pub(super) verdict: String,
-    pub(super) master: Option<u64>,
+    pub(super) master: Option<u16>,
     pub(super) nodes: Vec<NodeRow>,
     pub(super) lock_totals: Option<LockTotals>,
     /// Those with waiters, the longest waits first.
@@ -41,7 +41,7 @@ pub(super) struct Sample {
 
 #[derive(Debug, Serialize)]
 pub(super) struct NodeRow {
-    pub(super) id: u64,
+    pub(super) id: u16,
     pub(super) role: String,
     pub(super) state: String,
     pub(super) lag: Option<u64>,
@@ -92,10 +92,10 @@ pub(super) struct Event {
 
 #[derive(Debug, Default)]
 pub(super) struct Model {
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u16, Answer>,
     locks: Option<Result<Vec<Lock>, String>>,
     /// The node whose view is shown. It changes only if it has to, so that the events stay.
-    shown: Option<u64>,
+    shown: Option<u16>,
 }
 
 impl Lock {
@@ -113,11 +113,11 @@ impl Model {
     }
 
     pub(super) fn note_node(&mut self, answer: Answer) {
-        let (node, master) = (answer.overview.node, answer.overview.status["master"].as_u64());
+        let (node, master) = (answer.overview.node, answer.overview.master());
         let shown = self.shown.and_then(|id| self.answers.get(&id));
         // A node that has just died still has a recent answer, in which it is the master.
         let is_overtaken = shown.is_none_or(|it| {
-            let known = it.overview.status["master"].as_u64();
+            let known = it.overview.master();
             it.at.elapsed() > FRESH || (master.is_some() && master != known)
         });
         if is_overtaken {
@@ -157,8 +157,8 @@ impl Model {
         };
         let nodes = status.nodes.iter().map(|it| NodeRow {
             id: it.id,
-            role: it.role.clone(),
-            state: it.state.clone(),
+            role: it.role.name().to_owned(),
+            state: it.state.name().to_owned(),
             lag: it.lag.filter(|_| !it.is_down()),
             report: report(it.id),
         });

@@ -31,12 +31,18 @@ const PAGES_MAX: usize = 10;
 /// The reply to `WARLOCK OVERVIEW`.
 #[derive(Debug, Deserialize)]
 pub(super) struct Overview {
-    pub(super) node: u64,
+    pub(super) node: u16,
     /// It is parsed for each sample, because a survey consumes it.
     pub(super) status: serde_json::Value,
-    pub(super) reports: BTreeMap<u64, Report>,
+    pub(super) reports: BTreeMap<u16, Report>,
     pub(super) locks: Option<LockTotals>,
     pub(super) events: Vec<Event>,
+}
+
+impl Overview {
+    pub(super) fn master(&self) -> Option<u16> {
+        self.status["master"].as_u64()?.try_into().ok()
+    }
 }
 
 /// What one node has answered.
@@ -117,7 +123,7 @@ impl Pollers {
 }
 
 async fn poll_node(client: Client, updates: mpsc::Sender<Update>) {
-    let mut last: Option<(u64, Instant, BTreeMap<String, u64>)> = None;
+    let mut last: Option<(u16, Instant, BTreeMap<String, u64>)> = None;
     loop {
         let (began, patience) = (Instant::now(), Distance::of(&client).extend(ANSWER_MAX));
         let reply = client.call_within(&warlock("OVERVIEW"), patience).await;

@@ -4,6 +4,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use warlock_errors::texts::REDIS_REFUSES;
 use warlock_resp::Value;
 
 use crate::import::connection::{Requests, bytes, items, named, parse};
@@ -88,7 +89,7 @@ impl Query {
         let is_gone =
             ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|it| error.starts_with(it));
         // No field expires in the back end redis, whose server may lack the command.
-        let is_lacking = error.starts_with("ERR the back end redis refuses");
+        let is_lacking = error.starts_with(REDIS_REFUSES);
         is_gone || (is_lacking && matches!(self, Self::FieldDates(_)))
     }
 

@@ -97,16 +97,16 @@ fn histogram(call: &mut Call<'_>) -> Outcome {
         let family = name.split('|').next().unwrap_or(name);
         let is_it =
             |word: &[u8]| [*name, family].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()));
-        sums.timed() > 0 && (request.len() == 2 || request.args().skip(2).any(is_it))
+        sums.times.count() > 0 && (request.len() == 2 || request.args().skip(2).any(is_it))
     });
     let reply = &mut call.reply;
     reply.map(commands.len());
     for (name, sums) in commands {
-        let histogram = sums.histogram();
+        let histogram = sums.times.by_powers_of_two();
         reply.bulk(name.as_bytes());
         reply.map(2);
         reply.bulk(b"calls");
-        reply.integer(integer(sums.timed()));
+        reply.integer(integer(sums.times.count()));
         reply.bulk(b"histogram_usec");
         reply.map(histogram.len());
         for (microseconds, calls) in histogram {

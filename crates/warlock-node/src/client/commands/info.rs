@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::Span;
 use warlock_resp::Request;
-use warlock_store::REDIS_VERSION;
+use warlock_store::{REDIS_VERSION, human};
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Row, command};
@@ -358,16 +358,6 @@ fn two_decimals(hundredths: u128) -> String {
 
 /// Ticks per second of processor time.
 const TICKS: u64 = 100;
-
-/// A size in the form of Redis: two decimals and a unit.
-fn human(bytes: u64) -> String {
-    match (bytes.max(1).ilog(1024) as usize).min(4) {
-        0 => format!("{bytes}B"),
-        unit => {
-            two_decimals((u128::from(bytes) * 100) >> (10 * unit)) + ["K", "M", "G", "T"][unit - 1]
-        }
-    }
-}
 
 #[cfg(test)]
 mod tests {

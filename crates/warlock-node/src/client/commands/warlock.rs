@@ -13,15 +13,14 @@ use std::sync::atomic::Ordering;
 use serde::Serialize;
 use warlock_resp::decimal;
 
-use self::memory::MemoryStatus;
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
 use super::row::{Function, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
 use crate::access::status::{AuditLine, CertificateNotice};
-use crate::api::operations::{MembershipFacts, Operation};
+use crate::api::operations::Operation;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
-use crate::status::Status;
+use crate::status::{MembershipFacts, MemoryStatus, Status};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[

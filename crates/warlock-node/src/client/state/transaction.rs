@@ -3,6 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
+use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::{Protocol, Request};
 use warlock_store::entry::ConnectionId;
 use warlock_store::{
@@ -238,7 +239,7 @@ impl TransactionState {
         if is_exec {
             self.discard();
             let reason = text.strip_prefix("ERR ").unwrap_or(&text);
-            return format!("EXECABORT Transaction discarded because of: {reason}");
+            return format!("{EXEC_REFUSED}{reason}");
         }
         if let Some(open) = &mut self.open {
             open.is_doomed = true;

@@ -1,6 +1,7 @@
 //! Derives from the [`Overview`] what operators and clients are told: the status of each node, and
 //! why this node is not ready.
 
+use warlock_errors::texts::NO_MASTER;
 use warlock_paxos::{Fault, FeatureVersion, Instant, NodeId, Seat, Shortage, Slot, Span};
 
 use super::Overview;
@@ -26,9 +27,11 @@ const WORK_PATIENCE: Span = Span::from_millis(1000);
 const NO_CLUSTER: &str =
     "this node belongs to no cluster yet: have it join one with warlock-admin join HOST:PORT";
 
-/// A reason without the figures that change with each measurement of a round trip.
-fn gist(reason: &str) -> &str {
-    reason.split_once("the round trip of").map_or(reason, |(gist, _)| gist)
+/// A reason for the lack of a master. Each is logged once.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Vacancy {
+    ShortLease,
+    Other(String),
 }
 
 impl Overview {
@@ -38,10 +41,14 @@ impl Overview {
             self.vacancy_logged = None;
             return;
         };
-        let (logged, at) = self.vacancy_logged.get_or_insert_with(|| (String::new(), now));
-        if gist(logged) != gist(&reason) && now.since(*at) >= VACANCY_PAUSE {
+        // The figures of a lease that is too short change with each measurement of a round trip.
+        let is_of_lease = self.obstacle.is_none() && self.lease_obstacle(now).is_some();
+        let vacancy =
+            if is_of_lease { Vacancy::ShortLease } else { Vacancy::Other(reason.clone()) };
+        let (logged, at) = self.vacancy_logged.get_or_insert((None, now));
+        if logged.as_ref() != Some(&vacancy) && now.since(*at) >= VACANCY_PAUSE {
             tracing::warn!("{reason}");
-            (*logged, *at) = (reason, now);
+            (*logged, *at) = (Some(vacancy), now);
         }
     }
 
@@ -115,6 +122,13 @@ impl Overview {
         self.membership.electors().iter().filter_map(absent).collect::<Vec<_>>().join(", ")
     }
 
+    /// Why the lease keeps a quorum from having a master, if it does.
+    fn lease_obstacle(&self, now: Instant) -> Option<String> {
+        let too_short = self.lease.too_short().filter(|it| !it.only_read_leases)?;
+        let has_quorum = self.membership.is_election_quorum(|it| self.absence(now, it).is_none());
+        has_quorum.then_some(too_short.reason)
+    }
+
     /// Why there is no master; `None` if there is one.
     fn vacancy(&self, now: Instant) -> Option<String> {
         if self.master.is_some() {
@@ -125,20 +139,19 @@ impl Overview {
             return Some(self.obstacle.clone().unwrap_or_else(|| NO_CLUSTER.to_owned()));
         }
         if self.membership.is_election_quorum(|node| self.absence(now, node).is_none()) {
-            let too_short = self.lease.too_short().filter(|it| !it.only_read_leases);
-            let obstacle = self.obstacle.clone().or(too_short.map(|it| it.reason));
+            let obstacle = self.obstacle.clone().or_else(|| self.lease_obstacle(now));
             let obstacle = obstacle.as_deref().unwrap_or("electing one");
-            return Some(format!("no master: {obstacle}"));
+            return Some(format!("{NO_MASTER}{obstacle}"));
         }
         let absent = self.absent(now);
         if self.membership.is_transitional() {
             return Some(format!(
-                "no master: the voters change, and a majority of the old ones and one of the new \
+                "{NO_MASTER}the voters change, and a majority of the old ones and one of the new \
                  ones are needed, waiting for {absent}"
             ));
         }
         let (needed, all) = (self.membership.quorum(), voters.len());
-        Some(format!("no master: {needed} of {all} voters are needed, waiting for {absent}"))
+        Some(format!("{NO_MASTER}{needed} of {all} voters are needed, waiting for {absent}"))
     }
 
     /// Why this node cannot serve linearizable requests, if it cannot.

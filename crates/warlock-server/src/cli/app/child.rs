@@ -1,25 +1,18 @@
 //! The node of a local app, as a child process that ends with its parent.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
 use std::net::SocketAddr;
-use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
-use std::process::Stdio;
-use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::{ChildStdin, Command};
 use tokio::time::timeout;
 use warlock_errors::ErrorCode;
 
 use super::machine::Machine;
 use super::network::Place;
-use crate::cli::dev::{LIFELINE_FLAG, OWN_SETTINGS};
+use crate::cli::child::{NodeProcess, STOP_TIME_MAX};
+use crate::cli::dev::OWN_SETTINGS;
 use crate::cli::{Failure, Flags};
-use crate::process::{program, systemd};
+use crate::settings::Layers;
 use crate::settings::redis::setting_of;
-use crate::settings::{Layers, keys};
 
 /// Settings that the node gets from its machine, besides those of a development cluster.
 const FURTHER_OWN: [&str; 6] = [
@@ -35,20 +28,13 @@ const FURTHER_OWN: [&str; 6] = [
 const DEFAULTS: [(&str, &str); 2] =
     [("wal.segment_bytes", "8mb"), ("wal.snapshot_after_bytes", "64mb")];
 
-/// How long the node may take to stop before it is killed.
-const STOP_TIME_MAX: Duration = Duration::from_secs(10);
-
-pub(super) struct Child {
-    process: tokio::process::Child,
-    /// Waiting for a process would close its standard input.
-    _lifeline: Option<ChildStdin>,
-    log: PathBuf,
-}
+pub(super) struct Child(NodeProcess);
 
 pub(super) enum Exit {
     Orderly,
     Removed,
-    NotAdmitted,
+    /// With the reason.
+    NotAdmitted(String),
     Failed(String),
 }
 
@@ -74,77 +60,47 @@ impl Child {
             let pairs = Vec::from_iter(moved.iter().map(|(node, it)| format!("{node}={it}")));
             settings.push(("cluster.initial_members".into(), pairs.join(",")));
         }
-        let path = machine.home().join("node.log");
-        let log = File::options().create(true).append(true).open(&path)?;
-        let mut command = program::command();
-        command
-            .arg(LIFELINE_FLAG)
-            .args(settings.iter().map(|(path, value)| format!("--{path}={value}")));
-        // Ctrl-C on the terminal is for the parent, which first leaves the cluster.
-        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).process_group(0);
-        let own = keys().iter().filter(|key| is_own(key.path)).map(|key| key.variable());
-        for variable in own.chain(systemd::VARIABLES.map(String::from)) {
-            command.env_remove(variable);
-        }
-        let mut process = Command::from(command).kill_on_drop(true).spawn()?;
-        Ok(Self { _lifeline: process.stdin.take(), process, log: path })
+        let flags =
+            Vec::from_iter(settings.iter().map(|(path, value)| format!("--{path}={value}")));
+        Ok(Self(NodeProcess::start(&flags, &machine.home().join("node.log"), is_own)?))
     }
 
     /// Waits for the end of the node. To cancel it loses nothing.
     pub(super) async fn exit(&mut self) -> Exit {
-        let status = self.process.wait().await;
-        let ends_with = |code: ErrorCode| self.last_line().ends_with(&format!("[{code}]"));
-        match status {
-            Ok(status) if status.success() => Exit::Orderly,
-            Ok(status) if status.code().is_some() && ends_with(ErrorCode::NodeRemoved) => {
-                Exit::Removed
-            }
-            Ok(status) if status.code().is_some() && ends_with(ErrorCode::NotAdmitted) => {
-                Exit::NotAdmitted
-            }
-            Ok(status) => Exit::Failed(status.to_string()),
-            Err(error) => Exit::Failed(error.to_string()),
+        match (self.0.wait().await, self.0.take_failure()) {
+            (Ok(status), _) if status.success() => Exit::Orderly,
+            (_, Some((ErrorCode::NodeRemoved, _))) => Exit::Removed,
+            (_, Some((ErrorCode::NotAdmitted, reason))) => Exit::NotAdmitted(reason),
+            (Ok(status), _) => Exit::Failed(status.to_string()),
+            (Err(error), _) => Exit::Failed(error.to_string()),
         }
     }
 
     pub(super) async fn stop(&mut self) {
-        if let Some(pid) = self.process.id().and_then(|it| Pid::from_raw(it.try_into().ok()?)) {
-            // Its pid is not reused until it is waited for. An error means that it has ended.
-            _ = kill_process(pid, Signal::TERM);
-        }
-        if timeout(STOP_TIME_MAX, self.process.wait()).await.is_err() {
-            _ = self.process.kill().await;
+        self.0.terminate();
+        if timeout(STOP_TIME_MAX, self.0.wait()).await.is_err() {
+            self.0.kill().await;
         }
     }
 
     pub(super) fn runs(&self) -> bool {
-        self.process.id().is_some()
+        self.0.pid().is_some()
     }
 
     /// What to tell the operator of an exit that nobody has asked for.
     pub(super) fn explain(&self, exit: &Exit) -> String {
-        let (log, last) = (self.log.display(), self.last_line());
         match exit {
             Exit::Orderly | Exit::Removed => {
                 "the node was stopped or removed: the same command starts it again".to_owned()
             }
-            Exit::NotAdmitted => {
-                let reason = last.trim_start_matches("warlockd: ").split(": run `").next();
-                format!(
-                    "this machine cannot join: {}\nUse the line that a running machine has \
-                     printed, or make a token there with `warlock-admin token create`.",
-                    reason.unwrap_or_default()
-                )
-            }
+            Exit::NotAdmitted(reason) => format!(
+                "{reason}\nThis machine cannot join. Use the line that a running machine has \
+                 printed, or make a token there with `warlock-admin token create`."
+            ),
             Exit::Failed(status) => {
-                format!("the node has ended ({status}), and {log} ends:\n{last}")
+                format!("the node has ended ({status}), and {}", self.0.log_end(1))
             }
         }
-    }
-
-    fn last_line(&self) -> String {
-        let log = fs::read(&self.log).unwrap_or_default();
-        String::from_utf8_lossy(&log).lines().next_back().unwrap_or_default().to_owned()
     }
 }
 

@@ -15,12 +15,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
-use tempfile::NamedTempFile;
 use warlock_node::{JoinToken, TokenFile};
 
 use super::AppOptions;
 use crate::cli::Failure;
 use crate::gateway::discovery::Record;
+use crate::process::files::{PRIVATE, replace};
 
 const MEMORY_FILE: &str = "machine.json";
 
@@ -215,11 +215,8 @@ impl Machine {
 
     /// Replaces a file in one step. Only its owner can read it.
     fn write(&self, name: &str, text: &str) -> io::Result<PathBuf> {
-        let (mut file, path) = (NamedTempFile::new_in(&self.home)?, self.home.join(name));
-        writeln!(file, "{text}")?;
-        file.as_file().sync_all()?;
-        file.persist(&path)?;
-        File::open(&self.home)?.sync_all().map(|()| path)
+        let path = self.home.join(name);
+        replace(&path, format!("{text}\n").as_bytes(), PRIVATE).map(|()| path)
     }
 }
 

@@ -189,11 +189,11 @@ impl Server {
                 self.upkeep.moved.clear();
                 self.machine.note_left(Vec::new())?;
             }
-            Change::Exit(Exit::NotAdmitted)
+            Change::Exit(Exit::NotAdmitted(_))
                 if self.machine.has_to_join() && self.machine.try_next_token() => {}
             // It may have just learned of its removal, and says so at its next start.
             Change::Exit(Exit::Orderly) => sleep(POLL).await,
-            Change::Exit(exit @ (Exit::NotAdmitted | Exit::Failed(_))) => {
+            Change::Exit(exit @ (Exit::NotAdmitted(_) | Exit::Failed(_))) => {
                 return Err(self.explain(&exit));
             }
             Change::Need(Need::Restart) => say("Other machines have new addresses."),

@@ -10,12 +10,13 @@ use warlock_client::{Client, Command, Credentials, Error, FromValue, Options};
 use warlock_errors::ErrorCode;
 use warlock_node::JoinToken;
 use warlock_node::limits::{TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
+use warlock_node::status::{MembershipFacts, Role, State};
 use warlock_store::access::Token;
 
 use super::POLL;
 use super::machine::{INVITATION_TIME, Machine};
 use super::network::Place;
-use super::view::{Membership, View};
+use super::view::View;
 use crate::cli::Failure;
 
 /// That of the first machine. Each further one gets the next lower.
@@ -81,7 +82,8 @@ impl Operator {
     /// Whether the member with this client address knows that this node was removed.
     pub(super) async fn is_removed(&self, view: &View, address: &str) -> bool {
         let text = self.ask_other(address, &["MEMBERSHIP"]).await.unwrap_or_default();
-        serde_json::from_str(&text).is_ok_and(|it: Membership| it.has_dropped(&view.membership))
+        serde_json::from_str(&text)
+            .is_ok_and(|it: MembershipFacts| it.has_dropped(&view.membership))
     }
 
     /// Removes a member, unless the membership is no longer that of `view`.
@@ -129,7 +131,8 @@ impl Operator {
         credentials.write(machine.credentials_file())?;
         self.certified = Some(connect(self.plain.options().clone(), &credentials)?);
         self.credentials = Some(credentials);
-        let lowest = view.status.nodes.iter().map(|it| it.priority).filter(|it| *it > 0).min();
+        let lowest =
+            view.status.nodes.iter().map(|it| it.placement.priority).filter(|it| *it > 0).min();
         let priority =
             machine.priority().unwrap_or(lowest.map_or(FIRST_PRIORITY, |it| (it - 1).max(1)));
         self.ask(&["PRIORITY", &node, &priority.to_string()]).await?;
@@ -179,7 +182,7 @@ impl Operator {
         };
         *others =
             status.nodes.iter().filter(|it| it.id != node).map(|it| it.peer.clone()).collect();
-        if status.nodes.iter().all(|it| it.id == node || it.role == "observer") {
+        if status.nodes.iter().all(|it| it.id == node || it.role == Role::Observer) {
             return Ok(false);
         }
         let leader = status.nodes.iter().find(|it| Some(it.id) == status.master);
@@ -191,7 +194,7 @@ impl Operator {
         let (client, _) = master.insert((client, node));
         let outcome = remove(client, node).await;
         // A machine that is down must not keep the others from leaving. It can join again.
-        let down = status.nodes.iter().find(|it| it.state == "down");
+        let down = status.nodes.iter().find(|it| it.state == State::Down);
         if let Some(down) = down.filter(|_| is_refused(&outcome, ErrorCode::WouldLoseQuorum)) {
             remove(client, down.id).await?;
         }

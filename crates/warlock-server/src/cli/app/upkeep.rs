@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
+use warlock_node::split_address;
+use warlock_node::status::State;
 
 use super::network::{Finder, Place, client_address};
 use super::operator::Operator;
@@ -102,13 +104,14 @@ impl Upkeep {
     fn absent<'v>(&mut self, view: &'v View) -> Option<(u16, &'v str)> {
         // A node that is cut off takes all others for down.
         let is_witness = self.served.elapsed() < ABSENCE / 3;
-        let down = || view.voters().filter(|it| is_witness && it.is_down());
+        let down = || view.voters().filter(|it| is_witness && it.state == State::Down);
         self.down.retain(|node, _| down().any(|it| it.id == *node));
         for member in down() {
             self.down.entry(member.id).or_insert_with(Instant::now);
         }
         let member = down().find(|it| self.down[&it.id].elapsed() >= ABSENCE)?;
-        (view.is_master() && view.voters().count() > VOTERS_MIN).then(|| (member.id, member.host()))
+        (view.is_master() && view.voters().count() > VOTERS_MIN)
+            .then(|| (member.id, split_address(&member.peer).0))
     }
 
     /// An announcement proves nothing. The node checks who answers at an address, and a member

@@ -1,45 +1,11 @@
 //! The cluster as the node of this machine sees it.
 
-use serde::Deserialize;
+use warlock_node::split_address;
+use warlock_node::status::{MembershipFacts, NodeStatus, State, Status};
 
 pub(super) struct View {
-    pub(super) membership: Membership,
+    pub(super) membership: MembershipFacts,
     pub(super) status: Status,
-}
-
-/// The reply to `WARLOCK MEMBERSHIP`.
-#[derive(Deserialize)]
-pub(super) struct Membership {
-    /// The one that replies.
-    node: u16,
-    pub(super) cluster_id: Option<String>,
-    pub(super) view: u64,
-    members: Vec<Seat>,
-}
-
-#[derive(Deserialize)]
-struct Seat {
-    id: u16,
-    peer: String,
-}
-
-/// The reply to `WARLOCK STATUS`.
-#[derive(Deserialize)]
-pub(super) struct Status {
-    pub(super) master: Option<u16>,
-    pub(super) unready: Option<String>,
-    pub(super) nodes: Vec<Member>,
-}
-
-#[derive(Deserialize)]
-pub(super) struct Member {
-    pub(super) id: u16,
-    pub(super) addr: String,
-    pub(super) peer: String,
-    pub(super) role: String,
-    pub(super) state: String,
-    #[serde(default)]
-    pub(super) priority: u32,
 }
 
 impl View {
@@ -55,26 +21,27 @@ impl View {
         self.status.master == Some(self.node())
     }
 
-    pub(super) fn voters(&self) -> impl Iterator<Item = &Member> {
-        self.status.nodes.iter().filter(|it| it.role != "observer")
+    pub(super) fn voters(&self) -> impl Iterator<Item = &NodeStatus> {
+        self.status.voters()
     }
 
-    pub(super) fn others(&self) -> impl Iterator<Item = &Member> {
+    pub(super) fn others(&self) -> impl Iterator<Item = &NodeStatus> {
         self.status.nodes.iter().filter(|it| it.id != self.node())
     }
 
     /// Whether a member has another base port. Pages would look for it at the wrong port.
     fn has_mixed_ports(&self) -> bool {
-        let ports = self.status.nodes.iter().filter_map(|it| it.peer.rsplit_once(':'));
+        let ports = self.status.nodes.iter().map(|it| split_address(&it.peer));
         Vec::from_iter(ports).windows(2).any(|pair| pair[0].1 != pair[1].1)
     }
 
     /// One line on who serves, and what the app survives.
     pub(super) fn summary(&self) -> String {
-        let (all, up) = (self.voters().count(), self.voters().filter(|it| !it.is_down()).count());
+        let (all, up) =
+            (self.voters().count(), self.voters().filter(|it| it.state != State::Down).count());
         let master = match self.voters().find(|it| Some(it.id) == self.status.master) {
             Some(_) if self.is_master() => "this one is the master".to_owned(),
-            Some(master) => format!("{} is the master", master.host()),
+            Some(master) => format!("{} is the master", split_address(&master.peer).0),
             None => return format!("{up} of {all} machines up, and no master: calls wait"),
         };
         let ports = if self.has_mixed_ports() { "; give all the same --base-port" } else { "" };
@@ -83,29 +50,5 @@ impl View {
             spare => format!("{spare} may fail"),
         };
         format!("{up} of {all} machines up, {master}, {spare}{ports}")
-    }
-}
-
-impl Membership {
-    /// The peer address of a member.
-    pub(super) fn address(&self, node: u16) -> Option<&str> {
-        self.members.iter().find(|it| it.id == node).map(|it| &*it.peer)
-    }
-
-    /// Whether it follows an `earlier` one, and lacks the node that has told of that.
-    pub(super) fn has_dropped(&self, earlier: &Self) -> bool {
-        self.cluster_id == earlier.cluster_id
-            && self.view > earlier.view
-            && self.address(earlier.node).is_none()
-    }
-}
-
-impl Member {
-    pub(super) fn is_down(&self) -> bool {
-        self.state == "down"
-    }
-
-    pub(super) fn host(&self) -> &str {
-        self.peer.rsplit_once(':').map_or("", |it| it.0)
     }
 }

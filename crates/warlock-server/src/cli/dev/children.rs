@@ -1,27 +1,23 @@
 //! The processes of a development cluster.
 
-use std::fs::OpenOptions;
 use std::net::{SocketAddr, TcpListener};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::process::{ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use std::{fmt, io, iter};
+use std::{fmt, io};
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::{Child as Process, ChildStdin, Command};
 use tokio::time::Instant;
 use warlock_errors::DaemonExit;
 
 use super::{DevError, DevOptions, GATEWAY, OWN_SETTINGS, Ports, complain, directory, loopback};
-use crate::process::{program, systemd};
+use crate::cli::child::NodeProcess;
+use crate::process::program;
+use crate::settings::Password;
 use crate::settings::redis::setting_of;
-use crate::settings::{Password, keys};
-
-pub(in crate::cli) const LIFELINE_FLAG: &str = "--exit-with-stdin";
 
 const UNIX_SOCKET: &str = "client.unix_socket";
 
@@ -34,9 +30,6 @@ const RESTART_WAITS: ExponentialBuilder = ExponentialBuilder::new()
 /// A node that ran for so long did not fail at its start.
 const STEADY: Duration = Duration::from_secs(30);
 
-/// Lines of a log that are shown when a node fails at its start.
-const LAST_WORDS: usize = 5;
-
 pub(super) struct Child {
     pub(super) node: u16,
     pub(super) ports: Ports,
@@ -47,9 +40,7 @@ pub(super) struct Child {
     pub(super) pid: u32,
     /// When to start it again, if at all.
     pub(super) due: Option<Instant>,
-    process: Option<Process>,
-    /// Held open as long as the child shall run; waiting for a process closes its own end.
-    lifeline: Option<ChildStdin>,
+    pub(super) process: NodeProcess,
     arguments: Vec<String>,
     log: PathBuf,
     started: Instant,
@@ -89,26 +80,34 @@ impl Child {
         if is_wanted && ports.gateway.is_none() {
             complain(&format!("node {node} has no gateway: choose a lower --base-port for one"));
         }
-        let mut child = Self {
+        let mut gateway = ports.gateway.filter(|_| is_wanted).map(loopback);
+        let (mut arguments, log) =
+            (arguments(options, node, data), data.join(format!("node-{node}.log")));
+        let process = launch(node, &mut gateway, &mut arguments, &log)?;
+        Ok(Self {
             node,
             ports,
-            gateway: ports.gateway.filter(|_| is_wanted).map(loopback),
+            gateway,
             unix_socket: unix_socket(options, node),
-            pid: 0,
+            pid: process.pid().unwrap_or_default(),
             due: None,
-            process: None,
-            lifeline: None,
-            arguments: arguments(options, node, data),
-            log: data.join(format!("node-{node}.log")),
+            process,
+            arguments,
+            log,
             started: Instant::now(),
             waits: RESTART_WAITS.build(),
-        };
-        child.launch()?;
-        Ok(child)
+        })
     }
 
-    pub(super) const fn runs(&self) -> bool {
-        self.process.is_some()
+    pub(super) fn start_again(&mut self) -> Result<(), DevError> {
+        self.process = launch(self.node, &mut self.gateway, &mut self.arguments, &self.log)?;
+        self.pid = self.process.pid().unwrap_or_default();
+        self.started = Instant::now();
+        Ok(())
+    }
+
+    pub(super) fn runs(&self) -> bool {
+        self.process.pid().is_some()
     }
 
     /// Plans the next start; a node that fails again and again waits longer and longer.
@@ -121,99 +120,52 @@ impl Child {
 
     /// Ready when the process has ended, once for each process.
     pub(super) fn poll_exit(&mut self, context: &mut Context<'_>) -> Poll<Exit> {
-        let Some(process) = &mut self.process else { return Poll::Pending };
-        let status = ready!(pin!(process.wait()).poll(context));
-        self.process = None;
+        if !self.runs() {
+            return Poll::Pending;
+        }
+        let status = ready!(pin!(self.process.wait()).poll(context));
         Poll::Ready(Exit { node: self.node, pid: self.pid, status })
-    }
-
-    pub(super) fn terminate(&self) {
-        let pid = i32::try_from(self.pid).ok().and_then(Pid::from_raw);
-        if let (Some(pid), true) = (pid, self.runs()) {
-            // Its pid is not reused until it is waited for. An error means that it has ended.
-            let _ = kill_process(pid, Signal::TERM);
-        }
-    }
-
-    pub(super) async fn gone(&mut self) {
-        if let Some(process) = &mut self.process {
-            // Only a process that is not ours to wait for gives an error.
-            let _ = process.wait().await;
-            self.process = None;
-        }
-    }
-
-    pub(super) async fn kill(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill().await;
-        }
     }
 
     pub(super) fn gateway_url(&self) -> String {
         self.gateway.map_or_else(|| "off".to_owned(), |address| format!("http://{address}"))
     }
 
-    /// Goes without the gateway from now on if its port is taken. The node is of use without it.
-    fn check_gateway(&mut self) {
-        let Some(address) = self.gateway else { return };
-        let Err(error) = TcpListener::bind(address) else { return };
-        let (node, port, flag) = (self.node, address.port(), format!("--{GATEWAY}"));
+    /// What starts the node by hand.
+    pub(super) fn command_line(&self) -> String {
+        let flags = self.arguments.iter();
+        flags.fold(program::path().display().to_string(), |line, flag| line + " " + flag)
+    }
+}
+
+/// Starts a node. It goes without its gateway from now on if that port is taken.
+fn launch(
+    node: u16,
+    gateway: &mut Option<SocketAddr>,
+    arguments: &mut Vec<String>,
+    log: &Path,
+) -> Result<NodeProcess, DevError> {
+    if let Some(address) = *gateway
+        && let Err(error) = TcpListener::bind(address)
+    {
+        let (port, flag) = (address.port(), format!("--{GATEWAY}"));
         complain(&format!(
             "node {node} has no gateway, because port {port} cannot be used: {error}; stop what \
              uses it or choose another --base-port"
         ));
-        if let Some(at) = self.arguments.iter().position(|it| *it == flag) {
-            self.arguments.drain(at..at + 2);
+        if let Some(at) = arguments.iter().position(|it| *it == flag) {
+            arguments.drain(at..at + 2);
         }
-        self.gateway = None;
+        *gateway = None;
     }
-
-    /// What starts the node by hand.
-    pub(super) fn command_line(&self) -> String {
-        let flags = self.arguments.iter().skip(1);
-        flags.fold(program::path().display().to_string(), |line, flag| line + " " + flag)
-    }
-
-    /// The end of the log, indented.
-    pub(super) fn last_words(&self) -> String {
-        let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-        let lines: Vec<&str> = log.lines().collect();
-        let last = lines[lines.len().saturating_sub(LAST_WORDS)..].iter();
-        last.fold(format!("its log {} ends:", self.log.display()), |text, line| {
-            text + "\n  " + line
-        })
-    }
-
-    pub(super) fn launch(&mut self) -> Result<(), DevError> {
-        self.check_gateway();
-        let failed = |error| DevError::System(format!("cannot start node {}", self.node), error);
-        let log = OpenOptions::new().create(true).append(true).open(&self.log).map_err(failed)?;
-        let mut command = program::command();
-        command
-            .args(&self.arguments)
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone().map_err(failed)?)
-            .stderr(log)
-            // Ctrl-C on the terminal is for the parent, which then stops its children.
-            .process_group(0);
-        let own = keys().iter().filter(|key| OWN_SETTINGS.contains(&key.path));
-        for variable in own.map(|key| key.variable()).chain(systemd::VARIABLES.map(String::from)) {
-            command.env_remove(variable);
-        }
-        let mut process = Command::from(command).kill_on_drop(true).spawn().map_err(failed)?;
-        self.lifeline = process.stdin.take();
-        self.pid = process.id().unwrap_or_default();
-        self.process = Some(process);
-        self.started = Instant::now();
-        Ok(())
-    }
+    NodeProcess::start(arguments, log, |path| OWN_SETTINGS.contains(&path))
+        .map_err(|error| DevError::System(format!("cannot start node {node}"), error))
 }
 
 /// The command line of one node.
 fn arguments(options: &DevOptions, node: u16, data: &Path) -> Vec<String> {
     let settings = settings(options, node, data).into_iter();
-    let flags = settings.flat_map(|(path, value)| [format!("--{path}"), value]);
-    iter::once(LIFELINE_FLAG.to_owned()).chain(flags).collect()
+    settings.flat_map(|(path, value)| [format!("--{path}"), value]).collect()
 }
 
 /// The settings of one node, by key path.

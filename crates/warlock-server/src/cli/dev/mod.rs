@@ -1,7 +1,6 @@
 //! `warlockd dev`: a development cluster of child processes on loopback.
 //!
-//! Children run the same program with settings as flags. They watch their standard input, a pipe
-//! that ends with this process however it ends, so no node outlives its cluster.
+//! Children run the same program with settings as flags.
 
 mod children;
 mod demo;
@@ -19,12 +18,11 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep_until, timeout};
 use warlock_paxos::Ballot;
 
+use super::child::STOP_TIME_MAX;
 use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
 use crate::settings::redis::setting_of;
 use crate::settings::{GatewaySettings, Layers};
-
-pub(super) use children::LIFELINE_FLAG;
 use children::{Child, Exit};
 use watch::Watcher;
 
@@ -41,12 +39,12 @@ const READY_TIME_MAX: Duration = Duration::from_secs(60);
 /// A cluster without a master for so long needs its operator.
 const ELECTION_TIME_MAX: Duration = Duration::from_secs(3);
 
+/// Lines of a log that are shown when a node fails at its start.
+const LAST_WORDS: usize = 5;
+
 fn directory(node: u16) -> String {
     format!("node-{node}")
 }
-
-/// How long children may take to stop before they are killed.
-const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Settings that a development cluster gives to each node itself.
 pub(crate) const OWN_SETTINGS: &[&str] = &[
@@ -328,7 +326,7 @@ impl Cluster {
                 exit = next_exit(&mut self.children) => {
                     return Err(DevError::Cluster(format!(
                         "{exit} before the cluster was ready\n{}",
-                        self.child(exit.node).last_words()
+                        self.child(exit.node).process.log_end(LAST_WORDS)
                     )));
                 }
                 () = watcher.poll() => {}
@@ -421,7 +419,7 @@ impl Cluster {
     fn start_again(&mut self) -> Result<(), DevError> {
         for child in &mut self.children {
             if child.due.take_if(|due| *due <= Instant::now()).is_some() {
-                child.launch()?;
+                child.start_again()?;
                 say(&format!("node {} pid {} restarted", child.node, child.pid));
             }
         }
@@ -430,10 +428,10 @@ impl Cluster {
 
     /// Asks all children to stop, and kills those that take too long.
     async fn stop(&mut self) {
-        self.children.iter().for_each(Child::terminate);
+        self.children.iter().for_each(|child| child.process.terminate());
         let all_gone = async {
             for child in &mut self.children {
-                child.gone().await;
+                _ = child.process.wait().await;
             }
         };
         if timeout(STOP_TIME_MAX, all_gone).await.is_err() {
@@ -444,7 +442,7 @@ impl Cluster {
     async fn kill(&mut self) {
         for child in self.children.iter_mut().filter(|child| child.runs()) {
             complain(&format!("node {} had not stopped yet, and was killed", child.node));
-            child.kill().await;
+            child.process.kill().await;
         }
     }
 

@@ -16,7 +16,7 @@ use warlock_store::access::Act;
 use warlock_wal::CHARTER_FILE;
 
 use super::{BootstrapPolicy, Founding};
-use crate::process::files::replace_private;
+use crate::process::files::{PRIVATE, replace};
 
 const MAGIC: &[u8] = b"WLCKCHTR";
 const VERSION: u32 = 1;
@@ -72,7 +72,7 @@ pub(in crate::cluster) fn store(
         }
     }
     bytes.put_u32_le(crc32c::crc32c(&bytes));
-    replace_private(directory, CHARTER_FILE, &bytes)
+    replace(&directory.join(CHARTER_FILE), &bytes, PRIVATE)
 }
 
 fn take(mut from: &[u8]) -> Option<(u128, BootstrapPolicy)> {

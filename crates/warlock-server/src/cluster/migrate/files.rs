@@ -1,7 +1,7 @@
 //! What a migration leaves in a data directory: the old files, and the address to join.
 
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, Write as _};
+use std::io::{self};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -10,6 +10,7 @@ use warlock_wal::{FsDisk, IDENTITY_FILE};
 use super::Unfit;
 use crate::cluster::join_file::{JOIN_FILE, PLACEHOLDER};
 use crate::first_release;
+use crate::process::files::replace;
 
 /// The subdirectory with the old files. If it exists already, the name gets a number.
 const KEPT_DIRECTORY: &str = "pre-migration";
@@ -56,23 +57,16 @@ pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<PathBuf, Unfit> 
     let kept = keep_old_files(disk)?;
     let names = first_release::file_names(directory).map_err(Unfit::Unreadable)?;
     let leave = || {
-        replace(directory, JOIN_FILE, &format!("{address}\n"))?;
+        replace(&directory.join(JOIN_FILE), format!("{address}\n").as_bytes(), 0o644)?;
         for name in names.iter().filter(|name| *name != IDENTITY_FILE) {
             fs::remove_file(directory.join(name))?;
         }
         // The identity goes last: it marks the directory as old.
-        sync(directory).and_then(|()| replace(directory, IDENTITY_FILE, PLACEHOLDER))
+        sync(directory)
+            .and_then(|()| replace(&directory.join(IDENTITY_FILE), PLACEHOLDER.as_bytes(), 0o644))
     };
     leave().map_err(|error| Unfit::Io("move the old files".to_owned(), error))?;
     Ok(kept)
-}
-
-/// Gives a file this content, atomically and durably.
-fn replace(directory: &Path, name: &str, content: &str) -> io::Result<()> {
-    let temporary = directory.join(format!("{JOIN_FILE}.tmp"));
-    let mut file = File::create(&temporary)?;
-    file.write_all(content.as_bytes()).and_then(|()| file.sync_all())?;
-    fs::rename(temporary, directory.join(name)).and_then(|()| sync(directory))
 }
 
 /// Whether a migration has completed in `directory`, which is not one of the first release.

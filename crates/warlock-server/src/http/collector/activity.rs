@@ -1,18 +1,20 @@
-//! The metrics of command latency, locks and sessions.
+//! The metrics of command latency, syncs, locks and sessions.
 
 use std::fmt;
 use std::ops::RangeInclusive;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::registry::Unit;
 use warlock_node::{Histogram, Shared};
 
 use super::Output;
 use crate::process::clock;
 
-/// The bounds of the buckets, as powers of two of microseconds: from 16 us to 8 s for commands, and
-/// from 1 ms to 18 minutes for locks.
+/// The bounds of the buckets, as powers of two of microseconds: from 16 us to 8 s for commands and
+/// syncs, and from 1 ms to 18 minutes for locks.
 const LATENCIES: RangeInclusive<u32> = 4..=23;
 const WAITS: RangeInclusive<u32> = 10..=30;
 
@@ -24,6 +26,11 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     for (kind, histogram) in [("read", &activity.reads), ("write", &activity.writes)] {
         buckets(family.encode_family(&[("kind", kind)])?, histogram, LATENCIES)?;
     }
+    let syncs = AtomicU64::new(activity.syncs.read().count());
+    out.counters(&[("wal_syncs", "Syncs of the write-ahead log", &syncs)])?;
+    let (help, unit) = ("Duration of syncs of the write-ahead log", Some(&Unit::Seconds));
+    let durations = out.0.encode_descriptor("wal_fsync", help, unit, MetricType::Histogram)?;
+    buckets(durations, &activity.syncs, LATENCIES)?;
     let counts = shared.store.lock_counts();
     let help = "Locks that are held, or reserved for a request that waits for other locks too";
     out.gauge("locks_held", help, counts.held)?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use warlock_errors::texts::REDIS_REFUSES;
 use warlock_resp::{Frames, Request};
 
 use super::known::is_random;
@@ -135,7 +136,7 @@ impl Catalog {
 
     /// The error for a command that is refused for this reason.
     pub(crate) fn refused(spec: &CommandSpec, why: &str) -> CommandError {
-        format!("ERR the back end redis refuses '{}': {why}", spec.name).into()
+        format!("{REDIS_REFUSES} '{}': {why}", spec.name).into()
     }
 }
 

@@ -77,8 +77,8 @@ pub(super) fn errors(node: NodeView<'_>, page: &mut Page) {
 
 pub(super) fn latencies(node: NodeView<'_>, page: &mut Page) {
     let commands = node.front.totals.read(|sums| sums.commands.clone());
-    for (name, sums) in commands.iter().filter(|(_, sums)| sums.timed() > 0) {
-        let nanos = [500, 990, 999].map(|per_mille| sums.percentile(per_mille));
+    for (name, sums) in commands.iter().filter(|(_, sums)| sums.times.count() > 0) {
+        let nanos = [500, 990, 999].map(|per_mille| sums.times.percentile(per_mille).unwrap_or(0));
         let [half, most, all] = nanos.map(|nanos| format!("{}.{:03}", nanos / 1000, nanos % 1000));
         let percentiles = format_args!("p50={half},p99={most},p99.9={all}");
         page.line(&format!("latency_percentiles_usec_{name}"), percentiles);

@@ -1,32 +1,12 @@
-//! The `memory` object in the reply to `WARLOCK STATUS`.
+//! Measures the `memory` object of `WARLOCK STATUS`.
 
-use serde::Serialize;
 use warlock_store::access::Account;
 
 use crate::api::shared::Shared;
+use crate::status::{FeedStatus, MemoryStatus};
 
 /// How many feeds the reply names.
 const FEEDS_NAMED: usize = 5;
-
-/// What takes the memory of the state. Its JSON form is a public interface.
-#[derive(Serialize)]
-pub(super) struct MemoryStatus {
-    used_bytes: u64,
-    max_bytes: Option<u64>,
-    keys_bytes: u64,
-    feeds_bytes: u64,
-    object_history_bytes: u64,
-    locks_bytes: u64,
-    other_bytes: u64,
-    largest_feeds: Vec<FeedStatus>,
-}
-
-#[derive(Serialize)]
-struct FeedStatus {
-    db: u8,
-    name: String,
-    bytes: u64,
-}
 
 impl MemoryStatus {
     /// It names only the feeds that `account` may read (A5).
