@@ -19,10 +19,12 @@ source scripts/lib/npm.bash
 readonly TESTS=tests/console SOURCES=crates/warlock-gateway/console
 readonly TOOLS=$TESTS/node_modules/.bin
 
+readonly OTHERS=(tests/src/cluster.mjs benches/applications/bullmq.cjs)
+
 lint() { # --check or --write
     $TOOLS/prettier --log-level warn --config $TESTS/package.json "$1" \
-        "$SOURCES/**/*.{js,css}" "$TESTS/*.js" tests/src/cluster.mjs
-    $TOOLS/eslint --config $TESTS/eslint.config.js $SOURCES $TESTS/*.js tests/src/cluster.mjs
+        "$SOURCES/**/*.{js,css}" "$TESTS/*.js" "${OTHERS[@]}"
+    $TOOLS/eslint --config $TESTS/eslint.config.js $SOURCES $TESTS/*.js "${OTHERS[@]}"
     $TOOLS/tsc --project $TESTS
 }
 

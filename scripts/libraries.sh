@@ -5,6 +5,7 @@
 #   scripts/libraries.sh                   all of them
 #   scripts/libraries.sh --half            a representative half
 #   scripts/libraries.sh celery lock-test  these; --list shows the names
+#   scripts/libraries.sh --install         only installs those for Python and Node
 #   scripts/libraries.sh --programs DIR    warlockd and warlock-admin are there, not in target/debug
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -14,7 +15,8 @@ place=$target/clients/libraries
 export PYTHONDONTWRITEBYTECODE=1
 run=(tests/libraries/run.py --programs "$target/debug" --installed "$place" "$@")
 case " $* " in *" --list "* | *" --help "* | *" -h "*) exec python3 "${run[@]}" ;; esac
-needs=$(python3 "${run[@]}" --needs)
+needs=node
+if [[ $* != --install ]]; then needs=$(python3 "${run[@]}" --needs); fi
 needed() { [[ " $needs " == *" $1 "* ]]; }
 
 packages=(python3-venv)
@@ -70,6 +72,7 @@ install_python &
 installing=$!
 if needed node; then install_node; fi
 wait "$installing"
+if [[ $* == --install ]]; then exit; fi
 for driver in rslock rust-clients; do
     if ! needed $driver; then continue; fi
     cargo build --locked --manifest-path tests/libraries/$driver/Cargo.toml \

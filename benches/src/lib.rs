@@ -6,6 +6,7 @@
 //! starts the servers, [`pairs`] alternates between two of them, and `cases` holds one module for
 //! each figure of the report. `docs/internals/benchmarks.md` explains them.
 
+pub mod callgrind;
 pub mod cases;
 pub mod client;
 pub mod closed_loop;

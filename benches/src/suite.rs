@@ -10,12 +10,13 @@ pub use self::case::Case;
 pub use self::settings::Settings;
 use crate::Result;
 use crate::cases::contests::Contest;
+use crate::cases::counts::{allocations, counters};
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
-    allocations, backends, counters, distance, eviction, failover, feeds, footprint, gateway,
-    large, listeners, locks, membership, security, snapshots,
+    applications, backends, counts, distance, eviction, failover, feeds, footprint, gateway, large,
+    listeners, locks, membership, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -86,6 +87,8 @@ impl Suite {
             Case::SetAlone => self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.7)),
             Case::Follower => self.compete_through_follower(),
             Case::Types => self.compete_with_types(),
+            Case::Applications => self.compare_applications(),
+            Case::Counts => self.count_instructions(),
             Case::Etcd => self.contest_etcd(),
             Case::Locks => self.measure_clients(locks::measure),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
@@ -179,6 +182,21 @@ impl Suite {
         let locks = locks::against_etcd(warlock, &etcd, plan)?;
         self.bars.extend(bars.into_iter().chain([locks]));
         self.runs.push(runs);
+        Ok(())
+    }
+
+    fn compare_applications(&mut self) -> Result<()> {
+        for application in applications::APPLICATIONS {
+            let (mut warlock, valkey) =
+                (self.fresh()?, Redis::start_valkey(&self.settings.data_root)?);
+            self.bars.push(application.compare(&mut warlock, &valkey, self.settings.plan)?);
+        }
+        Ok(())
+    }
+
+    fn count_instructions(&mut self) -> Result<()> {
+        self.stop_shared();
+        self.bars.extend(counts::measure(&self.settings.data_root, &self.settings.warlockd)?);
         Ok(())
     }
 

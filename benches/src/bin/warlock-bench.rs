@@ -33,7 +33,7 @@ struct Arguments {
     /// Write the report as JSON to this file too.
     #[arg(long)]
     json: Option<PathBuf>,
-    /// Exit with 1 when a bar is not met or could not be measured.
+    /// Exit with 1 when a bar is not met or could not be measured. `counts` alone always does.
     #[arg(long)]
     check: bool,
     /// Measure nothing: print the short table of a report saved with --json, or write its --page.
@@ -95,7 +95,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     if let Some(page) = arguments.page {
         write_page(&page, &report)?;
     }
-    let failed = arguments.check && !report.is_met();
+    let failed = (arguments.check || cases == [Case::Counts]) && !report.is_met();
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
 }
 

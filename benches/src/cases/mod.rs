@@ -1,9 +1,9 @@
 //! The cases of the report, one module for each kind of figure.
 
-pub mod allocations;
+pub mod applications;
 pub mod backends;
 pub mod contests;
-pub mod counters;
+pub mod counts;
 pub mod distance;
 pub mod eviction;
 pub mod failover;

@@ -21,6 +21,8 @@ pub enum Case {
     Follower,
     /// Commands of the other types against Valkey and Redis, 16 in flight on each connection.
     Types,
+    /// BullMQ, stream consumers, a rate limiter, Django sessions and cached pages against Valkey.
+    Applications,
     /// Locks of one client against Redis, and their hand-over to the next of a hundred.
     Locks,
     /// The script that releases a lock, against Redis.
@@ -31,6 +33,8 @@ pub enum Case {
     Sessions,
     /// SET and locks against an etcd cluster.
     Etcd,
+    /// Instructions, system calls, allocations, syncs and bytes per operation, against budgets.
+    Counts,
     /// Syncs per write.
     Fsyncs,
     /// System calls per operation.
@@ -105,6 +109,8 @@ impl Case {
             Self::SetAlone => "set-alone",
             Self::Follower => "follower",
             Self::Types => "types",
+            Self::Applications => "applications",
+            Self::Counts => "counts",
             Self::Locks => "locks",
             Self::Scripts => "scripts",
             Self::ReadScripts => "read-scripts",

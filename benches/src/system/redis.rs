@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -35,21 +36,39 @@ impl Redis {
     /// The rewrite of the append-only file is off: at these data sizes its fork would fall into
     /// one run or another and slow it down.
     pub fn start(root: &Path) -> Result<Self> {
-        Self::start_program(root, "Redis", PROGRAM)
+        Self::start_program(root, "Redis", PROGRAM, &[])
     }
 
     /// The same with Valkey: the program in the variable `VALKEY_SERVER`, or `valkey-server`.
     pub fn start_valkey(root: &Path) -> Result<Self> {
-        let program = std::env::var("VALKEY_SERVER");
-        Self::start_program(root, VALKEY, program.as_deref().unwrap_or("valkey-server"))
+        Self::start_valkey_under(root, &[])
     }
 
-    fn start_program(root: &Path, name: &'static str, program: &str) -> Result<Self> {
+    /// Starts Valkey with the command `wrapper` in front of it.
+    pub fn start_valkey_under(root: &Path, wrapper: &[String]) -> Result<Self> {
+        let program = std::env::var("VALKEY_SERVER");
+        Self::start_program(root, VALKEY, program.as_deref().unwrap_or("valkey-server"), wrapper)
+    }
+
+    fn start_program(
+        root: &Path,
+        name: &'static str,
+        program: &str,
+        wrapper: &[String],
+    ) -> Result<Self> {
         let directory = data_directory(root, "redis")?;
         let address = free_address()?;
         let flags = "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0";
         let flags: Vec<&str> = flags.split(' ').collect();
-        let process = redis::start(program, address, directory.path(), &flags)?;
+        let mut launcher = PathBuf::from(program);
+        if !wrapper.is_empty() {
+            launcher = directory.path().join("wrapped");
+            let words = wrapper.iter().map(String::as_str).chain([program]);
+            let line = String::from_iter(words.map(|word| format!("'{word}' ")));
+            fs::write(&launcher, format!("#!/bin/sh\nexec {line}\"$@\"\n"))?;
+            fs::set_permissions(&launcher, fs::Permissions::from_mode(0o755))?;
+        }
+        let process = redis::start(launcher, address, directory.path(), &flags)?;
         let version_line = version_line(Path::new(program), "--version")?;
         let version = redis_version(&version_line);
         let description = format!("{name} {version}, 1 node, appendfsync always");

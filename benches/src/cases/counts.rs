@@ -1,0 +1,173 @@
+//! What one operation costs, in counts that the noise of a machine does not touch.
+//!
+//! `benches/budgets.txt` has the budget of each count. A count fails at 5 % above it.
+
+pub mod allocations;
+pub mod counters;
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use warlock_support::wait::wait_for;
+
+use crate::callgrind::Callgrind;
+use crate::report::{Bar, Floor, Spread, Unit};
+use crate::system::System;
+use crate::system::redis::Redis;
+use crate::system::warlock::{Warlock, WarlockOptions};
+use crate::workload::{Stop, Workload};
+use crate::{Context as _, Error, Result};
+
+const BUDGETS: &str = include_str!("../../budgets.txt");
+const TOLERANCE: f64 = 1.05;
+
+/// Idle nodes write less in half a second.
+const IDLE_BYTES: u64 = 256 * 1024;
+
+const KEYS: u64 = 20_000;
+
+/// The loads of one connection: name, words, pipeline depth and operations.
+const LOADS: [(&str, &str, usize, u64); 5] = [
+    ("lone SET", "SET KEY VALUE", 1, 1_000),
+    ("pipelined SET", "SET KEY VALUE", 400, 40_000),
+    ("pipelined GET", "GET KEY", 400, 40_000),
+    ("pipelined HSET", "HSET hash KEY VALUE", 400, 20_000),
+    ("pipelined ZADD", "ZADD board SCORE KEY", 400, 20_000),
+];
+
+/// Counts for each load, on the master, the busier follower and Valkey. The profiles of callgrind
+/// stay in `root`.
+pub fn measure(root: &Path, program: &Path) -> Result<Vec<Bar>> {
+    let callgrind = Callgrind::new(root)?;
+    let mut options = WarlockOptions::new(program.to_owned());
+    options.wrapper = callgrind.wrapper();
+    options.patience = Duration::from_secs(180);
+    // Heartbeats and polling depend on how long a run takes, and valgrind is slow.
+    let settings = [
+        ("CONSENSUS_LEASE_MS", "10000"),
+        ("CONSENSUS_HEARTBEAT_MS", "2000"),
+        ("CLIENT_POLLING_US", "0"),
+    ];
+    options.environment =
+        settings.map(|(name, value)| (format!("WARLOCK_{name}"), value.to_owned())).to_vec();
+    let mut warlock = Warlock::start(root, &options)?;
+    let valkey = Redis::start_valkey_under(root, &callgrind.wrapper())?;
+    let master = warlock.master()?;
+    let mut bars = Vec::new();
+    for (load, words, pipeline, operations) in LOADS {
+        let words = words.split(' ').map(str::to_owned).collect();
+        let workload =
+            Workload { connections: 1, pipeline, keys: KEYS, words, ..Workload::default() };
+        let run = Run { callgrind: &callgrind, root, load, workload, operations };
+        let syncs = |warlock: &Warlock| {
+            Result::<Vec<_>>::from_iter(warlock.nodes().iter().map(|it| it.syncs()))
+        };
+        run.fill(&warlock)?;
+        let before = syncs(&warlock)?;
+        let mut nodes = run.count(&warlock)?;
+        for ((node, after), before) in nodes.iter_mut().zip(syncs(&warlock)?).zip(before) {
+            node.push(("syncs per 1,000", 1000.0 * (after - before) / operations as f64));
+        }
+        bars.extend(run.bars("master", &nodes.remove(master)));
+        let follower = nodes.iter().max_by(|a, b| a[0].1.total_cmp(&b[0].1));
+        bars.extend(follower.map(|counts| run.bars("follower", counts)).unwrap_or_default());
+        run.fill(&valkey)?;
+        bars.extend(run.bars("Valkey", &run.count(&valkey)?[0]));
+    }
+    if warlock.master()? != master {
+        return Err(Error::new("the master changed while it was counted"));
+    }
+    Ok(bars)
+}
+
+/// Counts per operation, by name. Instructions come first.
+type Counts = Vec<(&'static str, f64)>;
+
+struct Run<'a> {
+    callgrind: &'a Callgrind,
+    root: &'a Path,
+    load: &'static str,
+    workload: Workload,
+    operations: u64,
+}
+
+impl Run<'_> {
+    /// Creates the keys or members, so that the load overwrites them.
+    fn fill(&self, system: &dyn System) -> Result<()> {
+        let words =
+            if self.workload.words[0] == "GET" { Vec::new() } else { self.workload.words.clone() };
+        let filling =
+            Workload { words, connections: 1, pipeline: 400, ..Workload::preload(KEYS, 64) };
+        system.connect(&filling)?.run(Stop::Operations(KEYS)).map(drop)
+    }
+
+    /// Runs the load, and returns the counts of each process.
+    fn count(&self, system: &dyn System) -> Result<Vec<Counts>> {
+        let (pids, mut load) = (system.pids(), system.connect(&self.workload)?);
+        let before = await_idle_disk(&pids)?;
+        pids.iter().try_for_each(|pid| self.callgrind.begin(*pid))?;
+        load.run(Stop::Operations(self.operations))?;
+        let each = |count: u64| count as f64 / self.operations as f64;
+        let count = |(index, (pid, before)): (usize, (&u32, u64))| {
+            let written = written_bytes(*pid)? - before;
+            let owner = system.description().split(' ').next().unwrap_or_default();
+            let name = format!("{} {owner} {}.callgrind", self.load, index + 1).replace(' ', "-");
+            let profile = self.callgrind.finish(*pid, Some(self.root.join(name)))?;
+            Ok(vec![
+                ("instructions", each(profile.instructions)),
+                ("system calls", each(profile.system_calls)),
+                ("allocations", each(profile.allocations)),
+                ("bytes written", each(written)),
+            ])
+        };
+        pids.iter().zip(before).enumerate().map(count).collect()
+    }
+
+    fn bars(&self, process: &str, counts: &Counts) -> Vec<Bar> {
+        let bar = |&(what, count): &(&str, f64)| {
+            let figure = format!("{}, {process}: {what}", self.load);
+            let floor = budget(&figure).map_or(Floor::None, |it| Floor::AtMost(it * TOLERANCE));
+            Bar::measured("counts", figure, Unit::Count, floor, Spread::single(count))
+        };
+        counts.iter().map(bar).collect()
+    }
+}
+
+fn budget(figure: &str) -> Option<f64> {
+    let mut lines = BUDGETS.lines().filter_map(|line| line.split_once(" = "));
+    lines.find(|(name, _)| *name == figure)?.1.parse().ok()
+}
+
+/// Waits until the processes have stopped preparing files. Returns what each has written.
+fn await_idle_disk(pids: &[u32]) -> Result<Vec<u64>> {
+    let read = || pids.iter().map(|pid| written_bytes(*pid)).collect::<Result<Vec<_>>>();
+    wait_for("an idle disk", Duration::from_secs(120), || {
+        let before = read()?;
+        std::thread::sleep(Duration::from_millis(500));
+        let after = read()?;
+        let grown = after.iter().sum::<u64>() - before.iter().sum::<u64>();
+        Ok((grown < IDLE_BYTES).then_some(after))
+    })
+}
+
+/// The bytes that a process has had written to disks.
+fn written_bytes(pid: u32) -> Result<u64> {
+    let text = fs::read_to_string(format!("/proc/{pid}/io")).context("the counts of I/O")?;
+    let line = text.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    line.unwrap_or_default().parse::<u64>().context("write_bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_budget_is_a_number_for_a_load() {
+        for line in BUDGETS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            let (figure, _) = line.split_once(" = ").unwrap();
+            assert!(budget(figure).is_some(), "{line}");
+            assert!(LOADS.iter().any(|(load, ..)| figure.starts_with(load)), "{line}");
+        }
+    }
+}
