@@ -64,6 +64,8 @@ pub struct Applier {
     locks: LockSummary,
     /// The data is too large, and later batches will evict keys.
     is_evicting: bool,
+    /// The last batch has removed as many due keys as it may.
+    is_expiring: bool,
     chooser: Chooser,
     sizing: Sizing,
     /// The newest one, if the backend has an engine.
@@ -97,6 +99,7 @@ impl Applier {
             address: Vec::new(),
             locks: LockSummary::default(),
             is_evicting: false,
+            is_expiring: false,
             chooser: Chooser::default(),
             sizing,
             write_back: None,
@@ -510,7 +513,8 @@ impl Applier {
         {
             removed += self.keyspace.scope(0).expire(table, hash, deadline);
         }
-        if removed >= most {
+        self.is_expiring = removed >= most;
+        if self.is_expiring {
             self.keyspace.shared.removals.note_full_batch();
         }
     }

@@ -39,24 +39,15 @@ impl Registers {
 
     /// Reads what a key holds; `None` if it is not one.
     fn parse(bytes: &[u8]) -> Option<Self> {
-        let (header, body) = bytes.split_at_checked(HEADER)?;
-        if !header.starts_with(MAGIC) {
-            return None;
-        }
-        match header[MAGIC.len()] {
-            DENSE if body.len() == DENSE_LENGTH => Some(Self(unpack_dense(body))),
-            SPARSE => unpack_sparse(body).map(Self),
-            _ => None,
+        match Encoded::parse(bytes)? {
+            Encoded::Dense(body) => Some(Self(Vec::from_iter(dense_groups(body)).into_flattened())),
+            Encoded::Sparse(body) => unpack_sparse(body).map(Self),
         }
     }
 
     /// Takes an element into account; returns whether that changed anything.
     fn add(&mut self, element: &[u8]) -> bool {
-        let hash = murmur(element);
-        let index = usize::try_from(hash & (REGISTERS as u64 - 1)).expect("14 bits");
-        // The bit above all others ends the run.
-        let rest = hash >> INDEX_BITS | 1 << (u64::BITS - INDEX_BITS);
-        let run = u8::try_from(rest.trailing_zeros() + 1).expect("at most 51");
+        let (index, run) = place_of(element);
         let is_longer = run > self.0[index];
         self.0[index] = self.0[index].max(run);
         is_longer
@@ -68,37 +59,84 @@ impl Registers {
         }
     }
 
-    /// About how many different elements were added, by the estimator of Otmar Ertl.
-    fn count(&self) -> u64 {
-        let mut histogram = [0_u32; 64];
-        self.0.iter().for_each(|run| histogram[usize::from(*run)] += 1);
-        let registers = REGISTERS as f64;
-        let longest = usize::try_from(u64::BITS - INDEX_BITS).expect("50");
-        let mut sum = registers * tau((registers - f64::from(histogram[longest + 1])) / registers);
-        for run in (1..=longest).rev() {
-            sum = (sum + f64::from(histogram[run])) * 0.5;
-        }
-        sum += registers * sigma(f64::from(histogram[0]) / registers);
-        let estimate = (ALPHA * registers * registers / sum).round();
-        #[expect(clippy::cast_possible_truncation, reason = "far below 2^64, and not negative")]
-        let estimate = estimate as u64;
-        estimate
-    }
-
     /// As Redis lays it out: by runs of equal registers as long as that is short.
     fn to_bytes(&self) -> Vec<u8> {
         let sparse = pack_sparse(&self.0).filter(|packed| packed.len() <= SPARSE_LENGTH_MAX);
         let encoding = if sparse.is_some() { SPARSE } else { DENSE };
         let body = sparse.unwrap_or_else(|| pack_dense(&self.0));
-        // The cached count is marked as old.
-        let header = [MAGIC, &[encoding, 0, 0, 0], &[0, 0, 0, 0, 0, 0, 0, 1 << 7]].concat();
+        let header = [MAGIC, &[encoding, 0, 0, 0], &[0, 0, 0, 0, 0, 0, 0, COUNT_IS_OLD]].concat();
         [header, body].concat()
     }
+}
+
+/// The body of a HyperLogLog as a key holds it. A sparse one may still be malformed.
+#[derive(Clone, Copy, Debug)]
+enum Encoded<'a> {
+    Dense(&'a [u8]),
+    Sparse(&'a [u8]),
+}
+
+impl<'a> Encoded<'a> {
+    fn parse(bytes: &'a [u8]) -> Option<Self> {
+        let (header, body) = bytes.split_at_checked(HEADER)?;
+        match header.strip_prefix(MAGIC)?[0] {
+            DENSE if body.len() == DENSE_LENGTH => Some(Self::Dense(body)),
+            SPARSE => Some(Self::Sparse(body)),
+            _ => None,
+        }
+    }
+
+    /// One register; `None` if the body is malformed.
+    fn register(self, index: usize) -> Option<u8> {
+        match self {
+            Self::Dense(body) => {
+                dense_groups(&body[index / 4 * 3..]).next().map(|it| it[index % 4])
+            }
+            Self::Sparse(body) => {
+                let (mut end, mut found) = (0, 0);
+                for run in sparse_runs(body) {
+                    let (value, length) = run?;
+                    found = if end <= index { value } else { found };
+                    end += length;
+                }
+                (end == REGISTERS).then_some(found)
+            }
+        }
+    }
+}
+
+/// The register of an element, and the run that it gives that.
+fn place_of(element: &[u8]) -> (usize, u8) {
+    let hash = murmur(element);
+    let index = usize::try_from(hash & (REGISTERS as u64 - 1)).expect("14 bits");
+    // The bit above all others ends the run.
+    let rest = hash >> INDEX_BITS | 1 << (u64::BITS - INDEX_BITS);
+    (index, u8::try_from(rest.trailing_zeros() + 1).expect("at most 51"))
+}
+
+/// About how many different elements were added, by the estimator of Otmar Ertl.
+fn estimate(registers: impl Iterator<Item = u8>) -> u64 {
+    let mut histogram = [0_u32; 64];
+    registers.for_each(|run| histogram[usize::from(run & RUN_MAX)] += 1);
+    let registers = REGISTERS as f64;
+    let longest = usize::try_from(u64::BITS - INDEX_BITS).expect("50");
+    let mut sum = registers * tau((registers - f64::from(histogram[longest + 1])) / registers);
+    for run in (1..=longest).rev() {
+        sum = (sum + f64::from(histogram[run])) * 0.5;
+    }
+    sum += registers * sigma(f64::from(histogram[0]) / registers);
+    let estimate = (ALPHA * registers * registers / sum).round();
+    #[expect(clippy::cast_possible_truncation, reason = "far below 2^64, and not negative")]
+    let estimate = estimate as u64;
+    estimate
 }
 
 fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, elements) = (step.key(1), step.args(2).rest());
     step.scope.work(LOAD_WORK)?;
+    if let Some(has_changed) = add_in_place(step, key)? {
+        return step.count(has_changed.into());
+    }
     let known = load(step, key)?;
     let is_new = known.is_none();
     let mut registers = known.unwrap_or_else(Registers::new);
@@ -109,10 +147,38 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(usize::from(changes > 0 || is_new))
 }
 
+/// Adds the elements without unpacking the registers, if that is possible. Returns whether they
+/// have changed anything.
+fn add_in_place(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<bool>> {
+    let (edits, count) = (step.version().edits_dense_registers(), step.request.len() - 2);
+    let mut places = step.args(2).rest().map(place_of);
+    let Some(string) = step.scope.string(key)? else { return Ok(None) };
+    let Some((bytes, encoded)) = string.whole().and_then(|it| Some((it, Encoded::parse(it)?)))
+    else {
+        return Ok(None);
+    };
+    if matches!(encoded, Encoded::Sparse(_)) && count != 1 {
+        return Ok(None);
+    }
+    let is_known = |(index, run): &(usize, u8)| encoded.register(*index) >= Some(*run);
+    let Some(first) = places.find(|place| !is_known(place)) else { return Ok(Some(false)) };
+    if !edits || matches!(encoded, Encoded::Sparse(_)) {
+        return Ok(None);
+    }
+    let mut bytes = bytes.to_vec();
+    bytes[HEADER - 1] |= COUNT_IS_OLD;
+    for (index, run) in [first].into_iter().chain(places) {
+        raise_dense(&mut bytes[HEADER..], index, run);
+    }
+    let deadline = step.scope.deadline(key)?;
+    step.scope.put(key, Encoding::EditedString, value_of(&bytes), deadline);
+    Ok(Some(true))
+}
+
 fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     let all = union(step)?;
     step.scope.release()?;
-    step.reply_integer(all.count().cast_signed())
+    step.reply_integer(estimate(all.0.into_iter()).cast_signed())
 }
 
 fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -124,13 +190,15 @@ fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// The registers of all keys together.
 fn union(step: &mut Step<'_, '_, '_>) -> Outcome<Registers> {
     step.scope.work(LOAD_WORK * step.keys(1).count() as u64)?;
-    let mut all = Registers::new();
+    let mut all: Option<Registers> = None;
     for key in step.keys(1) {
-        if let Some(registers) = load(step, key)? {
-            all.merge(&registers);
+        match (&mut all, load(step, key)?) {
+            (Some(all), Some(registers)) => all.merge(&registers),
+            (None, first) => all = first,
+            (Some(_), None) => {}
         }
     }
-    Ok(all)
+    Ok(all.unwrap_or_else(Registers::new))
 }
 
 /// What it costs to unpack the registers, in elements that one could look at instead.
@@ -153,42 +221,52 @@ fn save(step: &mut Step<'_, '_, '_>, key: Key<'_>, registers: &Registers) -> Out
     Ok(())
 }
 
-/// Six bits for each register, the lowest first.
-fn unpack_dense(body: &[u8]) -> Vec<u8> {
-    let register = |index: usize| {
-        let (byte, shift) = (index * RUN_BITS / 8, index * RUN_BITS % 8);
-        let next = body.get(byte + 1).copied().unwrap_or(0);
-        (u16::from_le_bytes([body[byte], next]) >> shift).to_le_bytes()[0] & RUN_MAX
-    };
-    (0..REGISTERS).map(register).collect()
+/// Six bits for each register, the lowest first, so that three bytes hold a group of four.
+fn dense_groups(body: &[u8]) -> impl Iterator<Item = [u8; 4]> {
+    body.as_chunks::<3>().0.iter().map(|&[low, middle, high]| {
+        [low, low >> 6 | middle << 2, middle >> 4 | high << 4, high >> 2].map(|it| it & RUN_MAX)
+    })
+}
+
+const fn pack_group([a, b, c, d]: [u8; 4]) -> [u8; 3] {
+    [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2]
 }
 
 fn pack_dense(registers: &[u8]) -> Vec<u8> {
-    let mut body = vec![0; DENSE_LENGTH];
-    for (index, run) in registers.iter().enumerate() {
-        let (byte, shift) = (index * RUN_BITS / 8, index * RUN_BITS % 8);
-        let [low, high] = (u16::from(*run) << shift).to_le_bytes();
-        body[byte] |= low;
-        if let Some(next) = body.get_mut(byte + 1) {
-            *next |= high;
-        }
-    }
-    body
+    registers.as_chunks().0.iter().copied().flat_map(pack_group).collect()
 }
 
+/// Makes a register at least `run`.
+fn raise_dense(body: &mut [u8], index: usize, run: u8) {
+    let bytes = &mut body[index / 4 * 3..][..3];
+    let mut group = dense_groups(bytes).next().expect("three bytes are a group");
+    group[index % 4] = group[index % 4].max(run);
+    bytes.copy_from_slice(&pack_group(group));
+}
+
+/// The values and lengths of the runs, and `None` for one that is cut off.
+///
 /// ```text
 /// 00llllll             l + 1 registers that are 0
 /// 01llllll llllllll    the same, with a longer length
 /// 1vvvvvll             l + 1 registers that are v + 1
 /// ```
+fn sparse_runs(body: &[u8]) -> impl Iterator<Item = Option<(u8, usize)>> {
+    let mut rest = body.iter().copied();
+    std::iter::from_fn(move || {
+        let first = rest.next()?;
+        Some(match first >> 6 {
+            0 => Some((0, usize::from(first) + 1)),
+            1 => rest.next().map(|it| (0, usize::from(u16::from_be_bytes([first & 0x3f, it])) + 1)),
+            _ => Some(((first >> 2 & 0x1f) + 1, usize::from(first & 3) + 1)),
+        })
+    })
+}
+
 fn unpack_sparse(body: &[u8]) -> Option<Vec<u8>> {
-    let (mut registers, mut rest) = (Vec::with_capacity(REGISTERS), body.iter());
-    while let Some(&first) = rest.next() {
-        let (value, length) = match first >> 6 {
-            0 => (0, usize::from(first) + 1),
-            1 => (0, usize::from(u16::from_be_bytes([first & 0x3f, *rest.next()?])) + 1),
-            _ => ((first >> 2 & 0x1f) + 1, usize::from(first & 3) + 1),
-        };
+    let mut registers = Vec::with_capacity(REGISTERS);
+    for run in sparse_runs(body) {
+        let (value, length) = run?;
         registers.extend(std::iter::repeat_n(value, length));
         if registers.len() > REGISTERS {
             return None;
@@ -280,8 +358,35 @@ const ALPHA: f64 = 0.721_347_520_444_481_7;
 const MAGIC: &[u8] = b"HYLL";
 /// With the encoding and the cached count.
 const HEADER: usize = 16;
+/// In the last byte of the header.
+const COUNT_IS_OLD: u8 = 1 << 7;
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 const DENSE_LENGTH: usize = REGISTERS * RUN_BITS / 8;
 /// Bytes of the longest sparse one, as in Redis.
 const SPARSE_LENGTH_MAX: usize = 3000 - HEADER;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_encodings_have_the_registers_that_were_packed_or_raised() {
+        let (mut registers, mut body) = (Registers::new(), vec![0; DENSE_LENGTH]);
+        for element in (0..3000_u32).map(u32::to_le_bytes) {
+            let (index, run) = place_of(&element);
+            registers.add(&element);
+            raise_dense(&mut body, index, run);
+        }
+        registers.0[REGISTERS - 1] = 32;
+        raise_dense(&mut body, REGISTERS - 1, 32);
+        assert!(pack_dense(&registers.0) == body);
+        let sparse = pack_sparse(&registers.0).unwrap();
+        for index in (0..REGISTERS).step_by(43).chain([REGISTERS - 1]) {
+            for encoded in [Encoded::Dense(&body), Encoded::Sparse(&sparse)] {
+                assert_eq!(encoded.register(index), Some(registers.0[index]));
+            }
+        }
+        assert_eq!(Encoded::Sparse(&sparse[1..]).register(0), None);
+    }
+}

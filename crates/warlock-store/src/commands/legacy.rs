@@ -264,6 +264,17 @@ impl Version {
         self.0 > Self::SECOND.0
     }
 
+    /// Whether `XPENDING` for one consumer is charged only for the entries of that consumer.
+    pub(crate) const fn finds_pending_by_consumer(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether `PFADD` leaves a dense HyperLogLog dense, and its unused bytes as they are. Earlier
+    /// versions encode it anew at each change.
+    pub(crate) const fn edits_dense_registers(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
     /// What executes the command in this version.
     #[inline]
     pub(crate) fn function(self, spec: &CommandSpec) -> Option<Function> {

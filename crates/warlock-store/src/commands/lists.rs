@@ -5,8 +5,8 @@ use warlock_resp::Request;
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, positions, refuse, reply_bytes,
-    reply_number, to_usize,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, parse_integer, positions,
+    refuse, reply_bytes, reply_number, to_usize,
 };
 use crate::base::placement::Key;
 use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
@@ -83,12 +83,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key start stop"),
     write("lrem", 4, lrem, "", "list")
-        .visits_all()
+        .searches(removal_bytes)
         .key("RW delete")
         .docs("1.0.0", "O(N)", "Remove elements that are equal to a value")
         .usage("key count element"),
     write("linsert", 5, linsert, "denyoom", "list")
-        .visits_all()
+        .searches(|request, stored| Ok(searched_bytes(stored, &request[3], 1)))
         .key("RW insert")
         .docs("2.2.0", "O(N) to find the pivot", "Put an element before or behind another one")
         .usage("key <BEFORE | AFTER> pivot element"),
@@ -466,4 +466,19 @@ fn trimmed_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
     let length = stored.view::<List<'_>>().map_or(0, |list| list.len());
     let kept = positions(args.next_integer()?, args.next_integer()?, length);
     Ok(stored.share(length - (kept.end - kept.start), length))
+}
+
+fn removal_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
+    Ok(searched_bytes(stored, &request[3], parse_integer(&request[2])?))
+}
+
+/// The bytes of a search for `count` elements, from the end if that is negative. One that finds
+/// them near its start counts a share of the list, because another client may take them first.
+fn searched_bytes(stored: Stored<'_>, wanted: &[u8], count: i64) -> usize {
+    const NEAR: usize = 128;
+    const SHARE: usize = 64;
+    let most = to_usize(count.unsigned_abs());
+    let is_near = |list: List<'_>| find(&list, wanted, count < 0, NEAR).take(most).count() == most;
+    let is_short = count != 0 && stored.view().is_some_and(is_near);
+    if is_short { stored.bytes() / SHARE } else { stored.bytes() }
 }

@@ -6,7 +6,6 @@
 
 pub(crate) mod live;
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use self::live::LiveChange;

@@ -5,13 +5,11 @@
 //!
 //! A scope reads and changes keys. Its other jobs belong to parts, which it lends to a command:
 //!
-//! | part | job |
-//! |---|---|
-//! | [`ItemEditor`](editor::ItemEditor) | changes an item, and keeps statistics, snapshots and the undo log in step |
-//! | [`Observers`](observers::Observers) | tells watches, blocked clients, trackers and subscribers of a change |
-//! | [`FeedWriter`](feeding::FeedWriter) | appends changes to feeds |
-//! | [`UseRecord`] | records the use of a key, for eviction |
-//! | [`CompoundRead`] | keeps several reads atomic |
+//! - [`editor`] changes an item, and keeps statistics, snapshots and the undo log in step.
+//! - [`observers`] tells watches, blocked clients, trackers and subscribers of a change.
+//! - [`feeding`] appends changes to feeds.
+//! - [`uses`] records the use of a key, for eviction.
+//! - [`compound`] keeps several reads atomic.
 
 mod changes;
 pub(crate) mod compound;

@@ -97,10 +97,10 @@ impl Applier {
         self.keyspace.state.clients.is_crowded(self.locks.counts.waiting) || self.locks.is_behind
     }
 
-    /// Whether the last batch has left work on locks and sessions for the next one.
+    /// Whether the last batch has left due keys, or work on locks and sessions, for the next one.
     #[must_use]
-    pub const fn has_lock_work(&self) -> bool {
-        self.locks.is_behind
+    pub const fn has_work_left(&self) -> bool {
+        self.locks.is_behind || self.is_expiring
     }
 
     /// What has happened to requests for locks in the last batch.

@@ -31,6 +31,8 @@ enum Extent {
     /// The same, and it may store as much.
     Copied,
     Part(Measure),
+    /// It searches. The measure is what this node expects, and the value may have changed by then.
+    Searched(Measure),
     /// It makes a string longer by so much.
     Added(Measure),
 }
@@ -109,6 +111,12 @@ impl CommandSpec {
         self
     }
 
+    /// When it is heavy, it looks through its key until it has found something.
+    pub(crate) const fn searches(mut self, measure: Measure) -> Self {
+        self.cost.extent = Extent::Searched(measure);
+        self
+    }
+
     /// When it is heavy, that is for the bytes that it adds to a string.
     pub(crate) const fn adds(mut self, measure: Measure) -> Self {
         self.cost.extent = Extent::Added(measure);
@@ -153,6 +161,7 @@ impl CommandSpec {
             Extent::Whole => scan(false),
             Extent::Copied => scan(true),
             Extent::Part(measure) => Work { visited: part(measure), ..Work::default() },
+            Extent::Searched(measure) => Work { visited: part(measure), ..scan(false) },
             Extent::Added(measure) => {
                 let added = part(measure);
                 Work { visited: added, stored: added, ..Work::default() }

@@ -369,7 +369,7 @@ impl CommandSpec {
     pub fn returns_value(&self, request: &Request<'_>) -> bool {
         self.returns_value.is_some_and(|option| {
             let is_it = |word: &[u8]| word.eq_ignore_ascii_case(option.as_bytes());
-            option.is_empty() || request.args().skip(3).any(is_it)
+            option.is_empty() || (3..request.len()).any(|place| is_it(&request[place]))
         })
     }
 

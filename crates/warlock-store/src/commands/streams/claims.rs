@@ -8,7 +8,6 @@ use crate::base::placement::Key;
 use crate::commands::args::Args;
 use crate::commands::streams::idle::Ages;
 use crate::commands::{Outcome, SYNTAX, Step, parse_integer, refuse};
-use crate::value::View as _;
 use crate::value::stream::{Id, Pending, Stream};
 
 /// What stands behind the ids of `XCLAIM`.

@@ -10,7 +10,6 @@ use crate::base::placement::Key;
 use crate::commands::streams::idle::{Ages, Idle};
 use crate::commands::{Outcome, SYNTAX, Step, refuse};
 use crate::features::clients::blocked::Wait;
-use crate::value::View as _;
 use crate::value::stream::{Group, Id, Pending, Stream};
 
 pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {

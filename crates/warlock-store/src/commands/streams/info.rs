@@ -7,7 +7,6 @@ use super::ids::{parse_end, reply_id};
 use crate::commands::legacy::Version;
 use crate::commands::streams::idle::shown_consumers;
 use crate::commands::{Outcome, SYNTAX, Step, refuse, reply_entry_number, reply_number};
-use crate::value::View as _;
 use crate::value::stream::{Group, Id, Pending, Stream};
 
 pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -34,7 +33,13 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Ok(());
     };
     let idle = |pending: &Pending| ages.idle_ms(pending).map(u64::cast_signed);
-    let wanted = stream.pending(group, start).take_while(|(id, _)| *id <= end);
+    let entry = |id| Some((id, stream.pending_entry(group, id)?));
+    let wanted: Box<dyn Iterator<Item = (Id, Pending)>> =
+        match consumer.filter(|_| ages.version.finds_pending_by_consumer()) {
+            Some(consumer) => Box::new(stream.held(group, consumer, start).filter_map(entry)),
+            None => Box::new(stream.pending(group, start)),
+        };
+    let wanted = wanted.take_while(|(id, _)| *id <= end);
     let wanted = wanted.inspect(|_| step.scope.budget.charge(1));
     let wanted = wanted.filter(|(_, it)| consumer.is_none_or(|consumer| consumer == it.consumer));
     let found: Vec<_> =

@@ -190,9 +190,12 @@ const SHORT_TRANSACTION: usize = 512;
 /// Letters at the start of a name that are compared at once; most names have no more.
 const START: usize = size_of::<u64>();
 
+/// A one in each byte.
+const EACH: u64 = u64::MAX / 255;
+
 /// These letters, in lower case. Of a shorter name some come twice, which saves a loop.
 const fn start_of(name: &[u8]) -> u64 {
-    let mut letters = match (name, name.last_chunk()) {
+    let letters = match (name, name.last_chunk()) {
         (&[a, b, c, d, e, f, g, h, ..], _) | (&[a, b, c, d, ..], Some(&[e, f, g, h])) => {
             [a, b, c, d, e, f, g, h]
         }
@@ -200,8 +203,11 @@ const fn start_of(name: &[u8]) -> u64 {
         (&[a, b], _) => [a, b, 0, 0, 0, 0, 0, 0],
         _ => [0; START],
     };
-    letters.make_ascii_lowercase();
-    u64::from_le_bytes(letters)
+    // The top bit of each byte that is from A to Z becomes the bit of lower case.
+    let word = u64::from_le_bytes(letters);
+    let low = word & (EACH * 0x7f);
+    let is_capital = (low + EACH * (0x80 - b'A' as u64)) & !(low + EACH * (0x7f - b'Z' as u64));
+    word | (is_capital & !word & (EACH * 0x80)) >> 2
 }
 
 static STARTS: [u64; COUNT] = {

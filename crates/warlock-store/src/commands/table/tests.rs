@@ -101,3 +101,11 @@ fn many_light_commands_are_heavy_together() {
         assert_eq!(is_heavy, count == MANY_COMMANDS, "{count}");
     }
 }
+
+#[test]
+fn only_capital_letters_are_made_lower_case() {
+    for byte in 0..=u8::MAX {
+        let word = [byte, b'Z', byte, b'@', 0xff, byte, b'[', byte];
+        assert_eq!(start_of(&word).to_le_bytes(), *word.to_ascii_lowercase(), "{byte}");
+    }
+}

@@ -15,7 +15,6 @@ use crate::base::placement::Key;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::state::{Flushed, State, Undo};
 use crate::keyspace::stats::DatabaseStats;
-use crate::storage::Table;
 use crate::storage::uses::Use;
 use crate::value::hash::Hash;
 use crate::value::item::Item;
