@@ -50,7 +50,7 @@ pub(super) async fn local_reads(
     match action {
         LocalReadsAction::Add { node } => {
             ask(operator, &command.args(["ADD", &node.to_string()]), output).await?;
-            let reason = await_lease(operator, node.into()).await;
+            let reason = await_lease(operator, node).await;
             output.progress_end();
             let mut object =
                 json!({ "node": node, "local_reads": true, "read_lease": reason.is_none() });

@@ -1,5 +1,7 @@
 //! The state of a node that its workers read directly, without a message to the core.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -327,6 +329,16 @@ impl Shared {
         let now_ms = estimate.max(self.store.log_time_us()) / 1000;
         let since_ms = self.store.lock_counts().waiting_since_ms.unwrap_or(now_ms);
         Span::from_millis(now_ms.saturating_sub(since_ms))
+    }
+
+    /// Where the gateway of each member listens, as far as the members have said. A first call
+    /// makes the node ask them.
+    #[must_use]
+    pub fn gateways(&self, now: Instant) -> BTreeMap<u16, Option<SocketAddr>> {
+        let activity = &self.counters.activity;
+        let own = (self.status.lock().local, activity.gateway.get().copied());
+        let peers = activity.peers.lock().want(now).into_iter();
+        peers.map(|(node, report)| (node, report.gateway)).chain([own]).collect()
     }
 
     /// What a stranger on the network can do with this node. Empty if it is closed.

@@ -97,7 +97,7 @@ impl Host {
             self.with_queries(now, out, Queries::go_on);
         }
         self.report_liveness(now, out);
-        self.continue_lock_work(now, out);
+        self.continue_work(now, out);
         if !self.proposing.uploads.is_idle() {
             let proposals = decided.batch.proposals();
             for (index, ticket) in &decided.tickets {

@@ -233,13 +233,7 @@ impl Host {
                 self.saving().read_snapshot(now, to, slot, offset, out);
             }
             Notice::WriteSnapshot { slot, offset, total, bytes } => {
-                self.snapshots.transfers.note_receiving(
-                    now,
-                    slot,
-                    offset + bytes.len() as u64,
-                    total,
-                );
-                self.saving().write_snapshot(slot, offset, total, bytes, out);
+                self.saving().write_snapshot(now, slot, offset, total, bytes, out);
             }
             Notice::InstallSnapshot { .. } => {
                 self.snapshots.transfers.note_installing();
@@ -251,10 +245,8 @@ impl Host {
             Notice::HandedOver => out.push(Effect::Control(Control::HandedOver)),
             Notice::ChangeAnswered { ticket, verdict } => {
                 let checks = self.health.checks(now, &self.runner);
-                deliver(
-                    self.operating.operations.changes.decided(&checks, now, ticket, &verdict),
-                    out,
-                );
+                let changes = &mut self.operating.operations.changes;
+                deliver(changes.decided(&checks, now, ticket, &verdict), out);
             }
             Notice::InForce(membership) => self.handle_membership(now, membership, out),
             Notice::Retired => self.retire(now, out),

@@ -171,7 +171,7 @@ impl Host {
                 return Ok(Some(r#"{"join":"begun"}"#));
             }
             Operation::Change(change) => {
-                self.operating.change(&self.health.overview, Asker::Client(client), change, out)?
+                self.operating.change(&self.health.overview, Asker::Client(client), change, out)?;
             }
             Operation::Reset => self.ask_for_reset(now, Some(client), out)?,
             Operation::Save => {

@@ -118,12 +118,14 @@ impl Saving<'_> {
     /// Writes and restores a part of a peer's snapshot.
     pub(super) fn write_snapshot(
         &mut self,
+        now: Instant,
         slot: Slot,
         offset: u64,
         total: u64,
         bytes: Bytes,
         out: &mut Vec<Effect>,
     ) {
+        self.transfers.note_receiving(now, slot, offset + bytes.len() as u64, total);
         count(&self.shared.counters.snapshot_received_bytes, bytes.len() as u64);
         if offset == 0 {
             let restore = Box::new(self.runner.machine().applier().restore());

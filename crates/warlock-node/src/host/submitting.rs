@@ -97,11 +97,12 @@ impl Host {
         }
     }
 
-    /// Has the next step of work on locks follow at once, and not with the next heartbeat.
-    pub(super) fn continue_lock_work(&mut self, now: Instant, out: &mut Vec<Effect>) {
+    /// Has the next step of work on locks or due keys follow at once, and not with the next
+    /// heartbeat.
+    pub(super) fn continue_work(&mut self, now: Instant, out: &mut Vec<Effect>) {
         if self.health.overview.is_master()
             && self.proposing.proposer.is_idle()
-            && self.runner.applier().is_some_and(|applier| applier.has_lock_work())
+            && self.runner.applier().is_some_and(|applier| applier.has_work_left())
         {
             self.enqueue(now, Chunk::nudge(None), out);
         }

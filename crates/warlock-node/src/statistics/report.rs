@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Span};
 
 use super::history::Rates;
-use crate::api::shared::Shared;
 
 const ASKED_EVERY: Span = Span::from_millis(1000);
 
@@ -37,18 +36,6 @@ pub struct Report {
     pub gateway: Option<SocketAddr>,
     /// Those of its last second.
     pub rates: Option<Rates>,
-}
-
-impl Shared {
-    /// Where the gateway of each member listens, as far as the members have said. A first call
-    /// makes the node ask them.
-    #[must_use]
-    pub fn gateways(&self, now: Instant) -> BTreeMap<u16, Option<SocketAddr>> {
-        let activity = &self.counters.activity;
-        let own = (self.status.lock().local, activity.gateway.get().copied());
-        let peers = activity.peers.lock().want(now).into_iter();
-        peers.map(|(node, report)| (node, report.gateway)).chain([own]).collect()
-    }
 }
 
 /// The last report of each peer.

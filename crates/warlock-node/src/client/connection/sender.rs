@@ -79,7 +79,7 @@ impl Sender<'_> {
     }
 
     /// Submits the directive that a connection command needs.
-    pub(super) fn submit_directive(
+    pub(super) fn direct(
         &mut self,
         spec: &'static CommandSpec,
         directive: Directive<'_>,
@@ -112,7 +112,7 @@ impl Sender<'_> {
     pub(super) fn submit_act(&mut self, spec: &'static CommandSpec, act: &Act, turn: &mut Turn) {
         let login = &mut self.state.login;
         login.begin_act(login.is_anonymous() && act.ends_anonymity(&login.access().users));
-        self.submit_directive(spec, Directive::Admin(&act.encode()), turn);
+        self.direct(spec, Directive::Admin(&act.encode()), turn);
     }
 
     /// Passes a read to the backing Redis if that is possible now. Returns whether it did.

@@ -150,6 +150,7 @@ fn a_command_is_charged_for_its_work_and_not_for_its_key() {
     ] {
         assert_eq!(count(much), 0, "the host paces {much}");
     }
+    assert!(count(&format!("LREM list -1 {}", "e".repeat(250))) > 1, "it ends at once");
     let some = count("LPOP list 500");
     assert!((2..=VISITED_IN_FLIGHT_MAX / (500 * 250)).contains(&some), "{some}");
     assert_eq!(count("RENAME list small\r\nLREM small 0 absent"), 1, "its size is not known yet");

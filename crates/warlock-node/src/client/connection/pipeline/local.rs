@@ -76,26 +76,22 @@ impl Pipeline {
             }
             Next::Untrack => self.state.track(None, &mut turn.tracked),
             Next::Track(tracking) => {
-                self.sender().submit_directive(spec, Directive::Track, turn);
+                self.sender().direct(spec, Directive::Track, turn);
                 self.sender().bind(Pending::Tracking(tracking), turn);
             }
             Next::Unblock { connection, is_error } => {
                 let id = connection.0.to_le_bytes();
                 let how = if is_error { Directive::Unblock(&id) } else { Directive::TimeOut(&id) };
-                self.sender().submit_directive(spec, how, turn);
+                self.sender().direct(spec, how, turn);
             }
-            Next::Configure(new) => {
-                self.sender().submit_directive(spec, Directive::Configure(&new), turn)
-            }
+            Next::Configure(new) => self.sender().direct(spec, Directive::Configure(&new), turn),
             Next::Act(act) => self.sender().submit_act(spec, &act, turn),
             Next::Record(act) => record(&act, turn),
             Next::Reveal { act, reply } => {
                 self.in_flight.reveal_at_next(&reply);
                 self.sender().submit_act(spec, &act, turn);
             }
-            Next::Watch(keys) => {
-                self.sender().submit_directive(spec, Directive::Watch(&keys), turn)
-            }
+            Next::Watch(keys) => self.sender().direct(spec, Directive::Watch(&keys), turn),
             Next::Execute { transaction, agenda, load } => {
                 let has_agenda = self.expect_execution(agenda, turn);
                 self.sender().submit_transaction(spec, &transaction, load, has_agenda, turn);
