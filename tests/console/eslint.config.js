@@ -11,5 +11,8 @@ export default [
     languageOptions: { globals: globals.browser },
     rules: { 'no-restricted-properties': ['error', ...sinks.map((property) => ({ property }))] },
   },
-  { files: ['tests/**', 'benches/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+  {
+    files: ['tests/**', 'benches/**'],
+    languageOptions: { globals: { ...globals.node, ...globals.browser } },
+  },
 ];

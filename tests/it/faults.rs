@@ -12,6 +12,7 @@ mod memory;
 mod partition;
 mod pause;
 mod peer_links;
+mod pipelines;
 mod power;
 mod proven_death;
 mod repair;

@@ -33,6 +33,9 @@ const LAYERS: &[(&str, &str)] = &[
     ("wal", "log snapshot identity disk error layout limits"),
 ];
 
+/// Sibling modules that may import each other.
+const CYCLE_MAX: usize = 4;
+
 const FOLDER_FILES_MAX: usize = 20;
 
 /// Folders with one file for each family of commands.
@@ -68,6 +71,39 @@ fn imports_point_to_lower_layers() {
                     findings.add(&file.path, advice);
                 }
             }
+        }
+    }
+    findings.assert_none();
+}
+
+#[test]
+fn import_cycles_are_short() {
+    let mut findings = Findings::default();
+    let mut graph = BTreeMap::<(String, String), BTreeSet<String>>::new();
+    for file in files().iter().filter(|file| is_shipped(file) && !file.path.contains("-sim/")) {
+        let Some((package, path)) = file.path.split_once("/src/") else { continue };
+        let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
+        let (modules, code) = (Vec::from_iter(path.split('/')), shipped_code(&file.text()));
+        for (depth, module) in modules.iter().enumerate() {
+            let parent = String::from_iter(modules[..depth].iter().map(|it| format!("{it}::")));
+            let roots = [format!("crate::{parent}"), "super::".repeat(modules.len() - depth)];
+            let siblings = graph.entry((format!("{package}: {parent}"), (*module).to_owned()));
+            siblings.or_default().extend(names_below(&code, roots));
+        }
+    }
+    let reached = |parent: &String, start: &String| {
+        let (mut seen, mut open) = (BTreeSet::new(), vec![start.clone()]);
+        while let Some(module) = open.pop() {
+            let next = graph.get(&(parent.clone(), module)).into_iter().flatten();
+            open.extend(next.filter(|it| seen.insert((*it).clone())).cloned());
+        }
+        seen
+    };
+    for (parent, module) in graph.keys() {
+        let mut cycle = reached(parent, module);
+        cycle.retain(|other| reached(parent, other).contains(module));
+        if cycle.len() > CYCLE_MAX && cycle.first() == Some(module) {
+            findings.add(parent, format!("{cycle:?} import each other: move what they share down"));
         }
     }
     findings.assert_none();
@@ -117,8 +153,13 @@ fn shipped_code(text: &str) -> String {
 
 /// The names that `code` takes from the root of its crate, which is `depth` modules above it.
 fn imports(code: &str, depth: usize) -> BTreeSet<String> {
+    names_below(code, ["crate::".to_owned(), "super::".repeat(depth)])
+}
+
+/// The names that `code` takes from a module, which it may call by either of these `roots`.
+fn names_below(code: &str, roots: [String; 2]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for root in ["crate::".to_owned(), "super::".repeat(depth)] {
+    for root in roots {
         for (position, _) in code.match_indices(&root) {
             // A macro's `$crate::` is resolved where the macro is used.
             if !code[..position].ends_with(|it: char| it.is_alphanumeric() || "_:$".contains(it)) {

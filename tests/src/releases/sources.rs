@@ -15,7 +15,7 @@ const NOT_ERRORS: [&str; 7] = ["HOME", "HTTP", "PEM", "POSIX", "REPLICAOF", "RES
 
 /// Adds error prefixes, error codes and environment variables. `names` must have the commands.
 pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
-    for line in code(tree, &["node", "resp", "server", "store"]) {
+    for line in code(tree, &["errors", "node", "resp", "server", "store"]) {
         for literal in line.split('"').skip(1).step_by(2) {
             let Some((word, rest)) = literal.trim_start_matches('-').split_once(' ') else {
                 continue;
