@@ -285,6 +285,16 @@ enum Number {
 /// Returns `None` for any other line.
 #[inline]
 pub(crate) fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
+    match *line {
+        [_, ones @ b'0'..=b'9', b'\r', b'\n', ..] => Some(((ones - b'0').into(), 4)),
+        [_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] => {
+            Some((i64::from(tens - b'0') * 10 + i64::from(ones - b'0'), 5))
+        }
+        _ => read_digits(line),
+    }
+}
+
+fn read_digits(line: &[u8]) -> Option<(i64, usize)> {
     let digits = line.get(1..)?;
     let mut value: i64 = 0;
     for (index, &byte) in digits.iter().take(SHORT_NUMBER_DIGITS + 1).enumerate() {

@@ -4,6 +4,7 @@
 //! computes where they would end, given that one begins at the first entry. That holds in Redis for
 //! every stream that has lost entries only to `~`.
 
+use std::iter;
 use std::ops::Range;
 
 use warlock_resp::decimal;
@@ -233,8 +234,7 @@ impl<'a> Node<'a> {
     fn new(id: Id, words: Words<'a>) -> Self {
         // The header, the counts of live and of deleted entries, and two end marks.
         const FRAME: usize = 6 + 2 + 2 + 2 + 1;
-        let fields = || measured(words).step_by(2);
-        let names = count_bytes(fields().count()) + fields().map(word_bytes).sum::<usize>();
+        let names = count_bytes(measured(words).count()) + names_bytes(words);
         let mut node = Self { first: (id, words), bytes: FRAME + names };
         node.bytes += node.entry_bytes(id, words);
         node
@@ -242,7 +242,8 @@ impl<'a> Node<'a> {
 
     /// Adds an entry if it has room, and says whether it did.
     fn add(&mut self, id: Id, words: Words<'_>) -> bool {
-        let has_room = self.bytes + measured(words).map(<[u8]>::len).sum::<usize>() < NODE_BYTES;
+        let length: usize = measured(words).map(|(field, value)| field.len() + value.len()).sum();
+        let has_room = self.bytes + length < NODE_BYTES;
         if has_room {
             self.bytes += self.entry_bytes(id, words);
         }
@@ -253,25 +254,29 @@ impl<'a> Node<'a> {
         let (base, shared) = self.first;
         let distance = |own: u64, base: u64| integer_bytes(own.wrapping_sub(base).cast_signed());
         let head = count_bytes(0) + distance(id.ms, base.ms) + distance(id.sequence, base.sequence);
-        let (count, values) = (measured(words).skip(1).step_by(2))
-            .fold((0, 0), |(count, bytes), value| (count + 1, bytes + word_bytes(value)));
-        let fields = || measured(words).step_by(2);
+        let (mut count, mut values) = (0, 0);
+        let (mut names, mut has_same_names) = (measured(shared).map(|(name, _)| name), true);
+        for (name, value) in measured(words) {
+            (count, values) = (count + 1, values + word_bytes(value));
+            has_same_names = has_same_names && names.next() == Some(name);
+        }
         // An entry ends with the number of its elements.
-        let rest = match fields().eq(measured(shared).step_by(2)) {
+        let rest = match has_same_names && names.next().is_none() {
             true => count_bytes(count + 3),
-            false => {
-                count_bytes(count)
-                    + fields().map(word_bytes).sum::<usize>()
-                    + count_bytes(2 * count + 4)
-            }
+            false => count_bytes(count) + names_bytes(words) + count_bytes(2 * count + 4),
         };
         head + values + rest
     }
 }
 
-/// As many words as it takes to fill a node.
-fn measured(words: Words<'_>) -> impl Iterator<Item = &[u8]> {
-    words.iter().take(NODE_BYTES)
+/// As many fields, with their values, as it takes to fill a node.
+fn measured(words: Words<'_>) -> impl Iterator<Item = (&[u8], &[u8])> {
+    let mut words = words.iter();
+    iter::from_fn(move || words.next().zip(words.next())).take(NODE_BYTES / 2)
+}
+
+fn names_bytes(words: Words<'_>) -> usize {
+    measured(words).map(|(name, _)| word_bytes(name)).sum()
 }
 
 /// The bytes of an element of a listpack, with the length that follows it.
