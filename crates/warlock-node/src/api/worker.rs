@@ -191,6 +191,8 @@ pub enum Bulletin {
     Monitored(Vec<u8>),
     /// A batch had more lines than there is room for.
     MonitorsOverrun,
+    /// A worker may track more keys than its limit, and has had no other answer to check that.
+    TrackingOverrun,
     /// The users or the security policy have changed.
     AccessChanged,
     /// For clients that have asked to be told.

@@ -63,7 +63,7 @@ impl Turn {
                 courier.answer(connection, |it, turn| it.on_report(report, turn));
             }
         }
-        let tracked_max = courier.turn.front.tuning.tracked_max(courier.turn.front.workers);
+        let tracked_max = courier.turn.tracked_max();
         if courier.turn.tracked.overflows(courier.turn.subscribers.bound(), tracked_max) {
             courier.invalidate_all();
         }
@@ -232,6 +232,8 @@ impl<C: Connections> Courier<'_, C> {
             }
             Bulletin::Monitored(line) => self.monitored(line),
             Bulletin::MonitorsOverrun => self.dismiss_monitors("one batch has too many commands"),
+            // Every answer ends with that check.
+            Bulletin::TrackingOverrun => {}
             Bulletin::AccessChanged => {
                 for client in self.turn.front.registry.all() {
                     self.push(client.connection(), |it, turn| it.follow_users(turn));

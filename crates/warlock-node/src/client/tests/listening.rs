@@ -292,7 +292,19 @@ fn a_client_empties_its_cache_when_the_table_exceeds_the_limit_that_was_set() {
     assert!(say(desk, "CONFIG GET tracking-table-max-keys").ends_with("$1 2"));
     meanwhile(desk, "SET other 1");
     assert_eq!(desk.replies(), "");
-    say(desk, "GET c");
-    meanwhile(desk, "SET other 2");
-    assert_eq!(desk.replies(), ">2\r\n$10\r\ninvalidate\r\n_\r\n");
+    assert_eq!(say(desk, "GET c"), "_ >2 $10 invalidate _");
+}
+
+#[test]
+fn a_ping_waits_for_the_pushes_of_the_write_before_it() {
+    use super::transactions::{master, say};
+    for (before, write, push) in [
+        ("CLIENT TRACKING ON; GET a", "SET a 1", "invalidate *1 $1 a"),
+        ("SUBSCRIBE c", "PUBLISH c 2", "message $1 c $1 2"),
+    ] {
+        let desk = &mut master();
+        say(desk, &format!("HELLO 3; {before}"));
+        let replies = say(desk, &format!("{write}; PING"));
+        assert!(replies.ends_with(&format!("{push} +PONG")), "{replies}");
+    }
 }

@@ -39,7 +39,7 @@ use super::front::orders::WorkerOrders;
 use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
 use crate::api::stalls::{LastStall, SLOW_TURN};
-use crate::api::worker::{ConnectionId, WorkerRequest};
+use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
 use crate::statistics::times_all;
 use crate::statistics::turn::Stats;
 use crate::util::throttle::LogThrottle;
@@ -133,9 +133,17 @@ impl Turn {
         if let Some((ticket, needs)) = self.read_indexes.next_request(self.now, cover) {
             self.batcher.ask(|worker| WorkerRequest::Index { worker, ticket, needs });
         }
+        if self.tracked.is_over(self.tracked_max()) {
+            self.subscribers.broadcast(Bulletin::TrackingOverrun);
+        }
         self.publish_stats();
         self.stall.note_gap(self.now, ended);
         self.lag.end_turn(self.now, ended);
+    }
+
+    /// This worker's share of `tracking-table-max-keys`.
+    pub(super) fn tracked_max(&self) -> usize {
+        self.front.tuning.tracked_max(self.front.workers)
     }
 
     /// Records the connections that [hold a renewal back](super::Connection::holds_renewal). Call

@@ -49,10 +49,14 @@ impl TrackedKeys {
         found
     }
 
+    pub(crate) fn is_over(&self, most: usize) -> bool {
+        self.keys.len() > most
+    }
+
     /// Drops the keys of connections that are not `open` if it has over `most`. Returns whether it
     /// is still too full, so that all clients must empty their caches.
     pub(crate) fn overflows(&mut self, open: &BTreeSet<ConnectionId>, most: usize) -> bool {
-        if self.keys.len() <= most {
+        if !self.is_over(most) {
             return false;
         }
         self.keys.retain(|(_, id)| open.contains(id));

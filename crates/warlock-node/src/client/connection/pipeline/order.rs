@@ -85,9 +85,12 @@ impl Pipeline {
     }
 
     /// `CLIENT REPLY SKIP` counts replies as they are made, and a monitor would see the command
-    /// ahead of those in the log.
+    /// ahead of those in the log. The pushes that a write causes follow its reply, and a client may
+    /// send `PING` to wait for them.
     fn may_queue_reply(&self, turn: &Turn) -> bool {
         matches!(self.state.replies, Replies::All | Replies::None)
+            && self.state.tracking.is_none()
+            && !self.state.is_subscribed()
             && self.in_flight.has_room_for_reply()
             && !turn.shared.counters.statistics.is_monitored()
     }
