@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use tempfile::TempDir;
-use warlock_tests::{Client, DevCluster, Process, eventually, warlockd};
+use warlock_tests::{Client, DevCluster, Process, admin, eventually, warlockd};
 
 /// Writes through a node until that works: an election may be under way.
 #[track_caller]
@@ -109,6 +109,38 @@ fn data_in_a_directory_of_ones_own_is_kept() {
         assert_eq!(dev.interrupt().code, Some(0));
     }
     assert!(directory.path().join("new").is_dir());
+}
+
+#[test]
+fn a_cluster_starts_again_without_its_removed_node() {
+    let directory = TempDir::with_prefix("warlock-kept-").unwrap();
+    let place = directory.path().display().to_string();
+    let mut dev = DevCluster::start(&["--data-dir", &place]);
+    let node = dev.ready.clients[0];
+    set(node, "k", "v");
+    let remove = |name: &str| {
+        let words = ["--addr", &node.to_string(), "--json", "remove", name];
+        Process::run(Command::new(admin()).args(words))
+    };
+    let refused = remove("n0");
+    let failure: serde_json::Value = serde_json::from_str(&refused.log).unwrap();
+    assert_eq!((refused.code, &failure["code"]), (Some(2), &"invalid-usage".into()));
+    assert_eq!(remove("n3").code, Some(0));
+    eventually("node 3 stops", || {
+        let output = dev.output();
+        if output.contains("exited: code 0") { Ok(()) } else { Err(output) }
+    });
+    assert_eq!(dev.interrupt().code, Some(0));
+
+    let (output, log) = (directory.path().join("output"), directory.path().join("log"));
+    let mut command = Command::new(warlockd());
+    command.args(["dev", "--base-port", &dev.base_port.to_string(), "--data-dir", &place]);
+    let _again = Process::start_with_output(&mut command, &output, &log);
+    eventually("two nodes are ready", || {
+        let text = [&output, &log].map(|it| fs::read_to_string(it).unwrap_or_default()).concat();
+        if text.starts_with("ready nodes=2 ") { Ok(()) } else { Err(text) }
+    });
+    assert_eq!(get(node, "k"), "v");
 }
 
 #[test]

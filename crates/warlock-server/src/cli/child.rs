@@ -3,9 +3,10 @@
 //! The standard input of the child is a socket, its *lifeline*. The child stops when that closes,
 //! however the parent ends. A child that fails sends the reason through it.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Read as _};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::DirBuilderExt as _;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -93,6 +94,17 @@ impl NodeProcess {
             text + "\n  " + line
         })
     }
+}
+
+/// Creates the directory for the data and logs of children, and checks that it can be written.
+/// Returns its absolute path.
+pub(super) fn open_data_directory(path: &Path, mode: u32) -> io::Result<PathBuf> {
+    if path.exists() && !path.is_dir() {
+        return Err(io::ErrorKind::NotADirectory.into());
+    }
+    DirBuilder::new().recursive(true).mode(mode).create(path)?;
+    rustix::fs::access(path, rustix::fs::Access::WRITE_OK)?;
+    path.canonicalize()
 }
 
 /// Tells the parent why this process fails. That has no effect unless standard input is a socket.

@@ -8,9 +8,8 @@
 //! node.log
 //! ```
 
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -19,6 +18,7 @@ use warlock_node::{JoinToken, TokenFile};
 
 use super::AppOptions;
 use crate::cli::Failure;
+use crate::cli::child::open_data_directory;
 use crate::gateway::discovery::Record;
 use crate::process::files::{PRIVATE, replace};
 
@@ -61,9 +61,8 @@ impl Machine {
         let home = options.data_dir.clone().or_else(|| default_home(name));
         let home = home.ok_or_else(|| Failure::usage("HOME is not set: pass --data-dir"))?;
         let unusable = |error| format!("cannot use {}: {error}; pass --data-dir", home.display());
-        DirBuilder::new().recursive(true).mode(0o700).create(&home).map_err(unusable)?;
-        let (home, lock) =
-            (home.canonicalize().map_err(unusable)?, File::open(&home).map_err(unusable)?);
+        let opened = open_data_directory(&home, 0o700).map_err(unusable)?;
+        let (lock, home) = (File::open(&opened).map_err(unusable)?, opened);
         let served = options.directory.as_ref().and_then(|it| it.canonicalize().ok());
         if served.is_some_and(|served| home.starts_with(served)) {
             return Err(Failure::usage("--data-dir is inside DIR, whose files anybody can read"));

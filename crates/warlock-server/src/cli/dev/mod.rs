@@ -16,9 +16,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep_until, timeout};
+use warlock_errors::ErrorCode;
 use warlock_paxos::Ballot;
 
-use super::child::STOP_TIME_MAX;
+use super::child::{STOP_TIME_MAX, open_data_directory};
 use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
 use crate::settings::redis::setting_of;
@@ -179,10 +180,13 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         Err(problems) => return Err(DevError::Usage(problems.to_string())),
     }
     if let Some(data) = &options.data_dir {
-        let found = (1..=NODES_MAX).take_while(|&node| data.join(directory(node)).is_dir()).count();
-        if found > 0 && found != usize::from(options.nodes) {
-            let text = format!("{} holds a cluster of --nodes {found}", data.display());
-            return Err(DevError::Usage(text));
+        let found = (1..=NODES_MAX).take_while(|&node| data.join(directory(node)).is_dir()).last();
+        if let Some(found) = found.filter(|found| *found != options.nodes) {
+            return Err(DevError::Usage(format!(
+                "{} has data up to {}: write --nodes {found}, or choose another --data-dir",
+                data.display(),
+                directory(found)
+            )));
         }
         refuse_first_release(options, data)?;
     }
@@ -235,8 +239,7 @@ impl Data {
             return directory.map(Self::Temporary).map_err(failed);
         };
         let failed = |it| DevError::System(format!("cannot use --data-dir {}", path.display()), it);
-        std::fs::create_dir_all(path).map_err(failed)?;
-        path.canonicalize().map(Self::Kept).map_err(failed)
+        open_data_directory(path, 0o777).map(Self::Kept).map_err(failed)
     }
 
     fn path(&self) -> &Path {
@@ -324,10 +327,8 @@ impl Cluster {
                     report += REPORTED_EVERY;
                 }
                 exit = next_exit(&mut self.children) => {
-                    return Err(DevError::Cluster(format!(
-                        "{exit} before the cluster was ready\n{}",
-                        self.child(exit.node).process.log_end(LAST_WORDS)
-                    )));
+                    self.drop_if_removed(&exit)?;
+                    watcher = Watcher::new(self.https());
                 }
                 () = watcher.poll() => {}
                 () = sleep_until(deadline) => {
@@ -339,6 +340,19 @@ impl Cluster {
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Goes on without a node that is no longer a member. Any other exit at the start is an error.
+    fn drop_if_removed(&mut self, exit: &Exit) -> Result<(), DevError> {
+        let has_others = self.children.len() > 1;
+        let process = &mut self.child(exit.node).process;
+        if !(has_others && matches!(process.take_failure(), Some((ErrorCode::NodeRemoved, _)))) {
+            let log = process.log_end(LAST_WORDS);
+            return Err(DevError::Cluster(format!("{exit} before the cluster was ready\n{log}")));
+        }
+        complain(&format!("node {} was removed from the cluster, and does not run", exit.node));
+        self.children.retain(|child| child.node != exit.node);
         Ok(())
     }
 
@@ -451,8 +465,7 @@ impl Cluster {
     }
 
     fn child(&mut self, node: u16) -> &mut Child {
-        let position = usize::from(node) - 1;
-        self.children.get_mut(position).expect("nodes are numbered from 1")
+        self.children.iter_mut().find(|child| child.node == node).expect("only a child can exit")
     }
 }
 

@@ -35,7 +35,10 @@ fn options_are_checked_at_their_limits() {
         std::fs::create_dir(data.path().join(directory(node))).unwrap();
     }
     let text = refusal(&DevOptions { nodes: 5, data_dir: Some(data.path().into()), ..options() });
-    assert!(text.ends_with("holds a cluster of --nodes 3"), "{text}");
+    assert!(text.contains("has data up to node-3: write --nodes 3,"), "{text}");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = Data::open(Some(file.path())).err().unwrap().to_string();
+    assert!(text.starts_with("cannot use --data-dir /") && text.ends_with("not a directory"));
     let settings = vec![("consensus.lease_ms".to_owned(), "1".to_owned())];
     let text = refusal(&DevOptions { settings, ..options() });
     assert!(text.starts_with("flag --consensus.lease_ms: consensus.lease_ms = \"1\""), "{text}");
