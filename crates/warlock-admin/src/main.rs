@@ -22,7 +22,15 @@ use crate::output::Output;
 
 fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
-    let arguments = cli::parse(&words).unwrap_or_else(|error| output::exit_with(&error));
+    let arguments = match cli::parse(&words) {
+        Ok(arguments) => arguments,
+        Err(error) => match output::usage_failure(&error) {
+            Some(failure) if words.iter().any(|word| word == "--json") => {
+                return Output::of_this_process(true).fail(&failure);
+            }
+            Some(_) | None => output::exit_with(&error),
+        },
+    };
     let output = Output::of_this_process(arguments.json);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

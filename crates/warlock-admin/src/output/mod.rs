@@ -13,6 +13,7 @@ use std::process::ExitCode;
 use comfy_table::{Table, presets};
 use serde::Serialize;
 use serde_json::json;
+use warlock_errors::ErrorCode;
 
 use self::failure::Failure;
 pub(crate) use self::table::render;
@@ -130,6 +131,13 @@ impl Output {
         let _closed = writeln!(io::stderr(), "{text}");
         exit.code().into()
     }
+}
+
+/// The failure that a wrong command line is. `None` if the help or the version is to be shown.
+pub(crate) fn usage_failure(error: &clap::Error) -> Option<Failure> {
+    let text = error.render().to_string();
+    let message = text.strip_prefix("error: ")?.split("\n\n").next()?;
+    Some(Failure::new(ErrorCode::InvalidUsage, message.trim_end()))
 }
 
 /// Prints the help or the usage error of the command line, and ends the process.
