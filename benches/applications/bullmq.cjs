@@ -2,8 +2,8 @@
 //
 //   bullmq.cjs NAME HOST:PORT prepare    does nothing
 //   bullmq.cjs NAME HOST:PORT SECONDS    prints the jobs completed per second
-const { Queue, Worker } = require("bullmq");
-const Redis = require("ioredis");
+const { Queue, Worker } = require('bullmq');
+const Redis = require('ioredis');
 
 const WAITING = 200;
 const BULK = 50;
@@ -17,14 +17,14 @@ async function measure(address, seconds) {
   const connect = () => new Redis(`redis://${address}`, { maxRetriesPerRequest: null });
   const name = `jobs-${process.pid}`;
   const queue = new Queue(name, { connection: connect() });
-  const job = { name: "mail", data: { text: "x".repeat(200) }, opts: { removeOnComplete: true } };
+  const job = { name: 'mail', data: { text: 'x'.repeat(200) }, opts: { removeOnComplete: true } };
   let added = 0;
   let completed = 0;
   /** @type {(value?: unknown) => void} */
   let wake = () => {};
   for (let worker = 0; worker < 2; worker++) {
     const options = { connection: connect(), concurrency: 16 };
-    new Worker(name, async () => true, options).on("completed", () => {
+    new Worker(name, async () => true, options).on('completed', () => {
       if (added - ++completed <= WAITING - BULK) wake();
     });
   }
@@ -38,7 +38,7 @@ async function measure(address, seconds) {
 }
 
 const [address, action] = process.argv.slice(3);
-if (action !== "prepare") {
+if (action !== 'prepare') {
   measure(address, Number(action)).then((rate) => {
     console.log(rate);
     process.exit(0);
