@@ -4,7 +4,7 @@
 
 use allocation_counter::measure;
 use warlock_resp::{Protocol, ReplyWriter};
-use warlock_store::conformance::with_request;
+use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::Head;
 use warlock_store::limits::SHARDS;
 use warlock_store::{Applier, ReadOutcome, Reader};
@@ -69,6 +69,71 @@ fn a_key_costs_at_most_eighty_bytes_beyond_key_and_value() {
     let difference = held.abs_diff(reported);
     println!("{reported} bytes reported, {held} held");
     assert!(difference < held / 5, "{reported} bytes reported, {held} held");
+}
+
+/// The commands that make a key `K`, with how often each is sent. `N` counts, and `S` is random.
+const SHAPES: [&str; 24] = [
+    "1 HSET K user N token t; 1 HEXPIRE K 3600 FIELDS 1 token",
+    "10 HSETEX K EX 3600 FIELDS 1 field:N S",
+    "300 HSETEX K EX 3600 FIELDS 1 field:N S",
+    "10 HSET K field:N S",
+    "100 HSET K field:N S",
+    "130 HSET K field:N S",
+    "3000 HSET K field:N S",
+    "100 SADD K member:N",
+    "300 SADD K S",
+    "3000 SADD K S",
+    "10 ZADD K S post:N",
+    "100 ZADD K S post:N",
+    "130 ZADD K S post:N",
+    "3000 ZADD K N post:N",
+    "3000 ZADD K S post:N",
+    "10 RPUSH K S",
+    "200 RPUSH K S",
+    "5000 LPUSH K S",
+    "1 XADD K * f S",
+    "1000 XADD K * f S",
+    "1 XADD K * f S; 1 XGROUP CREATE K g 0",
+    "1 XADD K * f S; 1 XGROUP CREATE K g 0; 1 XREADGROUP GROUP g c STREAMS K >",
+    "300 XADD K * f S; 1 XGROUP CREATE K g 0; 1 XREADGROUP GROUP g c STREAMS K >",
+    "1 SETRANGE K 20000 S; 1 EXPIRE K 3600",
+];
+
+/// Makes keys of a shape, and returns the bytes that each is counted as and that it takes.
+fn counted_and_held(shape: &str) -> (u64, u64) {
+    let (mut replica, mut dice) = (Replica::new(store()), 1_u64);
+    let commands = shape.split("; ").map(|it| it.split_once(' ').expect("it has a count"));
+    let commands = commands.map(|(times, line)| (times.parse().expect("a number"), line));
+    let commands: Vec<(u64, &str)> = commands.collect();
+    let keys = (20_000 / commands[0].0).min(2000);
+    let mut make = |key: u64| {
+        for (number, line) in commands.iter().flat_map(|it| (0..it.0).map(|number| (number, it.1)))
+        {
+            dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let words = line.split(' ').map(|word| match word.rsplit(':').next() {
+                Some("K") => format!("key:{key}"),
+                Some("N") => word.replace('N', &number.to_string()),
+                Some("S") => (dice >> 34).to_string(),
+                _ => word.to_owned(),
+            });
+            let words = Vec::from_iter(words);
+            let reply = replica.apply(&Vec::from_iter(words.iter().map(String::as_bytes)));
+            assert!(!reply.starts_with(b"-"), "{line}: {}", reply.escape_ascii());
+        }
+        replica.reader.used_bytes()
+    };
+    let (before, mut after) = (make(0), 0);
+    let used = measure(|| (1..=keys).for_each(|key| after = make(key)));
+    let held = used.bytes_current + used.count_current * BLOCK_UNIT.cast_signed();
+    ((after - before) / keys, held.cast_unsigned() / keys)
+}
+
+#[test]
+fn values_of_every_shape_are_counted_as_about_what_they_take() {
+    let sizes = SHAPES.map(|shape| (shape, counted_and_held(shape)));
+    sizes.iter().for_each(|(shape, (counted, held))| println!("{counted:>7} {held:>7} {shape}"));
+    let is_wrong = |(_, (counted, held)): &&(_, (u64, u64))| counted.abs_diff(*held) > held / 5;
+    assert_eq!(Vec::from_iter(sizes.iter().filter(is_wrong)), [] as [&_; 0]);
 }
 
 #[test]

@@ -111,7 +111,8 @@ fn unpack(step: &mut Step<'_, '_, '_>) -> Outcome<(Encoding, Value<'static>)> {
     let budget = Budget::new(granted);
     let version = Version(scope.shared.version());
     let converter = (!version.keeps_field_dates()).then_some(scope.moment.log);
-    let value = decode(bytes, version.dump_formats(), &budget, scope.hasher, converter);
+    let layout = (scope.hasher, scope.packing());
+    let value = decode(bytes, version.dump_formats(), &budget, layout, converter);
     scope.work(((granted - budget.remaining()) / Budget::ELEMENT_OVERHEAD) as u64)?;
     value.map_err(malformed)
 }

@@ -601,7 +601,7 @@ fn answer(
         };
         let members = found.into_iter().map(|it| (score(&it), it.member));
         let members = members.map(|(score, member)| (member, score)).collect();
-        step.scope.store(hasher.key(target), collected(members, hasher));
+        step.scope.store(hasher.key(target), collected(members, hasher, step.scope.packing()));
         return step.count(count);
     }
     step.scope.release()?;

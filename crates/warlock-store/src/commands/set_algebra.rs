@@ -102,7 +102,7 @@ fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let sets = copies(step, step.keys(2), operation)?;
     let members = members(&sets, operation, usize::MAX, step.scope.hasher);
-    let set = Set::collected(&members, step.scope.hasher);
+    let set = Set::collected(&members, step.scope.hasher, step.scope.packing());
     step.scope.store(step.key(1), set);
     step.count(members.len())
 }

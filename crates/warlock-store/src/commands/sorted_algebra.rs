@@ -272,7 +272,7 @@ fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     step.scope.release()?;
     step.scope.work(work.cost())?;
     let with_scores = work.with_scores;
-    let set = collected(work.result(step.scope.hasher), step.scope.hasher);
+    let set = collected(work.result(step.scope.hasher), step.scope.hasher, step.scope.packing());
     let members: Vec<_> = set.iter_from(0).collect();
     reply_members(&members, with_scores, true, step.reply);
     Ok(())
@@ -284,7 +284,7 @@ fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     step.scope.work(work.cost())?;
     let members = work.result(step.scope.hasher);
     let count = members.len();
-    step.scope.store(step.key(1), collected(members, step.scope.hasher));
+    step.scope.store(step.key(1), collected(members, step.scope.hasher, step.scope.packing()));
     step.count(count)
 }
 

@@ -286,7 +286,7 @@ fn zrangestore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let count = members.len();
     step.scope.work_on(members.iter().map(|(name, _)| *name), STORED)?;
     let members = members.into_iter().map(|(name, score)| (name.to_vec(), score)).collect();
-    step.scope.store(target, collected(members, step.scope.hasher));
+    step.scope.store(target, collected(members, step.scope.hasher, step.scope.packing()));
     step.count(count)
 }
 

@@ -8,10 +8,10 @@ use std::ops::Range;
 
 use smallvec::SmallVec;
 
-use super::Value;
-use super::elements::{Elements, PACKED_MAX};
+use super::elements::Elements;
 use super::packed::{self, SHORT, zeros};
 use super::tree::{Leaves, Sequence, Tree};
+use super::{Packing, Value};
 use crate::base::placement::Hasher;
 
 /// Bytes of the hash in front of a field.
@@ -22,17 +22,22 @@ pub(crate) struct Fields<'a> {
     elements: Elements<'a>,
     hasher: Hasher,
     has_values: bool,
+    packing: Packing,
 }
 
 impl<'a> Fields<'a> {
     /// What an item holds; `has_values` tells a hash from a set.
     pub(crate) fn of(value: Value<'a>, hasher: Hasher, has_values: bool) -> Self {
-        Self { elements: Elements::of(value), hasher, has_values }
+        Self { elements: Elements::of(value), hasher, has_values, packing: Packing::Few }
+    }
+
+    pub(crate) fn packed(self, packing: Packing) -> Self {
+        Self { packing, ..self }
     }
 
     /// The fields with values of a tree.
     pub(crate) const fn of_tree(tree: Cow<'a, Tree>, hasher: Hasher) -> Self {
-        Self { elements: Elements::Tree(tree), hasher, has_values: true }
+        Self { elements: Elements::Tree(tree), hasher, has_values: true, packing: Packing::Few }
     }
 
     /// Fields that are all different, each with its value, in a tree.
@@ -41,7 +46,7 @@ impl<'a> Fields<'a> {
         hasher: Hasher,
         has_values: bool,
     ) -> Self {
-        Self { elements: in_tree(fields, hasher), hasher, has_values }
+        Self { elements: in_tree(fields, hasher), hasher, has_values, packing: Packing::Few }
     }
 
     pub(crate) fn into_value(self) -> Value<'a> {
@@ -135,7 +140,8 @@ impl<'a> Fields<'a> {
         value: &[u8],
         mut read: impl FnMut(&[u8]) -> T,
     ) -> Option<T> {
-        if self.bytes() + (field.len() + value.len()) as u64 > PACKED_MAX as u64 {
+        let bytes = self.bytes() + (field.len() + value.len()) as u64;
+        if self.is_packed() && !self.packing.holds(bytes, || self.len() + 1) {
             self.unpack();
         }
         let packed = match &mut self.elements {
@@ -267,8 +273,10 @@ mod tests {
         fn fields_are_a_map(
             steps in prop::collection::vec((0..300_u32, 0..90_usize, 0..4_u8), 0..600),
             has_values: bool,
+            version in 2..=3_u32,
         ) {
-            let mut fields = Fields::of(Value::Packed(Cow::Borrowed(&[])), HASHER, has_values);
+            let packing = Packing::at(version);
+            let mut fields = Fields::of(Value::EMPTY, HASHER, has_values).packed(packing);
             let mut model = BTreeMap::new();
             for (number, (name, length, kind)) in (0..).zip(steps) {
                 let field = name.to_string().into_bytes();

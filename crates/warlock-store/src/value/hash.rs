@@ -9,7 +9,7 @@ use warlock_resp::mutant;
 
 use super::fields::Fields;
 use super::tree::Tree;
-use super::{Encoding, Value, View};
+use super::{Encoding, Packing, Value, View};
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS};
 use crate::base::placement::Hasher;
 
@@ -62,6 +62,10 @@ impl<'a> View<'a> for Hash<'a> {
 
     fn at(self, log: Clock) -> Self {
         Self { clock: log, ..self }
+    }
+
+    fn packed(self, packing: Packing) -> Self {
+        Self { fields: self.fields.packed(packing), ..self }
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {

@@ -4,7 +4,8 @@
 //!
 //! ```text
 //! | value | key | deadline (8 bytes, volatile only) | length of the key (1 or 4) | flags (1) |
-//! flags: bits 0..5 encoding, 5 the length has 4 bytes, 6 pinned, 7 there is a deadline
+//! flags: bits 0..4 encoding, 4 the nodes of its trees are counted, 5 the length has 4 bytes,
+//!        6 pinned, 7 there is a deadline
 //! deadline: milliseconds; bit 63 set for a date (`deadline.rs`); all little-endian
 //! ```
 //!
@@ -45,6 +46,14 @@ impl Large {
     /// A small item that has this value instead.
     pub(crate) fn with_value(&self, value: &[u8]) -> Box<[u8]> {
         [value, &self.head].concat().into_boxed_slice()
+    }
+
+    /// What the roots of its trees take outside it, and their nodes beyond the elements.
+    fn nodes_footprint(&self, kind: Kind) -> u64 {
+        let outside = if self.trees.len() > TREES_INLINE { self.trees.len() as u64 } else { 0 };
+        let trees = self.trees.iter().enumerate();
+        let nodes = trees.map(|(index, tree)| tree.nodes_footprint(kind.sequence(index)));
+        outside * ROOT + nodes.sum::<u64>()
     }
 
     /// As [`Item::prefetch`], from the roots of its trees on.
@@ -133,6 +142,16 @@ impl Item {
     pub(crate) fn set_pinned(&mut self, is_pinned: bool) {
         let flags = self.head_mut().last_mut().expect(WHOLE);
         *flags = if is_pinned { *flags | PINNED } else { *flags & !PINNED };
+    }
+
+    /// Whether its [footprint](Self::footprint) includes the nodes of its trees. Items that were
+    /// made before [`COMPACT_VERSION`](super::COMPACT_VERSION) count little more than elements.
+    pub(crate) fn counts_nodes(&self) -> bool {
+        flags(self.head()) & COUNTS_NODES != 0
+    }
+
+    pub(crate) fn count_nodes(&mut self) {
+        *self.head_mut().last_mut().expect(WHOLE) |= COUNTS_NODES;
     }
 
     /// Whether a string, or one element above a kilobyte, may exceed [`SHORT_VALUE`] bytes.
@@ -287,7 +306,7 @@ impl Item {
     pub(crate) fn with_trees(&self, trees: Vec<Tree>) -> Self {
         let value = Value::Trees(trees.into());
         let mut item = Self::new(self.key(), self.encoding(), value, self.deadline());
-        item.set_pinned(self.is_pinned());
+        *item.head_mut().last_mut().expect(WHOLE) |= flags(self.head()) & (PINNED | COUNTS_NODES);
         item
     }
 
@@ -309,6 +328,9 @@ impl Item {
     pub(crate) fn footprint(&self) -> u64 {
         let large = match self {
             Self::Small(_) => 0,
+            Self::Large(large) if self.counts_nodes() => {
+                LARGE + self.value().footprint() + large.nodes_footprint(self.kind())
+            }
             Self::Large(_) => LARGE + self.value().footprint(),
         };
         large + self.head_footprint(0)
@@ -383,8 +405,12 @@ const fn digest_in(db: usize, checksum: u64) -> u64 {
 }
 
 /// Moves the trees of a value into their item, if it has room for them.
-fn inline(trees: Vec<Tree>) -> SmallVec<[Tree; TREES_INLINE]> {
-    if trees.len() <= TREES_INLINE { trees.into_iter().collect() } else { trees.into() }
+fn inline(mut trees: Vec<Tree>) -> SmallVec<[Tree; TREES_INLINE]> {
+    if trees.len() <= TREES_INLINE {
+        return trees.into_iter().collect();
+    }
+    trees.shrink_to_fit();
+    trees.into()
 }
 
 fn packed(
@@ -474,7 +500,8 @@ const DEADLINE: usize = 8;
 const HEAD_INLINE: usize = 32;
 const TREES_INLINE: usize = 2;
 
-const ENCODING: u8 = 0x1f;
+const ENCODING: u8 = 0x0f;
+const COUNTS_NODES: u8 = 1 << 4;
 const LONG_KEY: u8 = 1 << 5;
 const PINNED: u8 = 1 << 6;
 const VOLATILE: u8 = 1 << 7;
@@ -489,6 +516,8 @@ const PLACE: usize = 28;
 const DEADLINE_PLACE: usize = 24;
 /// What belongs to a large value besides its trees.
 const LARGE: u64 = 256;
+/// The root of a tree. All replicas must count the same, whatever their `size_of`.
+const ROOT: u64 = 96;
 
 #[cfg(test)]
 mod tests {

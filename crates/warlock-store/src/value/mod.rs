@@ -125,6 +125,30 @@ impl Encoding {
     }
 }
 
+/// From this feature version on, values have [`Packing::Many`], and new items count their nodes.
+pub(crate) const COMPACT_VERSION: u32 = 3;
+
+/// Up to which size a hash, set or sorted set stays packed. The digest depends on that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Packing {
+    /// 1 KiB.
+    Few,
+    /// Also 4 KiB of at most 128 members, which would take several times as much in trees.
+    Many,
+}
+
+impl Packing {
+    pub(crate) const fn at(feature_version: u32) -> Self {
+        if feature_version >= COMPACT_VERSION { Self::Many } else { Self::Few }
+    }
+
+    /// Whether so many bytes and members are packed.
+    pub(crate) fn holds(self, bytes: u64, members: impl FnOnce() -> u64) -> bool {
+        bytes <= elements::PACKED_MAX as u64
+            || (self == Self::Many && bytes <= 4096 && members() <= 128)
+    }
+}
+
 /// What commands of one type see of a value.
 pub(crate) trait View<'a>: Sized {
     /// What a new value begins as.
@@ -137,6 +161,12 @@ pub(crate) trait View<'a>: Sized {
     /// The same as it is when the log shows this time.
     #[must_use]
     fn at(self, _log: Clock) -> Self {
+        self
+    }
+
+    /// The same with this rule for its changes.
+    #[must_use]
+    fn packed(self, _packing: Packing) -> Self {
         self
     }
 

@@ -7,7 +7,7 @@ use warlock_resp::decimal;
 
 use super::fields::Fields;
 use super::tags::{ClientId, Operation, Tag, Tags};
-use super::{Encoding, Value, View};
+use super::{Encoding, Packing, Value, View};
 use crate::base::deadline::Clock;
 use crate::base::placement::Hasher;
 
@@ -32,6 +32,10 @@ impl<'a> View<'a> for Set<'a> {
         Self { log_time_us: log.log_time_us, ..self }
     }
 
+    fn packed(self, packing: Packing) -> Self {
+        Self { members: self.members.packed(packing), ..self }
+    }
+
     fn into_value(self) -> (Encoding, Value<'a>) {
         (self.encoding, self.members.into_value())
     }
@@ -47,9 +51,9 @@ impl<'a> Set<'a> {
     }
 
     /// The set of these members, which are all different.
-    pub(crate) fn collected(members: &[&[u8]], hasher: Hasher) -> Self {
+    pub(crate) fn collected(members: &[&[u8]], hasher: Hasher, packing: Packing) -> Self {
         if members.len() as u64 <= INTEGERS_MAX {
-            let mut set = Self::of(Self::NEW, Value::EMPTY, hasher);
+            let mut set = Self::of(Self::NEW, Value::EMPTY, hasher).packed(packing);
             members.iter().for_each(|member| _ = set.add(member));
             return set;
         }

@@ -11,8 +11,8 @@ use smallvec::SmallVec;
 use super::elements::Elements;
 use super::fields::Fields;
 use super::packed::{SHORT, zeros};
-use super::tree::{Leaves, Sequence, Tree};
-use super::{Encoding, Value, View};
+use super::tree::{Leaves, Sequence};
+use super::{Encoding, Packing, Value, View};
 use crate::base::placement::Hasher;
 
 #[derive(Clone, Debug)]
@@ -22,6 +22,7 @@ pub(crate) struct SortedSet<'a> {
     by_member: Option<Fields<'a>>,
     encoding: Encoding,
     hasher: Hasher,
+    packing: Packing,
 }
 
 impl<'a> View<'a> for SortedSet<'a> {
@@ -39,7 +40,11 @@ impl<'a> View<'a> for SortedSet<'a> {
             }
         };
         let by_member = by_member.map(|tree| Fields::of_tree(tree, hasher));
-        Self { by_score, by_member, encoding, hasher }
+        Self { by_score, by_member, encoding, hasher, packing: Packing::Few }
+    }
+
+    fn packed(self, packing: Packing) -> Self {
+        Self { packing, ..self }
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
@@ -116,15 +121,10 @@ impl SortedSet<'_> {
             self.by_score.delete(&element(member, old));
         }
         self.by_score.put(&element(member, score));
-        if self.by_member.is_none() {
+        if self.by_member.is_none() && !self.packing.holds(self.bytes(), || self.len()) {
             self.by_score.unpack_long(Sequence::Sorted);
-            if matches!(self.by_score, Elements::Tree(_)) {
-                let mut by_member = Fields::of_tree(Cow::Owned(Tree::default()), self.hasher);
-                for element in self.by_score.iter_from(0) {
-                    by_member.put(&element[SCORE..], &element[..SCORE]);
-                }
-                self.by_member = Some(by_member);
-            }
+            let members = self.by_score.iter_from(0).map(|it| (&it[SCORE..], &it[..SCORE]));
+            self.by_member = Some(Fields::collected(members, self.hasher, true));
         }
         if member.len() > SMALL_LENGTH_MAX || self.len() > SMALL_MEMBERS_MAX {
             self.encoding = Encoding::SortedSet;
@@ -145,7 +145,7 @@ impl SortedSet<'_> {
             let left = self.iter_from(0).zip(0..range.start).map(|(member, _)| member);
             let left = left.chain(self.iter_from(range.end));
             let left = left.map(|(member, score)| (member.to_vec(), score)).collect();
-            *self = Self { encoding: self.encoding, ..collected(left, self.hasher) };
+            *self = Self { encoding: self.encoding, ..collected(left, self.hasher, self.packing) };
             return;
         }
         if let Some(by_member) = &mut self.by_member {
@@ -162,10 +162,14 @@ impl SortedSet<'_> {
 const REBUILT_SHARE: u64 = 4;
 
 /// Makes a sorted set of members that are all different.
-pub(crate) fn collected(mut members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> SortedSet<'static> {
+pub(crate) fn collected(
+    mut members: Vec<(Vec<u8>, f64)>,
+    hasher: Hasher,
+    packing: Packing,
+) -> SortedSet<'static> {
     let is_small = |(member, _): &(Vec<u8>, f64)| member.len() <= SMALL_LENGTH_MAX;
     if members.len() as u64 <= SMALL_MEMBERS_MAX && members.iter().all(is_small) {
-        let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher);
+        let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher).packed(packing);
         members.iter().for_each(|(member, score)| _ = set.put(member, *score));
         return set;
     }
@@ -179,6 +183,7 @@ pub(crate) fn collected(mut members: Vec<(Vec<u8>, f64)>, hasher: Hasher) -> Sor
         by_member: Some(by_member),
         encoding: Encoding::SortedSet,
         hasher,
+        packing,
     }
 }
 
@@ -255,8 +260,10 @@ mod tests {
         #[test]
         fn members_are_in_order(
             steps in prop::collection::vec((0..200_u32, -20..20_i32, 0..5_u8), 0..500),
+            version in 2..=3_u32,
         ) {
-            let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, HASHER);
+            let packing = Packing::at(version);
+            let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, HASHER).packed(packing);
             let mut model = BTreeMap::new();
             for (name, score, kind) in steps {
                 let name = name.to_string().into_bytes();
@@ -269,7 +276,7 @@ mod tests {
             }
             check(&set, &model);
             let members = model.iter().map(|(name, score)| (name.clone(), f64::from(*score)));
-            check(&collected(members.collect(), HASHER), &model);
+            check(&collected(members.collect(), HASHER, packing), &model);
             let (encoding, value) = set.into_value();
             check(&SortedSet::of(encoding, value, HASHER), &model);
         }

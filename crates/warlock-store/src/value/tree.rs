@@ -31,6 +31,10 @@ use crate::base::prefetch::{self, Ends};
 
 /// Nodes take one byte for so many of the elements, and leaves are not quite full.
 const NODES_SHARE: u64 = 6;
+/// Sorted elements take one more byte for so many.
+const SORTED_NODES_SHARE: u64 = 2;
+/// What the block of a leaf takes beyond its elements.
+const FIRST_LEAF: u64 = 40;
 
 /// A sequence of byte strings.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +60,17 @@ impl Tree {
         let Summary { count, bytes, .. } = self.root.summary;
         let packed = bytes + count;
         packed + packed / NODES_SHARE
+    }
+
+    /// What [`footprint`](Self::footprint) leaves out: the block of the first leaf, and the many
+    /// short leaves of sorted elements. A long element fills its own leaf.
+    pub(crate) const fn nodes_footprint(&self, sequence: Sequence) -> u64 {
+        let Summary { count, bytes, long_bytes, .. } = self.root.summary;
+        match sequence {
+            _ if count == 0 => 0,
+            Sequence::Given => FIRST_LEAF,
+            Sequence::Sorted => FIRST_LEAF + (bytes - long_bytes + count) / SORTED_NODES_SHARE,
+        }
     }
 
     /// Gets its first or its second level on the way from memory.

@@ -228,3 +228,34 @@ fn version_2_refuses_the_newer_values_of_its_settings() {
         assert!(old.starts_with('-') && !new.starts_with('-'), "{setting}: {old} {new}");
     }
 }
+
+#[test]
+fn values_from_version_2_keep_their_count_until_they_are_replaced() {
+    let run = |replica: &mut Replica, line: &str| {
+        text(replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes))))
+    };
+    let fill = |replica: &mut Replica| {
+        run(replica, "DEL h z");
+        run(replica, "HSETEX h EX 3600 FIELDS 1 f v");
+        (0..100).for_each(|it| drop(run(replica, &format!("ZADD z {it} member:{it}"))));
+    };
+    let usage = |replica: &mut Replica| {
+        ["h", "z"].map(|key| {
+            run(replica, &format!("MEMORY USAGE {key}")).trim_matches([':', '\r', '\n']).to_owned()
+        })
+    };
+    let mut replica = at(2);
+    fill(&mut replica);
+    assert_eq!(usage(&mut replica), ["337", "5059"]);
+
+    replica.applier.request_feature_version(3);
+    run(&mut replica, "HSETEX h KEEPTTL FIELDS 1 f w");
+    run(&mut replica, "ZADD z 7.5 member:7");
+    assert_eq!(usage(&mut replica), ["337", "5059"]);
+
+    fill(&mut replica);
+    assert_eq!(usage(&mut replica), ["761", "1836"]);
+    let mut restored = Replica::new(crate::new(4));
+    restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
+    assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
+}

@@ -19,7 +19,7 @@ use crate::storage::uses::Use;
 use crate::value::hash::Hash;
 use crate::value::item::Item;
 use crate::value::string::value_of;
-use crate::value::{Encoding, Kind, Value, View};
+use crate::value::{Encoding, Kind, Packing, Value, View};
 
 impl Scope<'_> {
     /// Gives `key` this value, and this deadline or none, whatever it held.
@@ -55,6 +55,11 @@ impl Scope<'_> {
         self.put_string(key, string, deadline);
     }
 
+    /// The rule for the values that are made or changed now.
+    pub(crate) fn packing(&self) -> Packing {
+        Packing::at(self.shared.version())
+    }
+
     /// Gives `key` what was made for it, whatever it held; removes it if that is nothing.
     pub(crate) fn store<'v>(&mut self, key: Key<'_>, view: impl View<'v>) {
         if view.is_empty() {
@@ -83,7 +88,7 @@ impl Scope<'_> {
         key: Key<'_>,
         edit: impl FnOnce(&mut V) -> Outcome<T>,
     ) -> Outcome<T> {
-        let (hasher, clock) = (self.hasher, self.moment.log);
+        let (hasher, clock, packing) = (self.hasher, self.moment.log, self.packing());
         let (mut result, mut is_empty, mut moved) = (None, false, 0);
         let change = self.editor().change(key, |old| {
             let mut old = old.filter(|item| !item.is_due(clock));
@@ -97,7 +102,7 @@ impl Scope<'_> {
                 None => (V::NEW, Item::new_value(key.bytes)),
             };
             let before = value.long_bytes();
-            let mut view = V::of(encoding, value, hasher).at(clock);
+            let mut view = V::of(encoding, value, hasher).at(clock).packed(packing);
             result = Some(edit(&mut view));
             is_empty = view.is_empty();
             let (encoding, value) = view.into_value();

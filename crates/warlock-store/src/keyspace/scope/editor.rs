@@ -19,7 +19,7 @@ use crate::storage::Table;
 use crate::value::item::Item;
 use crate::value::string::value_of;
 use crate::value::tree::Tree;
-use crate::value::{Encoding, Kind};
+use crate::value::{COMPACT_VERSION, Encoding, Kind};
 
 /// The applier's access to the items of one database, including those that are due.
 #[derive(Debug)]
@@ -155,7 +155,19 @@ impl ItemEditor<'_, '_> {
         stubbed: Option<Contribution>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
-        let (change, is_outgrown) = self.replace(key, stubbed, Pin::Kept, edit);
+        let (shared, is_visible) = (self.shared, self.table < DATABASES);
+        let (change, is_outgrown) = self.replace(key, stubbed, Pin::Kept, |mut old| {
+            // A value from before the upgrade keeps its count, so that the upgrade evicts nothing.
+            let keeps_count = matches!(&old, Some(it @ Item::Large(_)) if !it.counts_nodes());
+            let mut new = edit(old.as_deref_mut());
+            if let Some(item @ Item::Large(_)) = new.as_mut().or(old.filter(|_| !keeps_count))
+                && is_visible
+                && shared.version() >= COMPACT_VERSION
+            {
+                item.count_nodes();
+            }
+            new
+        });
         if is_outgrown && change.differs {
             self.unpin(key);
         }

@@ -14,7 +14,7 @@ use crate::value::set::Set;
 use crate::value::sorted::collected;
 use crate::value::stream::{Consumer, Group, Head, Pending, Stream};
 use crate::value::string::value_of;
-use crate::value::{Encoding, Value, View};
+use crate::value::{Encoding, Packing, Value, View};
 
 const INVALID: Error = Error::Damaged("no command could have produced this value");
 
@@ -24,10 +24,11 @@ pub(crate) fn decode(
     payload: &[u8],
     formats: Formats,
     budget: &Budget,
-    hasher: Hasher,
+    (hasher, packing): (Hasher, Packing),
     converter: Option<Clock>,
 ) -> Result<(Encoding, Value<'static>), Error> {
-    let mut builder = Builder { budget, hasher, converter, draft: Draft::Unknown, is_valid: true };
+    let draft = Draft::Unknown;
+    let mut builder = Builder { budget, hasher, packing, converter, draft, is_valid: true };
     warlock_rdb::read_dump_strict(payload, formats, budget, &mut |event| builder.visit(event))?;
     let Draft::Complete(encoding, value) = builder.draft else { return Err(INVALID) };
     Ok((encoding, value))
@@ -36,6 +37,7 @@ pub(crate) fn decode(
 struct Builder<'a> {
     budget: &'a Budget,
     hasher: Hasher,
+    packing: Packing,
     converter: Option<Clock>,
     draft: Draft,
     /// False after a fault that is reported at the end of the value.
@@ -93,12 +95,16 @@ impl Builder<'_> {
     fn empty(&self, value_type: ValueType) -> Draft {
         match value_type {
             ValueType::String | ValueType::Unsupported => Draft::Unknown,
-            ValueType::List => Draft::List(List::of(List::NEW, Value::EMPTY, self.hasher)),
-            ValueType::Set => Draft::Set(Set::of(Set::NEW, Value::EMPTY, self.hasher)),
-            ValueType::Hash => Draft::Hash(Hash::of(Hash::NEW, Value::EMPTY, self.hasher)),
+            ValueType::List => Draft::List(self.new_view()),
+            ValueType::Set => Draft::Set(self.new_view()),
+            ValueType::Hash => Draft::Hash(self.new_view()),
             ValueType::SortedSet => Draft::SortedSet(Vec::new()),
-            ValueType::Stream => Draft::Stream(Stream::of(Stream::NEW, Value::EMPTY, self.hasher)),
+            ValueType::Stream => Draft::Stream(self.new_view()),
         }
+    }
+
+    fn new_view<V: View<'static>>(&self) -> V {
+        V::of(V::NEW, Value::EMPTY, self.hasher).packed(self.packing)
     }
 
     fn complete(&mut self) -> Result<Draft, Error> {
@@ -114,7 +120,7 @@ impl Builder<'_> {
                 names.sort_unstable();
                 self.is_valid &= names.windows(2).all(|pair| pair[0] != pair[1]);
                 self.is_valid &= members.iter().all(|(_, score)| !score.is_nan());
-                unless_empty(collected(members, self.hasher))
+                unless_empty(collected(members, self.hasher, self.packing))
             }
             string @ (Draft::Complete(..) | Draft::Unknown) => Some(string),
         };

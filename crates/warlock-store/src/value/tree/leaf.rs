@@ -95,7 +95,8 @@ impl Leaf {
             packed::write(new, &mut buffer[to..][gap]);
             to
         } else {
-            let room = room.min(bytes_max(sequence).saturating_sub(length));
+            // Most small trees stay small, so a leaf at most doubles.
+            let room = room.min(self.len()).min(bytes_max(sequence).saturating_sub(length));
             let to = if is_front { room } else { 0 };
             let mut moved: Arc<[u8]> = iter::repeat_n(0, length + room).collect();
             let buffer = &mut Arc::make_mut(&mut moved)[to..to + length];

@@ -62,8 +62,8 @@ impl Child {
         Self { mark: Mark::of_leaf(packed), summary, node: Node::Leaf(Leaf::new(packed)) }
     }
 
-    /// A leaf with room for those that follow this element.
-    fn beginning_with(element: &[u8], sequence: Sequence) -> Self {
+    /// A leaf with this element alone.
+    fn single(element: &[u8], sequence: Sequence) -> Self {
         let mut leaf = Leaf::default();
         leaf.splice(0..0, Some(element), sequence);
         let (mark, summary) = (Mark::of_leaf(&leaf), Summary::of(element, sequence));
@@ -154,7 +154,7 @@ impl Child {
         if range.is_empty() && !leaf.is_empty() && (range.start == 0 || range.end == leaf.len()) {
             // The leaf stays as it is, which may be one long element.
             leaf.shrink(new.len().min(leaf.len() / UNUSED_SHARE));
-            let mut sibling = Self::beginning_with(element, sequence);
+            let mut sibling = Self::single(element, sequence);
             if range.start == 0 {
                 std::mem::swap(self, &mut sibling);
             }
