@@ -140,7 +140,7 @@ impl Item {
     }
 
     pub(crate) fn set_pinned(&mut self, is_pinned: bool) {
-        let flags = self.head_mut().last_mut().expect(WHOLE);
+        let flags = self.flags_mut();
         *flags = if is_pinned { *flags | PINNED } else { *flags & !PINNED };
     }
 
@@ -151,7 +151,7 @@ impl Item {
     }
 
     pub(crate) fn count_nodes(&mut self) {
-        *self.head_mut().last_mut().expect(WHOLE) |= COUNTS_NODES;
+        *self.flags_mut() |= COUNTS_NODES;
     }
 
     /// Whether a string, or one element above a kilobyte, may exceed [`SHORT_VALUE`] bytes.
@@ -306,7 +306,7 @@ impl Item {
     pub(crate) fn with_trees(&self, trees: Vec<Tree>) -> Self {
         let value = Value::Trees(trees.into());
         let mut item = Self::new(self.key(), self.encoding(), value, self.deadline());
-        *item.head_mut().last_mut().expect(WHOLE) |= flags(self.head()) & (PINNED | COUNTS_NODES);
+        *item.flags_mut() |= flags(self.head()) & CARRIED;
         item
     }
 
@@ -315,12 +315,12 @@ impl Item {
     }
 
     pub(crate) fn renamed(mut self, key: &[u8]) -> Self {
-        let (encoding, deadline, is_pinned) = (self.encoding(), self.deadline(), self.is_pinned());
+        let (encoding, deadline, old) = (self.encoding(), self.deadline(), flags(self.head()));
         match &mut self {
             Self::Small(_) => self = Self::new(key, encoding, self.value(), deadline),
             Self::Large(large) => large.head = packed(key, encoding, NOTHING, deadline)[..].into(),
         }
-        self.set_pinned(is_pinned);
+        *self.flags_mut() |= old & CARRIED;
         self
     }
 
@@ -389,6 +389,10 @@ impl Item {
 
     fn is_volatile(&self) -> bool {
         flags(self.head()) & VOLATILE != 0
+    }
+
+    fn flags_mut(&mut self) -> &mut u8 {
+        self.head_mut().last_mut().expect(WHOLE)
     }
 
     fn head_mut(&mut self) -> &mut [u8] {
@@ -505,6 +509,8 @@ const COUNTS_NODES: u8 = 1 << 4;
 const LONG_KEY: u8 = 1 << 5;
 const PINNED: u8 = 1 << 6;
 const VOLATILE: u8 = 1 << 7;
+/// The flags that follow from none of the other parts.
+const CARRIED: u8 = COUNTS_NODES | PINNED;
 
 const WHOLE: &str = "an item has all its parts";
 

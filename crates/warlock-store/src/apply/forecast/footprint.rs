@@ -163,6 +163,7 @@ impl<'a> Footprint<'a> {
         self.grow(match (spec.group, spec.name) {
             (_, "setrange" | "xreadgroup" | "xclaim" | "xautoclaim" | "xnack") => u64::MAX,
             (_, name) if name.ends_with("store") || name.starts_with("georadius") => u64::MAX,
+            (_, "append") => ITEM_GROWTH,
             ("string", _) | (_, "del" | "unlink" | "expire" | "pexpire" | "persist") => 0,
             (_, "expireat" | "pexpireat" | "rename" | "renamenx" | "move") => 0,
             ("hash" | "list" | "set" | "sorted-set" | "geo" | "stream" | "hyperloglog", _) => {
@@ -246,7 +247,35 @@ const BATCH_GROWTH: u64 = 1024;
 
 /// What a word and each of its bytes add at most: a member may be stored in several indexes.
 const WORD_GROWTH: u64 = 128;
-const BYTE_GROWTH: u64 = 4;
+const BYTE_GROWTH: u64 = 6;
 
 /// What a command adds when a small value takes the encoding of a large one.
 const ITEM_GROWTH: u64 = 16 * 1024;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::conformance::Replica;
+
+    #[test]
+    fn a_command_adds_no_more_than_its_forecast() {
+        let (mut replica, marks) = (Replica::new(crate::new(4)), Marks::new());
+        let fields = String::from_iter((0..100).map(|it| format!(" {it:01000} v")));
+        let mut lines = vec![format!("HSETEX long EX 9999 FIELDS 100{fields}")];
+        for it in 0..140 {
+            lines.push(format!("ZADD z {it} {it:023}"));
+            lines.push(format!("HSET h {it:015} {it:015}"));
+            lines.push(format!("SADD s {it:031}"));
+        }
+        lines.extend([format!("SET text {:016000}", 0), "RENAME z y".to_owned()]);
+        lines.extend((0..100).map(|it| format!("APPEND text {it:010}")));
+        for line in lines {
+            let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
+            let before = replica.reader.used_bytes();
+            assert!(!replica.apply(&words).starts_with(b"-"), "{line:.30}");
+            let mut footprint = Footprint::new((&replica.reader, &marks), None, 1);
+            crate::conformance::with_request(&words, |it| footprint.command(*it));
+            assert!(replica.reader.used_bytes() <= before + footprint.growth(), "{line:.30}");
+        }
+    }
+}

@@ -244,6 +244,9 @@ fn values_from_version_2_keep_their_count_until_they_are_replaced() {
             run(replica, &format!("MEMORY USAGE {key}")).trim_matches([':', '\r', '\n']).to_owned()
         })
     };
+    let rename_twice = |replica: &mut Replica| {
+        assert_eq!(["RENAME h g", "RENAME g h"].map(|it| run(replica, it)), ["+OK\r\n"; 2]);
+    };
     let mut replica = at(2);
     fill(&mut replica);
     assert_eq!(usage(&mut replica), ["337", "5059"]);
@@ -251,9 +254,11 @@ fn values_from_version_2_keep_their_count_until_they_are_replaced() {
     replica.applier.request_feature_version(3);
     run(&mut replica, "HSETEX h KEEPTTL FIELDS 1 f w");
     run(&mut replica, "ZADD z 7.5 member:7");
+    rename_twice(&mut replica);
     assert_eq!(usage(&mut replica), ["337", "5059"]);
 
     fill(&mut replica);
+    rename_twice(&mut replica);
     assert_eq!(usage(&mut replica), ["761", "1836"]);
     let mut restored = Replica::new(crate::new(4));
     restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();

@@ -153,7 +153,7 @@ impl Scope<'_> {
         let item = self.editor().take(source).expect(SEEN).renamed(target.bytes);
         let (old, new) = (self.within(db, |it| it.editor().overwritten_kind(target)), item.kind());
         self.within(db, |scope| {
-            if scope.editor().change(target, |_| Some(item)).has_expired {
+            if scope.editor().move_in(target, item).has_expired {
                 scope.notify(target, Notification::EXPIRED);
             }
             scope.notify(target, Notification::NEW);

@@ -156,7 +156,7 @@ impl ItemEditor<'_, '_> {
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
         let (shared, is_visible) = (self.shared, self.table < DATABASES);
-        let (change, is_outgrown) = self.replace(key, stubbed, Pin::Kept, |mut old| {
+        self.change_as_counted(key, stubbed, |mut old| {
             // A value from before the upgrade keeps its count, so that the upgrade evicts nothing.
             let keeps_count = matches!(&old, Some(it @ Item::Large(_)) if !it.counts_nodes());
             let mut new = edit(old.as_deref_mut());
@@ -167,7 +167,21 @@ impl ItemEditor<'_, '_> {
                 item.count_nodes();
             }
             new
-        });
+        })
+    }
+
+    /// Like [`change`](Self::change), for an item from another key. It keeps its count.
+    pub(super) fn move_in(&mut self, key: Key<'_>, item: Item) -> Change {
+        self.change_as_counted(key, None, |_| Some(item))
+    }
+
+    fn change_as_counted(
+        &mut self,
+        key: Key<'_>,
+        stubbed: Option<Contribution>,
+        edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
+    ) -> Change {
+        let (change, is_outgrown) = self.replace(key, stubbed, Pin::Kept, edit);
         if is_outgrown && change.differs {
             self.unpin(key);
         }
