@@ -370,7 +370,8 @@ fn an_interrupted_migration_can_be_repeated() {
     needs!("strace");
     run_ok("strace", &["--version"]);
     for (call, joins) in [("rename", false), ("unlink", false), ("link", false), ("unlink", true)] {
-        for count in [1, 2, 3] {
+        // With `--join`, the first `unlink` is that of an old draft, before anything has changed.
+        for count in if joins { 2..=4 } else { 1..=3 } {
             let (mut cluster, expected) = unpack("cluster", Cluster::builder());
             let mut old = files(&cluster.node(1).data);
             old.remove("lock");
