@@ -334,11 +334,11 @@ fn collections(set: usize, first: usize) -> Vec<String> {
     let (long, mut lines) = ("x".repeat(70), Vec::new());
     // Few short elements are packed. More of them, or a long one, change layout and encoding.
     for (name, count, extra) in
-        [("-few", 3, "x"), ("-few-long", 3, &*long), ("-some", 100, "x"), ("", 700, &*long)]
+        [("-few", 3, "x"), ("-few-long", 3, &*long), ("-some", 120, "x"), ("", 700, &*long)]
     {
         let numbers = if count == 700 { first..first + count } else { 0..count };
-        let members = each(numbers.clone(), |it| format!("member-{it:020}"));
-        let scored = each(numbers.clone(), |it| format!("{}.5 member-{it:020}", it % 50));
+        let members = each(numbers.clone(), |it| format!("member-{it:030}"));
+        let scored = each(numbers.clone(), |it| format!("{}.5 member-{it:030}", it % 50));
         let fields = each(numbers.clone(), |it| format!("field-{it} {first:020}"));
         lines.extend([
             format!("RPUSH list{name}:{set}{members}"),
@@ -354,6 +354,7 @@ fn collections(set: usize, first: usize) -> Vec<String> {
         format!("LTRIM list:{set} 50 -50"),
         format!("PEXPIRE set:{set} {DAY_MS}"),
         format!("HPEXPIRE hash:{set} {} FIELDS 300{expiring}", DAY_MS * (1 + first % 9)),
+        format!("SADD integers-many:{set}{}", each(0..200, |it| format!("1{it:017}"))),
         format!("HSETEX expiring:{set} PX {DAY_MS} FIELDS 1 field-{} value", first % 50),
         format!("HPEXPIREAT hash:{set} {} FIELDS 1 extra", 4_000_000_000_000 + first),
         format!("GEOADD places:{set} 13.36 38.11 place-{first}"),
