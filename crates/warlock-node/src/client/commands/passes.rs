@@ -9,6 +9,7 @@
 //! | `FIND key` | Returns the user, its stamp, the bearer, its token and the life of that. |
 //! | `END key` | Ends a pass, and returns whether it was there. |
 
+use warlock_paxos::LogTime;
 use warlock_store::access::{Act, Bearer, Change, Pass, PassChange, PassKey};
 use warlock_store::{CommandError, Reader};
 
@@ -62,7 +63,10 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
 
 fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     let (shared, access) = (call.node.shared, call.connection.login.access());
-    let date_us = shared.log_clock.at(call.node.now).map(|time| time.date_micros());
+    // A node that has just become ready may not have heard the cluster's date yet.
+    let own_date =
+        || call.connection.has_proof.then(|| call.node.front.surroundings.wall().micros());
+    let date_us = shared.log_clock.at(call.node.now).map(LogTime::date_micros).or_else(own_date);
     let left_ms =
         |key: &PassKey| Some(shared.store.pass(key)?.expires_us.checked_sub(date_us?)? / 1000);
     let found = left_ms(key).and_then(|_| {
