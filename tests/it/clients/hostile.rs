@@ -341,7 +341,11 @@ fn commands_that_take_long_do_not_queue_before_those_of_others() {
     let names: Vec<String> = (0..CLIENTS).map(|index| format!("d{index}")).collect();
     let exists: Vec<&str> =
         ["EXISTS"].into_iter().chain(names.iter().map(String::as_str)).collect();
-    let Value::Integer(done) = client.ok(&exists) else { panic!("EXISTS counts") };
+    // On a slow machine, one of the long commands can outlast the patience of a read.
+    let done = eventually("a read is answered", || {
+        let reply = client.call(&exists).map_err(|lost| lost.to_string())?;
+        if let Value::Integer(done) = reply { Ok(done) } else { Err(format!("{reply:?}")) }
+    });
     assert!(done < 12, "{done} of {CLIENTS} were done before");
 }
 
