@@ -98,14 +98,17 @@ fn tokens_and_tickets_work_and_end_on_every_node() {
     cluster.nodes.iter_mut().for_each(Node::kill);
     cluster.nodes.iter_mut().for_each(Node::start);
     for node in &cluster.nodes {
-        eventually("a token outlasts a restart", || {
-            let http = Http::connect(node.gateway_address()).map_err(|it| it.to_string())?;
-            match http.with_header("Authorization", &kept).get(KEY) {
-                response if response.status >= 500 => Err(format!("{response:?}")),
-                response => Ok(response.assert_status(200).status),
-            }
-        });
-        bearer(node, &ended).get(KEY).assert_problem(401, "invalid-token");
+        let verdict = |token: &str| {
+            eventually("the node judges a token after its restart", || {
+                let http = Http::connect(node.gateway_address()).map_err(|it| it.to_string())?;
+                match http.with_header("Authorization", token).get(KEY) {
+                    response if response.status >= 500 => Err(format!("{response:?}")),
+                    response => Ok(response),
+                }
+            })
+        };
+        verdict(&kept).assert_status(200);
+        verdict(&ended).assert_problem(401, "invalid-token");
     }
 }
 
