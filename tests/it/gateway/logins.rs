@@ -90,6 +90,11 @@ fn tokens_and_tickets_work_and_end_on_every_node() {
     let [kept, ended] = [(); 2].map(|()| token(&mut app(cluster.node(1)), ""));
     let mut holders = [1, 2, 3].map(|id| bearer(cluster.node(id), &ended));
     assert_eq!(holders.each_mut().map(put), [204; 3]);
+    let unknown = format!("{}00000000", &kept[..kept.len() - 8]);
+    eventually("every node knows the date, and so can refuse a token", || {
+        let statuses = [1, 2, 3].map(|id| put(&mut bearer(cluster.node(id), &unknown)));
+        if statuses == [401; 3] { Ok(()) } else { Err(format!("{statuses:?}")) }
+    });
     let [used, unused] = [(); 2].map(|()| ticket(&mut holders[1]));
     assert_eq!([3, 3, 1].map(|id| redeem(cluster.node(id), &used)), [200, 401, 401]);
     holders[2].request("DELETE", "/v1/login", &[], b"").assert_status(204);
