@@ -4,11 +4,11 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
+use std::task::{Context, Poll, Waker};
 
 use warlock_paxos::Instant;
 
-use crate::process::clock;
+use super::alarm::Alarm;
 
 /// A queue with one reader.
 pub(crate) struct Mailbox<T> {
@@ -29,6 +29,11 @@ impl<T> Mailbox<T> {
         self.wake();
     }
 
+    /// Queues an item that matters only once the reader has other work.
+    pub(super) fn push_quietly(&self, item: T) {
+        self.items.borrow_mut().push_back(item);
+    }
+
     /// Lets the reader end once it has emptied the queue.
     pub(crate) fn close(&self) {
         self.closed.set(true);
@@ -39,33 +44,34 @@ impl<T> Mailbox<T> {
         self.items.borrow_mut().pop_front()
     }
 
-    /// Waits until something is in the queue or `deadline` has passed. False once closed and empty.
-    pub(crate) async fn wait(&self, deadline: Option<Instant>) -> bool {
-        let Some(deadline) = deadline else { return self.arrival().await };
-        let span = deadline.since(clock::now()).nanos();
-        if span == 0 {
-            return !self.closed.get();
-        }
-        let sleep = tokio::time::sleep(std::time::Duration::from_nanos(span));
-        tokio::select! {
-            biased;
-            open = self.arrival() => open,
-            () = sleep => !self.closed.get(),
-        }
+    /// Waits until something is in the queue. False once closed and empty.
+    pub(super) fn wait(&self) -> impl Future<Output = bool> {
+        poll_fn(|context| self.poll_arrival(context))
     }
 
-    async fn arrival(&self) -> bool {
-        poll_fn(|context| {
-            if !self.items.borrow().is_empty() {
-                return Poll::Ready(true);
-            }
-            if self.closed.get() {
-                return Poll::Ready(false);
-            }
-            *self.reader.borrow_mut() = Some(context.waker().clone());
-            Poll::Pending
+    /// Like [`wait`](Self::wait), but no longer than until `deadline`.
+    pub(super) fn wait_until(
+        &self,
+        deadline: Option<Instant>,
+        alarm: &mut Alarm,
+    ) -> impl Future<Output = bool> {
+        poll_fn(move |context| {
+            let arrival = self.poll_arrival(context);
+            let is_due =
+                arrival.is_pending() && deadline.is_some_and(|at| alarm.poll_due(at, context));
+            if is_due { Poll::Ready(true) } else { arrival }
         })
-        .await
+    }
+
+    fn poll_arrival(&self, context: &Context<'_>) -> Poll<bool> {
+        if !self.items.borrow().is_empty() {
+            return Poll::Ready(true);
+        }
+        if self.closed.get() {
+            return Poll::Ready(false);
+        }
+        *self.reader.borrow_mut() = Some(context.waker().clone());
+        Poll::Pending
     }
 
     fn wake(&self) {
@@ -75,7 +81,7 @@ impl<T> Mailbox<T> {
     }
 }
 
-/// The mailboxes of the running scouts or commanders.
+/// The mailboxes of the running scouts.
 pub(super) struct Mailboxes<K, T>(RefCell<BTreeMap<K, Rc<Mailbox<T>>>>);
 
 impl<K, T> Default for Mailboxes<K, T> {

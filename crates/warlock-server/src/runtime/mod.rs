@@ -9,8 +9,11 @@
 //!                                               log thread
 //! ```
 
+mod alarm;
 pub(crate) mod applying;
+mod commanders;
 pub(crate) mod disk;
+mod items;
 mod log_writer;
 mod mailbox;
 mod members;

@@ -4,57 +4,29 @@
 use std::rc::Rc;
 
 use tokio::task::spawn_local;
-use warlock_node::{DryRun, ToAcceptor, ToLeader, ToReplica, assembly};
+use warlock_node::{DryRun, ToLeader, assembly};
 use warlock_paxos::{
-    Acceptor, Change, ChangeRequest, Commander, Input, Leader, NodeId, NodeState, P1b, P2b,
-    Refusal, Replica, Scout, Span,
+    Acceptor, Change, ChangeRequest, Leader, NodeId, NodeState, P1b, Refusal, Replica, Scout,
 };
 
+use super::alarm::Alarm;
+use super::commanders;
+use super::items::{AcceptorItem, LeaderItem, ReplicaItem};
 use super::mailbox::Mailbox;
 use super::router::Router;
 use crate::process::clock;
 use crate::process::systemd::Reporter;
 
-/// While slots are decided within this time, only the quorum that decides them is asked at once.
-const QUICK_SLOT: Span = Span::from_millis(4);
-
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
-pub(super) enum AcceptorItem {
-    Input(Input),
-    Request(ToAcceptor),
-    /// This many more records are durable.
-    Synced(u64),
-}
-
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
-pub(super) enum LeaderItem {
-    Input(Input),
-    Request(ToLeader),
-    /// A [`ToLeader::Change`] of a node's address, where the new address is not verified yet.
-    Readdress {
-        ticket: u64,
-        request: ChangeRequest,
-        dry_run: bool,
-    },
-}
-
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
-pub(super) enum ReplicaItem {
-    Input(Input),
-    Request(ToReplica),
-    /// Tell the service manager that this task still runs.
-    Report,
-}
-
 pub(crate) fn spawn(router: &Rc<Router>, roles: NodeState, reporter: Reporter) {
     spawn_local(run_replica(roles.replica, Rc::clone(router), reporter));
     spawn_local(run_acceptor(roles.acceptor, Rc::clone(router)));
     spawn_local(run_leader(roles.leader, Rc::clone(router)));
+    spawn_local(commanders::run(Rc::clone(router)));
 }
 
 async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
     let mut out = Vec::new();
-    while router.acceptor.wait(None).await {
+    while router.acceptor.wait().await {
         let now = clock::now();
         // A sync for which only votes waited has woken nobody.
         if let Some(entries) = router.release_synced() {
@@ -73,8 +45,8 @@ async fn run_acceptor(mut acceptor: Acceptor, router: Rc<Router>) {
 }
 
 async fn run_leader(mut leader: Leader, router: Rc<Router>) {
-    let mut out = Vec::new();
-    while router.leader.wait(leader.next_timeout()).await {
+    let (mut out, mut alarm, mut timeout) = (Vec::new(), Alarm::new(), leader.next_timeout());
+    while router.leader.wait_until(timeout, &mut alarm).await {
         while let Some(item) = router.leader.pop() {
             // Keys in a batch that is proposed with a stale time would expire early.
             let now = clock::now();
@@ -98,9 +70,11 @@ async fn run_leader(mut leader: Leader, router: Rc<Router>) {
             router.carry_out(&mut out);
         }
         let now = clock::now();
-        if leader.next_timeout().is_some_and(|at| at <= now) {
+        timeout = leader.next_timeout();
+        if timeout.is_some_and(|at| at <= now) {
             leader.handle_timeout(now, clock::wall(), &mut out);
             router.carry_out(&mut out);
+            timeout = leader.next_timeout();
         }
     }
 }
@@ -132,7 +106,8 @@ async fn run_replica(mut replica: Replica, router: Rc<Router>, mut reporter: Rep
     }
     router.carry_out_in_turn(&mut out);
     router.with_host(|host, now, _| host.handle_replayed(now, replica.applied()));
-    while router.replica.wait(replica.next_timeout()).await {
+    let (mut alarm, mut timeout) = (Alarm::new(), replica.next_timeout());
+    while router.replica.wait_until(timeout, &mut alarm).await {
         let now = clock::now();
         while let Some(item) = router.replica.pop() {
             match item {
@@ -142,9 +117,11 @@ async fn run_replica(mut replica: Replica, router: Rc<Router>, mut reporter: Rep
             }
             router.carry_out_in_turn(&mut out);
         }
-        if replica.next_timeout().is_some_and(|at| at <= now) {
+        timeout = replica.next_timeout();
+        if timeout.is_some_and(|at| at <= now) {
             replica.handle_timeout(now, &mut out);
             router.carry_out_in_turn(&mut out);
+            timeout = replica.next_timeout();
         }
     }
 }
@@ -154,43 +131,14 @@ pub(super) async fn run_scout(
     mailbox: Rc<Mailbox<(NodeId, P1b)>>,
     router: Rc<Router>,
 ) {
-    let mut out = Vec::new();
+    let (mut out, mut alarm) = (Vec::new(), Alarm::new());
     scout.start(clock::now(), &mut out);
     router.carry_out(&mut out);
-    while mailbox.wait(scout.next_timeout()).await {
+    while mailbox.wait_until(scout.next_timeout(), &mut alarm).await {
         while let Some((from, p1b)) = mailbox.pop() {
             scout.handle_p1b(clock::now(), from, p1b, &mut out);
         }
         scout.handle_timeout(clock::now(), &mut out);
-        router.carry_out(&mut out);
-    }
-}
-
-pub(super) async fn run_commander(
-    mut commander: Commander,
-    mailbox: Rc<Mailbox<(NodeId, P2b)>>,
-    router: Rc<Router>,
-) {
-    let (mut out, began) = (Vec::new(), clock::now());
-    commander.start(began, &mut out);
-    router.carry_out(&mut out);
-    // The nodes that the slot relies on, and the time until which it counts as quick.
-    let (mut quorum, mut quick_until) =
-        (commander.holders().to_vec(), Some(began.after(QUICK_SLOT)));
-    // No timer watches that time, which would cost each slot two system calls. Proposals that
-    // were held back leave by themselves.
-    while mailbox.wait(commander.next_timeout()).await {
-        if quick_until.take_if(|until| *until <= clock::now()).is_some() {
-            router.transport.hurry();
-        }
-        while let Some((from, p2b)) = mailbox.pop() {
-            commander.handle_p2b(from, &p2b, &mut out);
-            quorum.push(from);
-            if commander.next_timeout().is_none() && quick_until.take().is_some() {
-                router.transport.rely_on(std::mem::take(&mut quorum));
-            }
-        }
-        commander.handle_timeout(clock::now(), &mut out);
         router.carry_out(&mut out);
     }
 }

@@ -20,16 +20,17 @@ use warlock_node::{
 };
 use warlock_paxos::{
     Ballot, Change, Durable, FeatureVersion, Input, Instant, Message, NodeId, Notice, Output, P1b,
-    P2b, Record, RoleName, Slot, SnapshotChunk, Span, View, addressee, route_message,
+    Record, RoleName, Slot, SnapshotChunk, Span, View, addressee, route_message,
 };
 use warlock_wal::ClusterKey;
 
 use super::applying::ApplyThread;
 use super::disk::{LogHandle, SnapshotHandle};
+use super::items::{AcceptorItem, CommanderItem, LeaderItem, ReplicaItem};
 use super::log_writer::LogWriter;
 use super::mailbox::{Mailbox, Mailboxes};
 use super::members::{PendingJoins, Retirement};
-use super::roles::{self, AcceptorItem, LeaderItem, ReplicaItem};
+use super::roles;
 use crate::peer::{BootBook, Transport, Votes};
 use crate::process::clock;
 use crate::resp::AnswerQueue;
@@ -62,7 +63,7 @@ pub(crate) struct Router {
     /// The grants that are to be recorded in the identity file.
     pub(super) grants: Mailbox<Span>,
     scouts: Mailboxes<Ballot, (NodeId, P1b)>,
-    commanders: Mailboxes<(Ballot, Slot), (NodeId, P2b)>,
+    pub(super) commanders: Mailbox<CommanderItem>,
     log: RefCell<LogWriter>,
     applying: RefCell<ApplyThread>,
     host: RefCell<Host>,
@@ -100,7 +101,7 @@ impl Router {
             replica: Mailbox::default(),
             grants: Mailbox::default(),
             scouts: Mailboxes::default(),
-            commanders: Mailboxes::default(),
+            commanders: Mailbox::default(),
             log: RefCell::new(LogWriter::new(log, ballot)),
             applying: RefCell::new(applying),
             host: RefCell::new(host),
@@ -168,7 +169,7 @@ impl Router {
         self.replica.close();
         self.grants.close();
         self.scouts.close_all();
-        self.commanders.close_all();
+        self.commanders.close();
     }
 
     /// Closes the log. The node must promise nothing afterwards.
@@ -265,12 +266,11 @@ impl Router {
                 let mailbox = self.scouts.open(scout.ballot());
                 spawn_local(roles::run_scout(scout, mailbox, Rc::clone(self)));
             }
-            Output::SpawnCommander(commander) => {
-                let mailbox = self.commanders.open((commander.ballot(), commander.slot()));
-                spawn_local(roles::run_commander(commander, mailbox, Rc::clone(self)));
-            }
+            Output::SpawnCommander(it) => self.commanders.push(CommanderItem::Start(it)),
             Output::RetireScout(ballot) => self.scouts.close(&ballot),
-            Output::RetireCommander(ballot, slot) => self.commanders.close(&(ballot, slot)),
+            Output::RetireCommander(ballot, slot) => {
+                self.commanders.push_quietly(CommanderItem::Retire(ballot, slot));
+            }
             Output::Notify(notice) => {
                 let began = matches!(notice, Notice::Apply { .. }).then(clock::now);
                 assembly::handle_notice(&mut &**self, notice);
@@ -326,12 +326,9 @@ impl Router {
                     mailbox.push((from, p1b));
                 }
             }
-            RoleName::Commander(ballot, slot) => {
-                match (self.commanders.find(&(ballot, slot)), input) {
-                    (Some(mailbox), Input::Peer { from, message: Message::P2b(p2b) }) => {
-                        mailbox.push((from, p2b));
-                    }
-                    (_, input) => self.leader.push(LeaderItem::Input(input)),
+            RoleName::Commander(..) => {
+                if let Input::Peer { from, message: Message::P2b(p2b) } = input {
+                    self.commanders.push(CommanderItem::Vote(from, p2b));
                 }
             }
         }

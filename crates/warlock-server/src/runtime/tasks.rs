@@ -13,7 +13,7 @@ use warlock_node::{BootstrapReply, Fatal, LogUse, Statement, TICK, ToAcceptor, T
 use warlock_paxos::{Input, Message, NodeId, Tell};
 
 use super::disk::DiskEvent;
-use super::roles::{AcceptorItem, ReplicaItem};
+use super::items::{AcceptorItem, ReplicaItem};
 use super::router::Router;
 use crate::metrics::SharedMetrics;
 use crate::peer::PeerEvent;
@@ -107,7 +107,7 @@ fn write_starts(router: &Router) {
 
 /// Records the longest grant of the lease whenever the acceptor asks for it (L2).
 pub(crate) async fn run_grants(router: Rc<Router>) {
-    while router.grants.wait(None).await {
+    while router.grants.wait().await {
         while let Some(grant) = router.grants.pop() {
             router.boots.record_grant(grant).await;
             (&*router).tell_acceptor(ToAcceptor::GrantRecorded);
