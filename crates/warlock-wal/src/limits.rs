@@ -24,6 +24,9 @@ pub const SEGMENT_BYTES_MIN: u64 = 4 * PAGE_BYTES;
 /// makes one sync longer, less makes more syncs longer. With 8 KiB frames, one in 32 carries them.
 pub const PREPARE_BYTES: u64 = 256 * 1024;
 
+/// No zeros are written ahead of frames that average this many bytes.
+pub const LONG_FRAME_BYTES: u64 = 32 * 1024;
+
 /// How many frames are left out where the end of the log was lost: more than can have been there,
 /// so that what comes back later is never taken for what was written since.
 pub const LOST_FRAMES: u64 = 1 << 32;

@@ -4,6 +4,7 @@ mod end;
 mod frame;
 mod mark;
 mod open;
+mod prepared;
 mod reader;
 mod recovered;
 mod recovery;

@@ -9,11 +9,12 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::membership::StoredMembership;
 use crate::layout::segment_name;
-use crate::limits::{PAGE_BYTES, PREPARE_BYTES, SECTOR, SEGMENT_BYTES};
+use crate::limits::{PAGE_BYTES, SECTOR, SEGMENT_BYTES};
 use crate::log::end::{End, EndFile};
 use crate::log::frame::PendingFrame;
 use crate::log::mark::{Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::open::FoundLog;
+use crate::log::prepared::Prepared;
 use crate::log::recovered::{Recovered, before};
 use crate::log::segment::{self, Closed, SegmentHeader};
 
@@ -84,6 +85,7 @@ pub struct Wal<D: Disk> {
     /// What is true after everything synced.
     synced: Summary,
     gathered: PendingFrame,
+    prepared: Prepared,
     /// The last frame and where it starts, as long as the disk does not say that it was synced.
     unsealed: Option<(Mark, u64)>,
     /// The membership after everything appended, and whether it is news to the disk.
@@ -112,8 +114,6 @@ pub(crate) struct Active<F> {
     follows: u64,
     /// Where the next frame starts.
     position: u64,
-    /// Behind `position`, everything below was written, if only with zeros.
-    prepared: u64,
     highest: Option<Slot>,
 }
 
@@ -142,6 +142,7 @@ impl<D: Disk> Wal<D> {
             summary,
             synced: summary,
             gathered: PendingFrame::new(),
+            prepared: Prepared::default(),
             unsealed: None,
             views,
             views_are_dirty: false,
@@ -345,7 +346,7 @@ impl<D: Disk> Wal<D> {
             self.rotate(mark.length)?;
         }
         let end = self.active.position + mark.length;
-        let zeros = self.active.zeros_behind(end);
+        let zeros = self.prepared.zeros_behind(mark.length, end, self.active.length);
         let Active { file, name, salt, position, .. } = &self.active;
         self.gathered
             .write(&mark, *salt, *position, zeros, |parts| file.write_at(parts, *position))
@@ -361,7 +362,6 @@ impl<D: Disk> Wal<D> {
         synced.doing("sync", name)?;
         self.unsealed = Some((mark, *position));
         self.active.position = end;
-        self.active.prepared = self.active.prepared.max(end + zeros);
         self.active.follows = self.sequence;
         self.active.highest = self.active.highest.max(self.gathered.highest());
         self.synced = self.summary;
@@ -417,6 +417,7 @@ impl<D: Disk> Wal<D> {
         if first < self.active.first {
             self.closed.push_back(Closed { first, length, highest });
         }
+        self.prepared.begin_segment();
         self.stats.segments_created += 1;
         Ok(self.note_end(self.end.end().state_lost)?)
     }
@@ -437,19 +438,6 @@ impl<D: Disk> Wal<D> {
 }
 
 impl<F: DiskFile> Active<F> {
-    /// How many zeros to write behind the next frame, which ends at `end`; from time to time some.
-    ///
-    /// They change nothing that can be read. But a file system that only reserved the space must
-    /// note in its journal whenever a part of it is written first, and a sync waits for that; one
-    /// that wrote it before has nothing to note.
-    fn zeros_behind(&self, end: u64) -> u64 {
-        if end + PAGE_BYTES <= self.prepared {
-            return 0;
-        }
-        let length = PREPARE_BYTES.min(self.length / 4).next_multiple_of(PAGE_BYTES);
-        length.min(self.length - PAGE_BYTES - end)
-    }
-
     /// Goes on behind the frame `follows` of a segment that is there, which ends at `position`.
     pub(crate) fn resume(
         file: F,
@@ -466,7 +454,6 @@ impl<F: DiskFile> Active<F> {
             salt: header.salt,
             follows,
             position,
-            prepared: position,
             highest,
         }
     }
