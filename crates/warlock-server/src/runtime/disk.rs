@@ -161,7 +161,8 @@ fn run_log(
                 let nanos = u64::try_from(began.elapsed().as_nanos()).unwrap_or(u64::MAX);
                 shared.counters.activity.syncs.observe(Span::from_nanos(nanos));
             }
-            wal.seal()?;
+            wal.set_feature_version(shared.store.feature_version());
+            wal.note_synced()?;
         }
         if let Some(slot) = covered {
             wal.truncate_below(slot)?;

@@ -15,6 +15,7 @@ use crate::error::{Doing, IoError, WalError};
 use crate::identity::NO_BOOT;
 use crate::layout::LOG_END_FILE;
 use crate::limits::{PAGE, PAGE_BYTES, SECTOR};
+use crate::log::mark::MARK_LENGTH;
 
 const MAGIC: &[u8; 8] = b"WLKlgend";
 const VERSION: u32 = 1;
@@ -26,6 +27,25 @@ const PLACE_BYTES: u64 = 2 * PAGE_BYTES;
 const NEWEST_START: u64 = 2 * PLACE_BYTES;
 const NEWEST_MAGIC: &[u8; 8] = b"WLKnewfr";
 const NEWEST_LENGTH: usize = HEAD_LENGTH + 8;
+/// The version of that sector which also has a [`NotedHeader`].
+const WITH_HEADER_VERSION: u32 = 2;
+const WITH_HEADER_LENGTH: usize = NEWEST_LENGTH + 8 + MARK_LENGTH;
+
+/// A copy of the header of a frame that was synced. It proves what the seal of that frame would.
+#[derive(Debug)]
+pub(crate) struct NotedHeader {
+    /// Where the frame starts in its segment.
+    pub(crate) position: u64,
+    pub(crate) header: [u8; MARK_LENGTH],
+}
+
+impl NotedHeader {
+    fn decode(block: &[u8]) -> Option<Self> {
+        let mut from = block.get(NEWEST_LENGTH..WITH_HEADER_LENGTH)?;
+        let noted = Self { position: from.get_u64_le(), header: from.try_into().ok()? };
+        ((&block[12..]).get_u32_le() == WITH_HEADER_VERSION).then_some(noted)
+    }
+}
 
 /// The recorded lower bound for the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,9 +86,9 @@ impl End {
     };
 
     /// Reads the file; `None` if there is none, or nothing of it can be read.
-    pub(crate) fn load<D: Disk>(disk: &D) -> Result<Option<Self>, WalError> {
+    pub(crate) fn load<D: Disk>(disk: &D) -> Result<(Option<Self>, Option<NotedHeader>), WalError> {
         let file = match disk.open(LOG_END_FILE) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((None, None)),
             other => other.doing("open", LOG_END_FILE)?,
         };
         let mut bytes = vec![0; 5 * PAGE];
@@ -91,7 +111,7 @@ impl End {
         if let (Some(end), Some(noted)) = (&mut newest, noted) {
             end.frame = end.frame.max((&noted[HEAD_LENGTH..]).get_u64_le());
         }
-        Ok(newest)
+        Ok((newest, newest.and(noted).and_then(NotedHeader::decode)))
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -134,10 +154,22 @@ impl<F: DiskFile> EndFile<F> {
     }
 
     /// Notes that every frame up to this one is durable. Losing power may lose the note.
-    pub(crate) fn note_frame(&self, frame: u64) -> Result<(), IoError> {
-        let mut block = block::begin(NEWEST_MAGIC, VERSION);
+    pub(crate) fn note_frame(
+        &self,
+        frame: u64,
+        noted: Option<&NotedHeader>,
+    ) -> Result<(), IoError> {
+        let (version, length) = match noted {
+            Some(_) => (WITH_HEADER_VERSION, WITH_HEADER_LENGTH),
+            None => (VERSION, SECTOR),
+        };
+        let mut block = block::begin(NEWEST_MAGIC, version);
         block.put_u64_le(frame);
-        let block = block::seal_at(block, SECTOR);
+        if let Some(NotedHeader { position, header }) = noted {
+            block.put_u64_le(*position);
+            block.put_slice(header);
+        }
+        let block = block::seal_at(block, length);
         self.file.write_at(&mut [IoSlice::new(&block)], NEWEST_START).doing("write", LOG_END_FILE)
     }
 

@@ -7,7 +7,7 @@ use warlock_paxos::{Ballot, Batch, NodeId, Slot, SlotRange, View};
 
 use crate::disk::zeros::{ZEROS, is_zero};
 use crate::limits::{PAGE_BYTES, SECTOR};
-use crate::log::mark::{ENTRY_LENGTH, Kind, MARK_LENGTH, Mark, Summary};
+use crate::log::mark::{ENTRY_LENGTH, MARK_LENGTH, Mark, Summary};
 
 const ACCEPT: u8 = 1;
 const LEARN: u8 = 2;
@@ -114,20 +114,17 @@ impl PendingFrame {
     /// Fills in the header, and calls `write` with the whole frame followed by `zeros` zeros.
     pub(crate) fn write<T>(
         &mut self,
-        mark: &Mark,
-        salt: u64,
-        position: u64,
+        header: &[u8; MARK_LENGTH],
+        footer: &[u8; MARK_LENGTH],
         mut zeros: u64,
         write: impl FnOnce(&mut [IoSlice<'_>]) -> T,
     ) -> T {
-        let header = mark.encode(Kind::Header, salt, position);
-        let footer = mark.encode(Kind::Footer, salt, position);
-        self.head[..MARK_LENGTH].copy_from_slice(&header);
+        self.head[..MARK_LENGTH].copy_from_slice(header);
         let mut parts = Vec::with_capacity(self.bodies.len() + 3);
         parts.push(IoSlice::new(&self.head));
         parts.extend(self.bodies.iter().map(|body| IoSlice::new(body)));
         parts.push(IoSlice::new(self.padding()));
-        parts.push(IoSlice::new(&footer));
+        parts.push(IoSlice::new(footer));
         while zeros > 0 {
             let length = zeros.min(ZEROS.len() as u64);
             parts.push(IoSlice::new(&ZEROS[..usize::try_from(length).unwrap_or(ZEROS.len())]));
@@ -143,16 +140,16 @@ impl PendingFrame {
     }
 
     fn zero_sectors(&self) -> u32 {
-        let mut counter = ZeroSectors::default();
         // The marks are not encoded yet, but never zero.
-        counter.feed(&[1; MARK_LENGTH]);
+        let mut counter = ZeroSectors { count: 0, filled: MARK_LENGTH, has_data: true };
         counter.feed(&self.head[MARK_LENGTH..]);
         for body in &self.bodies {
             counter.feed(body);
         }
-        counter.feed(self.padding());
-        counter.feed(&[1; MARK_LENGTH]);
-        counter.count
+        // The padding completes these sectors, and then ends in that of the footer.
+        let padded = (counter.filled + self.padding().len()) / SECTOR;
+        let empty = padded.saturating_sub(usize::from(counter.has_data));
+        counter.count + u32::try_from(empty).expect("padding is below a page")
     }
 }
 
@@ -170,7 +167,7 @@ impl ZeroSectors {
     fn feed(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let (part, rest) = bytes.split_at(bytes.len().min(SECTOR - self.filled));
-            self.has_data = self.has_data || !is_zero(part);
+            self.has_data = self.has_data || part[0] != 0 || !is_zero(part);
             self.filled += part.len();
             if self.filled == SECTOR {
                 self.count += u32::from(!self.has_data);
@@ -219,4 +216,24 @@ pub(crate) fn entries(frame: &Bytes, mark: &Mark) -> Option<Vec<Entry>> {
         body_start = end;
     }
     Some(entries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_counts_the_zero_sectors_that_are_written() {
+        for (length, byte) in (0..9000).flat_map(|length| [(length, 0), (length, 7)]) {
+            let mut frame = PendingFrame::new();
+            frame.take_body(Slot::FIRST, vec![byte; length].into());
+            let mark = frame.mark(1, Summary::EMPTY);
+            let (header, footer) = mark.encode_ends(1, PAGE_BYTES);
+            let mut written = Vec::new();
+            frame.write(&header, &footer, 0, |parts| {
+                parts.iter().for_each(|it| written.put_slice(it))
+            });
+            assert_eq!(mark.zero_sectors, zero_sectors(&written), "{length} times {byte}");
+        }
+    }
 }

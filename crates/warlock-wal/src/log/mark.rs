@@ -133,9 +133,7 @@ impl Mark {
     /// Encodes the mark of a frame at `position` of a segment.
     pub(crate) fn encode(&self, kind: Kind, salt: u64, position: u64) -> [u8; MARK_LENGTH] {
         let mut bytes = [0; MARK_LENGTH];
-        let mut out = &mut bytes[..];
-        out.put_slice(kind.magic());
-        out.put_u32_le(0);
+        let mut out = &mut bytes[12..];
         out.put_u32_le(self.records);
         out.put_u64_le(self.sequence);
         out.put_u64_le(self.length);
@@ -144,9 +142,17 @@ impl Mark {
         self.summary.encode(&mut out);
         out.put_u64_le(self.slots.map_or(0, |slots| slots.first.position()));
         out.put_u64_le(self.slots.map_or(0, |slots| slots.last.position()));
-        let checksum = checksum(&bytes, salt, position);
-        bytes[8..12].copy_from_slice(&checksum.to_le_bytes());
-        bytes
+        headed(bytes, kind, salt, position)
+    }
+
+    /// Encodes its header and its footer.
+    pub(crate) fn encode_ends(
+        &self,
+        salt: u64,
+        position: u64,
+    ) -> ([u8; MARK_LENGTH], [u8; MARK_LENGTH]) {
+        let header = self.encode(Kind::Header, salt, position);
+        (header, headed(header, Kind::Footer, salt, position))
     }
 
     /// Decodes the mark of `kind` in the first bytes of `bytes`, which stand at `offset` of a
@@ -188,12 +194,20 @@ impl Mark {
     }
 }
 
-/// Covers salt, place and all bytes but the checksum itself.
+/// Fills in magic and checksum.
+fn headed(mut bytes: [u8; MARK_LENGTH], kind: Kind, salt: u64, position: u64) -> [u8; MARK_LENGTH] {
+    bytes[..8].copy_from_slice(kind.magic());
+    let checksum = checksum(&bytes, salt, position);
+    bytes[8..12].copy_from_slice(&checksum.to_le_bytes());
+    bytes
+}
+
+/// Covers salt, place and all bytes but the checksum itself. A copy is cheaper than three calls.
 fn checksum(bytes: &[u8], salt: u64, position: u64) -> u32 {
-    let mut place = [0; 16];
-    place[..8].copy_from_slice(&salt.to_le_bytes());
-    place[8..].copy_from_slice(&position.to_le_bytes());
-    let checksum = crc32c::crc32c(&place);
-    let checksum = crc32c::crc32c_append(checksum, &bytes[..8]);
-    crc32c::crc32c_append(checksum, &bytes[12..])
+    let mut covered = [0; 16 + MARK_LENGTH - 4];
+    covered[..8].copy_from_slice(&salt.to_le_bytes());
+    covered[8..16].copy_from_slice(&position.to_le_bytes());
+    covered[16..24].copy_from_slice(&bytes[..8]);
+    covered[24..].copy_from_slice(&bytes[12..]);
+    crc32c::crc32c(&covered)
 }

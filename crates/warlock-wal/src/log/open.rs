@@ -73,7 +73,7 @@ impl<D: Disk> FoundLog<D> {
             views => views?,
         };
         let firsts = segments_of(&names);
-        let known = End::load(&disk)?;
+        let (known, mut noted) = End::load(&disk)?;
         let is_new = options.may_create
             && firsts.is_empty()
             && known.is_none_or(|end| end.segment == 0)
@@ -84,10 +84,10 @@ impl<D: Disk> FoundLog<D> {
         let is_foreign = !owner.opened_last_after(end.start) && !mutant!(LogOfAnyStart);
         if is_foreign {
             // What it says of other files was never true of these.
-            end.membership = 0;
+            (end.membership, noted) = (0, None);
         }
         let base = newest.snapshot.as_ref().map_or(Slot::FIRST, |meta| meta.slot);
-        let mut scan = recovery::scan(&disk, &firsts, &end, options.salt, Slots::new(base))?;
+        let mut scan = recovery::scan(&disk, &firsts, &end, noted, options.salt, Slots::new(base))?;
         let logged = scan.summary.ballot;
         if let Some(meta) = newest.snapshot.as_ref().filter(|_| !mutant!(BallotLostByTruncation)) {
             scan.summary.ballot = scan.summary.ballot.max(meta.ballot);
@@ -151,6 +151,9 @@ impl<D: Disk> FoundLog<D> {
             // A rename whose sync failed once may not be durable whatever a later sync says.
             views.store(&disk)?;
         }
+        if !mutant!(NotedHeaderForgotten) {
+            found.seal(recovered.tail)?;
+        }
         // Before anything is written behind what was lost: then the loss could not be seen again.
         let end = End {
             frame: end.frame.max(found.sequence),
@@ -173,6 +176,21 @@ impl<D: Disk> FoundLog<D> {
 }
 
 impl<F: DiskFile> Found<F> {
+    /// Seals the last frame durably, before `log-end` loses its copy of the header. Without either,
+    /// damage to this frame could not be told from a lost end or an unfinished write.
+    fn seal(&self, tail: Tail) -> Result<(), IoError> {
+        let last =
+            self.last.as_ref().filter(|_| matches!(tail, Tail::Clean | Tail::Damaged { .. }));
+        let Some(LastSegment { file, header: Some(header), frame: Some((mark, position)), .. }) =
+            last
+        else {
+            return Ok(());
+        };
+        let name = segment_name(header.first);
+        write_seal(file, &name, mark, header.salt, *position)?;
+        file.sync_data().doing("sync", &name)
+    }
+
     /// Resumes after the last frame or, if that is damaged, in a new segment, so that the damage
     /// stays and is found again. An empty segment is recreated: if its directory sync failed, its
     /// name would never become durable, and a power loss would take all later frames.
@@ -201,13 +219,6 @@ impl<F: DiskFile> Found<F> {
             // It may begin behind a frame that was never finished.
             Some((header, last)) if last.end <= PAGE_BYTES => header.follows,
             Some((header, last)) if is_logged => {
-                // A power loss may have taken the seal, which is not synced. Without it, damage to
-                // this frame would look like a write that was never finished.
-                if let Some((mark, position)) = last.frame {
-                    let name = segment_name(header.first);
-                    write_seal(&last.file, &name, &mark, header.salt, position)?;
-                    last.file.sync_data().doing("sync", &name)?;
-                }
                 let segment = self.closed.pop_back();
                 let highest = segment.and_then(|segment| segment.highest);
                 let active = Active::resume(last.file, &header, sequence, last.end, highest);

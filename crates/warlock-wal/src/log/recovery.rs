@@ -13,7 +13,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::layout::segment_name;
 use crate::limits::{PAGE, PAGE_BYTES, SCAN_BYTES, SECTOR};
-use crate::log::end::End;
+use crate::log::end::{End, NotedHeader};
 use crate::log::frame::{self, Entry};
 use crate::log::mark::{Found, Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::recovered::{Note, Slots, Tail};
@@ -60,11 +60,12 @@ struct OpenSegment<F> {
     file: F,
 }
 
-/// Reads the segments with these first sequences. `end` is on record apart from them.
+/// Reads the segments with these first sequences. `end` and `noted` are on record apart from them.
 pub(crate) fn scan<D: Disk>(
     disk: &D,
     firsts: &[u64],
     end: &End,
+    noted: Option<NotedHeader>,
     salt: u64,
     slots: Slots,
 ) -> Result<Scan<D::File>, WalError> {
@@ -79,9 +80,13 @@ pub(crate) fn scan<D: Disk>(
         .chain([None])
         .collect();
     let mut reading = Reading::new(slots, firsts.first().map_or(0, |first| first - 1));
+    let noted = noted
+        .filter(|_| !mutant!(NotedHeaderIgnored))
+        .and_then(|noted| Mark::decode(&noted.header, Kind::Header, salt, noted.position))
+        .map(|found| Found { kind: Kind::Seal, ..found });
     let mut last = None;
     for (index, (segment, limit)) in opened.into_iter().zip(limits).enumerate() {
-        let end = reading.segment(index, &segment, limit, salt)?;
+        let end = reading.segment(index, &segment, limit, noted, salt)?;
         let frame = reading.frame;
         last = Some(LastSegment { file: segment.file, header: segment.header, end, frame });
     }
@@ -163,6 +168,7 @@ impl Reading {
         index: usize,
         segment: &OpenSegment<F>,
         limit: Option<u64>,
+        noted: Option<Found>,
         salt: u64,
     ) -> Result<u64, IoError> {
         self.segments.push(Closed { first: segment.first, length: segment.length, highest: None });
@@ -174,13 +180,17 @@ impl Reading {
             // The last page is the first again.
             length: segment.header.map_or(segment.length, |it| it.end().min(segment.length)),
             salt: segment.header.map_or(salt, |header| header.salt),
+            noted: noted.filter(|_| limit.is_none()),
             window: Vec::new(),
             window_start: 0,
         };
         let mut position = PAGE_BYTES;
         let counts = |sequence: u64| limit.is_none_or(|limit| sequence <= limit);
         while counts(self.sequence + 1) {
-            let found = reader.find_mark(position, self.sequence + 1)?;
+            let found = match reader.find_mark(position, self.sequence + 1)? {
+                None => reader.noted_mark(position, self.sequence + 1)?,
+                found => found,
+            };
             let Some(found) = found.filter(|found| counts(found.mark.sequence)) else {
                 break;
             };
@@ -377,6 +387,8 @@ struct Reader<'a, F> {
     name: &'a str,
     length: u64,
     salt: u64,
+    /// The frame that `log-end` describes, if this is the last segment.
+    noted: Option<Found>,
     window: Vec<u8>,
     window_start: u64,
 }
@@ -423,9 +435,23 @@ impl<F: DiskFile> Reader<'_, F> {
         Ok(None)
     }
 
+    /// The mark in `log-end`, if it is that of the very frame that is due at `position`. If more is
+    /// missing, or the previous seal is still there, the file is older and its end is lost.
+    fn noted_mark(&mut self, position: u64, sequence: u64) -> Result<Option<Found>, IoError> {
+        let is_due = |it: &Found| {
+            (it.position, it.mark.sequence) == (position, sequence) && it.end() < self.length
+        };
+        let Some(noted) = self.noted.filter(is_due) else { return Ok(None) };
+        Ok((!self.is_sealed(position, sequence - 1)?).then_some(noted))
+    }
+
     /// Whether something that is only written after a frame was synced proves that it was.
     fn is_proven(&mut self, found: &Found) -> Result<bool, IoError> {
-        if found.kind == Kind::Seal || self.is_sealed(found.end(), found.mark.sequence)? {
+        let is_noted = self.noted_mark(found.position, found.mark.sequence)?.is_some();
+        if is_noted
+            || found.kind == Kind::Seal
+            || self.is_sealed(found.end(), found.mark.sequence)?
+        {
             return Ok(true);
         }
         let later = self.find_mark(found.end(), found.mark.sequence + 1)?;
@@ -444,7 +470,9 @@ impl<F: DiskFile> Reader<'_, F> {
         let is_sealed = self.is_sealed(end, sequence)?;
         let page = self.page(end)?;
         let sector = page.len().min(SECTOR);
-        if !is_sealed && !is_zero(&page[..sector]) {
+        // One flipped bit among zeros is not the remains of a header.
+        let bits: u32 = page[..sector].iter().map(|byte| byte.count_ones()).sum();
+        if !is_sealed && bits > 1 {
             return Ok(Rest::Unreadable);
         }
         if !is_zero(&page[sector..]) {

@@ -10,13 +10,16 @@ use crate::error::{Doing, IoError, WalError};
 use crate::identity::membership::StoredMembership;
 use crate::layout::segment_name;
 use crate::limits::{PAGE_BYTES, SECTOR, SEGMENT_BYTES};
-use crate::log::end::{End, EndFile};
+use crate::log::end::{End, EndFile, NotedHeader};
 use crate::log::frame::PendingFrame;
 use crate::log::mark::{Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::open::FoundLog;
 use crate::log::prepared::Prepared;
 use crate::log::recovered::{Recovered, before};
 use crate::log::segment::{self, Closed, SegmentHeader};
+
+/// From this feature version on, `log-end` stands in for the seal while frames keep coming.
+const LATE_SEALS_VERSION: u32 = 3;
 
 /// How to keep the log.
 #[derive(Clone, Copy, Debug)]
@@ -86,8 +89,11 @@ pub struct Wal<D: Disk> {
     synced: Summary,
     gathered: PendingFrame,
     prepared: Prepared,
-    /// The last frame and where it starts, as long as the disk does not say that it was synced.
+    /// The last frame and where it starts, as long as no seal follows it.
     unsealed: Option<(Mark, u64)>,
+    /// Its encoded header, as long as `log-end` does not name it.
+    unnoted: Option<[u8; MARK_LENGTH]>,
+    seals_late: bool,
     /// The membership after everything appended, and whether it is news to the disk.
     views: StoredMembership,
     views_are_dirty: bool,
@@ -144,6 +150,8 @@ impl<D: Disk> Wal<D> {
             gathered: PendingFrame::new(),
             prepared: Prepared::default(),
             unsealed: None,
+            unnoted: None,
+            seals_late: false,
             views,
             views_are_dirty: false,
             end,
@@ -155,6 +163,11 @@ impl<D: Disk> Wal<D> {
         };
         wal.note_end(wal.end.end().state_lost)?;
         Ok(wal)
+    }
+
+    /// Sets the feature version in force. Until then the log writes what every release writes.
+    pub const fn set_feature_version(&mut self, version: u32) {
+        self.seals_late = version >= LATE_SEALS_VERSION;
     }
 
     /// Gathers a record for the next [`sync`](Self::sync); does no I/O, and shares the batch.
@@ -199,22 +212,25 @@ impl<D: Disk> Wal<D> {
     }
 
     /// Makes everything appended durable: one write and one sync, whatever the number of records.
-    /// Without anything appended it does nothing, and for a [`Record::Probe`] it only syncs.
+    /// Without anything appended it does nothing, and for a [`Record::Probe`] it writes no frame.
     ///
     /// # Errors
     /// [`WalError::Full`] if it can be tried again, [`WalError::Io`] if the disk failed,
     /// [`WalError::Poisoned`] if it did so earlier (P8).
     pub fn sync(&mut self) -> Result<(), WalError> {
         self.commit()?;
-        self.seal()
+        self.note_synced()
     }
 
-    /// The part of [`sync`](Self::sync) that replies wait for. Call [`Self::seal`] after them.
+    /// The part of [`sync`](Self::sync) that replies wait for. [`Self::note_synced`] follows them.
     pub fn commit(&mut self) -> Result<(), WalError> {
         self.guarded(|wal| {
             if wal.is_dirty {
                 wal.write_frame()?;
             } else if wal.is_probed {
+                if !mutant!(IdleLogNotSealed) {
+                    wal.seal_frame()?;
+                }
                 wal.active.file.sync_data().doing("sync", &wal.active.name)?;
             }
             wal.is_probed = false;
@@ -223,8 +239,8 @@ impl<D: Disk> Wal<D> {
     }
 
     /// Marks the last frame as synced, without another sync, to tell damage from a torn write.
-    pub fn seal(&mut self) -> Result<(), WalError> {
-        self.guarded(|wal| Ok(wal.seal_frame()?))
+    pub fn note_synced(&mut self) -> Result<(), WalError> {
+        self.guarded(|wal| Ok(wal.note_frame()?))
     }
 
     /// Takes note that a durable snapshot covers every slot below `slot`: records for them count no
@@ -274,6 +290,7 @@ impl<D: Disk> Wal<D> {
     /// nothing.
     pub fn close(mut self) -> Result<(), WalError> {
         self.sync()?;
+        self.seal_frame()?;
         self.note_end(self.end.end().state_lost)?;
         if !self.options.syncs {
             self.disk.sync_all().doing("sync", ".")?;
@@ -338,18 +355,20 @@ impl<D: Disk> Wal<D> {
     }
 
     fn write_frame(&mut self) -> Result<(), WalError> {
-        self.seal_frame()?;
+        self.note_frame()?;
         self.write_views().map_err(WalError::of_new_file)?;
         let mark = self.gathered.mark(self.sequence, self.summary);
         // Behind the frame there must be room for its seal, and for the header again.
         if self.active.position + mark.length + 2 * PAGE_BYTES > self.active.length {
+            self.seal_frame()?;
             self.rotate(mark.length)?;
         }
         let end = self.active.position + mark.length;
         let zeros = self.prepared.zeros_behind(mark.length, end, self.active.length);
         let Active { file, name, salt, position, .. } = &self.active;
+        let (header, footer) = mark.encode_ends(*salt, *position);
         self.gathered
-            .write(&mark, *salt, *position, zeros, |parts| file.write_at(parts, *position))
+            .write(&header, &footer, zeros, |parts| file.write_at(parts, *position))
             .doing("write", name)?;
         let synced = match mutant!(LogNotSynced) {
             false => file.sync_data(),
@@ -361,6 +380,7 @@ impl<D: Disk> Wal<D> {
         };
         synced.doing("sync", name)?;
         self.unsealed = Some((mark, *position));
+        self.unnoted = Some(header);
         self.active.position = end;
         self.active.follows = self.sequence;
         self.active.highest = self.active.highest.max(self.gathered.highest());
@@ -374,11 +394,26 @@ impl<D: Disk> Wal<D> {
         Ok(())
     }
 
+    fn note_frame(&mut self) -> Result<(), IoError> {
+        let (Some(header), Some((mark, position))) = (self.unnoted.take(), self.unsealed) else {
+            return Ok(());
+        };
+        if self.seals_late {
+            return self.end.note_frame(mark.sequence, Some(&NotedHeader { position, header }));
+        }
+        self.write_seal()?;
+        self.end.note_frame(mark.sequence, None)
+    }
+
     fn seal_frame(&mut self) -> Result<(), IoError> {
+        self.note_frame()?;
+        self.write_seal()
+    }
+
+    fn write_seal(&mut self) -> Result<(), IoError> {
         let Some((mark, position)) = self.unsealed.take() else { return Ok(()) };
         let Active { file, name, salt, .. } = &self.active;
-        write_seal(file, name, &mark, *salt, position)?;
-        self.end.note_frame(mark.sequence)
+        write_seal(file, name, &mark, *salt, position)
     }
 
     /// Says for good that a frame is lost here which may have held any slot that is not decided,

@@ -10,6 +10,7 @@ mod damage;
 mod failure;
 mod format;
 mod identity;
+mod late_seals;
 mod log;
 mod log_reader;
 mod lost;

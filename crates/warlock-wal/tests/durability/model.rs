@@ -113,6 +113,8 @@ pub(crate) enum Op {
     /// Writes a snapshot of the slots below, and truncates the log to it.
     Snapshot(u64),
     CountStart,
+    /// This feature version is in force from now on.
+    Version(u32),
 }
 
 /// Everything that a node does: promises, accepts, re-accepts, learns, watermarks, snapshots.
@@ -126,6 +128,10 @@ pub(crate) fn workload(rounds: u64) -> Vec<Op> {
             ops.push(Op::Append(accept(slot - 1, round, 100)));
             ops.push(Op::Sync);
         }
+        if round == 2 {
+            ops.push(Op::Version(3));
+        }
+        ops.extend([Op::Append(Record::Probe), Op::Sync]);
         for length in [20, 3000, 9000] {
             ops.push(Op::Append(accept(slot, round, length)));
             ops.push(Op::Append(accept(slot + 1, round, 64)));
@@ -286,6 +292,7 @@ impl Run {
                 wal.truncate_below(Slot::new(*slot)).ok()?;
                 self.acknowledge();
             }
+            Op::Version(version) => wal.set_feature_version(*version),
             // A node counts one start each time that it opens its log.
             Op::CountStart if self.has_counted => {}
             Op::CountStart => {

@@ -2,6 +2,7 @@
 
 use proptest::collection::vec;
 use proptest::prelude::*;
+use warlock_paxos::Record;
 use warlock_wal::{FaultyDisk, Outcome, Tail};
 
 use crate::model::{Op, Run, accept, decided, learn, open, promise};
@@ -16,19 +17,23 @@ enum Plan {
     Sync,
     Snapshot { back: u64 },
     CountStart,
+    Upgrade,
+    Probe,
 }
 
 fn plan() -> impl Strategy<Value = Plan> {
     let length = prop_oneof![0..200_usize, 3000..5000_usize, 0..20_000_usize];
     prop_oneof![
-        2 => Just(Plan::Promise),
-        8 => (0..4_u64, length.clone()).prop_map(|(back, length)| Plan::Accept { back, length }),
-        2 => (0..4_u64, length).prop_map(|(back, length)| Plan::Learn { back, length }),
-        4 => (0..4_u64).prop_map(|back| Plan::Decide { back }),
-        8 => Just(Plan::Sync),
-        1 => (0..6_u64).prop_map(|back| Plan::Snapshot { back }),
-        1 => Just(Plan::CountStart),
-    ]
+            2 => Just(Plan::Promise),
+            8 => (0..4_u64, length.clone()).prop_map(|(back, length)| Plan::Accept { back, length }),
+            2 => (0..4_u64, length).prop_map(|(back, length)| Plan::Learn { back, length }),
+            4 => (0..4_u64).prop_map(|back| Plan::Decide { back }),
+            8 => Just(Plan::Sync),
+            1 => (0..6_u64).prop_map(|back| Plan::Snapshot { back }),
+            1 => Just(Plan::CountStart),
+    3 => Just(Plan::Upgrade),
+    2 => Just(Plan::Probe),
+        ]
 }
 
 /// Carries plans out from where `slot` and `round` stand.
@@ -68,6 +73,8 @@ fn ops(plans: &[Plan], slot: &mut u64, round: &mut u64, snapshot: &mut u64) -> V
                 }
             }
             Plan::CountStart => ops.push(Op::CountStart),
+            Plan::Upgrade => ops.push(Op::Version(3)),
+            Plan::Probe => ops.push(Op::Append(Record::Probe)),
         }
     }
     // An accept never falls behind a slot that was decided: the next life starts beyond.

@@ -55,6 +55,7 @@ impl Process {
             }
             self.appended += 1;
         }
+        self.wal.set_feature_version(self.shared.store.feature_version());
         self.wal.sync()?;
         let covered = self.syncing.iter().filter_map(|op| match op {
             LogOp::Truncate(slot) => Some(*slot),
