@@ -11,6 +11,15 @@ use std::ops::RangeInclusive;
 /// Reads a floating point number as Redis does: infinity is one, and what is too large or too small
 /// for a `double` is none.
 pub(crate) fn parse_double(text: &[u8]) -> Option<f64> {
+    // Most scores are integers, and a double holds 15 digits exactly.
+    let with_digit = |sum: i64, byte: &u8| {
+        byte.is_ascii_digit().then(|| sum.wrapping_mul(10).wrapping_add(i64::from(byte & 0xf)))
+    };
+    if (1..=15).contains(&text.len())
+        && let Some(integer) = text.iter().try_fold(0, with_digit)
+    {
+        return Some(integer as f64);
+    }
     let text = std::str::from_utf8(text).ok()?;
     let number: f64 = text.parse().ok()?;
     if number.is_normal() {

@@ -42,6 +42,16 @@ pub(crate) fn all<T>(things: &[T]) {
     }
 }
 
+/// Prefetches the start of a node of a sorted tree: 256 or 512 bytes, without a loop.
+#[inline]
+pub(crate) fn node<T>(things: &[T]) {
+    let line = |line: usize| prefetch_index(things, line * (LINE / size_of::<T>()));
+    (0..5).for_each(line);
+    if size_of_val(things) > 4 * LINE {
+        (5..9).for_each(line);
+    }
+}
+
 /// Prefetches the bytes around `place` in a shared buffer, and its reference count.
 #[inline]
 pub(crate) fn around(buffer: &[u8], place: usize) {

@@ -188,6 +188,11 @@ impl Rules {
 
 fn zadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
+    if args.len() == 2
+        && let Some(score) = parse_double(step.arg(2))
+    {
+        return put_all(step, &[(score, step.arg(3))], &Rules::default());
+    }
     let rules = Rules::parse(&mut args)?;
     add(step, &args, &rules)
 }
@@ -448,7 +453,8 @@ fn zscan(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 impl Scanned for SortedSet<'static> {
     fn write_page(&self, options: &ScanOptions, reply: &mut ReplyWriter<'_>, begin: Begin<'_>) {
-        let (next, found): (u64, Vec<(&[u8], f64)>) = match self.by_member() {
+        let by_member = self.by_member();
+        let (next, found): (u64, Vec<(&[u8], f64)>) = match &by_member {
             Some(by_member) => {
                 let (next, found) = options.page(by_member);
                 (next, found.into_iter().map(|[name, score]| (name, score_of(score))).collect())

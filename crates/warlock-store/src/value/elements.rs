@@ -10,7 +10,8 @@ use crate::base::limits::ELEMENT_BYTES;
 #[derive(Clone, Debug)]
 pub(crate) enum Elements<'a> {
     Packed(Cow<'a, [u8]>),
-    Tree(Cow<'a, Tree>),
+    /// The first tree has the elements. Any others are indexes, which the owner keeps.
+    Trees(Cow<'a, [Tree]>),
 }
 
 impl Default for Elements<'_> {
@@ -24,32 +25,34 @@ impl<'a> Elements<'a> {
     pub(crate) fn of(value: Value<'a>) -> Self {
         match value {
             Value::Packed(packed) => Self::Packed(packed),
-            Value::Trees(Cow::Borrowed([tree, ..])) => Self::Tree(Cow::Borrowed(tree)),
-            Value::Trees(trees) => {
-                let first = trees.into_owned().into_iter().next();
-                first.map_or_else(Self::default, |tree| Self::Tree(Cow::Owned(tree)))
-            }
+            Value::Trees(trees) if trees.is_empty() => Self::default(),
+            Value::Trees(trees) => Self::Trees(trees),
         }
     }
 
     pub(crate) fn into_value(self) -> Value<'a> {
         match self {
             Self::Packed(packed) => Value::Packed(packed),
-            Self::Tree(tree) => Value::Trees(Cow::Owned(vec![tree.into_owned()])),
+            Self::Trees(trees) => Value::Trees(trees),
         }
+    }
+
+    /// All trees; none while the elements are packed.
+    pub(crate) fn trees(&self) -> &[Tree] {
+        if let Self::Trees(trees) = self { trees } else { &[] }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         match self {
             Self::Packed(packed) => packed.is_empty(),
-            Self::Tree(tree) => tree.summary().count == 0,
+            Self::Trees(trees) => trees[0].summary().count == 0,
         }
     }
 
     pub(crate) fn len(&self) -> u64 {
         match self {
             Self::Packed(packed) => packed::elements(packed).count() as u64,
-            Self::Tree(tree) => tree.summary().count,
+            Self::Trees(trees) => trees[0].summary().count,
         }
     }
 
@@ -57,7 +60,7 @@ impl<'a> Elements<'a> {
     pub(crate) fn bytes(&self) -> u64 {
         match self {
             Self::Packed(packed) => packed.len() as u64,
-            Self::Tree(tree) => tree.summary().bytes,
+            Self::Trees(trees) => trees[0].summary().bytes,
         }
     }
 
@@ -65,7 +68,7 @@ impl<'a> Elements<'a> {
     pub(crate) fn digest(&self) -> u64 {
         match self {
             Self::Packed(packed) => Value::Packed(Cow::Borrowed(packed)).digest(),
-            Self::Tree(tree) => Value::Trees(Cow::Borrowed(std::slice::from_ref(tree))).digest(),
+            Self::Trees(trees) => Value::Trees(Cow::Borrowed(&trees[..1])).digest(),
         }
     }
 
@@ -81,7 +84,7 @@ impl<'a> Elements<'a> {
     pub(crate) fn iter_from(&self, index: u64) -> ElementsIter<'_> {
         match self {
             Self::Packed(packed) => ElementsIter::Packed(&packed[packed::offset(packed, index)..]),
-            Self::Tree(tree) => ElementsIter::Tree(tree.iter_from(index)),
+            Self::Trees(trees) => ElementsIter::Tree(trees[0].iter_from(index)),
         }
     }
 
@@ -96,7 +99,7 @@ impl<'a> Elements<'a> {
             Self::Packed(packed) => {
                 packed::elements(packed).take_while(|element| is_before(element)).count() as u64
             }
-            Self::Tree(tree) => tree.partition_point(is_before),
+            Self::Trees(trees) => trees[0].partition_point(is_before),
         }
     }
 
@@ -104,7 +107,7 @@ impl<'a> Elements<'a> {
     pub(crate) fn lower_bound(&self, key: &[u8]) -> u64 {
         match self {
             Self::Packed(_) => self.partition_point(|element| element < key),
-            Self::Tree(tree) => tree.lower_bound(key).0,
+            Self::Trees(trees) => trees[0].lower_bound(key).0,
         }
     }
 
@@ -128,7 +131,7 @@ impl<'a> Elements<'a> {
                 let at = packed::offset(packed, index);
                 packed::splice(packed.to_mut(), at..at, Some(element));
             }
-            Self::Tree(tree) => tree.to_mut().insert(index, element),
+            Self::Trees(trees) => trees.to_mut()[0].insert(index, element),
         }
     }
 
@@ -139,7 +142,7 @@ impl<'a> Elements<'a> {
                 let range = packed::offset(packed, index)..packed::offset(packed, index + 1);
                 packed::splice(packed.to_mut(), range, Some(element));
             }
-            Self::Tree(tree) => tree.to_mut().replace(index, element),
+            Self::Trees(trees) => trees.to_mut()[0].replace(index, element),
         }
     }
 
@@ -153,7 +156,7 @@ impl<'a> Elements<'a> {
                 let range = start..start + packed::length(element);
                 packed::splice(packed.to_mut(), range, None);
             }
-            Self::Tree(tree) => tree.to_mut().remove(index, read),
+            Self::Trees(trees) => trees.to_mut()[0].remove(index, read),
         }
     }
 
@@ -164,10 +167,10 @@ impl<'a> Elements<'a> {
                 let range = packed::offset(packed, range.start)..packed::offset(packed, range.end);
                 packed::splice(packed.to_mut(), range, None);
             }
-            Self::Tree(tree) => match range.end - range.start {
+            Self::Trees(trees) => match range.end - range.start {
                 0 => {}
-                1 => tree.to_mut().remove(range.start, |_| ()),
-                _ => tree.to_mut().remove_range(range),
+                1 => trees.to_mut()[0].remove(range.start, |_| ()),
+                _ => trees.to_mut()[0].remove_range(range),
             },
         }
     }
@@ -185,34 +188,15 @@ impl<'a> Elements<'a> {
                 left.push(element);
             }
         }
-        *self = Self::Tree(Cow::Owned(left.into_tree()));
-    }
-
-    /// Puts an element in its place among sorted ones, unless it is there.
-    pub(crate) fn put(&mut self, element: &[u8]) {
-        match self {
-            Self::Packed(_) => self.insert(self.lower_bound(element), element),
-            Self::Tree(tree) => drop(tree.to_mut().add(element)),
-        }
-    }
-
-    /// Removes an element, which is there, from among sorted ones.
-    pub(crate) fn delete(&mut self, element: &[u8]) {
-        match self {
-            Self::Packed(_) => {
-                let index = self.lower_bound(element);
-                self.remove(index..index + 1);
-            }
-            Self::Tree(tree) => drop(tree.to_mut().delete(element, true)),
-        }
+        *self = Self::Trees(vec![left.into_tree()].into());
     }
 
     /// Makes a tree of packed elements once they have become too many.
-    pub(crate) fn unpack_long(&mut self, sequence: Sequence) {
+    pub(crate) fn unpack_long(&mut self) {
         if matches!(self, Self::Packed(packed) if packed.len() > PACKED_MAX) {
-            let mut leaves = Leaves::new(sequence);
+            let mut leaves = Leaves::new(Sequence::Given);
             self.iter_from(0).for_each(|element| leaves.push(element));
-            *self = Self::Tree(Cow::Owned(leaves.into_tree()));
+            *self = Self::Trees(vec![leaves.into_tree()].into());
         }
     }
 }

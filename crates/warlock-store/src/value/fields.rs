@@ -3,13 +3,10 @@
 //! A few short fields are packed in insertion order. Beyond that they move permanently into a tree,
 //! ordered by a keyed hash: a hash then suffices as a cursor, and clients cannot force collisions.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
-use smallvec::SmallVec;
-
 use super::elements::Elements;
-use super::packed::{self, SHORT, zeros};
+use super::packed::{self, with_zeros};
 use super::tree::{Leaves, Sequence, Tree};
 use super::{Packing, Value};
 use crate::base::placement::Hasher;
@@ -35,30 +32,22 @@ impl<'a> Fields<'a> {
         Self { packing, ..self }
     }
 
-    /// The fields with values of a tree.
-    pub(crate) const fn of_tree(tree: Cow<'a, Tree>, hasher: Hasher) -> Self {
-        Self { elements: Elements::Tree(tree), hasher, has_values: true, packing: Packing::Few }
-    }
-
     /// Fields that are all different, each with its value, in a tree.
     pub(crate) fn collected<'f, V: AsRef<[u8]>>(
         fields: impl Iterator<Item = (&'f [u8], V)>,
         hasher: Hasher,
         has_values: bool,
     ) -> Self {
-        Self { elements: in_tree(fields, hasher), hasher, has_values, packing: Packing::Few }
+        Self::of(Value::Trees(vec![in_tree(fields, hasher)].into()), hasher, has_values)
     }
 
     pub(crate) fn into_value(self) -> Value<'a> {
         self.elements.into_value()
     }
 
-    /// The tree in which they are, if it is not too soon for one.
-    pub(crate) fn into_tree(self) -> Option<Tree> {
-        match self.elements {
-            Elements::Packed(_) => None,
-            Elements::Tree(tree) => Some(tree.into_owned()),
-        }
+    /// The tree of the fields, and the indexes behind it; none while they are packed.
+    pub(crate) fn trees(&self) -> &[Tree] {
+        self.elements.trees()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -68,7 +57,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn len(&self) -> u64 {
         match &self.elements {
             Elements::Packed(_) => self.elements.len() / self.width(),
-            Elements::Tree(tree) => tree.summary().count,
+            Elements::Trees(trees) => trees[0].summary().count,
         }
     }
 
@@ -89,10 +78,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn get(&self, field: &[u8]) -> Option<&[u8]> {
         match &self.elements {
             Elements::Packed(packed) => Some(find_packed(packed, field, self.has_values)?.1),
-            Elements::Tree(tree) => {
-                let place = element(field, &[], self.hasher);
-                tree.find(&place)?.strip_prefix(&place[..])
-            }
+            Elements::Trees(trees) => find(&trees[0], field, self.hasher),
         }
     }
 
@@ -116,7 +102,7 @@ impl<'a> Fields<'a> {
     pub(crate) fn position_of(&self, hash: u32) -> u64 {
         match &self.elements {
             Elements::Packed(_) => 0,
-            Elements::Tree(tree) => tree.lower_bound(&hash.to_be_bytes()).0,
+            Elements::Trees(trees) => trees[0].lower_bound(&hash.to_be_bytes()).0,
         }
     }
 
@@ -130,32 +116,25 @@ impl<'a> Fields<'a> {
 
     /// Gives `field` this value; says whether it is new.
     pub(crate) fn put(&mut self, field: &[u8], value: &[u8]) -> bool {
-        self.swap(field, value, |_| ()).is_none()
+        let hasher = self.hasher;
+        self.put_packed(field, value)
+            .unwrap_or_else(|| swap(&mut self.unpack()[0], field, value, hasher, |_| ()).is_none())
     }
 
-    /// The same; gives what `read` makes of the value that the field had.
-    pub(crate) fn swap<T>(
-        &mut self,
-        field: &[u8],
-        value: &[u8],
-        mut read: impl FnMut(&[u8]) -> T,
-    ) -> Option<T> {
-        let bytes = self.bytes() + (field.len() + value.len()) as u64;
-        if self.is_packed() && !self.packing.holds(bytes, || self.len() + 1) {
-            self.unpack();
+    /// The same, unless the fields are in a tree or have to move into one.
+    fn put_packed(&mut self, field: &[u8], value: &[u8]) -> Option<bool> {
+        let width = self.width();
+        let Elements::Packed(packed) = &mut self.elements else { return None };
+        let found = find_packed(packed, field, self.has_values).map(|(range, _)| range);
+        let (is_new, bytes) = (found.is_none(), packed.len() + field.len() + value.len());
+        // Only a new field can be one too many.
+        let count = || if is_new { packed::elements(packed).count() as u64 / width + 1 } else { 0 };
+        if !self.packing.holds(bytes as u64, count) {
+            return None;
         }
-        let packed = match &mut self.elements {
-            Elements::Packed(packed) => packed.to_mut(),
-            Elements::Tree(tree) => {
-                let element = element(field, value, self.hasher);
-                let place = &element[..element.len() - value.len()];
-                return tree.to_mut().swap(place, &element, |old| read(&old[place.len()..]));
-            }
-        };
-        let found = find_packed(packed, field, self.has_values);
-        let old = found.as_ref().map(|(_, value)| read(value));
+        let packed = packed.to_mut();
         let range = match found {
-            Some((range, _)) => range.start + packed::length(field)..range.end,
+            Some(range) => range.start + packed::length(field)..range.end,
             None => {
                 packed::splice(packed, packed.len()..packed.len(), Some(field));
                 packed.len()..packed.len()
@@ -164,7 +143,7 @@ impl<'a> Fields<'a> {
         if self.has_values {
             packed::splice(packed, range, Some(value));
         }
-        old
+        Some(is_new)
     }
 
     /// Removes `field`; says whether it was there.
@@ -174,14 +153,20 @@ impl<'a> Fields<'a> {
                 let found = find_packed(packed, field, self.has_values).map(|(range, _)| range);
                 found.map(|range| packed::splice(packed.to_mut(), range, None)).is_some()
             }
-            Elements::Tree(tree) => tree.to_mut().delete(&element(field, &[], self.hasher), false),
+            Elements::Trees(trees) => {
+                take(&mut trees.to_mut()[0], field, self.hasher, |_| ()).is_some()
+            }
         }
     }
 
-    pub(crate) fn unpack(&mut self) {
+    /// Moves packed fields into a tree. Returns the [trees](Self::trees).
+    #[inline]
+    pub(crate) fn unpack(&mut self) -> &mut Vec<Tree> {
         if self.is_packed() {
-            self.elements = in_tree(self.iter_from(0), self.hasher);
+            self.elements = Elements::Trees(vec![in_tree(self.iter_from(0), self.hasher)].into());
         }
+        let Elements::Trees(trees) = &mut self.elements else { unreachable!("it is unpacked") };
+        trees.to_mut()
     }
 
     const fn width(&self) -> u64 {
@@ -193,6 +178,37 @@ impl<'a> Fields<'a> {
 pub(crate) fn hash(field: &[u8], hasher: Hasher) -> u32 {
     let [a, b, c, d, ..] = hasher.hash(field).to_be_bytes();
     u32::from_be_bytes([a, b, c, d])
+}
+
+/// The value of a field in a tree.
+pub(super) fn find<'t>(tree: &'t Tree, field: &[u8], hasher: Hasher) -> Option<&'t [u8]> {
+    with_element(hash(field, hasher), field, &[], |place| tree.find(place)?.strip_prefix(place))
+}
+
+/// Gives a field in a tree this value. Returns what `read` makes of the one that it had.
+pub(super) fn swap<T>(
+    tree: &mut Tree,
+    field: &[u8],
+    value: &[u8],
+    hasher: Hasher,
+    mut read: impl FnMut(&[u8]) -> T,
+) -> Option<T> {
+    with_element(hash(field, hasher), field, value, |element| {
+        let place = &element[..element.len() - value.len()];
+        tree.swap(place, Some(element), |old| read(&old[place.len()..]))
+    })
+}
+
+/// Removes a field from a tree. Returns what `read` makes of its value.
+pub(super) fn take<T>(
+    tree: &mut Tree,
+    field: &[u8],
+    hasher: Hasher,
+    mut read: impl FnMut(&[u8]) -> T,
+) -> Option<T> {
+    with_element(hash(field, hasher), field, &[], |place| {
+        tree.swap(place, None, |old| read(&old[place.len()..]))
+    })
 }
 
 /// The bytes that a packed field takes together with its value, and that value.
@@ -215,29 +231,30 @@ fn find_packed<'p>(
 
 /// The element of a field in a tree. What stands before the value is the beginning of no other.
 #[inline]
-fn element(field: &[u8], value: &[u8], hasher: Hasher) -> SmallVec<[u8; SHORT]> {
+fn with_element<T>(hash: u32, field: &[u8], value: &[u8], then: impl FnOnce(&[u8]) -> T) -> T {
     let place = HASH + packed::length(field);
-    let mut element = zeros(place + value.len());
-    element[..HASH].copy_from_slice(&hash(field, hasher).to_be_bytes());
-    packed::write(Some(field), &mut element[HASH..place]);
-    element[place..].copy_from_slice(value);
-    element
+    with_zeros(place + value.len(), |element| {
+        element[..HASH].copy_from_slice(&hash.to_be_bytes());
+        packed::write(Some(field), &mut element[HASH..place]);
+        element[place..].copy_from_slice(value);
+        then(element)
+    })
 }
 
 /// Puts fields that are all different, each with its value, into a tree.
-fn in_tree<'f, V: AsRef<[u8]>>(
+pub(super) fn in_tree<'f, V: AsRef<[u8]>>(
     fields: impl Iterator<Item = (&'f [u8], V)>,
     hasher: Hasher,
-) -> Elements<'static> {
+) -> Tree {
     let mut fields: Vec<_> =
         fields.map(|(name, value)| (hash(name, hasher), name, value)).collect();
-    let place = |field| element(field, &[], hasher);
+    let place = |field| with_element(0, field, &[], <[u8]>::to_vec);
     fields.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| place(a.1).cmp(&place(b.1))));
     let mut leaves = Leaves::new(Sequence::Sorted);
-    for (_, field, value) in fields {
-        leaves.push(&element(field, value.as_ref(), hasher));
+    for (hash, field, value) in fields {
+        with_element(hash, field, value.as_ref(), |element| leaves.push(element));
     }
-    Elements::Tree(Cow::Owned(leaves.into_tree()))
+    leaves.into_tree()
 }
 
 /// Field and value of an element in a tree.

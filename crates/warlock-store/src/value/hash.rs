@@ -2,62 +2,39 @@
 //!
 //! What is due is removed little by little. Until then nobody sees it.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
 use warlock_resp::mutant;
 
-use super::fields::Fields;
+use super::fields::{self, Fields};
 use super::tree::Tree;
 use super::{Encoding, Packing, Value, View};
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS};
 use crate::base::placement::Hasher;
 
 /// What a hash holds.
+///
+/// While any field expires, two indexes follow the tree of the fields. One has the time, the
+/// highest byte first, and then the field. The other has each field with its time.
+///
+/// A *time* is milliseconds of log time, or [`DATES`] plus those of a date. So the fields of each
+/// clock are together, in the order in which they expire.
 #[derive(Clone, Debug)]
 pub(crate) struct Hash<'a> {
     fields: Fields<'a>,
-    /// None while every field stays for as long as the key.
-    timetable: Option<Timetable<'a>>,
     /// What is due by this is there for nobody.
     clock: Clock,
     encoding: Encoding,
 }
 
-/// When fields expire. It stands in trees behind that of the fields.
-///
-/// A *time* is milliseconds of log time, or [`DATES`] plus those of a date. So the fields of each
-/// clock are together, in the order in which they expire.
-#[derive(Clone, Debug)]
-struct Timetable<'a> {
-    /// Of each the time, the highest byte first, and the field.
-    by_time: Cow<'a, Tree>,
-    by_field: Fields<'a>,
-}
+const BY_TIME: usize = 1;
+const BY_FIELD: usize = 2;
 
 impl<'a> View<'a> for Hash<'a> {
     const NEW: Encoding = Encoding::SmallHash;
 
     fn of(encoding: Encoding, value: Value<'a>, hasher: Hasher) -> Self {
-        let table = |by_time: Cow<'a, Tree>, by_field: Cow<'a, Tree>| Timetable {
-            by_time,
-            by_field: Fields::of_tree(by_field, hasher),
-        };
-        let (value, timetable) = match value {
-            Value::Trees(Cow::Borrowed([fields, by_time, by_field])) => (
-                Value::Trees(Cow::Borrowed(std::slice::from_ref(fields))),
-                Some(table(Cow::Borrowed(by_time), Cow::Borrowed(by_field))),
-            ),
-            Value::Trees(Cow::Owned(mut trees)) if trees.len() > 1 => {
-                let mut rest = trees.split_off(1).into_iter().map(Cow::Owned);
-                let timetable = rest.next().zip(rest.next());
-                let timetable = timetable.map(|(by_time, by_field)| table(by_time, by_field));
-                (Value::Trees(Cow::Owned(trees)), timetable)
-            }
-            value @ (Value::Packed(_) | Value::Trees(_)) => (value, None),
-        };
-        let (fields, clock) = (Fields::of(value, hasher, true), Clock::default());
-        Self { fields, timetable, clock, encoding }
+        Self { fields: Fields::of(value, hasher, true), clock: Clock::default(), encoding }
     }
 
     fn at(self, log: Clock) -> Self {
@@ -69,15 +46,7 @@ impl<'a> View<'a> for Hash<'a> {
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
-        let timetable = self.timetable.and_then(Timetable::into_trees);
-        let value = match (self.fields.into_value(), timetable) {
-            (Value::Trees(fields), Some(timetable)) => {
-                let trees = fields.into_owned().into_iter().chain(timetable);
-                Value::Trees(Cow::Owned(trees.collect()))
-            }
-            (value, _) => value,
-        };
-        (self.encoding, value)
+        (self.encoding, self.fields.into_value())
     }
 
     fn is_empty(&self) -> bool {
@@ -106,18 +75,18 @@ impl<'a> Hash<'a> {
 
     /// How many fields are due and not removed yet.
     pub(crate) fn due(&self) -> u64 {
-        self.timetable.as_ref().map_or(0, |timetable| due(&timetable.by_time, self.clock))
+        self.fields.trees().get(BY_TIME).map_or(0, |by_time| due(by_time, self.clock))
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.fields.iter_from(0).filter(|(field, _)| self.shows(field))
+        let shows_all = self.due() == 0;
+        self.fields.iter_from(0).filter(move |(field, _)| shows_all || self.shows(field))
     }
 
     /// Gives `field` this value for as long as there is the key; returns whether it is new.
     pub(crate) fn put(&mut self, field: &[u8], value: &[u8]) -> bool {
-        let was_there = self.shows(field);
-        self.set_deadline(field, None);
-        self.update(field, value) || !was_there
+        let was_due = self.persist(field);
+        self.write(field, value) || was_due
     }
 
     /// Gives `field` this value, and leaves it its deadline; returns whether it is new.
@@ -125,8 +94,13 @@ impl<'a> Hash<'a> {
         if !self.shows(field) {
             self.remove(field);
         }
+        self.write(field, value)
+    }
+
+    fn write(&mut self, field: &[u8], value: &[u8]) -> bool {
         let is_new = self.fields.put(field, value);
-        if field.len().max(value.len()) > SMALL_LENGTH_MAX || self.fields.len() > SMALL_FIELDS_MAX {
+        let has_many = !self.fields.is_packed() && self.fields.len() > SMALL_FIELDS_MAX;
+        if field.len().max(value.len()) > SMALL_LENGTH_MAX || has_many {
             self.encoding = Encoding::Hash;
         }
         is_new
@@ -134,19 +108,30 @@ impl<'a> Hash<'a> {
 
     /// Removes `field`; returns whether it was there.
     pub(crate) fn remove(&mut self, field: &[u8]) -> bool {
-        let was_there = self.shows(field);
-        self.set_deadline(field, None);
-        self.fields.remove(field) && was_there
+        let was_due = self.persist(field);
+        self.fields.remove(field) && !was_due
+    }
+
+    /// Removes the deadline of `field`; returns whether that hid it.
+    #[inline]
+    fn persist(&mut self, field: &[u8]) -> bool {
+        if !self.has_deadlines() {
+            return false;
+        }
+        let was_due = !self.shows(field);
+        self.set_time(field, None);
+        was_due
     }
 
     /// Whether any field expires before the key.
-    pub(crate) const fn has_deadlines(&self) -> bool {
-        self.timetable.is_some()
+    pub(crate) fn has_deadlines(&self) -> bool {
+        self.fields.trees().len() > BY_TIME
     }
 
     /// When `field` expires, if it does.
     pub(crate) fn deadline(&self, field: &[u8]) -> Option<Deadline> {
-        self.timetable.as_ref()?.get(field).map(deadline_of)
+        let time = fields::find(self.fields.trees().get(BY_FIELD)?, field, self.fields.hasher())?;
+        Some(deadline_of(parts(time).0))
     }
 
     /// Has `field`, which is there, expire then, or never.
@@ -154,24 +139,32 @@ impl<'a> Hash<'a> {
         self.set_time(field, deadline.map(time_of));
     }
 
-    /// The same for a time as the [`Timetable`] has it.
+    /// The same for a time as the indexes have it.
     pub(crate) fn set_time(&mut self, field: &[u8], ms: Option<u64>) {
-        if self.timetable.is_none() && ms.is_none() {
+        if !self.has_deadlines() && ms.is_none() {
             return;
         }
-        self.fields.unpack();
-        let hasher = self.fields.hasher();
-        let timetable = self.timetable.get_or_insert_with(|| Timetable::new(hasher));
-        timetable.set(field, ms);
-        if timetable.by_field.is_empty() {
-            self.timetable = None;
+        let (hasher, trees) = (self.fields.hasher(), self.fields.unpack());
+        trees.resize_with(BY_FIELD + 1, Tree::default);
+        let (by_field, read) = (&mut trees[BY_FIELD], |time: &[u8]| parts(time).0);
+        let old = match ms {
+            Some(ms) => fields::swap(by_field, field, &ms.to_be_bytes(), hasher, read),
+            None => fields::take(by_field, field, hasher, read),
+        };
+        if let Some(old) = old {
+            trees[BY_TIME].delete(&element(old, field), true);
+        }
+        if let Some(ms) = ms {
+            trees[BY_TIME].add(&element(ms, field));
+        }
+        if trees[BY_TIME].summary().count == 0 {
+            trees.truncate(BY_TIME);
         }
     }
 
     /// Removes at most so many due fields, of each clock the first ones first. Says how many.
     pub(crate) fn expire(&mut self, most: usize) -> usize {
-        let Some(timetable) = &self.timetable else { return 0 };
-        let by_time = &timetable.by_time;
+        let Some(by_time) = self.fields.trees().get(BY_TIME) else { return 0 };
         let due = due_places(by_time, self.clock).into_iter().flat_map(|places| {
             by_time.iter_from(places.start).zip(places).map(|(element, _)| parts(element))
         });
@@ -185,10 +178,10 @@ impl<'a> Hash<'a> {
 
 /// When the first of the fields in these trees expires by log time, and when the first by date.
 pub(crate) fn first_deadlines(trees: &[Tree]) -> [Option<Deadline>; 2] {
-    let Some(by_time) = trees.get(1) else { return [None; 2] };
+    let Some(by_time) = trees.get(BY_TIME) else { return [None; 2] };
     let deadline = |element: &[u8]| Some(deadline_of(u64::from_be_bytes(*element.first_chunk()?)));
     let first = by_time.iter_from(0).next().and_then(deadline);
-    let first_date = by_time.lower_bound(&DATES.to_be_bytes()).1.and_then(deadline);
+    let first_date = by_time.find(&DATES.to_be_bytes()).and_then(deadline);
     [first.filter(|it| !it.is_date()), first_date]
 }
 
@@ -196,7 +189,10 @@ pub(crate) fn first_deadlines(trees: &[Tree]) -> [Option<Deadline>; 2] {
 pub(crate) fn is_over(trees: &[Tree], log: Clock) -> bool {
     let [fields, by_time, _] = trees else { return false };
     let count = fields.summary().count;
-    by_time.summary().count == count && due(by_time, log) == count
+    let is_due = |element| log.is_due(deadline_of(parts(element).0));
+    by_time.summary().count == count
+        && by_time.get(0).is_none_or(is_due)
+        && due(by_time, log) == count
 }
 
 /// How many elements are due.
@@ -216,37 +212,11 @@ fn time_of(deadline: Deadline) -> u64 {
     if deadline.is_date() { DATES.saturating_add(deadline.ms()) } else { deadline.ms() }
 }
 
-/// The deadline for a time as a timetable has it.
+/// The deadline for a time as the indexes have it.
 pub(crate) fn deadline_of(time: u64) -> Deadline {
     match time.checked_sub(DATES) {
         Some(ms) => Deadline::new(ms, true),
         None => Deadline::new(time.min(Deadline::MAX_MS), false),
-    }
-}
-
-impl Timetable<'_> {
-    fn new(hasher: Hasher) -> Self {
-        let empty = || Cow::Owned(Tree::default());
-        Self { by_time: empty(), by_field: Fields::of_tree(empty(), hasher) }
-    }
-
-    fn into_trees(self) -> Option<[Tree; 2]> {
-        Some([self.by_time.into_owned(), self.by_field.into_tree()?])
-    }
-
-    fn get(&self, field: &[u8]) -> Option<u64> {
-        self.by_field.get(field).and_then(<[u8]>::first_chunk).map(|ms| u64::from_be_bytes(*ms))
-    }
-
-    fn set(&mut self, field: &[u8], ms: Option<u64>) {
-        if let Some(old) = self.get(field) {
-            self.by_time.to_mut().delete(&element(old, field), true);
-            self.by_field.remove(field);
-        }
-        if let Some(ms) = ms {
-            self.by_time.to_mut().add(&element(ms, field));
-            self.by_field.put(field, &ms.to_be_bytes());
-        }
     }
 }
 

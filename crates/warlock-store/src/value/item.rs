@@ -32,12 +32,12 @@ pub(crate) enum Item {
     Large(Box<Large>),
 }
 
-/// All of it is in one piece of memory as a rule: each further one would have to be waited for.
+/// The roots of its trees have their own block, which a command edits without moving them.
 #[derive(Clone, Debug)]
 pub(crate) struct Large {
     /// As a small item would be with this key, encoding and deadline, and an empty value.
     head: SmallVec<[u8; HEAD_INLINE]>,
-    pub(crate) trees: SmallVec<[Tree; TREES_INLINE]>,
+    pub(crate) trees: Box<[Tree]>,
     /// The last snapshot known to have the old version. Saves a lookup; not part of the state.
     kept_for: u64,
 }
@@ -48,12 +48,15 @@ impl Large {
         [value, &self.head].concat().into_boxed_slice()
     }
 
-    /// What the roots of its trees take outside it, and their nodes beyond the elements.
-    fn nodes_footprint(&self, kind: Kind) -> u64 {
-        let outside = if self.trees.len() > TREES_INLINE { self.trees.len() as u64 } else { 0 };
-        let trees = self.trees.iter().enumerate();
-        let nodes = trees.map(|(index, tree)| tree.nodes_footprint(kind.sequence(index)));
-        outside * ROOT + nodes.sum::<u64>()
+    /// What it takes beyond its head.
+    fn footprint(&self) -> u64 {
+        let flags = flags(&self.head);
+        if flags & COUNTS_NODES == 0 {
+            return LARGE_WITH_ROOTS + self.trees.iter().map(Tree::footprint).sum::<u64>();
+        }
+        self.trees
+            .iter()
+            .fold(LARGE, |sum, tree| sum + ROOT + tree.footprint() + tree.nodes_footprint())
     }
 
     /// As [`Item::prefetch`], from the roots of its trees on.
@@ -104,7 +107,7 @@ impl Item {
             Value::Packed(value) => Self::Small(packed(key, encoding, value, deadline)),
             Value::Trees(trees) => Self::Large(Box::new(Large {
                 head: packed(key, encoding, NOTHING, deadline)[..].into(),
-                trees: inline(trees.into_owned()),
+                trees: trees.into_owned().into(),
                 kept_for: 0,
             })),
         }
@@ -192,23 +195,17 @@ impl Item {
     /// When the first field of a hash expires by log time, and when the first does by date. Which
     /// of the two is earlier changes with the wall clocks.
     pub(crate) fn first_field_deadlines(&self) -> [Option<Deadline>; 2] {
-        match self {
-            Self::Large(large) if self.kind() == Kind::Hash => hash::first_deadlines(&large.trees),
-            Self::Small(_) | Self::Large(_) => [None; 2],
-        }
+        if self.has_field_deadlines() { hash::first_deadlines(self.trees()) } else { [None; 2] }
     }
 
     /// Whether it is a hash with a field that expires.
     pub(crate) fn has_field_deadlines(&self) -> bool {
-        self.kind() == Kind::Hash && self.trees().len() > 1
+        self.trees().len() == Kind::Hash.trees() && self.kind() == Kind::Hash
     }
 
     /// Whether all fields of a hash are due, so that the key is absent.
     pub(crate) fn is_over(&self, log: Clock) -> bool {
-        match self {
-            Self::Large(large) if self.kind() == Kind::Hash => hash::is_over(&large.trees, log),
-            Self::Small(_) | Self::Large(_) => false,
-        }
+        self.has_field_deadlines() && hash::is_over(self.trees(), log)
     }
 
     /// Whether the key has expired at this time.
@@ -276,7 +273,7 @@ impl Item {
             (Self::Large(large), Value::Trees(trees))
                 if flags(&large.head) & ENCODING == encoding.number() =>
             {
-                large.trees = inline(trees.into_owned());
+                large.trees = trees.into_owned().into();
             }
             (_, value) => *self = Self::new(key, encoding, value, deadline),
         }
@@ -328,10 +325,7 @@ impl Item {
     pub(crate) fn footprint(&self) -> u64 {
         let large = match self {
             Self::Small(_) => 0,
-            Self::Large(large) if self.counts_nodes() => {
-                LARGE + self.value().footprint() + large.nodes_footprint(self.kind())
-            }
-            Self::Large(_) => LARGE + self.value().footprint(),
+            Self::Large(large) => large.footprint(),
         };
         large + self.head_footprint(0)
     }
@@ -406,15 +400,6 @@ impl Item {
 const fn digest_in(db: usize, checksum: u64) -> u64 {
     let mixed = checksum.wrapping_mul(ODD ^ ((db as u64) << 1));
     mixed ^ (mixed >> (u64::BITS / 2))
-}
-
-/// Moves the trees of a value into their item, if it has room for them.
-fn inline(mut trees: Vec<Tree>) -> SmallVec<[Tree; TREES_INLINE]> {
-    if trees.len() <= TREES_INLINE {
-        return trees.into_iter().collect();
-    }
-    trees.shrink_to_fit();
-    trees.into()
 }
 
 fn packed(
@@ -500,9 +485,8 @@ fn key_range(bytes: &[u8]) -> Option<Range<usize>> {
 const NOTHING: Cow<'_, [u8]> = Cow::Borrowed(&[]);
 const DEADLINE: usize = 8;
 
-/// What a large item has room for: bytes of its head, and the trees of a sorted set or a stream.
+/// A large item has room for so many bytes of its head.
 const HEAD_INLINE: usize = 32;
-const TREES_INLINE: usize = 2;
 
 const ENCODING: u8 = 0x0f;
 const COUNTS_NODES: u8 = 1 << 4;
@@ -521,7 +505,9 @@ const BLOCK_UNIT: usize = 16;
 const PLACE: usize = 28;
 const DEADLINE_PLACE: usize = 24;
 /// What belongs to a large value besides its trees.
-const LARGE: u64 = 256;
+const LARGE: u64 = 72;
+/// The same for an item that does not count its nodes.
+const LARGE_WITH_ROOTS: u64 = 256;
 /// The root of a tree. All replicas must count the same, whatever their `size_of`.
 const ROOT: u64 = 96;
 

@@ -4,7 +4,6 @@ use std::ops::Range;
 
 use super::elements::Elements;
 use super::packed::LENGTH_MAX;
-use super::tree::Sequence;
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
 
@@ -65,13 +64,13 @@ impl List<'_> {
     /// Puts an element before the one at `index`, or behind the last.
     pub(crate) fn insert(&mut self, index: u64, element: &[u8]) {
         self.0.insert(index, element);
-        self.0.unpack_long(Sequence::Given);
+        self.0.unpack_long();
     }
 
     /// Puts an element in the place of the one at `index`, which is there.
     pub(crate) fn replace(&mut self, index: u64, element: &[u8]) {
         self.0.replace(index, element);
-        self.0.unpack_long(Sequence::Given);
+        self.0.unpack_long();
     }
 
     /// Removes all elements of a range, which are there.

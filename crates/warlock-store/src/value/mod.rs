@@ -216,14 +216,6 @@ impl Value<'_> {
         }
     }
 
-    /// About how many bytes it takes in memory, beyond those of its item: the same on all replicas.
-    pub(crate) fn footprint(&self) -> u64 {
-        match self {
-            Self::Packed(_) => 0,
-            Self::Trees(trees) => trees.iter().map(Tree::footprint).sum(),
-        }
-    }
-
     pub(crate) fn into_owned(self) -> Value<'static> {
         match self {
             Self::Packed(bytes) => Value::Packed(Cow::Owned(bytes.into_owned())),

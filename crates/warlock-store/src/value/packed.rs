@@ -5,8 +5,6 @@
 use std::mem;
 use std::ops::Range;
 
-use smallvec::SmallVec;
-
 use super::tree::{Sequence, Summary};
 
 pub(crate) fn append(element: &[u8], out: &mut Vec<u8>) {
@@ -31,8 +29,12 @@ pub(crate) fn elements(mut packed: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Bytes that a string takes.
+#[inline]
 pub(crate) const fn length(element: &[u8]) -> usize {
-    let bits = usize::BITS - (element.len() | 1).leading_zeros();
+    if element.len() <= LOW_BITS {
+        return 1 + element.len();
+    }
+    let bits = usize::BITS - element.len().leading_zeros();
     bits.div_ceil(LOW_BITS.count_ones()) as usize + element.len()
 }
 
@@ -68,6 +70,7 @@ pub(crate) fn splice(packed: &mut Vec<u8>, range: Range<usize>, new: Option<&[u8
 }
 
 /// Writes a string, or none, into a gap of just its [`length`].
+#[inline]
 pub(crate) fn write(new: Option<&[u8]>, gap: &mut [u8]) {
     let Some(new) = new else { return };
     let (head, bytes) = gap.split_at_mut(gap.len() - new.len());
@@ -79,13 +82,14 @@ pub(crate) fn write(new: Option<&[u8]>, gap: &mut [u8]) {
     bytes.copy_from_slice(new);
 }
 
-/// Room to put an element of this length together.
+/// Lends room to put an element of this length together.
 #[inline]
-pub(crate) fn zeros(length: usize) -> SmallVec<[u8; SHORT]> {
-    match length {
-        0..=SHORT => SmallVec::from_buf_and_len([0; SHORT], length),
-        _ => vec![0; length].into(),
-    }
+pub(crate) fn with_zeros<T>(length: usize, then: impl FnOnce(&mut [u8]) -> T) -> T {
+    let (mut short, mut long) = ([0; SHORT], None);
+    then(match short.get_mut(..length) {
+        Some(room) => room,
+        None => long.insert(vec![0; length]),
+    })
 }
 
 /// Appends a number below 2^35.

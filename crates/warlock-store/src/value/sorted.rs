@@ -3,23 +3,19 @@
 //! An element is the score, in a form whose bytes have the order of the numbers, and the member. A
 //! few are packed; many are in a tree, beside another one that finds the score of a member.
 
-use std::borrow::Cow;
 use std::ops::Range;
 
-use smallvec::SmallVec;
-
 use super::elements::Elements;
-use super::fields::Fields;
-use super::packed::{SHORT, zeros};
-use super::tree::{Leaves, Sequence};
+use super::fields::{self, Fields};
+use super::packed::{self, with_zeros};
+use super::tree::{Leaves, Sequence, Tree};
 use super::{Encoding, Packing, Value, View};
 use crate::base::placement::Hasher;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SortedSet<'a> {
+    /// In trees, it has one index: the members as fields, with their scores.
     by_score: Elements<'a>,
-    /// None while there are few.
-    by_member: Option<Fields<'a>>,
     encoding: Encoding,
     hasher: Hasher,
     packing: Packing,
@@ -29,18 +25,7 @@ impl<'a> View<'a> for SortedSet<'a> {
     const NEW: Encoding = Encoding::SmallSortedSet;
 
     fn of(encoding: Encoding, value: Value<'a>, hasher: Hasher) -> Self {
-        let (by_score, by_member) = match value {
-            Value::Packed(_) => (Elements::of(value), None),
-            Value::Trees(Cow::Borrowed(trees)) => {
-                (Elements::Tree(Cow::Borrowed(&trees[0])), Some(Cow::Borrowed(&trees[1])))
-            }
-            Value::Trees(Cow::Owned(mut trees)) => {
-                let by_member = trees.pop().map(Cow::Owned);
-                (Elements::of(Value::Trees(Cow::Owned(trees))), by_member)
-            }
-        };
-        let by_member = by_member.map(|tree| Fields::of_tree(tree, hasher));
-        Self { by_score, by_member, encoding, hasher, packing: Packing::Few }
+        Self { by_score: Elements::of(value), encoding, hasher, packing: Packing::Few }
     }
 
     fn packed(self, packing: Packing) -> Self {
@@ -48,13 +33,7 @@ impl<'a> View<'a> for SortedSet<'a> {
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
-        let value = match (self.by_score, self.by_member.and_then(Fields::into_tree)) {
-            (Elements::Tree(by_score), Some(by_member)) => {
-                Value::Trees(Cow::Owned(vec![by_score.into_owned(), by_member]))
-            }
-            (by_score, _) => by_score.into_value(),
-        };
-        (self.encoding, value)
+        (self.encoding, self.by_score.into_value())
     }
 
     fn is_empty(&self) -> bool {
@@ -72,21 +51,24 @@ impl SortedSet<'_> {
     }
 
     /// The score of every member, in the order of their hashes; none while there are few.
-    pub(crate) const fn by_member(&self) -> Option<&Fields<'_>> {
-        self.by_member.as_ref()
+    pub(crate) fn by_member(&self) -> Option<Fields<'_>> {
+        let index = self.by_score.trees().get(BY_MEMBER..)?;
+        Some(Fields::of(Value::Trees(index.into()), self.hasher, true))
     }
 
     pub(crate) fn score(&self, member: &[u8]) -> Option<f64> {
-        match &self.by_member {
-            Some(by_member) => by_member.get(member).map(score_of),
-            None => self.iter_from(0).find(|(other, _)| *other == member).map(|(_, score)| score),
+        match &self.by_score {
+            Elements::Packed(packed) => find_packed(packed, member).map(|(_, score)| score),
+            Elements::Trees(trees) => {
+                fields::find(&trees[BY_MEMBER], member, self.hasher).map(score_of)
+            }
         }
     }
 
     /// How many members are before this one, and its score.
     pub(crate) fn rank(&self, member: &[u8]) -> Option<(u64, f64)> {
         let score = self.score(member)?;
-        Some((self.by_score.lower_bound(&element(member, score)), score))
+        Some((with_element(member, score, |element| self.by_score.lower_bound(element)), score))
     }
 
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = (&[u8], f64)> {
@@ -110,26 +92,26 @@ impl SortedSet<'_> {
 
     /// Gives a member this score, which is a number; returns the one that it had, if any.
     pub(crate) fn put(&mut self, member: &[u8], score: f64) -> Option<f64> {
-        let old = match &mut self.by_member {
-            Some(by_member) => by_member.swap(member, &score_key(score), score_of),
-            None => self.score(member),
+        let old = match &mut self.by_score {
+            Elements::Packed(packed) => put_packed(packed.to_mut(), member, score),
+            Elements::Trees(trees) => put_in_trees(trees.to_mut(), member, score, self.hasher),
         };
-        if old == Some(score) {
-            return old;
+        if old.is_none() {
+            self.unpack_many();
         }
-        if let Some(old) = old {
-            self.by_score.delete(&element(member, old));
-        }
-        self.by_score.put(&element(member, score));
-        if self.by_member.is_none() && !self.packing.holds(self.bytes(), || self.len()) {
-            self.by_score.unpack_long(Sequence::Sorted);
-            let members = self.by_score.iter_from(0).map(|it| (&it[SCORE..], &it[..SCORE]));
-            self.by_member = Some(Fields::collected(members, self.hasher, true));
-        }
-        if member.len() > SMALL_LENGTH_MAX || self.len() > SMALL_MEMBERS_MAX {
+        let has_many = !self.by_score.trees().is_empty() && self.len() > SMALL_MEMBERS_MAX;
+        if old != Some(score) && (member.len() > SMALL_LENGTH_MAX || has_many) {
             self.encoding = Encoding::SortedSet;
         }
         old
+    }
+
+    fn unpack_many(&mut self) {
+        if let Elements::Packed(packed) = &self.by_score
+            && !self.packing.holds(self.bytes(), || self.len())
+        {
+            self.by_score = in_trees(packed::elements(packed).map(parts), self.hasher);
+        }
     }
 
     pub(crate) fn remove(&mut self, member: &[u8]) -> bool {
@@ -140,18 +122,19 @@ impl SortedSet<'_> {
 
     /// Removes the members at these positions, which are there.
     pub(crate) fn remove_range(&mut self, range: Range<u64>) {
-        let is_much = range.end - range.start > self.by_score.rebuilding() / REBUILT_SHARE;
-        if self.by_member.is_some() && is_much {
+        let is_much = || range.end - range.start > self.by_score.rebuilding() / REBUILT_SHARE;
+        if !self.by_score.trees().is_empty() && is_much() {
             let left = self.iter_from(0).zip(0..range.start).map(|(member, _)| member);
-            let left = left.chain(self.iter_from(range.end));
-            let left = left.map(|(member, score)| (member.to_vec(), score)).collect();
+            let left = left.chain(self.iter_from(range.end)).collect();
             *self = Self { encoding: self.encoding, ..collected(left, self.hasher, self.packing) };
             return;
         }
-        if let Some(by_member) = &mut self.by_member {
+        if let Elements::Trees(trees) = &mut self.by_score
+            && let [by_score, by_member] = &mut trees.to_mut()[..]
+        {
             let count = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
-            for element in self.by_score.iter_from(range.start).take(count) {
-                by_member.remove(&element[SCORE..]);
+            for element in by_score.iter_from(range.start).take(count) {
+                fields::take(by_member, &element[SCORE..], self.hasher, |_| ());
             }
         }
         self.by_score.remove(range);
@@ -162,37 +145,100 @@ impl SortedSet<'_> {
 const REBUILT_SHARE: u64 = 4;
 
 /// Makes a sorted set of members that are all different.
-pub(crate) fn collected(
-    mut members: Vec<(Vec<u8>, f64)>,
+pub(crate) fn collected<M: AsRef<[u8]>>(
+    mut members: Vec<(M, f64)>,
     hasher: Hasher,
     packing: Packing,
 ) -> SortedSet<'static> {
-    let is_small = |(member, _): &(Vec<u8>, f64)| member.len() <= SMALL_LENGTH_MAX;
-    if members.len() as u64 <= SMALL_MEMBERS_MAX && members.iter().all(is_small) {
-        let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, hasher).packed(packing);
-        members.iter().for_each(|(member, score)| _ = set.put(member, *score));
-        return set;
+    sort(&mut members);
+    let members = members.iter().map(|(member, score)| (member.as_ref(), *score));
+    let is_long = |(member, _): (&[u8], f64)| member.len() > SMALL_LENGTH_MAX;
+    if members.len() as u64 > SMALL_MEMBERS_MAX || members.clone().any(is_long) {
+        let by_score = in_trees(members, hasher);
+        return SortedSet { by_score, encoding: Encoding::SortedSet, hasher, packing };
     }
-    members.sort_unstable_by(|a, b| (score_key(a.1), &a.0).cmp(&(score_key(b.1), &b.0)));
+    let mut all = Vec::new();
+    for (member, score) in members {
+        with_element(member, score, |element| packed::append(element, &mut all));
+    }
+    let mut set = SortedSet::of(SortedSet::NEW, Value::Packed(all.into()), hasher).packed(packing);
+    set.unpack_many();
+    set
+}
+
+/// Gives members the order and the scores that they would have in a sorted set.
+pub(crate) fn sort<M: AsRef<[u8]>>(members: &mut [(M, f64)]) {
+    members.iter_mut().for_each(|(_, score)| *score += 0.0);
+    members
+        .sort_unstable_by(|a, b| a.1.total_cmp(&b.1).then_with(|| a.0.as_ref().cmp(b.0.as_ref())));
+}
+
+/// Both trees, for members that are in order.
+fn in_trees<'m>(
+    members: impl Iterator<Item = (&'m [u8], f64)>,
+    hasher: Hasher,
+) -> Elements<'static> {
     let mut by_score = Leaves::new(Sequence::Sorted);
-    members.iter().for_each(|(member, score)| by_score.push(&element(member, *score)));
-    let fields = members.iter().map(|(member, score)| (&member[..], score_key(*score)));
-    let by_member = Fields::collected(fields, hasher, true);
-    SortedSet {
-        by_score: Elements::Tree(Cow::Owned(by_score.into_tree())),
-        by_member: Some(by_member),
-        encoding: Encoding::SortedSet,
-        hasher,
-        packing,
+    let scored = members.map(|(member, score)| {
+        with_element(member, score, |element| by_score.push(element));
+        (member, score_key(score))
+    });
+    let by_member = fields::in_tree(scored, hasher);
+    Elements::Trees(vec![by_score.into_tree(), by_member].into())
+}
+
+fn put_in_trees(trees: &mut [Tree], member: &[u8], score: f64, hasher: Hasher) -> Option<f64> {
+    let [by_score, by_member] = trees else { unreachable!("a sorted set has two trees") };
+    let old = fields::swap(by_member, member, &score_key(score), hasher, score_of);
+    if old != Some(score) {
+        with_element(member, old.unwrap_or(score), |element| {
+            if old.is_some() {
+                by_score.delete(element, true);
+                element[..SCORE].copy_from_slice(&score_key(score));
+            }
+            by_score.add(element);
+        });
+    }
+    old
+}
+
+fn put_packed(packed: &mut Vec<u8>, member: &[u8], score: f64) -> Option<f64> {
+    let (range, old) = find_packed(packed, member).unzip();
+    if old != Some(score) {
+        if let Some(range) = range {
+            packed::splice(packed, range, None);
+        }
+        let before = packed::elements(packed).take_while(|element| {
+            let (other, other_score) = parts(element);
+            (other_score, other) < (score, member)
+        });
+        let at = before.map(packed::length).sum();
+        with_element(member, score, |element| packed::splice(packed, at..at, Some(element)));
+    }
+    old
+}
+
+/// The bytes that a packed member takes, and its score.
+fn find_packed(packed: &[u8], member: &[u8]) -> Option<(Range<usize>, f64)> {
+    let mut rest = packed;
+    loop {
+        let (element, behind) = packed::element(rest)?;
+        let (score, other) = element.split_at(SCORE);
+        // The last byte tells most of them apart, without a call.
+        if other.last() == member.last() && other == member {
+            return Some((packed.len() - rest.len()..packed.len() - behind.len(), score_of(score)));
+        }
+        rest = behind;
     }
 }
 
 #[inline]
-fn element(member: &[u8], score: f64) -> SmallVec<[u8; SHORT]> {
-    let mut element = zeros(SCORE + member.len());
-    element[..SCORE].copy_from_slice(&score_key(score));
-    element[SCORE..].copy_from_slice(member);
-    element
+fn with_element<T>(member: &[u8], score: f64, then: impl FnOnce(&mut [u8]) -> T) -> T {
+    with_zeros(SCORE + member.len(), |element| {
+        element[..SCORE].copy_from_slice(&score_key(score));
+        element[SCORE..].copy_from_slice(member);
+        then(element)
+    })
 }
 
 /// Member and score of an element.
@@ -214,6 +260,7 @@ pub(crate) fn score_of(key: &[u8]) -> f64 {
     f64::from_bits(if ordered & SIGN == 0 { !ordered } else { ordered & !SIGN })
 }
 
+const BY_MEMBER: usize = 1;
 const SCORE: usize = 8;
 const SIGN: u64 = 1 << 63;
 /// The most members of a small sorted set, and the longest one, as in Redis.

@@ -10,6 +10,7 @@
 //! leaf of its own, so that changes beside it do not copy it.
 
 mod descent;
+mod keyed;
 mod leaf;
 mod node;
 mod search;
@@ -21,10 +22,12 @@ use std::ops::Range;
 use smallvec::SmallVec;
 
 pub(crate) use self::descent::Descent;
+use self::keyed::KeyedEdit;
 use self::leaf::fits;
 use self::node::{Child, Edit, FANOUT, Node, Spot, summary_of};
 use self::search::Sought;
 pub(crate) use self::stored::{Saved, Saving, Source};
+use self::summary::Difference;
 pub(crate) use self::summary::{Sequence, Summary};
 use super::packed::{self, append, element, elements, offset};
 use crate::base::prefetch::{self, Ends};
@@ -56,6 +59,7 @@ impl Tree {
     }
 
     /// About how many bytes it takes in memory; depends on the elements, not on its shape.
+    #[inline]
     pub(crate) fn footprint(&self) -> u64 {
         let Summary { count, bytes, .. } = self.root.summary;
         let packed = bytes + count;
@@ -64,9 +68,10 @@ impl Tree {
 
     /// What [`footprint`](Self::footprint) leaves out: the block of the first leaf, and the many
     /// short leaves of sorted elements. A long element fills its own leaf.
-    pub(crate) const fn nodes_footprint(&self, sequence: Sequence) -> u64 {
+    #[inline]
+    pub(crate) const fn nodes_footprint(&self) -> u64 {
         let Summary { count, bytes, long_bytes, .. } = self.root.summary;
-        match sequence {
+        match self.root.summary.sequence() {
             _ if count == 0 => 0,
             Sequence::Given => FIRST_LEAF,
             Sequence::Sorted => FIRST_LEAF + (bytes - long_bytes + count) / SORTED_NODES_SHARE,
@@ -117,7 +122,11 @@ impl Tree {
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<&[u8]> {
-        self.iter_from(index).next()
+        match index {
+            _ if index >= self.root.summary.count => None,
+            0 => Some(self.root.first()),
+            _ => self.iter_from(index).next(),
+        }
     }
 
     pub(crate) fn iter_from(&self, index: u64) -> Iter<'_> {
@@ -191,29 +200,28 @@ impl Tree {
 
     /// Inserts a sorted element, replacing one that begins with `key`. Returns whether it is new.
     pub(crate) fn put(&mut self, key: &[u8], element: &[u8]) -> bool {
-        self.swap(key, element, |_| ()).is_none()
+        self.swap(key, Some(element), |_| ()).is_none()
     }
 
-    /// The same; gives what `read` makes of the element that was there.
+    /// The same for an element or none; gives what `read` makes of the one that was there.
     pub(crate) fn swap<T>(
         &mut self,
         key: &[u8],
-        element: &[u8],
+        element: Option<&[u8]>,
         read: impl FnMut(&[u8]) -> T,
     ) -> Option<T> {
-        debug_assert!(element.starts_with(key));
-        self.edit(Spot::Key(Sought::new(key, false)), Some(element), Sequence::Sorted, read)
+        debug_assert!(element.is_none_or(|it| it.starts_with(key)));
+        self.edit_by_key(Sought::new(key, false), element, read)
     }
 
     /// Inserts a sorted element that may share a prefix with others. Returns whether it is new.
     pub(crate) fn add(&mut self, element: &[u8]) -> bool {
-        let spot = Spot::Key(Sought::new(element, true));
-        self.edit(spot, Some(element), Sequence::Sorted, |_| ()).is_none()
+        self.edit_by_key(Sought::new(element, true), Some(element), |_| ()).is_none()
     }
 
     /// Removes the one sorted element that begins with `key`, or is it. Says whether there was one.
     pub(crate) fn delete(&mut self, key: &[u8], is_whole: bool) -> bool {
-        self.edit(Spot::Key(Sought::new(key, is_whole)), None, Sequence::Sorted, |_| ()).is_some()
+        self.edit_by_key(Sought::new(key, is_whole), None, |_| ()).is_some()
     }
 
     /// Replaces the element at `index`, which must exist.
@@ -238,22 +246,40 @@ impl Tree {
     }
 
     /// Gives what `read` makes of the element that goes, if one does.
-    fn edit<T>(
+    #[inline]
+    fn edit_by_key<T>(
         &mut self,
-        spot: Spot<'_>,
+        sought: Sought<'_>,
         inserted: Option<&[u8]>,
-        sequence: Sequence,
         mut read: impl FnMut(&[u8]) -> T,
     ) -> Option<T> {
-        let mut old = None;
+        let (mut old, difference) = (None, Difference::default());
         let removed = &mut |element: &[u8]| old = Some(read(element));
-        let mut children = self.root.edit(&mut Edit { spot, inserted, sequence, removed });
+        let mut edit = KeyedEdit { sought, inserted, removed, difference, siblings: Vec::new() };
+        if self.root.edit_by_key(&mut edit) {
+            self.mend(edit.siblings);
+        }
+        old
+    }
+
+    fn edit(
+        &mut self,
+        spot: Spot,
+        inserted: Option<&[u8]>,
+        sequence: Sequence,
+        mut read: impl FnMut(&[u8]),
+    ) {
+        let siblings = self.root.edit(&mut Edit { spot, inserted, sequence, removed: &mut read });
+        self.mend(siblings);
+    }
+
+    /// Adds a level above the root and the nodes that were split off it, or removes needless ones.
+    fn mend(&mut self, mut children: Vec<Child>) {
         if !children.is_empty() {
             children.insert(0, std::mem::take(&mut self.root));
             self.root = Child::inner(children);
         }
         self.shrink();
-        old
     }
 
     fn shrink(&mut self) {
@@ -270,11 +296,12 @@ pub(crate) fn backwards<'a, I: Iterator<Item = &'a [u8]>>(
     index: u64,
     iter_from: impl Fn(u64) -> I,
 ) -> impl Iterator<Item = &'a [u8]> {
-    const READ_BACK: u64 = 128;
-    let (mut end, mut next) = (index, Vec::new());
+    const READ_BACK_MAX: u64 = 128;
+    let (mut end, mut next, mut count) = (index, Vec::new(), READ_BACK_MAX / 8);
     std::iter::from_fn(move || {
         if next.is_empty() {
-            let start = end.saturating_sub(READ_BACK);
+            let start = end.saturating_sub(count);
+            count = READ_BACK_MAX;
             next.extend(iter_from(start).take(usize::try_from(end - start).unwrap_or(usize::MAX)));
             end = start;
         }

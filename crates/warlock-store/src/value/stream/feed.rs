@@ -3,6 +3,8 @@
 //! Its head is followed by a mark and by the prefix. Whoever finds the item therefore knows, at the
 //! same moment, that it is a feed and which keys it tells of.
 
+use smallvec::SmallVec;
+
 use super::{ENTRIES, HEAD, HEAD_LENGTH, Head, ID, Id, place};
 use crate::value::item::Item;
 use crate::value::tree::Tree;
@@ -117,8 +119,7 @@ impl<'a> History<'a> {
     fn change(&mut self, edit: impl FnOnce(&mut Tree, &mut Head)) {
         let old = self.head.get(0).expect(HAS_HEAD);
         let mut head = Head::from_bytes(old);
-        let mut new = packed::zeros(old.len());
-        new.copy_from_slice(old);
+        let mut new = SmallVec::<[u8; packed::SHORT]>::from_slice(old);
         edit(self.entries, &mut head);
         new[..HEAD_LENGTH].copy_from_slice(&head.to_bytes());
         self.head.put(&[], &new);
@@ -148,7 +149,7 @@ fn excess(entries: &Tree, bounds: Bounds) -> u64 {
 
 /// Removes entries, and notes the last of them as the oldest position that is intact.
 fn remove_first(entries: &mut Tree, count: u64, head: &mut Head) {
-    // Removing a range reads all that stays of its last leaf.
+    // Removing a range visits all children of each node on its way.
     const FEW: u64 = 4;
     let singly = count.min(FEW);
     entries.remove_range(0..count - singly);

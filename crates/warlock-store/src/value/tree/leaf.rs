@@ -109,6 +109,24 @@ impl Leaf {
         (self.start, self.end) = (to_offset(start), to_offset(start + length));
     }
 
+    /// The same among sorted elements, which mostly stay in their buffer and need no `tail`.
+    #[inline]
+    pub(super) fn splice_sorted(&mut self, range: Range<usize>, new: Option<&[u8]>) {
+        let (start, end) = (self.start as usize, self.end as usize);
+        let gap = start + range.start..start + range.start + new.map_or(0, packed::length);
+        let behind = start + range.end..end;
+        let new_end = gap.end + behind.len();
+        let stays = (new_end..=(new_end - start) * 3 / 2 + 3 * ROOM).contains(&self.buffer.len());
+        let Some(buffer) = Arc::get_mut(&mut self.buffer).filter(|_| stays) else {
+            return self.splice(range, new, Sequence::Sorted);
+        };
+        if new_end != end {
+            buffer.copy_within(behind, gap.end);
+            (self.end, self.tail) = (to_offset(new_end), [0; TAIL]);
+        }
+        packed::write(new, &mut buffer[gap]);
+    }
+
     /// Gives its room back, as it takes no more elements; unless that is less than `unused` bytes.
     pub(super) fn shrink(&mut self, unused: usize) {
         if self.buffer.len() - self.len() >= unused.max(1) {
@@ -142,6 +160,7 @@ impl Leaf {
 impl Deref for Leaf {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         &self.buffer[self.start as usize..self.end as usize]
     }

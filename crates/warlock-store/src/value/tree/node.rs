@@ -32,9 +32,9 @@ pub(super) enum Node {
     Stored(Arc<Stored>),
 }
 
-/// A change in one place: the element that is there goes, if there is one, and another may come.
+/// A change by position: the element that is there goes, if there is one, and another may come.
 pub(super) struct Edit<'a> {
-    pub(super) spot: Spot<'a>,
+    pub(super) spot: Spot,
     pub(super) inserted: Option<&'a [u8]>,
     pub(super) sequence: Sequence,
     /// Gets a last look at the element that goes.
@@ -43,12 +43,11 @@ pub(super) struct Edit<'a> {
 
 /// Where a tree is changed.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Spot<'k> {
+pub(super) enum Spot {
     /// The gap before the element at this position.
     Before(u64),
     /// The element at this position.
     At(u64),
-    Key(Sought<'k>),
 }
 
 impl Default for Child {
@@ -110,7 +109,7 @@ impl Child {
 
     /// Has the node in memory, to be changed.
     #[inline]
-    fn fetch(&mut self) {
+    pub(super) fn fetch(&mut self) {
         if let Node::Stored(stored) = &self.node {
             self.node = stored.child().node.clone();
         }
@@ -146,7 +145,12 @@ impl Child {
     }
 
     /// Puts an element for which there is no room in the place of these bytes of a leaf.
-    fn split_leaf(&mut self, range: Range<usize>, element: &[u8], sequence: Sequence) -> Vec<Self> {
+    pub(super) fn split_leaf(
+        &mut self,
+        range: Range<usize>,
+        element: &[u8],
+        sequence: Sequence,
+    ) -> Vec<Self> {
         let Node::Leaf(leaf) = &mut self.node else { unreachable!("it is a leaf") };
         let leaf_of = |packed: &[u8]| Self::leaf(packed, summarise(packed, sequence));
         let mut new = Vec::new();
@@ -175,8 +179,9 @@ impl Child {
         match &mut self.node {
             Node::Leaf(leaf) => {
                 let sequence = self.summary.sequence();
-                leaf.splice(offset(leaf, range.start)..offset(leaf, range.end), None, sequence);
-                let summary = summarise(leaf, sequence);
+                let range = offset(leaf, range.start)..offset(leaf, range.end);
+                let summary = edited(leaf, self.summary, &range, Summary::NONE, sequence);
+                leaf.splice(range, None, sequence);
                 (self.mark, self.summary) = (Mark::of_leaf(leaf), summary);
             }
             Node::Inner(inner) => {
@@ -200,7 +205,8 @@ impl Child {
         }
     }
 
-    fn is_sparse(&self) -> bool {
+    #[inline]
+    pub(super) fn is_sparse(&self) -> bool {
         let Self { summary, node, .. } = self;
         match node {
             Node::Leaf(leaf) => {
@@ -270,18 +276,24 @@ impl Inner {
     /// Which child has what is sought, or the place for it.
     #[inline]
     pub(super) fn child_for(&self, sought: &Sought<'_>) -> usize {
-        let (lowest, highest) = sought.words();
-        prefetch::all(&self.guides);
-        let before = self.children_before(lowest);
-        let tied = self.guides[before..].iter().take_while(|guide| guide.word <= highest).count();
-        let tied = &self.children[before..before + tied];
-        (before + tied.partition_point(|child| sought.is_from(child))).saturating_sub(1)
+        let (lowest, highest) = sought.words;
+        prefetch::node(&self.guides);
+        let last = self.child_for_word(highest);
+        if self.guides[last].word < lowest { last } else { self.child_among_tied(sought, last) }
     }
 
-    /// How many children begin with a smaller word.
+    /// The same where first words do not decide it, and it is not behind `last`.
+    #[inline(never)]
+    fn child_among_tied(&self, sought: &Sought<'_>, last: usize) -> usize {
+        let is_before = |guide: &Guide| guide.word < sought.words.0;
+        let first = self.guides[..last].iter().rposition(is_before).unwrap_or(0);
+        first + self.children[first + 1..=last].partition_point(|child| sought.is_from(child))
+    }
+
+    /// The last child that does not begin with a greater word, or else the first.
     #[inline]
-    pub(super) fn children_before(&self, word: u64) -> usize {
-        self.guides.partition_point(|guide| guide.word < word)
+    pub(super) fn child_for_word(&self, word: u64) -> usize {
+        self.guides[1..].partition_point(|guide| guide.word <= word)
     }
 
     /// How many elements the children before this one have.
@@ -290,9 +302,8 @@ impl Inner {
     }
 
     /// Which child has a spot; that becomes the one in there.
-    fn descend(&self, spot: &mut Spot<'_>) -> usize {
+    fn descend(&self, spot: &mut Spot) -> usize {
         let (chosen, within) = match *spot {
-            Spot::Key(ref sought) => return self.child_for(sought),
             Spot::Before(0) => return 0,
             // A gap between two children belongs to the first.
             Spot::Before(index) => {
@@ -320,12 +331,12 @@ impl Inner {
         first.summary.then(*middle).then(last.summary)
     }
 
-    fn mark(&self) -> Mark {
+    pub(super) fn mark(&self) -> Mark {
         self.children.first().map_or(Mark::default(), |first| first.mark)
     }
 
     /// Adopts the nodes split off a child. Returns the new right sibling if this node overflows.
-    fn adopt(&mut self, child: usize, siblings: Vec<Child>) -> Option<Child> {
+    pub(super) fn adopt(&mut self, child: usize, siblings: Vec<Child>) -> Option<Child> {
         let (behind, is_last) = (child + 1..child + 1, child + 1 == self.children.len());
         self.middle = None;
         self.guides.splice(behind.clone(), siblings.iter().map(Guide::to));
@@ -344,7 +355,7 @@ impl Inner {
     }
 
     /// Removes the child at `index` if it is empty, and joins it with a neighbour if nearly so.
-    fn tidy(&mut self, index: usize) {
+    pub(super) fn tidy(&mut self, index: usize) {
         let children = &self.children;
         let Some(child) = children.get(index).filter(|child| child.is_sparse()) else { return };
         let mut gone = index;
@@ -378,11 +389,10 @@ impl Inner {
     }
 }
 
-impl Spot<'_> {
+impl Spot {
     /// The bytes that go in a leaf of so many elements.
     fn range(&self, leaf: &mut Leaf, count: u64) -> Range<usize> {
         let (index, removed) = match *self {
-            Self::Key(ref sought) => return sought.range(leaf),
             Self::Before(index) if index == count => return leaf.len()..leaf.len(),
             Self::At(index) if index + 1 == count => return leaf.last(),
             Self::Before(index) => (index, 0),

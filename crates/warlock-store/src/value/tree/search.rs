@@ -12,18 +12,15 @@ use crate::value::packed::element;
 pub(super) struct Sought<'k> {
     key: &'k [u8],
     is_whole: bool,
-    /// The first word of the key.
-    word: u64,
+    /// The lowest and the highest first word that the element can have.
+    pub(super) words: (u64, u64),
 }
 
 impl<'k> Sought<'k> {
+    #[inline]
     pub(super) fn new(key: &'k [u8], is_whole: bool) -> Self {
-        Self { key, is_whole, word: word(key) }
-    }
-
-    /// The lowest and the highest first word that the element can have.
-    pub(super) fn words(&self) -> (u64, u64) {
-        (self.word, self.word | !self.mask(0))
+        let (sought, lowest) = (Self { key, is_whole, words: (0, 0) }, word(key));
+        Self { words: (lowest, lowest | !sought.mask(0)), ..sought }
     }
 
     /// Whether it can be below `child`, or behind that.
@@ -40,25 +37,33 @@ impl<'k> Sought<'k> {
     }
 
     /// How many elements of a leaf are smaller, and the bytes behind these.
+    #[inline]
     pub(super) fn skip<'p>(&self, packed: &'p [u8]) -> (u64, &'p [u8]) {
-        prefetch::all(packed);
-        let (mut smaller, mut rest) = (0, packed);
-        while let Some((first, behind)) = element(rest)
-            && word(first).cmp(&self.word).then_with(|| first.cmp(self.key)).is_lt()
+        prefetch::node(packed);
+        let (mut smaller, mut rest) = (0_u64, packed);
+        // Most elements have a length of one byte, and a first word that decides.
+        while let Some(&[length @ 8..128, ref word @ ..]) = rest.first_chunk::<{ 1 + WORD }>()
+            && u64::from_be_bytes(*word) < self.words.0
         {
-            (smaller, rest) = (smaller + 1, behind);
+            (smaller, rest) = (smaller.wrapping_add(1), &rest[1 + usize::from(length)..]);
+        }
+        while let Some((first, behind)) = element(rest)
+            && word(first).cmp(&self.words.0).then_with(|| first.cmp(self.key)).is_lt()
+        {
+            (smaller, rest) = (smaller.wrapping_add(1), behind);
         }
         (smaller, rest)
     }
 
-    /// The bytes of the element in a leaf, or the place for it.
-    pub(super) fn range(&self, packed: &[u8]) -> Range<usize> {
+    /// The element in a leaf with the bytes that it takes, or the place for it.
+    #[inline]
+    pub(super) fn find<'p>(&self, packed: &'p [u8]) -> (Range<usize>, Option<&'p [u8]>) {
         let (_, rest) = self.skip(packed);
-        let found = element(rest).filter(|(first, _)| self.is(first));
-        let behind = found.map_or(rest, |(_, behind)| behind);
-        packed.len() - rest.len()..packed.len() - behind.len()
+        let (found, behind) = element(rest).filter(|(first, _)| self.is(first)).unzip();
+        (packed.len() - rest.len()..packed.len() - behind.unwrap_or(rest).len(), found)
     }
 
+    #[inline]
     fn is(&self, element: &[u8]) -> bool {
         if self.is_whole { element == self.key } else { element.starts_with(self.key) }
     }

@@ -39,6 +39,29 @@ impl Sequence {
     }
 }
 
+/// What a change adds to the summary of sorted elements. A loss wraps around.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Difference {
+    count: u64,
+    bytes: u64,
+    long_bytes: u64,
+    digest: u64,
+}
+
+impl Difference {
+    #[inline]
+    pub(super) fn between(old: Option<&[u8]>, new: Option<&[u8]>) -> Self {
+        let old = old.map_or(Summary::NONE, |old| Summary::of(old, Sequence::Sorted));
+        let new = new.map_or(Summary::NONE, |new| Summary::of(new, Sequence::Sorted));
+        Self {
+            count: new.count.wrapping_sub(old.count),
+            bytes: new.bytes.wrapping_sub(old.bytes),
+            long_bytes: new.long_bytes.wrapping_sub(old.long_bytes),
+            digest: reduced(new.digest + PRIME - old.digest),
+        }
+    }
+}
+
 impl Default for Summary {
     fn default() -> Self {
         Self::NONE
@@ -48,6 +71,7 @@ impl Default for Summary {
 impl Summary {
     pub(crate) const NONE: Self = Self { count: 0, bytes: 0, long_bytes: 0, digest: 0, power: 1 };
 
+    #[inline]
     pub(crate) fn of(element: &[u8], sequence: Sequence) -> Self {
         let digest = xxh3_64(element) % PRIME;
         let bytes = element.len() as u64;
@@ -66,6 +90,14 @@ impl Summary {
     /// Of what elements this is; there are some.
     pub(crate) const fn sequence(self) -> Sequence {
         if self.power == 1 { Sequence::Sorted } else { Sequence::Given }
+    }
+
+    #[inline]
+    pub(super) const fn add(&mut self, difference: &Difference) {
+        self.count = self.count.wrapping_add(difference.count);
+        self.bytes = self.bytes.wrapping_add(difference.bytes);
+        self.long_bytes = self.long_bytes.wrapping_add(difference.long_bytes);
+        self.digest = reduced(self.digest + difference.digest);
     }
 
     /// That of sorted elements without some.
