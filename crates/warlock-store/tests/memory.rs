@@ -72,7 +72,7 @@ fn a_key_costs_at_most_eighty_bytes_beyond_key_and_value() {
 }
 
 /// The commands that make a key `K`, with how often each is sent. `N` counts, and `S` is random.
-const SHAPES: [&str; 24] = [
+const SHAPES: [&str; 26] = [
     "1 HSET K user N token t; 1 HEXPIRE K 3600 FIELDS 1 token",
     "10 HSETEX K EX 3600 FIELDS 1 field:N S",
     "300 HSETEX K EX 3600 FIELDS 1 field:N S",
@@ -82,6 +82,7 @@ const SHAPES: [&str; 24] = [
     "3000 HSET K field:N S",
     "100 SADD K member:N",
     "300 SADD K S",
+    "300 SADD K member:N",
     "3000 SADD K S",
     "10 ZADD K S post:N",
     "100 ZADD K S post:N",
@@ -93,6 +94,7 @@ const SHAPES: [&str; 24] = [
     "5000 LPUSH K S",
     "1 XADD K * f S",
     "1000 XADD K * f S",
+    "1000 XADD K * sensor N temperature S",
     "1 XADD K * f S; 1 XGROUP CREATE K g 0",
     "1 XADD K * f S; 1 XGROUP CREATE K g 0; 1 XREADGROUP GROUP g c STREAMS K >",
     "300 XADD K * f S; 1 XGROUP CREATE K g 0; 1 XREADGROUP GROUP g c STREAMS K >",
@@ -134,6 +136,22 @@ fn values_of_every_shape_are_counted_as_about_what_they_take() {
     sizes.iter().for_each(|(shape, (counted, held))| println!("{counted:>7} {held:>7} {shape}"));
     let is_wrong = |(_, (counted, held)): &&(_, (u64, u64))| counted.abs_diff(*held) > held / 5;
     assert_eq!(Vec::from_iter(sizes.iter().filter(is_wrong)), [] as [&_; 0]);
+}
+
+#[test]
+fn common_values_take_little_more_than_in_valkey() {
+    // The bytes that Valkey 9.1 allocates for a key.
+    for (shape, of_valkey) in [
+        ("10 HSET K field:N S", 206),
+        ("100 HSET K field:N S", 1840),
+        ("100 ZADD K S post:N", 1584),
+        ("300 SADD K S", 1326),
+        ("1000 XADD K * sensor N temperature S", 21130),
+        ("1 XADD K * f S; 1 XGROUP CREATE K g 0", 4486),
+    ] {
+        let (_, held) = counted_and_held(shape);
+        assert!(held <= of_valkey * 13 / 10, "{shape}: {held} bytes");
+    }
 }
 
 #[test]

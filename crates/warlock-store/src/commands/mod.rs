@@ -291,9 +291,9 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Writes the elements of an aggregate. A read stops once its reply is too long.
-    fn reply_elements<'e>(&mut self, elements: impl IntoIterator<Item = &'e [u8]>) -> Outcome {
+    fn reply_elements(&mut self, elements: impl IntoIterator<Item: AsRef<[u8]>>) -> Outcome {
         for element in elements {
-            self.reply.bulk(element);
+            self.reply.bulk(element.as_ref());
             if self.is_read_cut() {
                 break;
             }

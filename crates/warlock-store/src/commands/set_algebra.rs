@@ -69,7 +69,7 @@ pub(super) struct Size {
 
 impl Size {
     pub(super) fn of(set: &Set<'_>) -> Self {
-        Self { members: set.members().len(), bytes: set.members().bytes() }
+        Self { members: set.len(), bytes: set.bytes() }
     }
 
     /// What it costs to look up all members somewhere.
@@ -156,7 +156,7 @@ fn members<'s>(
         }
         Operation::Intersection => {
             let mut sets: Vec<&Set<'_>> = sets.iter().collect();
-            sets.sort_by_key(|set| set.members().len());
+            sets.sort_by_key(|set| set.len());
             let Some((smallest, others)) = sets.split_first() else { return Vec::new() };
             let is_common = |member: &&[u8]| others.iter().all(|set| set.contains(member));
             smallest.iter_from(0).filter(is_common).take(most).collect()

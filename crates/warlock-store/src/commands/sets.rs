@@ -1,5 +1,7 @@
 //! Commands on single sets.
 
+use std::borrow::Cow;
+
 use warlock_resp::{ReplyWriter, Request};
 
 use super::random::Sample;
@@ -78,7 +80,7 @@ fn srem(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn scard(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let length = step.scope.view::<Set<'_>>(step.key(1))?.map_or(0, |set| set.members().len());
+    let length = step.scope.view::<Set<'_>>(step.key(1))?.map_or(0, |set| set.len());
     step.reply_integer(length.cast_signed())
 }
 
@@ -107,7 +109,7 @@ fn smembers(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn length(set: Option<&Set<'_>>) -> usize {
-    let length = set.map_or(0, |set| set.members().len());
+    let length = set.map_or(0, |set| set.len());
     usize::try_from(length).expect("a set fits into memory")
 }
 
@@ -121,18 +123,21 @@ fn spop(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Err(CommandError::Arity);
     }
     let set = step.scope.copy::<Set<'_>>(key)?;
-    let chosen = step.sample(Sample::Different(count.unwrap_or(1)), length(set.as_ref()) as u64)?;
+    let length = length(set.as_ref());
+    let chosen = step.sample(Sample::Different(count.unwrap_or(1)), length as u64)?;
     step.scope.work(chosen.len() as u64 * REMOVED)?;
-    let members = chosen.iter().filter_map(|index| set.as_ref()?.iter_from(*index).next());
-    let mut members: Vec<&[u8]> = members.collect();
+    let members = chosen.iter().filter_map(|index| set.as_ref()?.get(*index));
+    let mut members: Vec<Vec<u8>> = members.map(Cow::into_owned).collect();
+    // An edit would copy the nodes that it shares with this copy.
+    drop(set);
     match count {
-        None => reply_bytes(members.first().copied(), step.reply),
+        None => reply_bytes(members.first().map(Vec::as_slice), step.reply),
         Some(_) => {
             step.reply.set(members.len());
             members.iter().for_each(|member| step.reply.bulk(member));
         }
     }
-    if members.len() == length(set.as_ref()) {
+    if members.len() == length {
         if !members.is_empty() {
             step.scope.notify(key, step.scope.notification);
             step.scope.remove(key);
@@ -149,9 +154,9 @@ fn srandmember(step: &mut Step<'_, '_, '_>) -> Outcome {
     let set = step.scope.copy::<Set<'_>>(key)?;
     step.scope.release()?;
     let chosen = step.sample(sample.unwrap_or(Sample::Any(1)), length(set.as_ref()) as u64)?;
-    let mut members = chosen.iter().filter_map(|index| set.as_ref()?.iter_from(*index).next());
+    let mut members = chosen.iter().filter_map(|index| set.as_ref()?.get(*index));
     if sample.is_none() {
-        reply_bytes(members.next(), step.reply);
+        reply_bytes(members.next().as_deref(), step.reply);
         return Ok(());
     }
     step.reply.array(chosen.len());
@@ -185,6 +190,6 @@ impl Scanned for Set<'static> {
 }
 
 fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let length = stored.view::<Set<'_>>().map_or(0, |it| it.members().len());
+    let length = stored.view::<Set<'_>>().map_or(0, |it| it.len());
     Ok(stored.share(cost::final_count(request)?, length))
 }

@@ -22,7 +22,8 @@ use crate::base::deadline::MICROSECONDS;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::notification::Notification;
-use crate::value::stream::{Head, Id, Stream, Words};
+use crate::value::stream::entries::Words;
+use crate::value::stream::{Head, Id, Stream};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
 

@@ -57,6 +57,8 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
         kinds.extend((encoding.kind() != Kind::Stream).then(|| packed(encoding)));
         kinds.extend((0..encoding.kind().trees()).map(|number| tree(encoding, number)));
     }
+    // Only feature versions before 3 make these.
+    kinds.remove(&tree(Encoding::IntegerSet, 0));
     kinds
 }
 

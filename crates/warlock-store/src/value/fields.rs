@@ -41,6 +41,22 @@ impl<'a> Fields<'a> {
         Self::of(Value::Trees(vec![in_tree(fields, hasher)].into()), hasher, has_values)
     }
 
+    /// Different members of a set, as if they were put one by one.
+    pub(crate) fn of_members(members: &[&[u8]], hasher: Hasher, packing: Packing) -> Self {
+        let mut all = Vec::new();
+        for (count, member) in (1..).zip(members) {
+            if !packing.holds((all.len() + member.len()) as u64, || count) {
+                return Self::collected(members.iter().map(|member| (*member, [])), hasher, false);
+            }
+            packed::append(member, &mut all);
+        }
+        Self::of(Value::Packed(all.into()), hasher, false).packed(packing)
+    }
+
+    pub(crate) const fn packing(&self) -> Packing {
+        self.packing
+    }
+
     pub(crate) fn into_value(self) -> Value<'a> {
         self.elements.into_value()
     }

@@ -128,12 +128,13 @@ impl Encoding {
 /// From this feature version on, values have [`Packing::Many`], and new items count their nodes.
 pub(crate) const COMPACT_VERSION: u32 = 3;
 
-/// Up to which size a hash, set or sorted set stays packed. The digest depends on that.
+/// How small values are stored. The digest depends on that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Packing {
-    /// 1 KiB.
+    /// A hash, set or sorted set stays packed up to 1 KiB.
     Few,
-    /// Also 4 KiB of at most 128 members, which would take several times as much in trees.
+    /// Also 4 KiB of at most 128 members, which would take several times as much in trees. New
+    /// sets of integers keep them as numbers, and new streams have compact entries.
     Many,
 }
 

@@ -53,20 +53,25 @@ pub(crate) fn summarise(packed: &[u8], sequence: Sequence) -> Summary {
     elements(packed).fold(Summary::NONE, |sum, element| sum.then(Summary::of(element, sequence)))
 }
 
-/// Puts a string, or none, in the place of others. There is as much room behind them as before.
+/// Puts a string, or none, in the place of others.
 pub(crate) fn splice(packed: &mut Vec<u8>, range: Range<usize>, new: Option<&[u8]>) {
-    let gap = range.start..range.start + new.map_or(0, length);
+    write(new, resize(packed, range, new.map_or(0, length)));
+}
+
+/// Gives a range another length, and returns it. There is as much room at the end as before.
+pub(crate) fn resize(packed: &mut Vec<u8>, range: Range<usize>, length: usize) -> &mut [u8] {
+    let gap = range.start..range.start + length;
     let behind = range.end..packed.len();
     let end = gap.end + behind.len();
     if end == packed.len() {
-        return write(new, &mut packed[gap]);
+        return &mut packed[gap];
     }
     // The allocator has a new block at hand, while to resize one it looks at its neighbours.
     let old = mem::replace(packed, Vec::with_capacity(end + packed.capacity() - packed.len()));
     packed.extend_from_slice(&old[..gap.start]);
     packed.resize(gap.end, 0);
     packed.extend_from_slice(&old[behind]);
-    write(new, &mut packed[gap]);
+    &mut packed[gap]
 }
 
 /// Writes a string, or none, into a gap of just its [`length`].

@@ -3,6 +3,7 @@
 //! All of it is in trees whose elements are in the order of their bytes, and begin with what they
 //! are found by. So a stream of any size, with any number of groups, is changed in one place.
 
+pub(crate) mod entries;
 pub(crate) mod feed;
 
 use std::borrow::Cow;
@@ -10,9 +11,12 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::LazyLock;
 
+use smallvec::SmallVec;
+
+use self::entries::{Form, Words};
 use super::packed::{self, element};
 use super::tree::Tree;
-use super::{Encoding, Value, View};
+use super::{Encoding, Packing, Value, View};
 use crate::base::placement::Hasher;
 
 /// When an entry was added, and how many were before it in that millisecond.
@@ -129,12 +133,18 @@ impl Pending {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Stream<'a>(Cow<'a, [Tree]>);
+pub(crate) struct Stream<'a> {
+    trees: Cow<'a, [Tree]>,
+    packing: Packing,
+}
 
-/// Id, then fields and values. They come and go at the ends, and so have the long leaves of a list.
+/// The [entries]. They come and go at the ends, and so have the long leaves of a list.
 pub(super) const ENTRIES: usize = 0;
-/// The [`Head`], once the stream was created.
+/// The [`Head`], once the stream was created. If its entries are compact, there are two elements:
+/// [`HEAD_KEY`] with the head, and [`LISTS_KEY`] with the lists of field names.
 const HEAD: usize = 1;
+pub(crate) const HEAD_KEY: &[u8] = &[0];
+pub(crate) const LISTS_KEY: &[u8] = &[1];
 /// Name, then the [`Group`].
 const GROUPS: usize = 2;
 /// Names of group and consumer, then the [`Consumer`].
@@ -151,19 +161,21 @@ impl<'a> View<'a> for Stream<'a> {
     const NEW: Encoding = Encoding::Stream;
 
     fn of(_: Encoding, value: Value<'a>, _: Hasher) -> Self {
-        match value {
-            Value::Trees(trees) => Self(trees),
-            Value::Packed(_) => Self(Cow::Owned(Vec::new())),
-        }
+        let trees = if let Value::Trees(trees) = value { trees } else { Vec::new().into() };
+        Self { trees, packing: Packing::Few }
+    }
+
+    fn packed(self, packing: Packing) -> Self {
+        Self { packing, ..self }
     }
 
     fn into_value(mut self) -> (Encoding, Value<'a>) {
-        if let Cow::Owned(trees) = &mut self.0 {
+        if let Cow::Owned(trees) = &mut self.trees {
             while trees.last().is_some_and(|tree| tree.summary().count == 0) {
                 trees.pop();
             }
         }
-        (Encoding::Stream, Value::Trees(self.0))
+        (Encoding::Stream, Value::Trees(self.trees))
     }
 
     /// A stream without entries stays.
@@ -174,11 +186,11 @@ impl<'a> View<'a> for Stream<'a> {
 
 impl Stream<'_> {
     fn tree(&self, index: usize) -> &Tree {
-        self.0.get(index).unwrap_or(&EMPTY)
+        self.trees.get(index).unwrap_or(&EMPTY)
     }
 
     fn tree_mut(&mut self, index: usize) -> &mut Tree {
-        let trees = self.0.to_mut();
+        let trees = self.trees.to_mut();
         if trees.len() <= index {
             trees.resize_with(index + 1, Tree::default);
         }
@@ -189,26 +201,41 @@ impl Stream<'_> {
         self.tree(ENTRIES).summary().count
     }
 
+    fn form(&self) -> Form<'_> {
+        self.tree(HEAD).get(1).map_or(Form::Plain, |it| Form::Compact(&it[LISTS_KEY.len()..]))
+    }
+
+    /// What stands in front of the head.
+    fn head_key(&self) -> &'static [u8] {
+        if self.tree(HEAD).summary().count > 1 { HEAD_KEY } else { &[] }
+    }
+
     pub(crate) fn head(&self) -> Head {
-        self.tree(HEAD).get(0).map(Head::from_bytes).unwrap_or_default()
+        let bytes = self.tree(HEAD).get(0).map(|it| &it[self.head_key().len()..]);
+        bytes.map(Head::from_bytes).unwrap_or_default()
     }
 
     pub(crate) fn set_head(&mut self, head: Head) {
-        self.tree_mut(HEAD).put(&[], &head.to_bytes());
+        let key = self.head_key();
+        put(self.tree_mut(HEAD), key, &head.to_bytes());
     }
 
     pub(crate) fn first(&self) -> Option<Id> {
-        self.tree(ENTRIES).get(0).map(|entry| Id::take(entry).0)
+        self.id_at(0)
     }
 
     /// The id of the last entry that is there.
     pub(crate) fn last(&self) -> Option<Id> {
-        self.tree(ENTRIES).get(self.len().checked_sub(1)?).map(|entry| Id::take(entry).0)
+        self.id_at(self.len().checked_sub(1)?)
+    }
+
+    fn id_at(&self, index: u64) -> Option<Id> {
+        self.tree(ENTRIES).get(index).map(|entry| self.form().read(entry).expect(WHOLE).0)
     }
 
     /// How many entries are before `id`.
     pub(crate) fn before(&self, id: Id) -> u64 {
-        place(self.tree(ENTRIES), &id.to_bytes())
+        place(self.tree(ENTRIES), &self.form().key(id))
     }
 
     /// The position of the first entry behind `id`.
@@ -218,30 +245,36 @@ impl Stream<'_> {
 
     /// The entries from the one at `index` on, each with its fields and values.
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = (Id, Words<'_>)> {
-        self.tree(ENTRIES).iter_from(index).map(|entry| {
-            let (id, fields) = Id::take(entry);
-            (id, Words(fields))
-        })
+        let form = self.form();
+        self.tree(ENTRIES).iter_from(index).map(move |entry| form.read(entry).expect(WHOLE))
     }
 
     pub(crate) fn get(&self, id: Id) -> Option<Words<'_>> {
-        find(self.tree(ENTRIES), &id.to_bytes()).map(Words)
+        let form = self.form();
+        let next = self.tree(ENTRIES).find(&form.key(id)).map(|it| form.read(it).expect(WHOLE));
+        next.filter(|(found, _)| *found == id).map(|(_, words)| words)
     }
 
+    /// Adds an entry with fields and their values.
     pub(crate) fn push<'w>(&mut self, id: Id, words: impl Iterator<Item = &'w [u8]>) {
-        let mut entry = Vec::with_capacity(2 * packed::SHORT);
-        entry.extend_from_slice(&id.to_bytes());
-        words.for_each(|word| packed::append(word, &mut entry));
-        let end = self.len();
+        let (head, end) = (self.head(), self.len());
+        // No entry depends on the old form, or on the old lists.
+        if end == 0 && self.packing == Packing::Many {
+            *self.tree_mut(HEAD) = Tree::sorted(vec![HEAD_KEY, LISTS_KEY]);
+        }
+        let (entry, lists) = self.form().write(id, &SmallVec::<[_; 16]>::from_iter(words));
+        if let Some(lists) = lists {
+            put(self.tree_mut(HEAD), LISTS_KEY, &lists);
+        }
         self.tree_mut(ENTRIES).insert(end, &entry);
-        let head = self.head();
         self.set_head(Head { last: id, added: head.added + 1, ..head });
     }
 
     /// Removes an entry; returns whether it was there.
     pub(crate) fn remove(&mut self, id: Id) -> bool {
-        let (index, found) = self.tree(ENTRIES).lower_bound(&id.to_bytes());
-        let is_gone = found.is_some_and(|entry| Id::take(entry).0 == id);
+        let key = self.form().key(id);
+        let (index, found) = self.tree(ENTRIES).lower_bound(&key);
+        let is_gone = found.is_some_and(|entry| entry.starts_with(&key));
         if is_gone {
             self.tree_mut(ENTRIES).remove(index, |_| ());
             let head = self.head();
@@ -256,7 +289,7 @@ impl Stream<'_> {
 
     /// Trims the entries at these positions, which do not count as deleted.
     pub(crate) fn remove_run(&mut self, run: Range<u64>) {
-        self.0.to_mut()[ENTRIES].remove_range(run);
+        self.trees.to_mut()[ENTRIES].remove_range(run);
     }
 
     /// Whether an entry after `id` may have been deleted, which makes counts unreliable.
@@ -429,29 +462,24 @@ impl Stream<'_> {
     }
 }
 
-/// Fields and values, one after the other.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Words<'a>(&'a [u8]);
-
-impl<'a> Words<'a> {
-    pub(crate) fn iter(self) -> impl Iterator<Item = &'a [u8]> {
-        packed::elements(self.0)
-    }
-}
-
 /// Names in a form of which none is the beginning of another.
 fn names(names: &[&[u8]]) -> Vec<u8> {
-    let mut key = Vec::new();
+    let mut key = Vec::with_capacity(packed::SHORT);
     names.iter().for_each(|name| packed::append(name, &mut key));
     key
 }
 
 fn pending_key(group: &[u8], id: Id) -> Vec<u8> {
-    [&names(&[group])[..], &id.to_bytes()].concat()
+    with_id(names(&[group]), id)
 }
 
 fn held_key(group: &[u8], consumer: &[u8], id: Id) -> Vec<u8> {
-    [&names(&[group, consumer])[..], &id.to_bytes()].concat()
+    with_id(names(&[group, consumer]), id)
+}
+
+fn with_id(mut key: Vec<u8>, id: Id) -> Vec<u8> {
+    key.extend_from_slice(&id.to_bytes());
+    key
 }
 
 fn number(bytes: &[u8], at: usize) -> u64 {
@@ -483,7 +511,11 @@ fn find<'t>(tree: &'t Tree, key: &[u8]) -> Option<&'t [u8]> {
 }
 
 fn put(tree: &mut Tree, key: &[u8], rest: &[u8]) {
-    tree.put(key, &[key, rest].concat());
+    packed::with_zeros(key.len() + rest.len(), |element| {
+        element[..key.len()].copy_from_slice(key);
+        element[key.len()..].copy_from_slice(rest);
+        tree.put(key, element);
+    });
 }
 
 fn remove(tree: &mut Tree, key: &[u8]) -> bool {
@@ -514,3 +546,4 @@ fn range_of(tree: &Tree, prefix: &[u8]) -> Range<u64> {
 
 /// Bytes of an id.
 const ID: usize = 16;
+const WHOLE: &str = "an entry has the form of its stream";

@@ -122,10 +122,11 @@ impl Tree {
     }
 
     pub(crate) fn get(&self, index: u64) -> Option<&[u8]> {
-        match index {
+        match &self.root.node {
             _ if index >= self.root.summary.count => None,
-            0 => Some(self.root.first()),
-            _ => self.iter_from(index).next(),
+            _ if index == 0 => Some(self.root.first()),
+            Node::Leaf(leaf) => elements(&leaf[offset(leaf, index)..]).next(),
+            Node::Inner(_) | Node::Stored(_) => self.iter_from(index).next(),
         }
     }
 

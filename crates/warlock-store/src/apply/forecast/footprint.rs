@@ -250,7 +250,7 @@ const WORD_GROWTH: u64 = 128;
 const BYTE_GROWTH: u64 = 6;
 
 /// What a command adds when a small value takes the encoding of a large one.
-const ITEM_GROWTH: u64 = 16 * 1024;
+const ITEM_GROWTH: u64 = 20 * 1024;
 
 #[cfg(test)]
 mod tests {
@@ -269,6 +269,7 @@ mod tests {
         }
         lines.extend([format!("SET text {:016000}", 0), "RENAME z y".to_owned()]);
         lines.extend((0..100).map(|it| format!("APPEND text {it:010}")));
+        lines.extend((0..520).map(|it| format!("SADD numbers {}", i64::MIN + it)));
         for line in lines {
             let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
             let before = replica.reader.used_bytes();

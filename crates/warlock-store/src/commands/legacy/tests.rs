@@ -264,3 +264,33 @@ fn values_from_version_2_keep_their_count_until_they_are_replaced() {
     restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
     assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
 }
+
+#[test]
+fn sets_and_streams_from_version_2_keep_their_form() {
+    let run = |replica: &mut Replica, line: &str| {
+        text(replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes))))
+    };
+    let mut replicas = [(2, 2), (2, 3), (3, 3)].map(|(first, second)| {
+        let mut replica = at(first);
+        for it in 1_000_000..1_000_300 {
+            run(&mut replica, &format!("SADD s {it}"));
+            run(&mut replica, &format!("XADD x {it} field{} value", it % 20));
+            if it == 1_000_200 {
+                replica.applier.request_feature_version(second);
+            }
+        }
+        let mut restored = Replica::new(crate::new(4));
+        restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
+        assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
+        restored
+    });
+    for line in ["XDEL x 1000007", "SREM s 1000007", "XRANGE x 1000003 +", "SORT s"] {
+        let [old, upgraded, new] = replicas.each_mut().map(|it| run(it, line));
+        assert!(old == upgraded && old == new && !old.starts_with('-'), "{line}");
+    }
+    for line in ["MEMORY USAGE s", "MEMORY USAGE x"] {
+        let bytes = |it| run(it, line)[1..].trim().parse::<u64>().unwrap();
+        let [old, upgraded, new] = replicas.each_mut().map(bytes);
+        assert!(old == upgraded && new < old * 2 / 3, "{line}: {old}, {upgraded}, {new}");
+    }
+}

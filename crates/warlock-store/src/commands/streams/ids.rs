@@ -4,7 +4,8 @@ use warlock_resp::ReplyWriter;
 
 use crate::commands::args::Args;
 use crate::commands::{CommandError, Outcome};
-use crate::value::stream::{Id, Words};
+use crate::value::stream::Id;
+use crate::value::stream::entries::Words;
 
 const INVALID_ID: CommandError =
     CommandError::refused("ERR Invalid stream ID specified as stream command argument");

@@ -16,7 +16,8 @@ use crate::commands::args::Args;
 use crate::commands::legacy::Version;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
 use crate::keyspace::scope::Scope;
-use crate::value::stream::{Id, Stream, Words};
+use crate::value::stream::entries::Words;
+use crate::value::stream::{Id, Stream};
 
 /// The defaults of `stream-node-max-entries` and `stream-node-max-bytes` in Redis.
 pub(super) const NODE_ENTRIES: u64 = 100;

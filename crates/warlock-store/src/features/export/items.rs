@@ -13,8 +13,9 @@ use crate::base::placement::Order;
 use crate::keyspace::records::{self, LIBRARIES, LOCK_CLAIM, SESSION, SETTINGS};
 use crate::snapshot::write::{ELEMENTS, LARGE, SORTED};
 use crate::value::item::Item;
+use crate::value::set::integers::Integers;
 use crate::value::sorted::score_of;
-use crate::value::{Kind, Value, fields, hash, packed};
+use crate::value::{Encoding, Kind, Value, fields, hash, packed};
 
 /// The trees of a large value.
 pub(super) type Runs = [Run; Kind::Stream.trees()];
@@ -116,7 +117,7 @@ impl Items {
         let key = (!self.are_shadows).then(|| output.admit(place, item.deadline())).flatten();
         match (key, content) {
             (None, _) => Ok(()),
-            (Some(key), Content::Small(value)) => small(key, item.kind(), value, output),
+            (Some(key), Content::Small(value)) => small(key, item.encoding(), value, output),
             (Some(key), Content::Large(runs)) => large(key, item.kind(), runs, spool, output),
         }
     }
@@ -153,8 +154,18 @@ fn hidden(
     Ok(())
 }
 
-fn small(key: Key<'_>, kind: Kind, value: &[u8], output: &mut Output<'_>) -> io::Result<()> {
-    let count = || packed::elements(value).count() as u64;
+fn small(
+    key: Key<'_>,
+    encoding: Encoding,
+    value: &[u8],
+    output: &mut Output<'_>,
+) -> io::Result<()> {
+    let text = Integers::of(encoding, Value::Packed(value.into())).map(|it| it.to_text());
+    let (kind, value) = (encoding.kind(), text.as_deref().unwrap_or(value));
+    // Each member of a shared set is followed by its tags.
+    let elements =
+        || packed::elements(value).step_by(1 + usize::from(encoding == Encoding::SharedSet));
+    let count = || elements().count() as u64;
     match kind {
         Kind::String => {
             output.begin(key, Layout::String)?;
@@ -166,7 +177,7 @@ fn small(key: Key<'_>, kind: Kind, value: &[u8], output: &mut Output<'_>) -> io:
         Kind::Hash => output.begin_counted(key, Layout::Hash, count() / 2)?,
         Kind::Stream => return Err(malformed("a stream without trees")),
     }
-    packed::elements(value).try_for_each(|element| match kind == Kind::SortedSet {
+    elements().try_for_each(|element| match kind == Kind::SortedSet {
         true => scored(element, output),
         false => output.file.string(element),
     })

@@ -10,9 +10,10 @@ use warlock_rdb::{StreamHead, StreamId};
 
 use super::items::Runs;
 use super::spool::{Cursor, Run, Spool};
-use super::{Key, Output, take, take_string};
+use super::{Key, Output, malformed, take, take_string};
 use crate::value::packed;
-use crate::value::stream::HEAD_LENGTH;
+use crate::value::stream::entries::Form;
+use crate::value::stream::{HEAD_KEY, HEAD_LENGTH, LISTS_KEY};
 
 pub(super) fn convert(
     key: Key<'_>,
@@ -20,9 +21,14 @@ pub(super) fn convert(
     spool: &mut Spool<'_>,
     output: &mut Output<'_>,
 ) -> io::Result<()> {
-    output.exported.feeds += u64::from(head.bytes > HEAD_LENGTH as u64);
+    let (mut cursor, is_compact) = (head.cursor(), head.count > 1);
+    output.exported.feeds += u64::from(!is_compact && head.bytes > HEAD_LENGTH as u64);
+    let head = cursor.next_with(if is_compact { HEAD_KEY } else { &[] }, spool)?;
+    let head = &mut head.unwrap_or_default();
+    let (last, max_deleted, entries_added) = (id(head)?, id(head)?, number(head)?);
+    let form = cursor.next_with(LISTS_KEY, spool)?.map_or(Form::Plain, Form::Compact);
     let (mut count, mut is_dependent, dialect) = (0, false, output.options.dialect);
-    let first = each_node(entries, dialect, spool, |node| {
+    let first = each_node(entries, form, dialect, spool, |node| {
         count += 1;
         is_dependent |= node.depends_on_server();
         Ok(())
@@ -31,10 +37,7 @@ pub(super) fn convert(
         output.note_dependent(key);
     }
     output.begin_counted(key, Layout::Stream, count)?;
-    each_node(entries, dialect, spool, |node| output.file.stream_node(node))?;
-    let mut cursor = head.cursor();
-    let head = &mut cursor.next_with(&[], spool)?.unwrap_or_default();
-    let (last, max_deleted, entries_added) = (id(head)?, id(head)?, number(head)?);
+    each_node(entries, form, dialect, spool, |node| output.file.stream_node(node))?;
     let head = StreamHead { length: entries.count, last, max_deleted, entries_added };
     output.file.stream_head(head, first)?;
     output.file.number(groups.count)?;
@@ -78,16 +81,18 @@ fn convert_consumers(
 /// Divides the entries into nodes. Returns the first id.
 fn each_node(
     entries: &Run,
+    form: Form<'_>,
     dialect: Dialect,
     spool: &mut Spool<'_>,
     mut take: impl FnMut(StreamNode) -> io::Result<()>,
 ) -> io::Result<StreamId> {
     let (mut first, mut open) = (None, None);
-    entries.each(spool, |mut entry| {
-        let id = id(&mut entry)?;
+    entries.each(spool, |entry| {
+        let (id, words) = form.read(entry).ok_or_else(|| malformed("malformed entry"))?;
+        let id = StreamId::from(id);
         first = first.or(Some(id));
         let mut node = open.take().unwrap_or_else(|| StreamNode::new(id, dialect));
-        if node.push(id, &Vec::from_iter(packed::elements(entry))) {
+        if node.push(id, &Vec::from_iter(words.iter())) {
             return take(node);
         }
         open = Some(node);

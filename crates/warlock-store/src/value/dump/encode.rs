@@ -24,7 +24,7 @@ pub(crate) fn encode(item: &Item, hasher: Hasher, clock: Clock) -> Vec<u8> {
         }
         Kind::Set => {
             let set = Set::of(encoding, value, hasher);
-            write::set(set.members().len(), set.iter_from(0))
+            write::set(set.len(), set.iter_from(0))
         }
         Kind::SortedSet => {
             let set = SortedSet::of(encoding, value, hasher);

@@ -1,7 +1,7 @@
 //! The stream of a feed.
 //!
 //! Its head is followed by a mark and by the prefix. Whoever finds the item therefore knows, at the
-//! same moment, that it is a feed and which keys it tells of.
+//! same moment, that it is a feed and which keys it tells of. Its entries have the plain form.
 
 use smallvec::SmallVec;
 
@@ -28,7 +28,8 @@ impl Item {
 
     #[inline]
     pub(crate) fn is_feed(&self) -> bool {
-        let has_mark = |head: &Tree| head.summary().bytes > HEAD_LENGTH as u64;
+        let has_mark =
+            |head: &Tree| head.summary().count == 1 && head.summary().bytes > HEAD_LENGTH as u64;
         self.trees().get(HEAD).is_some_and(has_mark) && self.encoding() == Encoding::Stream
     }
 

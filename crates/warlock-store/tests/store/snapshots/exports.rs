@@ -82,7 +82,8 @@ fn load_library(replica: &mut Replica, name: &str, padding: usize) {
 fn fill(replica: &mut Replica) {
     run(replica, "SET text v PX 5000, SET date v PXAT 1800000000123, SETRANGE long 1200000 x");
     run(replica, "RPUSH list a b, SADD set a 1, HSET hash f v g w, ZADD sorted -inf a 1.5 b");
-    run(replica, "XGROUP CREATE empty g $ MKSTREAM");
+    run(replica, "XGROUP CREATE empty g $ MKSTREAM, SADD numbers 7 -70000");
+    run(replica, "SHARED.APPLY guests 1700000100000-000000000000000a 1 ADD ana - ADD bob -");
     for index in 1..=300 {
         run(replica, &format!("RPUSH l e{index}, SADD s e{index}, HSET h e{index} {index}"));
         let value = "v".repeat(if index % 100 == 0 { 400_000 } else { 3 });
@@ -104,7 +105,7 @@ fn every_key_has_the_contents_of_its_dump() {
         fill(&mut replica);
         // `DUMP` has the streams of this dialect.
         let (summary, keys, _) = exported(&mut replica, of(Dialect::Redis70));
-        assert_eq!((summary.keys, keys.len(), losses(&summary)), (14, 14, vec![]));
+        assert_eq!((summary.keys, keys.len(), losses(&summary)), (16, 16, vec![]));
         for ((database, key), (deadline_ms, events)) in keys {
             replica.db = database.try_into().unwrap();
             assert_eq!(deadline_ms, number(&mut replica, &format!("PEXPIRETIME {key}")), "{key}");
