@@ -168,19 +168,43 @@ fn bitcount(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn count_bits(string: &Text<'_>, bits: &Range<usize>) -> usize {
-    let count = |part: &[u8]| {
-        let (words, rest) = part.as_chunks();
-        let in_words = words.iter().map(|word| u64::from_le_bytes(*word).count_ones()).sum::<u32>();
-        in_words + rest.iter().map(|byte| byte.count_ones()).sum::<u32>()
-    };
     // Those in front of a position, in the same byte.
     let in_front = |position: usize| {
         let byte = u16::from(byte(Some(string), position / BYTE));
         (byte >> (BYTE - position % BYTE)).count_ones() as usize
     };
     let whole = string.parts(bits.start / BYTE..bits.end / BYTE);
-    let whole: usize = whole.map(|part| count(part) as usize).sum();
+    let whole: usize = whole.map(count_ones).sum();
     whole + in_front(bits.end) - in_front(bits.start)
+}
+
+/// The build cannot assume an instruction that counts bits. So fifteen words at a time are first
+/// added bit by bit, which leaves four to count, and which the compiler does with vectors.
+fn count_ones(bytes: &[u8]) -> usize {
+    const ROWS: usize = 15;
+    /// A block of a long string is one such table and two words.
+    const COLUMNS: usize = 34;
+    let add = |a: u64, b: u64, c: u64| (a ^ b ^ c, a & b | (a ^ b) & c);
+    let count = |word: u64| word.count_ones() as usize;
+    let (words, last) = bytes.as_chunks();
+    let (tables, words) = words.as_chunks::<{ ROWS * COLUMNS }>();
+    let mut sum = last.iter().map(|byte| count(u64::from(*byte))).sum::<usize>();
+    for table in tables {
+        for column in 0..COLUMNS {
+            let word = |row: usize| u64::from_le_bytes(table[row * COLUMNS + column]);
+            let (mut ones, mut carries) = (word(ROWS - 1), [0; ROWS / 2]);
+            for (pair, carry) in carries.iter_mut().enumerate() {
+                (ones, *carry) = add(ones, word(2 * pair), word(2 * pair + 1));
+            }
+            let (twos, first) = add(carries[0], carries[1], carries[2]);
+            let (twos, second) = add(twos, carries[3], carries[4]);
+            let (twos, third) = add(twos, carries[5], carries[6]);
+            let (fours, eights) = add(first, second, third);
+            sum = sum
+                .wrapping_add(count(ones) + 2 * count(twos) + 4 * count(fours) + 8 * count(eights));
+        }
+    }
+    words.iter().fold(sum, |sum, word| sum.wrapping_add(count(u64::from_le_bytes(*word))))
 }
 
 fn bitpos(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -573,4 +597,20 @@ fn change_field(string: &mut Text<'_>, field: &FieldStep) -> Option<i128> {
         string.write(bytes.start, &all[all.len() - bytes.len()..]);
     }
     Some(if matches!(change, Change::Set(_)) { old } else { new })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ones_are_counted_at_any_length() {
+        let mixed = (0..9000_u32).map(|it| (it * it % 65_521).to_le_bytes()[0]);
+        for bytes in [Vec::from_iter(mixed), vec![u8::MAX; 9000]] {
+            for part in [0, 7, 4079, 4080, 4096, 8999].map(|length| &bytes[..length]) {
+                let ones: u32 = part.iter().map(|byte| byte.count_ones()).sum();
+                assert_eq!(count_ones(part), ones as usize);
+            }
+        }
+    }
 }

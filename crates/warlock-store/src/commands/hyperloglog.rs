@@ -4,6 +4,11 @@
 //! hashed; 14 bits choose one of 16,384 registers, which keeps the longest run of zeros that the
 //! others began with.
 
+mod recent;
+
+use std::borrow::Cow;
+use std::ops::Range;
+
 use super::{CommandError, Outcome, Step};
 use crate::base::placement::Key;
 use crate::commands::spec::{CommandSpec, read, write};
@@ -37,14 +42,6 @@ impl Registers {
         Self(vec![0; REGISTERS])
     }
 
-    /// Reads what a key holds; `None` if it is not one.
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        match Encoded::parse(bytes)? {
-            Encoded::Dense(body) => Some(Self(Vec::from_iter(dense_groups(body)).into_flattened())),
-            Encoded::Sparse(body) => unpack_sparse(body).map(Self),
-        }
-    }
-
     /// Takes an element into account; returns whether that changed anything.
     fn add(&mut self, element: &[u8]) -> bool {
         let (index, run) = place_of(element);
@@ -53,15 +50,27 @@ impl Registers {
         is_longer
     }
 
-    fn merge(&mut self, other: &Self) {
-        for (own, other) in self.0.iter_mut().zip(&other.0) {
-            *own = (*own).max(*other);
+    /// `None` if the other one is malformed.
+    fn merge(&mut self, other: Encoded<'_>) -> Option<()> {
+        let raise = |(own, other): (&mut u8, u8)| *own = other.max(*own);
+        match other {
+            Encoded::Dense(body) => {
+                let groups = body.as_chunks().0.iter().map(unpack_eight);
+                let other = Vec::from_iter(groups).into_flattened();
+                self.0.iter_mut().zip(other).for_each(raise);
+                Some(())
+            }
+            Encoded::Sparse(body) => visit_sparse(body, |_, value, run| {
+                if let Some(own) = self.0.get_mut(run).filter(|_| value > 0) {
+                    own.iter_mut().for_each(|own| raise((own, value)));
+                }
+            }),
         }
     }
 
     /// As Redis lays it out: by runs of equal registers as long as that is short.
     fn to_bytes(&self) -> Vec<u8> {
-        let sparse = pack_sparse(&self.0).filter(|packed| packed.len() <= SPARSE_LENGTH_MAX);
+        let sparse = pack_sparse(runs_of(&self.0));
         let encoding = if sparse.is_some() { SPARSE } else { DENSE };
         let body = sparse.unwrap_or_else(|| pack_dense(&self.0));
         let header = [MAGIC, &[encoding, 0, 0, 0], &[0, 0, 0, 0, 0, 0, 0, COUNT_IS_OLD]].concat();
@@ -86,23 +95,45 @@ impl<'a> Encoded<'a> {
         }
     }
 
-    /// One register; `None` if the body is malformed.
-    fn register(self, index: usize) -> Option<u8> {
+    /// `None` if the body is malformed.
+    fn count(self) -> Option<u64> {
+        let mut histogram = [0; RUNS];
         match self {
-            Self::Dense(body) => {
-                dense_groups(&body[index / 4 * 3..]).next().map(|it| it[index % 4])
-            }
+            Self::Dense(body) => histogram = histogram_of(dense_groups(body)),
             Self::Sparse(body) => {
-                let (mut end, mut found) = (0, 0);
-                for run in sparse_runs(body) {
-                    let (value, length) = run?;
-                    found = if end <= index { value } else { found };
-                    end += length;
-                }
-                (end == REGISTERS).then_some(found)
+                visit_sparse(body, |_, value, run| histogram[usize::from(value)] += run.len())?;
             }
         }
+        Some(estimate(histogram))
     }
+
+    /// The body with these registers raised, borrowed if unchanged. `None` if a sparse body is
+    /// malformed, or has to become dense.
+    fn raised(
+        self,
+        mut places: impl ExactSizeIterator<Item = (usize, u8)>,
+    ) -> Option<Cow<'a, [u8]>> {
+        match self {
+            Self::Dense(body) => Some(places.fold(body.into(), raise_dense)),
+            Self::Sparse(body) if (1..=SPARSE_EDITS_MAX).contains(&places.len()) => {
+                places.try_fold(body.into(), raise_sparse)
+            }
+            Self::Sparse(_) => None,
+        }
+    }
+}
+
+/// How many registers have each value.
+fn histogram_of(groups: impl Iterator<Item = [u8; 4]>) -> [usize; RUNS] {
+    // Neighbours are often equal, and would wait for each other in one table.
+    let mut tables = [[0_u16; RUNS]; 4];
+    for group in groups {
+        for (table, run) in tables.iter_mut().zip(group) {
+            let count = &mut table[usize::from(run & RUN_MAX)];
+            *count = count.wrapping_add(1);
+        }
+    }
+    std::array::from_fn(|run| tables.iter().map(|table| usize::from(table[run])).sum())
 }
 
 /// The register of an element, and the run that it gives that.
@@ -115,16 +146,15 @@ fn place_of(element: &[u8]) -> (usize, u8) {
 }
 
 /// About how many different elements were added, by the estimator of Otmar Ertl.
-fn estimate(registers: impl Iterator<Item = u8>) -> u64 {
-    let mut histogram = [0_u32; 64];
-    registers.for_each(|run| histogram[usize::from(run & RUN_MAX)] += 1);
+fn estimate(histogram: [usize; RUNS]) -> u64 {
+    let histogram = histogram.map(|count| count as f64);
     let registers = REGISTERS as f64;
     let longest = usize::try_from(u64::BITS - INDEX_BITS).expect("50");
-    let mut sum = registers * tau((registers - f64::from(histogram[longest + 1])) / registers);
+    let mut sum = registers * tau((registers - histogram[longest + 1]) / registers);
     for run in (1..=longest).rev() {
-        sum = (sum + f64::from(histogram[run])) * 0.5;
+        sum = (sum + histogram[run]) * 0.5;
     }
-    sum += registers * sigma(f64::from(histogram[0]) / registers);
+    sum += registers * sigma(histogram[0] / registers);
     let estimate = (ALPHA * registers * registers / sum).round();
     #[expect(clippy::cast_possible_truncation, reason = "far below 2^64, and not negative")]
     let estimate = estimate as u64;
@@ -137,9 +167,8 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     if let Some(has_changed) = add_in_place(step, key)? {
         return step.count(has_changed.into());
     }
-    let known = load(step, key)?;
-    let is_new = known.is_none();
-    let mut registers = known.unwrap_or_else(Registers::new);
+    let mut registers = Registers::new();
+    let is_new = !load(step, key, &mut registers)?;
     let changes = elements.filter(|element| registers.add(element)).count();
     if changes > 0 || is_new {
         save(step, key, &registers)?;
@@ -150,38 +179,50 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Adds the elements without unpacking the registers, if that is possible. Returns whether they
 /// have changed anything.
 fn add_in_place(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<bool>> {
-    let (edits, count) = (step.version().edits_dense_registers(), step.request.len() - 2);
-    let mut places = step.args(2).rest().map(place_of);
+    let (edits, places) = (step.version().edits_registers(), step.args(2).rest().map(place_of));
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     let Some((bytes, encoded)) = string.whole().and_then(|it| Some((it, Encoded::parse(it)?)))
     else {
         return Ok(None);
     };
-    if matches!(encoded, Encoded::Sparse(_)) && count != 1 {
-        return Ok(None);
-    }
-    let is_known = |(index, run): &(usize, u8)| encoded.register(*index) >= Some(*run);
-    let Some(first) = places.find(|place| !is_known(place)) else { return Ok(Some(false)) };
-    if !edits || matches!(encoded, Encoded::Sparse(_)) {
-        return Ok(None);
-    }
-    let mut bytes = bytes.to_vec();
+    let mut bytes = match encoded.raised(places) {
+        Some(Cow::Borrowed(_)) => return Ok(Some(false)),
+        Some(Cow::Owned(body)) if edits => [&bytes[..HEADER], &body].concat(),
+        Some(Cow::Owned(_)) | None => return Ok(None),
+    };
     bytes[HEADER - 1] |= COUNT_IS_OLD;
-    for (index, run) in [first].into_iter().chain(places) {
-        raise_dense(&mut bytes[HEADER..], index, run);
-    }
     let deadline = step.scope.deadline(key)?;
     step.scope.put(key, Encoding::EditedString, value_of(&bytes), deadline);
     Ok(Some(true))
 }
 
 fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let all = union(step)?;
+    step.scope.work(LOAD_WORK * (step.request.len() - 1) as u64)?;
+    let count = match step.request.len() {
+        2 => count_one(step)?,
+        _ => {
+            let all = union(step)?;
+            estimate(histogram_of(all.0.as_chunks().0.iter().copied()))
+        }
+    };
     step.scope.release()?;
-    step.reply_integer(estimate(all.0.into_iter()).cast_signed())
+    step.reply_integer(count.cast_signed())
+}
+
+fn count_one(step: &mut Step<'_, '_, '_>) -> Outcome<u64> {
+    let (key, trusts_cache) = (step.key(1), step.version().reads_hyperloglogs_as_redis());
+    let count = inspect(step, key, |bytes, encoded| {
+        let cached = *bytes[..HEADER].last_chunk()?;
+        match trusts_cache && bytes[HEADER - 1] & COUNT_IS_OLD == 0 {
+            true => Some(u64::from_le_bytes(cached)),
+            false => recent::count(key.hash, bytes, || encoded.count()),
+        }
+    })?;
+    Ok(count.unwrap_or(0))
 }
 
 fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
+    step.scope.work(LOAD_WORK * (step.request.len() - 1) as u64)?;
     let all = union(step)?;
     save(step, step.key(1), &all)?;
     step.ok()
@@ -189,29 +230,35 @@ fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The registers of all keys together.
 fn union(step: &mut Step<'_, '_, '_>) -> Outcome<Registers> {
-    step.scope.work(LOAD_WORK * step.keys(1).count() as u64)?;
-    let mut all: Option<Registers> = None;
+    let mut all = Registers::new();
     for key in step.keys(1) {
-        match (&mut all, load(step, key)?) {
-            (Some(all), Some(registers)) => all.merge(&registers),
-            (None, first) => all = first,
-            (Some(_), None) => {}
-        }
+        load(step, key, &mut all)?;
     }
-    Ok(all.unwrap_or_else(Registers::new))
+    Ok(all)
 }
 
 /// What it costs to unpack the registers, in elements that one could look at instead.
 const LOAD_WORK: u64 = 200;
 
-fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<Registers>> {
+/// Merges the registers of a key into others. Returns whether there is such a key.
+fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>, into: &mut Registers) -> Outcome<bool> {
+    Ok(inspect(step, key, |_, encoded| into.merge(encoded))?.is_some())
+}
+
+/// Passes the value of a key, if it has one, to `read`, which returns `None` for a malformed body.
+fn inspect<T>(
+    step: &mut Step<'_, '_, '_>,
+    key: Key<'_>,
+    read: impl FnOnce(&[u8], Encoded<'_>) -> Option<T>,
+) -> Outcome<Option<T>> {
+    const FOREIGN: CommandError =
+        CommandError::refused("WRONGTYPE Key is not a valid HyperLogLog string value.");
+    const DAMAGED: CommandError = CommandError::refused("INVALIDOBJ Corrupted HLL object detected");
+    let damaged = if step.version().reads_hyperloglogs_as_redis() { DAMAGED } else { FOREIGN };
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     // No register takes more than two bytes, however it is written.
-    let bytes = string.bytes_within(HEADER + 2 * REGISTERS);
-    let registers = bytes.and_then(|bytes| Registers::parse(&bytes));
-    registers
-        .map(Some)
-        .ok_or(CommandError::refused("WRONGTYPE Key is not a valid HyperLogLog string value."))
+    let bytes = string.bytes_within(HEADER + 2 * REGISTERS).ok_or(FOREIGN)?;
+    read(&bytes, Encoded::parse(&bytes).ok_or(FOREIGN)?).map(Some).ok_or(damaged)
 }
 
 fn save(step: &mut Step<'_, '_, '_>, key: Key<'_>, registers: &Registers) -> Outcome {
@@ -228,59 +275,90 @@ fn dense_groups(body: &[u8]) -> impl Iterator<Item = [u8; 4]> {
     })
 }
 
+/// Two groups at once: halves, quarters and eighths move apart.
+const fn unpack_eight(&[a, b, c, d, e, f]: &[u8; 6]) -> [u8; 8] {
+    let bits = u64::from_le_bytes([a, b, c, 0, d, e, f, 0]);
+    let bits = bits & 0x0000_0fff_0000_0fff | bits << 4 & 0x0fff_0000_0fff_0000;
+    (bits & 0x003f_003f_003f_003f | bits << 2 & 0x3f00_3f00_3f00_3f00).to_le_bytes()
+}
+
 const fn pack_group([a, b, c, d]: [u8; 4]) -> [u8; 3] {
     [a | b << 6, b >> 2 | c << 4, c >> 4 | d << 2]
 }
 
 fn pack_dense(registers: &[u8]) -> Vec<u8> {
-    registers.as_chunks().0.iter().copied().flat_map(pack_group).collect()
+    Vec::from_iter(registers.as_chunks().0.iter().copied().map(pack_group)).into_flattened()
 }
 
 /// Makes a register at least `run`.
-fn raise_dense(body: &mut [u8], index: usize, run: u8) {
-    let bytes = &mut body[index / 4 * 3..][..3];
-    let mut group = dense_groups(bytes).next().expect("three bytes are a group");
-    group[index % 4] = group[index % 4].max(run);
-    bytes.copy_from_slice(&pack_group(group));
+fn raise_dense(mut body: Cow<'_, [u8]>, (index, run): (usize, u8)) -> Cow<'_, [u8]> {
+    let start = index / 4 * 3;
+    let mut group = dense_groups(&body[start..]).next().expect("three bytes are a group");
+    if group[index % 4] < run {
+        group[index % 4] = run;
+        body.to_mut()[start..start + 3].copy_from_slice(&pack_group(group));
+    }
+    body
 }
 
-/// The values and lengths of the runs, and `None` for one that is cut off.
+/// The same in a sparse body; `None` if that is malformed, or has to become dense.
+fn raise_sparse(body: Cow<'_, [u8]>, (index, run): (usize, u8)) -> Option<Cow<'_, [u8]>> {
+    // Only the bytes between the nearest runs of zeros can change.
+    let (mut start, mut first, mut end, mut old) = (0, 0, body.len(), 0);
+    visit_sparse(&body, |at, value, registers| match value {
+        0 if registers.end <= index => (start, first) = (at, registers.start),
+        0 if registers.start > index => end = end.min(at),
+        _ if registers.contains(&index) => old = value,
+        _ => {}
+    })?;
+    if old >= run {
+        return Some(body);
+    }
+    let (index, mut runs) = (index - first, Vec::new());
+    visit_sparse(&body[start..end], |_, value, it| match it.contains(&index) {
+        true => runs.extend([(value, index - it.start), (run, 1), (value, it.end - index - 1)]),
+        false => runs.push((value, it.len())),
+    });
+    runs.retain(|(_, length)| *length > 0);
+    let equal = runs.chunk_by(|one, two| one.0 == two.0);
+    let middle = pack_sparse(equal.map(|it| (it[0].0, it.iter().map(|it| it.1).sum())))?;
+    let body = [&body[..start], &middle, &body[end..]].concat();
+    (body.len() <= SPARSE_LENGTH_MAX).then(|| body.into())
+}
+
+/// Shows the offset, the value and the registers of each run. `None` unless they are all registers.
 ///
 /// ```text
 /// 00llllll             l + 1 registers that are 0
 /// 01llllll llllllll    the same, with a longer length
 /// 1vvvvvll             l + 1 registers that are v + 1
 /// ```
-fn sparse_runs(body: &[u8]) -> impl Iterator<Item = Option<(u8, usize)>> {
-    let mut rest = body.iter().copied();
-    std::iter::from_fn(move || {
-        let first = rest.next()?;
-        Some(match first >> 6 {
-            0 => Some((0, usize::from(first) + 1)),
-            1 => rest.next().map(|it| (0, usize::from(u16::from_be_bytes([first & 0x3f, it])) + 1)),
-            _ => Some(((first >> 2 & 0x1f) + 1, usize::from(first & 3) + 1)),
-        })
-    })
-}
-
-fn unpack_sparse(body: &[u8]) -> Option<Vec<u8>> {
-    let mut registers = Vec::with_capacity(REGISTERS);
-    for run in sparse_runs(body) {
-        let (value, length) = run?;
-        registers.extend(std::iter::repeat_n(value, length));
-        if registers.len() > REGISTERS {
-            return None;
-        }
+#[inline]
+fn visit_sparse(body: &[u8], mut see: impl FnMut(usize, u8, Range<usize>)) -> Option<()> {
+    let (mut at, mut end) = (0, 0);
+    while let Some(&first) = body.get(at) {
+        let (value, more, bytes) = match first >> 6 {
+            0 => (0, first.into(), 1),
+            1 => (0, u16::from_be_bytes([first & 0x3f, *body.get(at + 1)?]), 2),
+            _ => ((first >> 2 & 0x1f) + 1, (first & 3).into(), 1),
+        };
+        let start = end;
+        end += usize::from(more) + 1;
+        see(at, value, start..end);
+        at += bytes;
     }
-    (registers.len() == REGISTERS).then_some(registers)
+    (end == REGISTERS).then_some(())
 }
 
-/// `None` if a run is too long for it.
-fn pack_sparse(registers: &[u8]) -> Option<Vec<u8>> {
+/// The value and the length of each run of equal registers.
+fn runs_of(registers: &[u8]) -> impl Iterator<Item = (u8, usize)> {
+    registers.chunk_by(|one, two| one == two).map(|run| (run[0], run.len()))
+}
+
+/// `None` if a value is too high for it, or the body too long.
+fn pack_sparse(runs: impl Iterator<Item = (u8, usize)>) -> Option<Vec<u8>> {
     let mut body = Vec::new();
-    for run in registers.chunk_by(|one, two| one == two) {
-        let mut length = run.len();
-        let value = run[0];
+    for (value, mut length) in runs {
         while length > 0 {
             let most = if value == 0 { REGISTERS } else { 4 };
             let part = length.min(most);
@@ -292,6 +370,9 @@ fn pack_sparse(registers: &[u8]) -> Option<Vec<u8>> {
                 _ => return None,
             }
             length -= part;
+        }
+        if body.len() > SPARSE_LENGTH_MAX {
+            return None;
         }
     }
     Some(body)
@@ -351,6 +432,7 @@ fn murmur(element: &[u8]) -> u64 {
 const INDEX_BITS: u32 = 14;
 const REGISTERS: usize = 1 << INDEX_BITS;
 const RUN_BITS: usize = 6;
+const RUNS: usize = 1 << RUN_BITS;
 const RUN_MAX: u8 = (1 << RUN_BITS) - 1;
 /// 1 / (2 ln 2)
 const ALPHA: f64 = 0.721_347_520_444_481_7;
@@ -365,6 +447,8 @@ const SPARSE: u8 = 1;
 const DENSE_LENGTH: usize = REGISTERS * RUN_BITS / 8;
 /// Bytes of the longest sparse one, as in Redis.
 const SPARSE_LENGTH_MAX: usize = 3000 - HEADER;
+/// For more elements it is cheaper to unpack a sparse one.
+const SPARSE_EDITS_MAX: usize = 4;
 
 #[cfg(test)]
 mod tests {
@@ -372,21 +456,25 @@ mod tests {
 
     #[test]
     fn both_encodings_have_the_registers_that_were_packed_or_raised() {
-        let (mut registers, mut body) = (Registers::new(), vec![0; DENSE_LENGTH]);
-        for element in (0..3000_u32).map(u32::to_le_bytes) {
-            let (index, run) = place_of(&element);
-            registers.add(&element);
-            raise_dense(&mut body, index, run);
-        }
-        registers.0[REGISTERS - 1] = 32;
-        raise_dense(&mut body, REGISTERS - 1, 32);
-        assert!(pack_dense(&registers.0) == body);
-        let sparse = pack_sparse(&registers.0).unwrap();
-        for index in (0..REGISTERS).step_by(43).chain([REGISTERS - 1]) {
-            for encoded in [Encoded::Dense(&body), Encoded::Sparse(&sparse)] {
-                assert_eq!(encoded.register(index), Some(registers.0[index]));
+        let mut registers = Registers::new();
+        let mut dense = Cow::from(vec![0; DENSE_LENGTH]);
+        let mut sparse = pack_sparse(runs_of(&registers.0)).map(Cow::from);
+        let crowded = (0..200_u8).map(|it| (usize::from(it) * 7 % 30, 1 + it / 50));
+        let spread = (0..2000_u32).map(|it| place_of(&it.to_le_bytes()));
+        for (index, run) in crowded.chain([(REGISTERS - 1, 32)]).chain(spread) {
+            registers.0[index] = registers.0[index].max(run);
+            dense = raise_dense(dense, (index, run));
+            let Some(old) = sparse.take() else { continue };
+            sparse = raise_sparse(old, (index, run));
+            assert!(sparse.as_deref() == pack_sparse(runs_of(&registers.0)).as_deref());
+            let Some(sparse) = sparse.as_deref().filter(|_| index % 50 == 0) else { continue };
+            assert_eq!(Encoded::Sparse(sparse).count(), Encoded::Dense(&dense).count());
+            assert_eq!(Encoded::Sparse(&sparse[1..]).count(), None);
+            for encoded in [Encoded::Dense(&dense), Encoded::Sparse(sparse)] {
+                let mut merged = Registers::new();
+                assert!(merged.merge(encoded).is_some() && merged.0 == registers.0);
             }
         }
-        assert_eq!(Encoded::Sparse(&sparse[1..]).register(0), None);
+        assert!(sparse.is_none() && pack_dense(&registers.0) == *dense);
     }
 }

@@ -271,7 +271,18 @@ impl Version {
 
     /// Whether `PFADD` leaves a dense HyperLogLog dense, and its unused bytes as they are. Earlier
     /// versions encode it anew at each change.
-    pub(crate) const fn edits_dense_registers(self) -> bool {
+    pub(crate) const fn edits_registers(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether `PFCOUNT` uses the count in the header of a HyperLogLog, and a malformed body gives
+    /// `INVALIDOBJ`. Earlier versions always count, and give `WRONGTYPE`.
+    pub(crate) const fn reads_hyperloglogs_as_redis(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether `XPENDING` takes up to nine words, and ignores those behind the consumer.
+    pub(crate) const fn ignores_words_behind_consumer(self) -> bool {
         self.0 > Self::SECOND.0
     }
 

@@ -11,7 +11,7 @@ use crate::base::placement::Hasher;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::Kind;
 use crate::value::set::Set;
-use crate::value::sorted::{SortedSet, collected};
+use crate::value::sorted::{SortedSet, collected, sort};
 
 const ALL_SORTED_COST: &str = "O(N*log(N)) for N members of all sets";
 
@@ -193,7 +193,7 @@ impl Work {
     }
 
     /// The members that come of it, with their scores.
-    fn result(mut self, hasher: Hasher) -> Vec<(Vec<u8>, f64)> {
+    fn result(&mut self, hasher: Hasher) -> Vec<(&[u8], f64)> {
         if self.operation != Difference {
             // Sums depend on the order: that of Redis is from the smallest to the largest.
             self.sources.sort_by_key(|(source, _)| source.as_ref().map_or(0, Source::len));
@@ -210,16 +210,16 @@ impl Work {
                 let is_alone = |member: &[u8]| {
                     !others.iter().flat_map(|(it, _)| *it).any(|it| it.score(member).is_some())
                 };
-                members.filter(|(name, _)| is_alone(name)).map(owned).collect()
+                members.filter(|(name, _)| is_alone(name)).collect()
             }
             Intersection => {
-                let with_others = |(member, score): (&[u8], f64)| {
+                let with_others = |(member, score)| {
                     let sum = others.iter().try_fold(score, |sum, (source, weight)| {
                         let score = source.as_ref()?.score(member)?;
                         // As in Redis, what is no number takes the whole sum with it.
                         Some(aggregate.of(sum, aggregate.weighted(score, *weight)))
                     });
-                    Some((member.to_vec(), sum?))
+                    Some((member, sum?))
                 };
                 members.filter_map(with_others).collect()
             }
@@ -234,14 +234,10 @@ impl Work {
                 for (member, score) in members.chain(others) {
                     all.add(member, score, |sum, score| *sum = aggregate.of(*sum, score));
                 }
-                all.into_members().into_iter().map(owned).collect()
+                all.into_members()
             }
         }
     }
-}
-
-fn owned((member, score): (&[u8], f64)) -> (Vec<u8>, f64) {
-    (member.to_vec(), score)
 }
 
 fn size(source: Option<&Source>) -> Size {
@@ -268,18 +264,18 @@ fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Outcome<Option<Source>> {
 }
 
 fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
-    let work = Work::parse(step, operation, step.args(1), true)?;
+    let mut work = Work::parse(step, operation, step.args(1), true)?;
     step.scope.release()?;
     step.scope.work(work.cost())?;
     let with_scores = work.with_scores;
-    let set = collected(work.result(step.scope.hasher), step.scope.hasher, step.scope.packing());
-    let members: Vec<_> = set.iter_from(0).collect();
+    let mut members = work.result(step.scope.hasher);
+    sort(&mut members);
     reply_members(&members, with_scores, true, step.reply);
     Ok(())
 }
 
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
-    let work = Work::parse(step, operation, step.args(2), false)?;
+    let mut work = Work::parse(step, operation, step.args(2), false)?;
     step.scope.release()?;
     step.scope.work(work.cost())?;
     let members = work.result(step.scope.hasher);
@@ -298,7 +294,7 @@ fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.work(cost(Intersection, sizes))?;
     sources.sort_by_key(|source| source.as_ref().map_or(0, Source::len));
     let is_common = |(member, _): &(&[u8], f64)| {
-        sources.iter().all(|it| it.as_ref().is_some_and(|it| it.score(member).is_some()))
+        sources[1..].iter().all(|it| it.as_ref().is_some_and(|it| it.score(member).is_some()))
     };
     let members = sources.first().and_then(Option::as_ref).into_iter().flat_map(Source::iter);
     let count = members.filter(is_common).take(most).count();

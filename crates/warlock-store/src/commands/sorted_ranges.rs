@@ -285,7 +285,6 @@ fn zrangestore(step: &mut Step<'_, '_, '_>) -> Outcome {
     let members = set.as_ref().map_or(Vec::new(), |set| chosen(set, &selection, &ends));
     let count = members.len();
     step.scope.work_on(members.iter().map(|(name, _)| *name), STORED)?;
-    let members = members.into_iter().map(|(name, score)| (name.to_vec(), score)).collect();
     step.scope.store(target, collected(members, step.scope.hasher, step.scope.packing()));
     step.count(count)
 }

@@ -199,15 +199,18 @@ impl ReadView {
 
     /// Gives `take` the next items with their hashes, due ones included, in the order of hash and
     /// key. `from` is the hash that the view was opened with, or that the last call returned.
+    /// It may leave out those that are not `wanted`.
     pub(crate) fn advance(
         &self,
         from: u64,
+        wanted: &dyn Fn(&Item) -> bool,
         mut take: impl FnMut(u64, &Item),
     ) -> Result<Option<u64>, Lost> {
         let hasher = self.shared.hasher();
         let number = hasher.shard(from);
         let shard = self.shared.read(number);
-        let Page { mut items, next } = shard.tables[self.table].page(hasher, number, from);
+        let Page { mut items, next } =
+            shard.tables[self.table].sifted_page(hasher, number, from, wanted);
         let next = next.or_else(|| hasher.hashes(number).end().checked_add(1));
         let changed = self.with_saved(|saved| saved.pass(next))?;
         if !changed.is_empty() {

@@ -108,9 +108,13 @@ impl Table for Segments {
     }
 
     fn page(&self, hasher: Hasher, shard: usize, from: u64) -> Page<'_> {
+        self.sifted_page(hasher, shard, from, &|_| true)
+    }
+
+    fn sifted_page(&self, hasher: Hasher, shard: usize, from: u64, wanted: Test<'_>) -> Page<'_> {
         match self.index(hasher, from) {
             Some(index) => Page {
-                items: self.segments[index].sorted(hasher, from),
+                items: self.segments[index].sorted(hasher, from, wanted),
                 next: segment_start(hasher, shard, index + 1, self.segments.len()),
             },
             None => Page { items: Vec::new(), next: None },
@@ -215,11 +219,13 @@ impl Segment {
     }
 
     /// The items whose hash is at least `from`, in ascending order of hash, then key.
-    fn sorted(&self, hasher: Hasher, from: u64) -> Vec<(u64, Cow<'_, Item>)> {
+    fn sorted(&self, hasher: Hasher, from: u64, wanted: Test<'_>) -> Vec<(u64, Cow<'_, Item>)> {
         self.items.iter().for_each(Item::prefetch_key);
-        let hashed = self.items.iter().map(|item| (hasher.hash(item.key()), Cow::Borrowed(item)));
+        let items = self.items.iter().filter(|item| wanted(item));
+        let hashed = items.map(|item| (hasher.hash(item.key()), Cow::Borrowed(item)));
         let mut sorted: Vec<_> = hashed.filter(|(hash, _)| *hash >= from).collect();
-        sorted.sort_unstable_by(|(a, one), (b, two)| (a, one.key()).cmp(&(b, two.key())));
+        sorted
+            .sort_unstable_by(|(a, one), (b, two)| a.cmp(b).then_with(|| one.key().cmp(two.key())));
         sorted
     }
 }

@@ -102,6 +102,11 @@ pub(crate) trait Table: Debug + Send + Sync {
         self.page(hasher, shard, from)
     }
 
+    /// A [page](Self::page) that may lack the items that are not wanted.
+    fn sifted_page(&self, hasher: Hasher, shard: usize, from: u64, _wanted: Test<'_>) -> Page<'_> {
+        self.page(hasher, shard, from)
+    }
+
     /// Makes room for so many further keys at once.
     fn reserve(&mut self, _hasher: Hasher, _keys: usize) {}
 

@@ -294,3 +294,26 @@ fn sets_and_streams_from_version_2_keep_their_form() {
         assert!(old == upgraded && new < old * 2 / 3, "{line}: {old}, {upgraded}, {new}");
     }
 }
+
+#[test]
+fn damaged_hyperloglogs_and_extra_words_get_the_replies_of_redis_from_version_3() {
+    let mut replicas = [at(2), at(3)];
+    for (line, starts) in [
+        ("PFADD h a b c", [":1"; 2]),
+        ("APPEND h hello", [":32"; 2]),
+        ("PFCOUNT h", ["-WRONGTYPE", "-INVALIDOBJ"]),
+        ("PFCOUNT h h", ["-WRONGTYPE", "-INVALIDOBJ"]),
+        ("PFMERGE g h", ["-WRONGTYPE", "-INVALIDOBJ"]),
+        ("SETRANGE h 8 \x07\0\0\0\0\0\0\0", [":32"; 2]),
+        ("PFCOUNT h", ["-WRONGTYPE", ":7"]),
+        ("XGROUP CREATE x g 0 MKSTREAM", ["+OK"; 2]),
+        ("XPENDING x g - + 10 c one two", ["-ERR syntax", "*0"]),
+        ("XPENDING x g - + 10 c one two three", ["-ERR syntax"; 2]),
+        ("XPENDING x g IDLE x - + 10 c one", ["-ERR value", "-ERR syntax"]),
+    ] {
+        for (replica, start) in replicas.iter_mut().zip(starts) {
+            let reply = text(replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes))));
+            assert!(reply.starts_with(start), "{line}: {reply}");
+        }
+    }
+}

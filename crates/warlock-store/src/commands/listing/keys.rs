@@ -15,6 +15,7 @@ use crate::commands::{ranges, scan, to_usize};
 use crate::keyspace::read_view::{Lost, Opened, ReadView};
 use crate::keyspace::shared::Shared;
 use crate::keyspace::visibility::{Asker, KeyVisibility};
+use crate::value::item::Item;
 use crate::value::tree::Tree;
 
 /// A `KEYS`, `SCAN`, `RANDOMKEY`, `KEY.PREFIX` or `KEY.RANGE` that is under way.
@@ -166,7 +167,9 @@ impl KeyListing {
 
     fn walk(&mut self, from: u64) -> Result<Stage, Lost> {
         let Self { query, view, clock, found, .. } = self;
-        let next = view.advance(from, |hash, item| {
+        // A page of `SCAN` also counts the keys that do not match.
+        let matters = |item: &Item| query.form == Form::Page || query.wants_key(item.key());
+        let next = view.advance(from, &matters, |hash, item| {
             let is_wanted = || query.wants_key(item.key()) && query.wants_item(item, *clock);
             if found.page.admits(hash, item.key(), query.count) && is_wanted() {
                 found.add(query, item);

@@ -51,7 +51,9 @@ pub(crate) fn parse_end(text: &[u8], is_start: bool) -> Outcome<Id> {
 #[expect(clippy::disallowed_methods, reason = "it only writes the reply")]
 pub(crate) fn reply_id(id: Id, reply: &mut ReplyWriter<'_>) {
     if !reply.is_for_nobody() {
-        reply.bulk(id.to_string().as_bytes());
+        let (mut ms, mut sequence) = (itoa::Buffer::new(), itoa::Buffer::new());
+        let parts = [ms.format(id.ms), "-", sequence.format(id.sequence)].map(str::as_bytes);
+        reply.bulk_of(parts.iter().map(|part| part.len()).sum(), parts.into_iter());
     }
 }
 

@@ -13,9 +13,13 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, mut args) = (step.arg(2), step.args(3));
     let mut range = None;
     if !args.is_empty() {
+        let is_lenient = step.version().ignores_words_behind_consumer();
+        if is_lenient && !(3..=6).contains(&args.len()) {
+            return Err(SYNTAX);
+        }
         let has_idle = args.takes_option("IDLE");
         let idle_ms = if has_idle { args.next_integer()? } else { 0 };
-        if args.len() < 3 || args.len() > 4 {
+        if args.len() < 3 || (args.len() > 4 && !is_lenient) {
             return Err(SYNTAX);
         }
         let (start, end) = (args.next()?, args.next()?);

@@ -93,7 +93,12 @@ impl<'a> ShardLocks<'a> {
     }
 
     fn place(&self, shard: usize) -> Result<usize, usize> {
-        self.0.binary_search_by_key(&shard, |(locked, _)| *locked)
+        match self.0.get(shard).or(self.0.last()) {
+            // These two serve commands that lock every shard.
+            Some((last, _)) if *last < shard => Err(self.0.len()),
+            Some((own, _)) if *own == shard => Ok(shard.min(self.0.len() - 1)),
+            Some(_) | None => self.0.binary_search_by_key(&shard, |(locked, _)| *locked),
+        }
     }
 }
 
@@ -124,7 +129,11 @@ pub(crate) struct LockedItems<'s, 'a> {
 impl<'s> LockedItems<'s, '_> {
     /// All items in the order of their hashes. Every shard must be locked.
     pub(crate) fn all(self) -> impl Iterator<Item = Cow<'s, Item>> {
-        (0..self.locks.len()).flat_map(move |shard| self.of(shard, 0)).map(|(_, item)| item)
+        let has_keys = move |shard: &usize| !self.locks[*shard].tables[self.table].is_empty();
+        (0..self.locks.len())
+            .filter(has_keys)
+            .flat_map(move |shard| self.of(shard, 0))
+            .map(|(_, item)| item)
     }
 
     /// The items of a shard with a hash of at least `from`, in that order.
