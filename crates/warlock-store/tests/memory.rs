@@ -143,6 +143,8 @@ fn common_values_take_little_more_than_in_valkey() {
     // The bytes that Valkey 9.1 allocates for a key.
     for (shape, of_valkey) in [
         ("10 HSET K field:N S", 206),
+        ("1 HSET K user N token t; 1 HEXPIRE K 3600 FIELDS 1 token", 261),
+        ("10 HSETEX K EX 3600 FIELDS 1 field:N S", 706),
         ("100 HSET K field:N S", 1840),
         ("100 ZADD K S post:N", 1584),
         ("300 SADD K S", 1326),

@@ -348,6 +348,7 @@ fn collections(set: usize, first: usize) -> Vec<String> {
             format!("HSET hash{name}:{set}{fields} extra {extra}"),
         ]);
     }
+    let some = each(0..60, |it| format!("field-{it}"));
     let expiring = each(first..first + 300, |it| format!("field-{it}"));
     lines.extend([
         format!("LTRIM list-few:{set} -5 -1"),
@@ -356,6 +357,7 @@ fn collections(set: usize, first: usize) -> Vec<String> {
         format!("HPEXPIRE hash:{set} {} FIELDS 300{expiring}", DAY_MS * (1 + first % 9)),
         format!("SADD integers-many:{set}{}", each(0..200, |it| format!("1{it:017}"))),
         format!("HSETEX expiring:{set} PX {DAY_MS} FIELDS 1 field-{} value", first % 50),
+        format!("HPEXPIRE hash-some:{set} {DAY_MS} FIELDS 60{some}"),
         format!("HPEXPIREAT hash:{set} {} FIELDS 1 extra", 4_000_000_000_000 + first),
         format!("GEOADD places:{set} 13.36 38.11 place-{first}"),
     ]);

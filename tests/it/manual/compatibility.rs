@@ -227,8 +227,8 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("slowlog", "Lists the commands of this node's clients. Times exclude the wait for the log."),
     (
         "smembers",
-        "Sets of integers are not returned in sorted order. The same applies to other commands \
-         that return a set.",
+        "A set of integers from before feature version 3 is not returned in sorted order. Nor \
+         is the result of `SUNION`.",
     ),
     ("srandmember", REPEATED),
     (

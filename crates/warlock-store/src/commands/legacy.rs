@@ -269,8 +269,8 @@ impl Version {
         self.0 > Self::SECOND.0
     }
 
-    /// Whether `PFADD` leaves a dense HyperLogLog dense, and its unused bytes as they are. Earlier
-    /// versions encode it anew at each change.
+    /// Whether `PFADD` changes only the bytes of the registers that it raises. Earlier versions
+    /// encode the HyperLogLog anew at each change.
     pub(crate) const fn edits_registers(self) -> bool {
         self.0 > Self::SECOND.0
     }

@@ -3,7 +3,7 @@
 use crate::base::limits::{LOCK_ELEMENTS, RESERVE_BYTES_LEAST, RESERVE_SHARE};
 use crate::value::item::Item;
 use crate::value::set::integers::Integers;
-use crate::value::{Kind, Value, packed};
+use crate::value::{Kind, Value, hash, packed};
 
 /// Whether `item` may stay pinned if the value of a lock has at most `lock_bytes`.
 pub(crate) fn may_be_lock(item: &Item, lock_bytes: Option<u64>) -> bool {
@@ -11,10 +11,10 @@ pub(crate) fn may_be_lock(item: &Item, lock_bytes: Option<u64>) -> bool {
     let value = item.value();
     let bytes = value.bytes() as u64;
     // A read-write lock or a semaphore has one element for each holder.
-    let width = if item.kind() == Kind::Hash { 2 } else { 1 };
     let elements = || match Integers::of(item.encoding(), value) {
         Ok(integers) => integers.len(),
-        Err(Value::Packed(bytes)) => packed::elements(&bytes).count() as u64 / width,
+        Err(value) if item.kind() == Kind::Hash => hash::count(value),
+        Err(Value::Packed(bytes)) => packed::elements(&bytes).count() as u64,
         Err(Value::Trees(trees)) => trees.first().map_or(0, |tree| tree.summary().count),
     };
     bytes <= most

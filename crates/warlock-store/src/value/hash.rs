@@ -2,13 +2,16 @@
 //!
 //! What is due is removed little by little. Until then nobody sees it.
 
+pub(crate) mod times;
+
 use std::ops::Range;
 
 use warlock_resp::mutant;
 
+use self::times::Times;
 use super::fields::{self, Fields};
 use super::tree::Tree;
-use super::{Encoding, Packing, Value, View};
+use super::{Encoding, Packing, Value, View, packed};
 use crate::base::deadline::{Clock, Deadline, MICROSECONDS};
 use crate::base::placement::Hasher;
 
@@ -22,6 +25,8 @@ use crate::base::placement::Hasher;
 #[derive(Clone, Debug)]
 pub(crate) struct Hash<'a> {
     fields: Fields<'a>,
+    /// What packed fields have instead of the indexes.
+    times: Times<'a>,
     /// What is due by this is there for nobody.
     clock: Clock,
     encoding: Encoding,
@@ -33,8 +38,9 @@ const BY_FIELD: usize = 2;
 impl<'a> View<'a> for Hash<'a> {
     const NEW: Encoding = Encoding::SmallHash;
 
-    fn of(encoding: Encoding, value: Value<'a>, hasher: Hasher) -> Self {
-        Self { fields: Fields::of(value, hasher, true), clock: Clock::default(), encoding }
+    fn of(encoding: Encoding, mut value: Value<'a>, hasher: Hasher) -> Self {
+        let times = Times::take(&mut value);
+        Self { fields: Fields::of(value, hasher, true), times, clock: Clock::default(), encoding }
     }
 
     fn at(self, log: Clock) -> Self {
@@ -46,7 +52,7 @@ impl<'a> View<'a> for Hash<'a> {
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
-        (self.encoding, self.fields.into_value())
+        (self.encoding, self.times.join(self.fields.into_value()))
     }
 
     fn is_empty(&self) -> bool {
@@ -75,7 +81,10 @@ impl<'a> Hash<'a> {
 
     /// How many fields are due and not removed yet.
     pub(crate) fn due(&self) -> u64 {
-        self.fields.trees().get(BY_TIME).map_or(0, |by_time| due(by_time, self.clock))
+        match self.fields.trees().get(BY_TIME) {
+            Some(by_time) => due(by_time, self.clock),
+            None => due_fields(&self.times, self.clock).count() as u64,
+        }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
@@ -99,6 +108,9 @@ impl<'a> Hash<'a> {
 
     fn write(&mut self, field: &[u8], value: &[u8]) -> bool {
         let is_new = self.fields.put(field, value);
+        if !self.times.is_empty() && !self.fields.is_packed() {
+            self.index_times();
+        }
         let has_many = !self.fields.is_packed() && self.fields.len() > SMALL_FIELDS_MAX;
         if field.len().max(value.len()) > SMALL_LENGTH_MAX || has_many {
             self.encoding = Encoding::Hash;
@@ -125,13 +137,16 @@ impl<'a> Hash<'a> {
 
     /// Whether any field expires before the key.
     pub(crate) fn has_deadlines(&self) -> bool {
-        self.fields.trees().len() > BY_TIME
+        self.fields.trees().len() > BY_TIME || !self.times.is_empty()
     }
 
     /// When `field` expires, if it does.
     pub(crate) fn deadline(&self, field: &[u8]) -> Option<Deadline> {
-        let time = fields::find(self.fields.trees().get(BY_FIELD)?, field, self.fields.hasher())?;
-        Some(deadline_of(parts(time).0))
+        let (time, _) = match self.fields.trees().get(BY_FIELD) {
+            Some(by_field) => parts(fields::find(by_field, field, self.fields.hasher())?),
+            None => self.times.iter().find(|(_, other)| *other == field)?,
+        };
+        Some(deadline_of(time))
     }
 
     /// Has `field`, which is there, expire then, or never.
@@ -144,6 +159,23 @@ impl<'a> Hash<'a> {
         if !self.has_deadlines() && ms.is_none() {
             return;
         }
+        let may_pack = self.fields.is_packed() && self.fields.packing() == Packing::Many;
+        if self.times.is_empty() && !may_pack {
+            return self.index_time(field, ms);
+        }
+        self.times.set(field, ms);
+        if self.times.is_long() {
+            self.index_times();
+        }
+    }
+
+    #[cold]
+    fn index_times(&mut self) {
+        let times = std::mem::take(&mut self.times);
+        times.iter().for_each(|(ms, field)| self.index_time(field, Some(ms)));
+    }
+
+    fn index_time(&mut self, field: &[u8], ms: Option<u64>) {
         let (hasher, trees) = (self.fields.hasher(), self.fields.unpack());
         trees.resize_with(BY_FIELD + 1, Tree::default);
         let (by_field, read) = (&mut trees[BY_FIELD], |time: &[u8]| parts(time).0);
@@ -164,11 +196,13 @@ impl<'a> Hash<'a> {
 
     /// Removes at most so many due fields, of each clock the first ones first. Says how many.
     pub(crate) fn expire(&mut self, most: usize) -> usize {
-        let Some(by_time) = self.fields.trees().get(BY_TIME) else { return 0 };
-        let due = due_places(by_time, self.clock).into_iter().flat_map(|places| {
-            by_time.iter_from(places.start).zip(places).map(|(element, _)| parts(element))
+        let indexed = self.fields.trees().get(BY_TIME).into_iter().flat_map(|by_time| {
+            due_places(by_time, self.clock).into_iter().flat_map(|places| {
+                by_time.iter_from(places.start).zip(places).map(|(element, _)| parts(element).1)
+            })
         });
-        let due: Vec<Vec<u8>> = due.take(most).map(|(_, field)| field.to_vec()).collect();
+        let due = indexed.chain(due_fields(&self.times, self.clock));
+        let due: Vec<Vec<u8>> = due.take(most).map(<[u8]>::to_vec).collect();
         for field in &due {
             self.remove(field);
         }
@@ -176,23 +210,46 @@ impl<'a> Hash<'a> {
     }
 }
 
-/// When the first of the fields in these trees expires by log time, and when the first by date.
-pub(crate) fn first_deadlines(trees: &[Tree]) -> [Option<Deadline>; 2] {
+/// How many fields a hash has, including those that are due.
+pub(crate) fn count(mut value: Value<'_>) -> u64 {
+    Times::take(&mut value);
+    match value {
+        Value::Packed(fields) => packed::elements(&fields).count() as u64 / 2,
+        Value::Trees(trees) => trees.first().map_or(0, |fields| fields.summary().count),
+    }
+}
+
+/// When the first field of a hash expires by log time, and when the first by date.
+pub(crate) fn first_deadlines(mut value: Value<'_>) -> [Option<Deadline>; 2] {
+    let times = Times::take(&mut value);
+    let Value::Trees(trees) = value else {
+        let all = || times.iter().map(|(ms, _)| deadline_of(ms));
+        return [false, true].map(|is_date| all().find(|it| it.is_date() == is_date));
+    };
     let Some(by_time) = trees.get(BY_TIME) else { return [None; 2] };
     let deadline = |element: &[u8]| Some(deadline_of(u64::from_be_bytes(*element.first_chunk()?)));
-    let first = by_time.iter_from(0).next().and_then(deadline);
+    let first = by_time.get(0).and_then(deadline);
     let first_date = by_time.find(&DATES.to_be_bytes()).and_then(deadline);
     [first.filter(|it| !it.is_date()), first_date]
 }
 
-/// Whether all of the fields in these trees are due.
-pub(crate) fn is_over(trees: &[Tree], log: Clock) -> bool {
-    let [fields, by_time, _] = trees else { return false };
+/// Whether all fields of a hash are due.
+pub(crate) fn is_over(mut value: Value<'_>, log: Clock) -> bool {
+    let times = Times::take(&mut value);
+    let Value::Trees(trees) = value else {
+        let due = due_fields(&times, log).count() as u64;
+        return due > 0 && due == count(value);
+    };
+    let [fields, by_time, _] = &*trees else { return false };
     let count = fields.summary().count;
     let is_due = |element| log.is_due(deadline_of(parts(element).0));
     by_time.summary().count == count
         && by_time.get(0).is_none_or(is_due)
         && due(by_time, log) == count
+}
+
+fn due_fields<'t>(times: &'t Times<'_>, clock: Clock) -> impl Iterator<Item = &'t [u8]> {
+    times.iter().filter(move |(ms, _)| clock.is_due(deadline_of(*ms))).map(|(_, field)| field)
 }
 
 /// How many elements are due.
@@ -244,6 +301,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::value::item::Item;
 
     const HASHER: Hasher = Hasher { seed: 7, shard_bits: 2 };
 
@@ -268,12 +326,15 @@ mod tests {
         #[test]
         fn fields_have_deadlines_of_their_own(
             steps in prop::collection::vec((0..9_u8, 0..40_u8, 1..50_u64), 0..200),
+            version in 2..=3_u32,
+            name_length in prop_oneof![Just(1), 1..250_usize],
         ) {
             let mut hash = Hash::of(Hash::NEW, Value::EMPTY, HASHER);
             let mut model = Model::new();
             let mut now_ms = 0;
             for (kind, name, ms) in steps {
-                let field = vec![name];
+                hash = hash.packed(Packing::at(version));
+                let field = vec![name; name_length];
                 let known = model.get_mut(&field);
                 match (kind, known) {
                     (0 | 1, _) => {
@@ -291,7 +352,8 @@ mod tests {
                     }
                     (5, _) => {
                         now_ms += ms / 8;
-                        hash = hash.at(log(now_ms));
+                        // A reader removes due fields from its copy, which has no rule.
+                        hash = hash.at(log(now_ms)).packed(Packing::Few);
                         hash.expire(usize::from(name % 4));
                         model.retain(|_, (_, at)| at.is_none_or(|at| !log(now_ms).is_due(at)));
                     }
@@ -303,17 +365,16 @@ mod tests {
                     _ => {}
                 }
                 let (encoding, value) = hash.into_value();
-                let (first, over) = match &value {
-                    Value::Trees(trees) => (first_deadlines(trees), is_over(trees, log(now_ms))),
-                    Value::Packed(_) => ([None; 2], false),
-                };
+                let first = first_deadlines(value.clone());
+                let over = is_over(value.clone(), log(now_ms));
                 for (first, is_date) in first.into_iter().zip([false, true]) {
                     let all = model.values().filter_map(|(_, it)| *it);
                     let is_first = first == all.filter(|it| it.is_date() == is_date).min();
                     prop_assert!(is_first || first.is_some_and(|it| log(now_ms).is_due(it)));
                 }
-                prop_assert!(!over || model.is_empty());
-                check(&Hash::of(encoding, Value::clone(&value), HASHER).at(log(now_ms)), &model);
+                prop_assert_eq!(over, model.is_empty() && count(value.clone()) > 0);
+                let item = Item::new(b"key", encoding, value.clone(), None);
+                check(&Hash::of(encoding, item.value(), HASHER).at(log(now_ms)), &model);
                 hash = Hash::of(encoding, value, HASHER).at(log(now_ms));
             }
         }

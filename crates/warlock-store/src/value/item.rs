@@ -195,17 +195,22 @@ impl Item {
     /// When the first field of a hash expires by log time, and when the first does by date. Which
     /// of the two is earlier changes with the wall clocks.
     pub(crate) fn first_field_deadlines(&self) -> [Option<Deadline>; 2] {
-        if self.has_field_deadlines() { hash::first_deadlines(self.trees()) } else { [None; 2] }
+        if self.has_field_deadlines() { hash::first_deadlines(self.value()) } else { [None; 2] }
     }
 
     /// Whether it is a hash with a field that expires.
+    #[inline]
     pub(crate) fn has_field_deadlines(&self) -> bool {
-        self.trees().len() == Kind::Hash.trees() && self.kind() == Kind::Hash
+        let has_times = match self {
+            Self::Small(bytes) => bytes.starts_with(hash::times::MARK) && value_end(bytes) > 0,
+            Self::Large(large) => large.trees.len() == Kind::Hash.trees(),
+        };
+        has_times && self.kind() == Kind::Hash
     }
 
     /// Whether all fields of a hash are due, so that the key is absent.
     pub(crate) fn is_over(&self, log: Clock) -> bool {
-        self.has_field_deadlines() && hash::is_over(self.trees(), log)
+        self.has_field_deadlines() && hash::is_over(self.value(), log)
     }
 
     /// Whether the key has expired at this time.

@@ -134,7 +134,8 @@ pub(crate) enum Packing {
     /// A hash, set or sorted set stays packed up to 1 KiB.
     Few,
     /// Also 4 KiB of at most 128 members, which would take several times as much in trees. New
-    /// sets of integers keep them as numbers, and new streams have compact entries.
+    /// sets of integers keep them as numbers, new streams have compact entries, and a hash stays
+    /// packed while few fields expire.
     Many,
 }
 

@@ -271,3 +271,23 @@ fn who_does_not_know_the_time_leaves_what_depends_on_it_to_the_log() {
     }
     assert!(read("GET key").is_some() && read("HGET h f").is_some() && read("TTL key").is_some());
 }
+
+#[test]
+fn field_deadlines_survive_a_restore_and_go_with_their_hash_in_every_form() {
+    for (backend, length) in (0..3).flat_map(|it| [(it, 1), (it, 400), (it, 5000)]) {
+        let [mut first, mut replica] = [(); 2].map(|()| Replica::new(crate::small_on(backend)));
+        for key in [&b"kept"[..], b"replaced"] {
+            let value = vec![b'v'; length];
+            first.apply(&[b"HSETEX", key, b"PX", b"50", b"FIELDS", b"1", b"f", &value]);
+        }
+        replica.restore(&Vec::from_iter(first.applier.snapshot())).unwrap();
+        replica.write_back().unwrap();
+        // A string may begin as a hash with deadlines does.
+        replica.apply(&[b"SET", b"replaced", b"\x80\x00\x01\x00"]);
+        assert_eq!(replica.reader.keys(0), 2);
+        replica.log_time_us += 60_000;
+        replica.batch(|_| ());
+        assert_eq!(replica.reader.keys(0), 1);
+        assert_eq!(replica.apply(&[b"STRLEN", b"replaced"]), b":4\r\n");
+    }
+}

@@ -9,13 +9,14 @@ use super::{Key, Output, malformed, streams, take, take_string};
 use crate::access::ACCESS;
 use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, LOCKS, PARTS};
-use crate::base::placement::Order;
+use crate::base::placement::{Hasher, Order};
 use crate::keyspace::records::{self, LIBRARIES, LOCK_CLAIM, SESSION, SETTINGS};
 use crate::snapshot::write::{ELEMENTS, LARGE, SORTED};
+use crate::value::hash::Hash;
 use crate::value::item::Item;
 use crate::value::set::integers::Integers;
 use crate::value::sorted::score_of;
-use crate::value::{Encoding, Kind, Value, fields, hash, packed};
+use crate::value::{Encoding, Kind, Value, View as _, fields, hash, packed};
 
 /// The trees of a large value.
 pub(super) type Runs = [Run; Kind::Stream.trees()];
@@ -174,13 +175,34 @@ fn small(
         Kind::List => output.begin_counted(key, Layout::List, count())?,
         Kind::Set => output.begin_counted(key, Layout::Set, count())?,
         Kind::SortedSet => output.begin_counted(key, Layout::SortedSet, count())?,
-        Kind::Hash => output.begin_counted(key, Layout::Hash, count() / 2)?,
+        Kind::Hash => return small_hash(key, value, output),
         Kind::Stream => return Err(malformed("a stream without trees")),
     }
     elements().try_for_each(|element| match kind == Kind::SortedSet {
         true => scored(element, output),
         false => output.file.string(element),
     })
+}
+
+fn small_hash(key: Key<'_>, value: &[u8], output: &mut Output<'_>) -> io::Result<()> {
+    let (unused, clock) = (Hasher { seed: 0, shard_bits: 0 }, output.clock);
+    let hash = Hash::of(Hash::NEW, Value::Packed(value.into()), unused).at(clock);
+    let date_ms = |name| Some(clock.date_ms(hash.deadline(name)?));
+    let dates = Vec::from_iter(hash.iter().filter_map(|(name, _)| date_ms(name)));
+    let earliest_ms = dates.iter().min().filter(|_| output.options.dialect.has_field_deadlines());
+    match (hash.len(), earliest_ms) {
+        (0, _) => Ok(()),
+        (count, Some(&earliest_ms)) => {
+            output.begin_counted(key, Layout::ExpiringHash { earliest_ms }, count)?;
+            hash.iter()
+                .try_for_each(|it| output.file.expiring_field(it, date_ms(it.0), earliest_ms))
+        }
+        (count, None) => {
+            output.exported.field_deadlines += dates.len() as u64;
+            output.begin_counted(key, Layout::Hash, count)?;
+            hash.iter().flat_map(<[_; 2]>::from).try_for_each(|it| output.file.string(it))
+        }
+    }
 }
 
 fn large(

@@ -65,9 +65,10 @@ pub(super) fn decode_deadlines(record: &[u8]) -> impl Iterator<Item = (Deadline,
         .map(|&[kind, bytes @ ..]| (Deadline::from_bytes(bytes), kind == FIELD, kind == 1))
 }
 
-/// Whether the engine has a stub beside these items.
+/// Whether the engine has a stub beside these items. A stub knows no deadlines of fields.
 pub(super) fn has_stub(items: &[Item]) -> bool {
     matches!(items, [item @ Item::Small(_)] if item.value().long_bytes() >= STUBBED_BYTES)
+        && !items[0].has_field_deadlines()
 }
 
 /// The record of that, if it has.

@@ -119,10 +119,16 @@ fn every_key_has_the_contents_of_its_dump() {
 
 #[test]
 fn field_deadlines_are_kept_or_counted_and_what_is_due_is_left_out() {
+    // Packed, and in trees.
+    [1, 5000].map(|length| "v".repeat(length)).iter().for_each(|it| export_field_deadlines(it));
+}
+
+fn export_field_deadlines(value: &str) {
     let mut replica = Replica::new(small());
-    run(&mut replica, "HSET h a 1 b 2 c 3 d 4, HPEXPIRE h 9000 FIELDS 1 a");
+    run(&mut replica, &format!("HSET h a 1 b 2 c 3 d {value}, HSET over a {value}"));
+    run(&mut replica, "HPEXPIRE h 9000 FIELDS 1 a");
     run(&mut replica, "HPEXPIREAT h 1800000000000 FIELDS 1 b, HPEXPIRE h 5 FIELDS 1 c");
-    run(&mut replica, "HSET over a 1, HPEXPIRE over 5 FIELDS 1 a, SET gone v PX 5");
+    run(&mut replica, "HPEXPIRE over 5 FIELDS 1 a, SET gone v PX 5");
     replica.log_time_us += 10_000;
     let expected = dumped(&mut replica, "h");
     for dialect in [Dialect::Redis8, Dialect::Valkey9] {
