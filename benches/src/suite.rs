@@ -16,7 +16,7 @@ use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
     applications, backends, counts, distance, eviction, failover, feeds, footprint, gateway, large,
-    listeners, locks, membership, security, snapshots,
+    listeners, locks, membership, security, snapshots, sweep,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -89,6 +89,7 @@ impl Suite {
             Case::Types => self.compete_with_types(),
             Case::Applications => self.compare_applications(),
             Case::Counts => self.count_instructions(),
+            Case::Sweep => self.compare_commands(),
             Case::Etcd => self.contest_etcd(),
             Case::Locks => self.measure_clients(locks::measure),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
@@ -197,6 +198,13 @@ impl Suite {
     fn count_instructions(&mut self) -> Result<()> {
         self.stop_shared();
         self.bars.extend(counts::measure(&self.settings.data_root, &self.settings.warlockd)?);
+        Ok(())
+    }
+
+    fn compare_commands(&mut self) -> Result<()> {
+        self.stop_shared();
+        let Settings { data_root, warlockd, plan, .. } = &self.settings;
+        self.bars.extend(sweep::measure(data_root, warlockd, plan.pairs)?);
         Ok(())
     }
 

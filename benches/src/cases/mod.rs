@@ -18,3 +18,4 @@ pub mod membership;
 pub mod security;
 pub mod snapshots;
 pub mod standard;
+pub mod sweep;

@@ -35,6 +35,8 @@ pub enum Case {
     Etcd,
     /// Instructions, system calls, allocations, syncs and bytes per operation, against budgets.
     Counts,
+    /// Processor time of every data command on one node against Valkey, at two sizes.
+    Sweep,
     /// Syncs per write.
     Fsyncs,
     /// System calls per operation.
@@ -111,6 +113,7 @@ impl Case {
             Self::Types => "types",
             Self::Applications => "applications",
             Self::Counts => "counts",
+            Self::Sweep => "sweep",
             Self::Locks => "locks",
             Self::Scripts => "scripts",
             Self::ReadScripts => "read-scripts",

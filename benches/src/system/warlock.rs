@@ -32,6 +32,8 @@ use crate::{Context as _, Error, Result};
 pub struct WarlockOptions {
     /// The `warlockd` to run.
     pub program: PathBuf,
+    /// How many nodes it has at first.
+    pub nodes: usize,
     /// Command in front of it, such as a memory checker; empty for none.
     pub wrapper: Vec<String>,
     /// Settings by environment variable, on top of the defaults.
@@ -45,6 +47,7 @@ impl WarlockOptions {
     pub fn new(program: PathBuf) -> Self {
         Self {
             program,
+            nodes: NODES,
             wrapper: Vec::new(),
             environment: Vec::new(),
             patience: Duration::from_secs(30),
@@ -111,7 +114,7 @@ impl Node {
 }
 
 impl Warlock {
-    /// Starts three nodes with their data below `root` and waits for the ready line.
+    /// Starts the nodes with their data below `root` and waits for the ready line.
     pub fn start(root: &Path, options: &WarlockOptions) -> Result<Self> {
         let directory = data_directory(root, "warlock")?;
         let ports = reserve_base_port()?;
@@ -120,7 +123,7 @@ impl Warlock {
         let mut command = Command::new(words.remove(0));
         command
             .args(words)
-            .args(["dev", "--nodes", &NODES.to_string()])
+            .args(["dev", "--nodes", &options.nodes.to_string()])
             .args(["--base-port", &ports.number.to_string(), "--data-dir"])
             .arg(directory.path().join("data"))
             .envs(options.environment.iter().map(|(name, value)| (name, value)));
@@ -209,7 +212,7 @@ impl Warlock {
                 let Ok(status) = ClusterStatus::ask(node.client) else {
                     return Ok(None);
                 };
-                if !status.is_healthy() {
+                if !status.is_healthy(self.nodes.len().min(NODES)) {
                     return Ok(None);
                 }
             }
@@ -286,7 +289,7 @@ impl Warlock {
     /// Tells whether node `index` answers and has applied nearly all that the master has.
     pub fn level(&self, index: usize) -> impl Fn() -> bool + Sync + use<> {
         let client = self.nodes[index].client;
-        move || ClusterStatus::ask(client).is_ok_and(|status| status.is_healthy())
+        move || ClusterStatus::ask(client).is_ok_and(|status| status.is_healthy(NODES))
     }
 
     /// Starts node `index`, which has ended, exactly as it was started before.
@@ -433,11 +436,9 @@ impl ClusterStatus {
         serde_json::from_str(&reply).context("WARLOCK STATUS")
     }
 
-    fn is_healthy(&self) -> bool {
+    fn is_healthy(&self, least: usize) -> bool {
         let well = |node: &NodeStatus| node.state == "up" && node.lag <= LAG_MAX;
-        self.master.is_some()
-            && self.nodes.len() >= usize::from(NODES)
-            && self.nodes.iter().all(well)
+        self.master.is_some() && self.nodes.len() >= least && self.nodes.iter().all(well)
     }
 }
 
@@ -464,7 +465,7 @@ fn parse_ready(line: &str) -> Result<Vec<Node>> {
     clients.into_iter().zip(http).zip(pids).map(node).collect()
 }
 
-const NODES: u16 = 3;
+const NODES: usize = 3;
 
 /// Slots that a healthy node may be behind: what is in flight while the status is taken.
 const LAG_MAX: u64 = 8;
@@ -500,10 +501,10 @@ mod tests {
             let text = format!(r#"{{"master":{master},"nodes":[{node},{node},{node}]}}"#);
             serde_json::from_str(&text).unwrap()
         };
-        assert!(status("2", "up", LAG_MAX).is_healthy());
-        assert!(!status("null", "up", 0).is_healthy());
-        assert!(!status("2", "recovering", 0).is_healthy());
-        assert!(!status("2", "up", LAG_MAX + 1).is_healthy());
+        assert!(status("2", "up", LAG_MAX).is_healthy(NODES));
+        assert!(!status("null", "up", 0).is_healthy(NODES));
+        assert!(!status("2", "recovering", 0).is_healthy(NODES));
+        assert!(!status("2", "up", LAG_MAX + 1).is_healthy(NODES));
     }
 
     #[test]
