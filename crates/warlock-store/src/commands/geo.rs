@@ -456,8 +456,8 @@ impl<'a> Search<'a> {
         for (from, to) in shape.ranges(middle) {
             #[expect(clippy::cast_precision_loss, reason = "52 bits")]
             let (from, to) = (from as f64, to as f64);
-            let first = set.before_score(|score| score < from);
-            let count = set.before_score(|score| score < to) - first;
+            let first = set.below(from, false);
+            let count = set.below(to, false) - first;
             scope.work(count.saturating_mul(shape.cost()))?;
             for (member, score) in set.iter_from(first).zip(0..count).map(|(it, _)| it) {
                 if found.len() == enough {

@@ -157,9 +157,11 @@ fn members<'s>(
         Operation::Intersection => {
             let mut sets: Vec<&Set<'_>> = sets.iter().collect();
             sets.sort_by_key(|set| set.len());
-            let Some((smallest, others)) = sets.split_first() else { return Vec::new() };
+            let [smallest, second, ref others @ ..] = sets[..] else {
+                return sets.into_iter().flat_map(|set| set.iter_from(0)).take(most).collect();
+            };
             let is_common = |member: &&[u8]| others.iter().all(|set| set.contains(member));
-            smallest.iter_from(0).filter(is_common).take(most).collect()
+            smallest.common(second).filter(is_common).take(most).collect()
         }
         Operation::Difference => {
             let Some((first, others)) = sets.split_first() else { return Vec::new() };

@@ -1,6 +1,7 @@
 //! `SORT`: the elements of a list, set or sorted set in another order, or what other keys say of
 //! them.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::args::Args;
@@ -8,11 +9,11 @@ use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::number::parse_double;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
+use crate::value::Kind;
 use crate::value::hash::Hash;
-use crate::value::list::{End, List};
+use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::sorted::SortedSet;
-use crate::value::{Kind, Value, View};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sort", -2, sort, "denyoom movablekeys", "generic")
@@ -120,8 +121,7 @@ fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
         return Ok(());
     };
     let hasher = step.scope.hasher;
-    let mut list = List::of(List::NEW, Value::EMPTY, hasher);
-    found.iter().for_each(|value| list.push(End::Right, value.as_deref().unwrap_or_default()));
+    let list = List::collected(found.iter().map(|value| value.as_deref().unwrap_or_default()));
     step.scope.store(hasher.key(target), list);
     step.count(found.len())
 }
@@ -180,11 +180,11 @@ fn sorted(
     let mut weighed = Vec::with_capacity(elements.len());
     for element in elements {
         let text = match options.by {
-            Some(pattern) => look_up(step, pattern, &element)?,
-            None => Some(element.clone()),
+            Some(pattern) => look_up(step, pattern, &element)?.map(Cow::Owned),
+            None => Some(Cow::Borrowed(&element[..])),
         };
         let weight = match (options.is_alphabetic, text) {
-            (true, text) => Weight::Text(text),
+            (true, text) => Weight::Text(text.map(Cow::into_owned)),
             (false, None) => Weight::Number(0.0),
             (false, Some(text)) if text.is_empty() => Weight::Number(0.0),
             (false, Some(text)) => Weight::Number(parse_double(&text).ok_or(NOT_DOUBLE)?),

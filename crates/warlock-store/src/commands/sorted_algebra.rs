@@ -135,6 +135,19 @@ impl Source {
         }
     }
 
+    /// The members in any order, perhaps without those that `other` lacks.
+    fn candidates<'s>(
+        &'s self,
+        other: Option<&'s Self>,
+    ) -> Box<dyn Iterator<Item = (&'s [u8], f64)> + 's> {
+        if let (Self::Sorted(own), Some(Self::Sorted(other))) = (self, other)
+            && let Some(common) = own.common(other)
+        {
+            return Box::new(common);
+        }
+        self.iter()
+    }
+
     fn iter(&self) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
         match self {
             Self::Plain(set) => Box::new(set.iter_from(0).map(|member| (member, 1.0))),
@@ -202,7 +215,8 @@ impl Work {
         let mut sources = self.sources.iter().map(|(source, weight)| (source.as_ref(), *weight));
         let Some((first, weight)) = sources.next() else { return Vec::new() };
         let others: Vec<_> = sources.collect();
-        let members = first.into_iter().flat_map(Source::iter);
+        let second = others.first().and_then(|it| it.0).filter(|_| self.operation == Intersection);
+        let members = first.into_iter().flat_map(move |first| first.candidates(second));
         let members =
             members.map(|(member, score)| (member, numeric(aggregate.weighted(score, weight))));
         match self.operation {
@@ -296,7 +310,8 @@ fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let is_common = |(member, _): &(&[u8], f64)| {
         sources[1..].iter().all(|it| it.as_ref().is_some_and(|it| it.score(member).is_some()))
     };
-    let members = sources.first().and_then(Option::as_ref).into_iter().flat_map(Source::iter);
+    let [first, second] = [0, 1].map(|index| sources.get(index).and_then(Option::as_ref));
+    let members = first.into_iter().flat_map(move |first| first.candidates(second));
     let count = members.filter(is_common).take(most).count();
     step.count(count)
 }

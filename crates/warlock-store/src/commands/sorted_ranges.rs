@@ -156,10 +156,9 @@ impl<'a> Selection<'a> {
                     false => (range.start, range.end),
                 }
             }
-            Ends::Score(min, max) => (
-                set.before_score(|score| score < min.value || min.is_open && score == min.value),
-                set.before_score(|score| score < max.value || !max.is_open && score == max.value),
-            ),
+            Ends::Score(min, max) => {
+                (set.below(min.value, min.is_open), set.below(max.value, !max.is_open))
+            }
             Ends::Name(min, max) => (
                 set.before_member(|name| min.is_above(name, false)),
                 set.before_member(|name| max.is_above(name, true)),

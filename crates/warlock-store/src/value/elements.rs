@@ -114,10 +114,15 @@ impl<'a> Elements<'a> {
     /// A binary search whose result does not depend on the tree's shape, even if unsorted.
     pub(crate) fn search(&self, is_before: impl Fn(&[u8]) -> bool) -> u64 {
         let (mut start, mut end) = (0, self.len());
+        // Packed elements are skipped from `start` on.
+        let mut rest = if let Self::Packed(packed) = self { Some(&packed[..]) } else { None };
         while start < end {
             let middle = start.midpoint(end);
-            match self.get(middle).is_some_and(&is_before) {
-                true => start = middle + 1,
+            let next =
+                rest.and_then(|it| packed::element(&it[packed::offset(it, middle - start)..]));
+            let (element, behind) = next.unzip();
+            match element.or_else(|| self.get(middle)).is_some_and(&is_before) {
+                true => (start, rest) = (middle + 1, behind),
                 false => end = middle,
             }
         }

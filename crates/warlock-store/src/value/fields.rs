@@ -227,6 +227,28 @@ pub(super) fn take<T>(
     })
 }
 
+/// The fields of a tree, with their values, that another has too. Both have the same order, so one
+/// walk finds them. `None` if the other is so large that it is cheaper to look each field up.
+pub(super) fn common<'t>(
+    own: &'t Tree,
+    other: &'t Tree,
+) -> Option<impl Iterator<Item = (&'t [u8], &'t [u8])>> {
+    const WALKED_PER_LOOKUP: u64 = 4;
+    let (few, many) = (own.summary(), other.summary());
+    if many.count > WALKED_PER_LOOKUP * few.count || many.bytes > WALKED_PER_LOOKUP * few.bytes {
+        return None;
+    }
+    let hash_of = |element: &[u8]| element.first_chunk().copied().map(u32::from_be_bytes);
+    let mut others = other.iter_from(0).peekable();
+    Some(own.iter_from(0).filter_map(move |element| {
+        let (hash, (field, value)) = (hash_of(element), parts(element));
+        let place = &element[..element.len() - value.len()];
+        let is_before = |it: &[u8]| hash_of(it) < hash || (hash_of(it) == hash && it < place);
+        while others.next_if(|it| is_before(it)).is_some() {}
+        others.next_if(|it| hash_of(it) == hash && it.starts_with(place)).map(|_| (field, value))
+    }))
+}
+
 /// The bytes that a packed field takes together with its value, and that value.
 fn find_packed<'p>(
     packed: &'p [u8],
@@ -299,6 +321,16 @@ mod tests {
             assert!(fields.position_of(fields.hash(field)) <= index);
         }
         assert_eq!(fields.get(b"nobody has this"), None);
+    }
+
+    #[test]
+    fn a_walk_finds_the_common_fields() {
+        let tree = |step: usize, value: &[u8]| {
+            let names = Vec::from_iter((0..3000).step_by(step).map(|it: u32| it.to_string()));
+            in_tree(names.iter().map(|name| (name.as_bytes(), value)), HASHER)
+        };
+        let (own, other, both) = (tree(3, b"own"), tree(2, b""), tree(6, b"own"));
+        assert!(common(&own, &other).unwrap().eq(both.iter_from(0).map(parts)));
     }
 
     proptest! {

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::elements::Elements;
-use super::packed::LENGTH_MAX;
+use super::packed::{self, LENGTH_MAX};
 use super::{Encoding, Value, View};
 use crate::base::placement::Hasher;
 
@@ -27,6 +27,14 @@ impl<'a> View<'a> for List<'a> {
 }
 
 impl List<'_> {
+    pub(crate) fn collected<'e>(elements: impl Iterator<Item = &'e [u8]>) -> Self {
+        let mut all = Vec::new();
+        elements.for_each(|element| packed::append(element, &mut all));
+        let mut all = Elements::Packed(all.into());
+        all.unpack_long();
+        Self(all)
+    }
+
     pub(crate) fn len(&self) -> u64 {
         self.0.len()
     }
@@ -53,7 +61,15 @@ impl List<'_> {
     }
 
     pub(crate) fn push(&mut self, end: End, element: &[u8]) {
-        self.insert(if end == End::Left { 0 } else { self.len() }, element);
+        match (end, &mut self.0) {
+            (End::Left, elements) => elements.insert(0, element),
+            (End::Right, Elements::Packed(all)) => {
+                let end = all.len();
+                packed::splice(all.to_mut(), end..end, Some(element));
+            }
+            (End::Right, elements) => elements.insert(elements.len(), element),
+        }
+        self.0.unpack_long();
     }
 
     /// Removes the element at one end, after `read` has seen it; says whether there was one.

@@ -11,7 +11,7 @@ use std::cell::OnceCell;
 use warlock_resp::decimal;
 
 use self::integers::Integers;
-use super::fields::Fields;
+use super::fields::{self, Fields};
 use super::tags::{ClientId, Operation, Tag, Tags};
 use super::{Encoding, Packing, Value, View, packed};
 use crate::base::deadline::Clock;
@@ -126,6 +126,18 @@ impl<'a> Set<'a> {
 
     pub(crate) fn iter_from(&self, index: u64) -> impl Iterator<Item = &[u8]> {
         self.members().iter_from(index).map(|(member, _)| member)
+    }
+
+    /// The members that another set has too.
+    pub(crate) fn common<'s>(
+        &'s self,
+        other: &'s Set<'s>,
+    ) -> Box<dyn Iterator<Item = &'s [u8]> + 's> {
+        let trees = self.members.trees().first().zip(other.members.trees().first());
+        match trees.and_then(|(own, other)| fields::common(own, other)) {
+            Some(common) => Box::new(common.map(|(member, _)| member)),
+            None => Box::new(self.iter_from(0).filter(move |member| other.contains(member))),
+        }
     }
 
     /// Adds a member; returns whether it is new.

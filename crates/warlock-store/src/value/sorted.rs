@@ -65,6 +65,16 @@ impl SortedSet<'_> {
         }
     }
 
+    /// The members that another set has too, in no order, if one walk through both finds them.
+    pub(crate) fn common<'s>(
+        &'s self,
+        other: &'s Self,
+    ) -> Option<impl Iterator<Item = (&'s [u8], f64)>> {
+        let (own, other) = (self.by_score.trees(), other.by_score.trees());
+        let common = fields::common(own.get(BY_MEMBER)?, other.get(BY_MEMBER)?)?;
+        Some(common.map(|(member, score)| (member, score_of(score))))
+    }
+
     /// How many members are before this one, and its score.
     pub(crate) fn rank(&self, member: &[u8]) -> Option<(u64, f64)> {
         let score = self.score(member)?;
@@ -83,6 +93,17 @@ impl SortedSet<'_> {
     /// The number of leading members for whose score `is_before` holds.
     pub(crate) fn before_score(&self, is_before: impl Fn(f64) -> bool) -> u64 {
         self.by_score.partition_point(|element| is_before(parts(element).1))
+    }
+
+    /// The same for the scores below a number, and perhaps equal to it. It reads fewer nodes.
+    pub(crate) fn below(&self, bound: f64, or_equal: bool) -> u64 {
+        let end = u64::from_be_bytes(score_key(bound)) + u64::from(or_equal);
+        let is_before =
+            |it: &[u8]| it.first_chunk().is_some_and(|it| u64::from_be_bytes(*it) < end);
+        match self.by_score.trees() {
+            [] => self.by_score.partition_point(is_before),
+            [by_score, ..] => by_score.lower_bound(&end.to_be_bytes()).0,
+        }
     }
 
     /// The same by member, which makes sense only where all scores are equal.
@@ -299,6 +320,10 @@ mod tests {
         assert!(back.into_iter().eq(sorted.iter().rev().map(|(_, name)| *name)));
         for (rank, (score, name)) in (0..).zip(sorted) {
             assert_eq!(set.rank(name), Some((rank, f64::from(score))));
+        }
+        for bound in [f64::NEG_INFINITY, -3.0, -0.0, 7.0, f64::INFINITY] {
+            assert_eq!(set.below(bound, false), set.before_score(|score| score < bound));
+            assert_eq!(set.below(bound, true), set.before_score(|score| score <= bound));
         }
         assert_eq!((set.len(), set.rank(b"nobody")), (model.len() as u64, None));
     }

@@ -45,7 +45,6 @@ struct Builder<'a> {
 }
 
 /// The value as far as it has been decoded.
-#[expect(clippy::large_enum_variant, reason = "there is only one, on the stack")]
 enum Draft {
     Unknown,
     List(List<'static>),
