@@ -128,12 +128,14 @@ impl Encoding {
 /// From this feature version on, values have [`Packing::Many`], and new items count their nodes.
 pub(crate) const COMPACT_VERSION: u32 = 3;
 
-/// Up to which size a hash, set or sorted set stays packed. The digest depends on that.
+/// How small values are stored. The digest depends on that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Packing {
-    /// 1 KiB.
+    /// A hash, set or sorted set stays packed up to 1 KiB.
     Few,
-    /// Also 4 KiB of at most 128 members, which would take several times as much in trees.
+    /// Also 4 KiB of at most 128 members, which would take several times as much in trees. New
+    /// sets of integers keep them as numbers, new streams have compact entries, and a hash stays
+    /// packed while few fields expire.
     Many,
 }
 
@@ -213,14 +215,6 @@ impl Value<'_> {
         match self {
             Self::Packed(bytes) => bytes.len() as u64,
             Self::Trees(trees) => trees.iter().map(|tree| tree.summary().long_bytes).sum(),
-        }
-    }
-
-    /// About how many bytes it takes in memory, beyond those of its item: the same on all replicas.
-    pub(crate) fn footprint(&self) -> u64 {
-        match self {
-            Self::Packed(_) => 0,
-            Self::Trees(trees) => trees.iter().map(Tree::footprint).sum(),
         }
     }
 
