@@ -4,6 +4,7 @@
 use warlock_paxos::{Heartbeat, Instant, Membership, NodeId, Standing};
 
 use super::lease;
+use crate::presence::SERVER;
 
 /// For how many thousandths of a lease an observer leaves an election to the voters.
 const ELECTION_PER_MILLE: u64 = 1000;
@@ -47,9 +48,12 @@ impl Heartbeats {
             Standing::NoMaster => false,
         };
         let once_in_a_lease = heartbeat.round.is_multiple_of(ROUNDS);
+        // A server hands over only to a tab that has reached a majority without interruption.
+        let follows_server = matches!(heartbeat.standing, Standing::Follower { ballot, .. }
+            if membership.member(ballot.node).is_some_and(|it| it.address == SERVER));
         is_with_master
             || match [self.own, to].map(|id| membership.is_elector(id)) {
-                [true, true] => self.lost_at.is_some() || once_in_a_lease,
+                [true, true] => self.lost_at.is_some() || follows_server || once_in_a_lease,
                 _ => self.is_lost_for(now, membership, ELECTION_PER_MILLE) && once_in_a_lease,
             }
     }

@@ -17,13 +17,13 @@ impl Peers {
         let now = Instant::from_nanos(0);
         let rooms = Vec::from([Room::create(now, PeerId(0), settings)]);
         let mut peers = Self { rooms, silent: Vec::new(), farewells: Vec::new(), now };
-        (1..count).for_each(|_| peers.add());
+        (1..count).for_each(|_| peers.add(Kind::Tab));
         peers
     }
 
-    fn add(&mut self) {
+    fn add(&mut self, kind: Kind) {
         let own = PeerId(self.rooms.len() as u64);
-        let mut room = Room::join(self.now, own, Kind::Tab);
+        let mut room = Room::join(self.now, own, kind);
         for (id, other) in (0..).zip(&mut self.rooms) {
             assert!(room.link_opened(self.now, PeerId(id)) && other.link_opened(self.now, own));
         }
@@ -74,7 +74,7 @@ fn a_full_room_refuses_and_one_without_ids_says_so() {
     let member = peers.rooms[0].member.as_mut().unwrap();
     let (record, used) = (member.membership().record().clone(), (1..=u16::MAX).map(NodeId::new));
     member.learn(MembershipRecord { view: View::new(2), used: UsedIds::of(used), ..record });
-    peers.add();
+    peers.add(Kind::Tab);
     assert_eq!(peers.phase(1), (Phase::Ended(End::NoIdLeft), 0));
 }
 
@@ -97,6 +97,23 @@ fn the_last_voter_takes_over_only_after_all_farewells_and_with_all_entries() {
         peers.close(1);
     };
     assert_eq!(outcome(misses_an_entry), (Phase::NoMajority(1), 3));
+}
+
+#[test]
+fn a_server_that_leads_hands_over_to_a_tab() {
+    let server_leads = |peers: &Peers| {
+        let Status { master, members, .. } = peers.rooms[1].status(peers.now);
+        members.iter().any(|it| it.is_server && it.node == master.unwrap().node)
+    };
+    let mut peers = Peers::new(1, Settings::DEFAULT);
+    peers.add(Kind::Server);
+    peers.close(0);
+    peers.pass(2000);
+    (0..4).for_each(|_| peers.add(Kind::Tab));
+    assert!(server_leads(&peers));
+    peers.pass(15_000);
+    assert!(!server_leads(&peers));
+    assert_eq!(peers.phase(1), (Phase::Ready, 5));
 }
 
 #[test]
