@@ -16,10 +16,19 @@ pub fn encode_request<'a>(args: impl ExactSizeIterator<Item = &'a [u8]>, out: &m
 }
 
 /// Appends the type byte, a length or count, and the line end.
+#[inline]
 pub(crate) fn append_header(kind: u8, length: usize, out: &mut Vec<u8>) {
-    out.push(kind);
-    decimal::append_unsigned(length as u64, out);
-    out.extend_from_slice(b"\r\n");
+    match u8::try_from(length) {
+        Ok(short @ 0..10) => out.extend_from_slice(&[kind, b'0' + short, b'\r', b'\n']),
+        Ok(short @ 10..100) => {
+            out.extend_from_slice(&[kind, b'0' + short / 10, b'0' + short % 10, b'\r', b'\n']);
+        }
+        Ok(_) | Err(_) => {
+            out.push(kind);
+            decimal::append_unsigned(length as u64, out);
+            out.extend_from_slice(b"\r\n");
+        }
+    }
 }
 
 /// Appends a string with its length in front.

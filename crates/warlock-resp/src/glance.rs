@@ -2,7 +2,7 @@
 
 use core::iter;
 
-use crate::parser::read_short_number;
+use crate::parser::take_number;
 
 /// The first three words of each simple request in `input`. Only a hint, for prefetching.
 pub fn glance(mut input: &[u8]) -> impl Iterator<Item = [&[u8]; 3]> + Clone {
@@ -19,13 +19,6 @@ pub fn glance(mut input: &[u8]) -> impl Iterator<Item = [&[u8]; 3]> + Clone {
         }
         Some(first)
     })
-}
-
-/// Takes the usual line off the front of `input`.
-fn take_number(input: &mut &[u8], kind: u8) -> Option<usize> {
-    let (value, length) = read_short_number(input).filter(|_| input[0] == kind)?;
-    *input = &input[length..];
-    usize::try_from(value).ok()
 }
 
 /// More arguments than that are too many to pass over.

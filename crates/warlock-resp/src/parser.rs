@@ -29,7 +29,7 @@ pub enum Progress {
 /// Finds requests in the bytes of one connection.
 ///
 /// Resumable: it remembers how far it understood an incomplete request, so that each byte is
-/// looked at once however the network cuts the stream. It takes no memory for what a peer merely
+/// read at most twice however the network cuts the stream. It takes no memory for what a peer merely
 /// announces. It is stricter than Redis in one point: a count or length must be followed by a
 /// whole line end, and so must an argument. Therefore an accepted array is byte for byte what
 /// [`encode_request`](crate::encode_request) writes, and can be stored or forwarded as it is.
@@ -91,6 +91,41 @@ impl RequestParser {
         if let Some(error) = self.failed {
             return Err(error);
         }
+        if self.position == 0
+            && self.scanned == 0
+            && let Some(consumed) = self.read_whole(input, spans)
+        {
+            return Ok(Progress::Complete { consumed });
+        }
+        self.resume(input, spans)
+    }
+
+    /// Reads the usual request, a complete array within the limits, and returns its length.
+    fn read_whole(&self, input: &[u8], spans: &mut RequestSpans) -> Option<usize> {
+        spans.clear();
+        let input = &input[..input.len().min(self.limits.request_length)];
+        let mut rest = input;
+        let count = take_number(&mut rest, b'*')?;
+        if count == 0 || count > self.limits.arguments {
+            return None;
+        }
+        for _ in 0..count {
+            let length = take_number(&mut rest, b'$')?;
+            self.limits.check_length(length).ok()?;
+            let start = input.len() - rest.len();
+            rest = rest.get(length..)?.strip_prefix(b"\r\n")?;
+            spans.spans.push(Span::new(start, start + length));
+        }
+        Some(input.len() - rest.len())
+    }
+
+    /// Reads any other request, from where the last call has stopped.
+    #[inline(never)]
+    fn resume(
+        &mut self,
+        input: &[u8],
+        spans: &mut RequestSpans,
+    ) -> Result<Progress, ProtocolError> {
         spans.clear();
         if !self.partial.is_empty() {
             mem::swap(&mut self.partial, &mut spans.spans);
@@ -281,10 +316,18 @@ enum Number {
     Value(i64),
 }
 
+/// Takes the usual line with a count or a length off the front of `input`.
+#[inline(always)]
+pub(crate) fn take_number(input: &mut &[u8], kind: u8) -> Option<usize> {
+    let (value, length) = read_short_number(input).filter(|_| input[0] == kind)?;
+    *input = &input[length..];
+    usize::try_from(value).ok()
+}
+
 /// Reads the usual line of one to eight digits: its value, and its length with the line end.
 /// Returns `None` for any other line.
-#[inline]
-pub(crate) fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
+#[inline(always)]
+fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
     match *line {
         [_, ones @ b'0'..=b'9', b'\r', b'\n', ..] => Some(((ones - b'0').into(), 4)),
         [_, tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] => {
@@ -294,6 +337,7 @@ pub(crate) fn read_short_number(line: &[u8]) -> Option<(i64, usize)> {
     }
 }
 
+#[inline(never)]
 fn read_digits(line: &[u8]) -> Option<(i64, usize)> {
     let digits = line.get(1..)?;
     let mut value: i64 = 0;

@@ -146,8 +146,12 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Writes a short text such as `OK`. Line ends within it become spaces.
+    #[inline]
     pub fn simple(&mut self, text: &str) {
-        self.line(b'+', text);
+        match text {
+            "OK" => self.out.extend_from_slice(b"+OK\r\n"),
+            _ => self.line(b'+', text),
+        }
     }
 
     /// Writes a refusal: a code in capitals, then the reason, without the leading `-`. Line ends
@@ -158,6 +162,9 @@ impl<'a> ReplyWriter<'a> {
 
     /// Writes an integer.
     pub fn integer(&mut self, value: i64) {
+        if let Ok(count) = usize::try_from(value) {
+            return append_header(b':', count, self.out);
+        }
         self.out.push(b':');
         decimal::append(value, self.out);
         self.out.extend_from_slice(b"\r\n");
@@ -201,6 +208,7 @@ impl<'a> ReplyWriter<'a> {
         !self.is_cut
     }
 
+    #[inline]
     fn has_room_for(&self, string: usize) -> bool {
         let room = self.room.saturating_sub(self.length());
         // The digits are counted where they matter.

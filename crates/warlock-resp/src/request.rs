@@ -19,6 +19,7 @@ impl RequestSpans {
     ///
     /// # Panics
     /// Using the result may panic if `input` is shorter than the completed request.
+    #[inline]
     #[must_use]
     pub fn request<'a>(&'a self, input: &'a [u8]) -> Request<'a> {
         let bytes = if self.inline { &self.unquoted } else { input };
@@ -36,11 +37,13 @@ impl RequestSpans {
     ///
     /// # Panics
     /// Beyond 4 GiB.
+    #[inline]
     pub fn push(&mut self, argument: Range<usize>) {
         self.spans.push(Span::new(argument.start, argument.end));
     }
 
     /// Forgets the last request, and gives memory back that only a rare request needs.
+    #[inline]
     pub fn clear(&mut self) {
         self.spans.clear();
         self.unquoted.clear();
@@ -62,12 +65,14 @@ pub(crate) struct Span {
 }
 
 impl Span {
+    #[inline]
     pub(crate) fn new(start: usize, end: usize) -> Self {
         debug_assert!(start <= end);
         let offset = |at: usize| u32::try_from(at).expect("limits keep requests below 4 GiB");
         Self { start: offset(start), end: offset(end) }
     }
 
+    #[inline]
     fn of(self, bytes: &[u8]) -> &[u8] {
         &bytes[self.start as usize..self.end as usize]
     }
@@ -94,12 +99,14 @@ impl<'a> Request<'a> {
     }
 
     /// The argument at `index`; the name is at 0.
+    #[inline]
     #[must_use]
     pub fn arg(self, index: usize) -> Option<&'a [u8]> {
         self.spans.get(index).map(|span| span.of(self.bytes))
     }
 
     /// The name of the command as sent, in any case; empty when there is no request.
+    #[inline]
     #[must_use]
     pub fn name(self) -> &'a [u8] {
         self.arg(0).unwrap_or_default()
