@@ -220,9 +220,13 @@ impl Applier {
     }
 
     /// Prefetches the keys of the next [`LOOKED_AHEAD`](crate::limits::LOOKED_AHEAD) `commands`.
-    pub fn look_ahead(&self, commands: &Entries<'_>) {
-        let Keyspace { shared, state } = &self.keyspace;
-        prefetch::commands(shared, Some(&state.touched), commands.first_words());
+    /// They must stay where they are until the batch ends.
+    pub fn look_ahead(&mut self, commands: &Entries<'_>) {
+        let (Keyspace { shared, state }, hashed) = (&self.keyspace, &mut self.executor.hashed);
+        hashed.clear();
+        prefetch::commands(shared, Some(&state.touched), commands.first_words(), |key| {
+            hashed.push(key)
+        });
     }
 
     /// Executes one entry at the log time of the batch, and then the commands of those who waited
@@ -452,6 +456,7 @@ impl Applier {
         self.executor.pipeline.end_batch(&mut self.keyspace);
         self.sizing.step(&self.keyspace.shared);
         self.batch = None;
+        self.executor.hashed.clear();
         self.address.clear();
         self.next_slot = batch.slot.checked_add(1).expect("fewer than 2^64 slots");
         self.publish_counts();

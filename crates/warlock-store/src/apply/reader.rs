@@ -155,13 +155,17 @@ impl Reader {
                 scope.uses.decline();
             }
             scope.read_as(user);
-            match commands::look(spec, scope, request, reply) {
+            match commands::look(spec, &mut scope, request, reply) {
                 Ok(found) => {
                     lookups.include(found);
                     return ReadOutcome::Done;
                 }
                 Err(Retry::From(shard)) => first = Some(shard),
-                Err(Retry::Long) => long = Some(self.shared.long_reads.read()),
+                Err(Retry::Long) => {
+                    // A reader never waits while it holds a lock.
+                    drop(scope);
+                    long = Some(self.shared.long_reads.read());
+                }
                 Err(Retry::InLog) => break,
             }
         }
@@ -293,7 +297,7 @@ impl Reader {
     /// Prefetches for the first of these reads. Each is its name, its key, and the next word.
     pub fn look_ahead<'k>(&self, db: u8, reads: impl Iterator<Item = [&'k [u8]; 3]>) {
         let reads = reads.map(|[name, key, word]| (db, [name, key, word, &[]]));
-        prefetch::commands(&self.shared, None, reads);
+        prefetch::commands(&self.shared, None, reads, drop);
     }
 
     /// Like [`CommandSpec::only_reads`], and also for a script or function that this node knows to

@@ -16,6 +16,7 @@ use super::table::{check, check_version, lookup, wrong_arity};
 use crate::features::clients::blocked::{BlockMode, Turn, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
+use crate::keyspace::prefetch::hashed::HashedKeys;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
@@ -39,9 +40,12 @@ impl CommandSet {
     }
 
     /// The same with the commands of the feature version in force.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check(&self, shared: &Shared, request: &Request<'_>) -> Checked {
         let version = Version(shared.version());
+        if version >= Version::NEWEST {
+            return self.check_newest(request);
+        }
         check_version(version, request)?;
         let spec = self.check_newest(request)?;
         if version.accepts_length(spec, request.len()) { Ok(spec) } else { Err(wrong_arity(spec)) }
@@ -50,16 +54,19 @@ impl CommandSet {
     /// The same for a log entry. Stops the node if only its own backing Redis may lack the command.
     #[inline]
     pub(crate) fn check_decided(&self, shared: &Shared, request: &Request<'_>) -> Checked {
-        self.check(shared, request).inspect_err(|_| {
-            if let Some(backend) = self.0.as_ref().filter(|it| it.catalog.lacks(request.name())) {
-                let name = request.name().escape_ascii();
-                let reason = format!(
-                    "it lacks the command '{name}', which the log uses. Give it the version and \
-                     the modules that it had, or that its peers have, and start the node again"
-                );
-                backend.redis.give_up(RedisFault::Unfit(reason));
-            }
-        })
+        self.check(shared, request).inspect_err(|_| self.stop_if_lacking(request.name()))
+    }
+
+    #[cold]
+    fn stop_if_lacking(&self, name: &[u8]) {
+        if let Some(backend) = self.0.as_ref().filter(|it| it.catalog.lacks(name)) {
+            let name = name.escape_ascii();
+            let reason = format!(
+                "it lacks the command '{name}', which the log uses. Give it the version and the \
+                 modules that it had, or that its peers have, and start the node again"
+            );
+            backend.redis.give_up(RedisFault::Unfit(reason));
+        }
     }
 
     /// Why the backing Redis must not execute this command.
@@ -79,6 +86,7 @@ pub(crate) struct Executor {
     pub(crate) scripts: Scripts,
     pub(crate) pipeline: Pipeline,
     pub(crate) observation: Observation,
+    pub(crate) hashed: HashedKeys,
     /// The users by which a compound read is judged, and its own.
     pub(crate) asker: Option<Asker>,
     /// The random seed of the current entry.
@@ -107,8 +115,9 @@ impl Executor {
                 return None;
             }
         };
+        let hashed = request.arg(1).and_then(|key| self.hashed.find(key));
         let mut step = Step::new(&mut scope, Some(self), *request, reply);
-        step.block_mode = block_mode;
+        (step.block_mode, step.hashed) = (block_mode, hashed);
         let is_new = !matches!(block_mode, BlockMode::Retry(_));
         let begun = if is_new { step.begin_observed(spec, Context::TopLevel) } else { None };
         step.run(spec);

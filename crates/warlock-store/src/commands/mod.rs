@@ -96,6 +96,8 @@ pub(crate) struct Step<'s, 'a, 'r> {
     pub(crate) block_mode: BlockMode<'s>,
     /// What it waits for, if it has not replied.
     pub(crate) wait: Option<Box<Wait>>,
+    /// A key whose hash is known already.
+    hashed: Option<Key<'s>>,
 }
 
 impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
@@ -109,7 +111,18 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         let reply_max = scope.shared.reply_max().max(least);
         let reads = Budget::of(scope.shared.work_max());
         let (is_read, block_mode) = (false, BlockMode::Never);
-        Self { scope, executor, request, reply, reply_max, reads, is_read, block_mode, wait: None }
+        Self {
+            scope,
+            executor,
+            request,
+            reply,
+            reply_max,
+            reads,
+            is_read,
+            block_mode,
+            wait: None,
+            hashed: None,
+        }
     }
 
     pub(crate) fn executor(&mut self) -> &mut Executor {
@@ -162,7 +175,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Replies the error of its request, if that has failed.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn conclude(&mut self, spec: &CommandSpec, outcome: Outcome) {
         if let Err(error) = outcome {
             self.scope.compound.note_error(&error);
@@ -172,7 +185,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Calls the function that the command has in the feature version in force.
-    #[inline]
+    #[inline(always)]
     fn call(&mut self, spec: &CommandSpec) -> Outcome {
         self.is_read = spec.class == Class::Read;
         if !self.is_read {
@@ -214,6 +227,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Whether its request needs memory that there is not.
+    #[inline(always)]
     pub(crate) fn lacks_memory(&self, spec: &CommandSpec) -> bool {
         let state = self.scope.state();
         // A script that has begun to write is not stopped halfway for the sake of the reserve.
@@ -243,7 +257,10 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     fn key(&self, index: usize) -> Key<'s> {
-        self.scope.hasher.key(self.arg(index))
+        let bytes = self.arg(index);
+        let hashed = self.hashed.filter(|key| std::ptr::eq(key.bytes, bytes));
+        debug_assert!(hashed.is_none_or(|key| key.hash == self.scope.hasher.hash(bytes)));
+        hashed.unwrap_or_else(|| self.scope.hasher.key(bytes))
     }
 
     /// The words from `first` on, as keys.
@@ -320,12 +337,12 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
 /// Executes a command that changes nothing, beside the applier.
 pub(crate) fn look<'s>(
     spec: &CommandSpec,
-    mut scope: Scope<'_>,
+    scope: &mut Scope<'_>,
     request: &Request<'s>,
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<Lookups, Retry> {
     scope.lookups.switch(true);
-    let mut step = Step::new(&mut scope, None, *request, reply);
+    let mut step = Step::new(scope, None, *request, reply);
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {
         Err(CommandError::Undecided) => Some(Retry::InLog),

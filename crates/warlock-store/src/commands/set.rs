@@ -63,6 +63,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 fn set(step: &mut Step<'_, '_, '_>) -> Outcome {
+    if step.request.len() > 3 {
+        return set_with_options(step);
+    }
+    step.scope.set_string(step.key(1), step.arg(2), None);
+    step.ok()
+}
+
+fn set_with_options(step: &mut Step<'_, '_, '_>) -> Outcome {
     let key = step.key(1);
     let options = Options::parse(step.args(3), step.version())?;
     let mut deadline = match &options.life {

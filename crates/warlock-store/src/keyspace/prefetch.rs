@@ -2,14 +2,16 @@
 //!
 //! A lookup follows pointers that are rarely cached: shard, segment, hash table, item. The lookups
 //! of different keys are independent. Taking each step for all keys before the next step for any
-//! lets the processor wait for many cache misses at once. The results are discarded.
+//! lets the processor wait for many cache misses at once. Only the hashes are kept.
+
+pub(crate) mod hashed;
 
 use parking_lot::RwLockReadGuard;
 use smallvec::SmallVec;
 
 use crate::base::limits::{DATABASES, LOOKED_AHEAD};
 use crate::base::number::parse_double;
-use crate::base::placement::Hasher;
+use crate::base::placement::{Hasher, Key};
 use crate::base::prefetch::{BYTES_MAX, Ends, LINE, one};
 use crate::keyspace::shared::Shared;
 use crate::keyspace::touched::Touched;
@@ -24,8 +26,8 @@ use crate::value::{Kind, fields, packed};
 const KEYS_MIN: usize = 4;
 /// More keys would evict the first ones from the cache.
 const KEYS_MAX: usize = 1024;
-/// Steps from a table to the place of an item.
-const STEPS: usize = 3;
+/// The bit that makes a letter lower case.
+const LOWER_CASE: u8 = 0x20;
 /// A value of fewer elements has few nodes, or is in the cache.
 const ELEMENTS_MIN: u64 = 4096;
 
@@ -45,11 +47,13 @@ struct Place {
     ends: Ends,
 }
 
-/// Prefetches for the first [`LOOKED_AHEAD`] commands. Only the applier has `touched`.
+/// Prefetches for the first [`LOOKED_AHEAD`] commands. Only the applier has `touched`. `keep` gets
+/// each key with its hash.
 pub(crate) fn commands<'c>(
     shared: &Shared,
     touched: Option<&Touched>,
     commands: impl Iterator<Item = (u8, [&'c [u8]; 4])>,
+    mut keep: impl FnMut(Key<'c>),
 ) {
     let (hasher, order) = (shared.hasher(), shared.order());
     let mut places = SmallVec::<[Place; LOOKED_AHEAD]>::new();
@@ -57,7 +61,7 @@ pub(crate) fn commands<'c>(
     // Parts of long commands have no key in front.
     let commands = commands.take(LOOKED_AHEAD).filter(|(db, _)| usize::from(*db) < DATABASES);
     for (db, [name, key, words @ ..]) in commands {
-        let start = name.first_chunk().map(|start| start.map(|it| it.to_ascii_lowercase()));
+        let start = name.first_chunk().map(|start| start.map(|letter| letter | LOWER_CASE));
         let (key, words) = match start.as_ref() {
             // The first key of a script stands behind its name and a count.
             Some(b"eval") => (words[1], Default::default()),
@@ -67,6 +71,7 @@ pub(crate) fn commands<'c>(
         };
         let (table, ends) = (order.table(db.into()), Ends::of(name));
         let place = Place { table, hash: hasher.hash(key), ends };
+        keep(Key { bytes: key, hash: place.hash });
         if places.last().is_none_or(|last| last.hash != place.hash) {
             shared.prefetch(hasher.shard(place.hash));
             touched.inspect(|touched| touched.prefetch(place.table, place.hash));
@@ -84,14 +89,17 @@ pub(crate) fn commands<'c>(
         shard.iter().for_each(|shard| one(&shard.tables[place.table]));
     }
     let mut items: [Option<&Item>; LOOKED_AHEAD] = Default::default();
-    for step in 0..STEPS {
-        for ((item, shard), place) in items.iter_mut().zip(&shards).zip(&places) {
-            let Some(shard) = shard else { continue };
-            *item = shard.tables[place.table].prefetch(hasher, place.hash, step);
-            if step == 0 {
-                shard.uses.prefetch(Tag::of(place.table, place.hash));
-            }
-        }
+    let locked = || shards.iter().zip(&places).filter_map(|(it, at)| Some((it.as_deref()?, at)));
+    for (shard, place) in locked() {
+        shard.tables[place.table].prefetch(hasher, place.hash, 0);
+        shard.uses.prefetch(Tag::of(place.table, place.hash));
+    }
+    for (shard, place) in locked() {
+        shard.tables[place.table].prefetch(hasher, place.hash, 1);
+    }
+    for ((item, shard), place) in items.iter_mut().zip(&shards).zip(&places) {
+        let Some(shard) = shard else { continue };
+        *item = shard.tables[place.table].prefetch(hasher, place.hash, 2);
     }
     let (mut deeper, mut depth) = (items, 0);
     while deeper.iter().any(Option::is_some) {
@@ -111,7 +119,7 @@ pub(crate) fn keys<'c>(shared: &Shared, db: usize, keys: impl Iterator<Item = &'
     let Ok(db) = u8::try_from(db) else { return };
     let mut lookups = keys.take(KEYS_MAX).map(|key| (db, [&[], key, &[], &[]])).peekable();
     while lookups.peek().is_some() {
-        commands(shared, None, lookups.by_ref());
+        commands(shared, None, lookups.by_ref(), drop);
     }
 }
 

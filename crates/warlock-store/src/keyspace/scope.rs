@@ -129,6 +129,7 @@ enum Role<'a> {
 
 impl<'a> Scope<'a> {
     /// For a reader. `now_us` is the log time of a batch made now. Locks the shard `first` at once.
+    #[inline(always)]
     pub(crate) fn of_reader(
         shared: &'a Shared,
         db: usize,
@@ -152,12 +153,14 @@ impl<'a> Scope<'a> {
     }
 
     /// For the applier, and a command that only reads.
+    #[inline(always)]
     pub(crate) fn of_log(shared: &'a Shared, db: usize, state: &'a State, seed: u64) -> Self {
         let moment = Moment { log: state.clock, now: state.clock };
         Self::new(shared, db, moment, seed, Role::LogReader(state))
     }
 
     /// For the applier, and a command that may change keys.
+    #[inline(always)]
     pub(crate) fn of_writer(
         shared: &'a Shared,
         db: usize,
@@ -168,7 +171,7 @@ impl<'a> Scope<'a> {
         Self::new(shared, db, moment, seed, Role::Writer(state))
     }
 
-    #[inline]
+    #[inline(always)]
     fn new(shared: &'a Shared, db: usize, moment: Moment, seed: u64, role: Role<'a>) -> Self {
         let (hasher, order) = (shared.hasher(), shared.order());
         let table = order.table(db);

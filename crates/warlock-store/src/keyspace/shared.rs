@@ -346,7 +346,7 @@ impl Shared {
         let State { stats, clock, order, .. } = state;
         let db_stats = &stats.databases[db];
         let counters = &self.counters[db];
-        let first = db_stats.deadlines.first(*clock);
+        let first = if db_stats.volatile > 0 { db_stats.deadlines.first(*clock) } else { None };
         let first = first.map_or(u64::MAX, |(deadline, _)| clock.due_us(deadline));
         counters.keys.store(db_stats.keys, Ordering::Release);
         counters.volatile.store(db_stats.volatile, Ordering::Release);
@@ -354,6 +354,9 @@ impl Shared {
         counters.first_due_us.store(first, Ordering::Release);
         counters.digest.store(db_stats.digest, Ordering::Release);
         self.used_bytes.store(stats.used_bytes, Ordering::Relaxed);
-        self.order.store(order.0, Ordering::Release);
+        // Every read loads it, so a store would take the line from their caches.
+        if self.order() != *order {
+            self.order.store(order.0, Ordering::Release);
+        }
     }
 }

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 
 use self::histories::{Histories, history_bytes};
 use crate::base::deadline::{Clock, Deadline, Volatile};
-use crate::base::limits::{SHORT_VALUE, TABLES};
+use crate::base::limits::{PARTS, SHORT_VALUE, TABLES};
 use crate::base::placement::Hasher;
 use crate::keyspace::records;
 use crate::storage::Table;
 use crate::storage::saved::Sum;
+use crate::value::Encoding;
 use crate::value::item::{Item, Stub};
 
 /// The statistics of all databases. Every change of a table updates them.
@@ -153,6 +154,22 @@ pub(crate) struct Contribution {
 impl Contribution {
     pub(crate) fn of(item: &Item, db: usize) -> Self {
         debug_assert!(records::is_listed(db, item), "list this kind in records.rs");
+        match item {
+            Item::Small(bytes) if db != PARTS && item.encoding() == Encoding::String => Self {
+                digest: Item::small_digest(bytes, db),
+                bytes: item.footprint(),
+                history_bytes: 0,
+                is_long: bytes.len() > SHORT_VALUE && item.is_long(),
+                is_pinned: item.is_pinned(),
+                deadline: item.deadline(),
+                fields: [None; 2],
+            },
+            Item::Small(_) | Item::Large(_) => Self::of_any(item, db),
+        }
+    }
+
+    #[inline(never)]
+    fn of_any(item: &Item, db: usize) -> Self {
         Self {
             digest: item.digest(db),
             bytes: item.footprint(),
@@ -162,6 +179,15 @@ impl Contribution {
             deadline: item.deadline(),
             fields: item.first_field_deadlines(),
         }
+    }
+
+    /// Whether both have the same entries in the indexes of deadlines and histories.
+    #[inline]
+    fn is_indexed_like(&self, other: &Self) -> bool {
+        self.deadline == other.deadline
+            && self.is_pinned == other.is_pinned
+            && self.fields == other.fields
+            && self.history_bytes == other.history_bytes
     }
 
     /// That of the item that `stub` stands for.
@@ -209,6 +235,31 @@ impl KeyspaceStats {
     pub(crate) fn of(databases: [DatabaseStats; TABLES]) -> Self {
         let used_bytes = databases.iter().map(|db_stats| db_stats.used_bytes).sum();
         Self { databases, used_bytes }
+    }
+
+    /// A key with this hash had the first share in `table` of database `db`, and has the second.
+    pub(crate) fn changed(
+        &mut self,
+        db: usize,
+        hash: u64,
+        (before, after): (Option<&Contribution>, Option<&Contribution>),
+        table: &dyn Table,
+        hasher: Hasher,
+    ) {
+        if let Some((old, new)) = before.zip(after).filter(|(old, new)| old.is_indexed_like(new)) {
+            let db_stats = &mut self.databases[db];
+            db_stats.long = db_stats.long + u64::from(new.is_long) - u64::from(old.is_long);
+            db_stats.digest = db_stats.digest.wrapping_add(new.digest).wrapping_sub(old.digest);
+            db_stats.used_bytes = db_stats.used_bytes + new.bytes - old.bytes;
+            self.used_bytes = self.used_bytes + new.bytes - old.bytes;
+            return;
+        }
+        if let Some(before) = before {
+            self.removed(db, hash, *before, table, hasher);
+        }
+        if let Some(after) = after {
+            self.added(db, hash, *after);
+        }
     }
 
     /// An item with key hash `hash` is now in database `db`.
@@ -299,11 +350,15 @@ impl KeyspaceStats {
 
     /// What is due first, with the database and hash of its key.
     pub(crate) fn first_deadline(&self, clock: Clock) -> Option<(Deadline, usize, u64)> {
-        let firsts = self.databases.iter().enumerate().filter_map(|(db, db_stats)| {
-            let (deadline, hash) =
-                Some(db_stats).filter(|it| it.keys > 0)?.first_deadline(clock)?;
-            Some((deadline, db, hash))
-        });
-        firsts.min_by_key(|(deadline, _, _)| clock.due_us(*deadline))
+        let mut first: Option<(Deadline, usize, u64)> = None;
+        for (db, db_stats) in self.databases.iter().enumerate() {
+            if db_stats.keys > 0
+                && let Some((deadline, hash)) = db_stats.first_deadline(clock)
+                && first.is_none_or(|(known, ..)| clock.due_us(deadline) < clock.due_us(known))
+            {
+                first = Some((deadline, db, hash));
+            }
+        }
+        first
     }
 }

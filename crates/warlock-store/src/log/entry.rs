@@ -266,6 +266,7 @@ pub(crate) fn beginning(start: &[u8]) -> Option<(Head, Vec<&[u8]>)> {
 }
 
 /// Notes where the arguments of the first of `entries` are, and returns its head and its end.
+#[inline(always)]
 fn find_arguments(entries: &[u8], spans: &mut RequestSpans) -> Option<(Head, usize)> {
     spans.clear();
     let (head, words) = Head::decode(entries)?;

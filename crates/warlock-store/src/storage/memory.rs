@@ -142,7 +142,7 @@ impl Table for Segments {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn prefetch(&self, hasher: Hasher, hash: u64, step: usize) -> Option<&Item> {
         let items = &self.segments[self.index(hasher, hash)?].items;
         match step {
@@ -158,7 +158,11 @@ impl Table for Segments {
 impl Segments {
     /// The place of the segment for keys of this hash, if there is any.
     fn index(&self, hasher: Hasher, hash: u64) -> Option<usize> {
-        (!self.segments.is_empty()).then(|| segment_of(hasher, hash, self.segments.len()))
+        match self.segments.len() {
+            0 => None,
+            1 => Some(0),
+            count => Some(segment_of(hasher, hash, count)),
+        }
     }
 
     /// Whether the segments are full on average, and the one for this hash would have to double.

@@ -47,6 +47,17 @@ pub(crate) enum Holder {
     Other(Box<dyn Table>),
 }
 
+impl Holder {
+    /// [`Table::prefetch`], inlined for a memory table.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self, hasher: Hasher, hash: u64, step: usize) -> Option<&Item> {
+        match self {
+            Self::Memory(table) => table.prefetch(hasher, hash, step),
+            Self::Disk(_) | Self::Other(_) => (**self).prefetch(hasher, hash, step),
+        }
+    }
+}
+
 impl Deref for Holder {
     type Target = dyn Table;
 

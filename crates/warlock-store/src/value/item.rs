@@ -49,6 +49,7 @@ impl Large {
     }
 
     /// What it takes beyond its head.
+    #[inline]
     fn footprint(&self) -> u64 {
         let flags = flags(&self.head);
         if flags & COUNTS_NODES == 0 {
@@ -194,6 +195,7 @@ impl Item {
 
     /// When the first field of a hash expires by log time, and when the first does by date. Which
     /// of the two is earlier changes with the wall clocks.
+    #[inline]
     pub(crate) fn first_field_deadlines(&self) -> [Option<Deadline>; 2] {
         if self.has_field_deadlines() { hash::first_deadlines(self.value()) } else { [None; 2] }
     }
@@ -214,6 +216,7 @@ impl Item {
     }
 
     /// Whether the key has expired at this time.
+    #[inline]
     pub(crate) fn is_due(&self, log: Clock) -> bool {
         self.deadline().is_some_and(|deadline| log.is_due(deadline)) || self.is_over(log)
     }
@@ -336,6 +339,7 @@ impl Item {
     }
 
     /// What its head would take with so many bytes more.
+    #[inline]
     fn head_footprint(&self, more: usize) -> u64 {
         let block = (self.head().len() + more + BLOCK_HEADER).next_multiple_of(BLOCK_UNIT);
         (block + PLACE + if self.is_volatile() { DEADLINE_PLACE } else { 0 }) as u64
@@ -351,14 +355,20 @@ impl Item {
 
     /// What the item adds to the digest of database `db`, computed from nothing but what it is.
     pub(crate) fn digest(&self, db: usize) -> u64 {
-        let contents = match self {
-            Self::Small(bytes) => xxh3_64(bytes),
-            Self::Large(large) => xxh3_64(&large.head) ^ self.value().digest(),
-        };
-        digest_in(db, contents)
+        match self {
+            Self::Small(bytes) => Self::small_digest(bytes, db),
+            Self::Large(large) => digest_in(db, xxh3_64(&large.head) ^ self.value().digest()),
+        }
+    }
+
+    /// The same for a small item with these bytes.
+    #[inline]
+    pub(crate) fn small_digest(bytes: &[u8], db: usize) -> u64 {
+        digest_in(db, xxh3_64(bytes))
     }
 
     /// Prefetches one more pointer with each `depth`. Returns whether there is more to fetch.
+    #[inline]
     pub(crate) fn prefetch(&self, depth: usize, ends: Ends) -> bool {
         let Self::Large(large) = self else {
             prefetch::all(self.head());

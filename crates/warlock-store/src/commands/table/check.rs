@@ -11,6 +11,7 @@ use crate::commands::spec::CommandSpec;
 ///
 /// # Errors
 /// The text of the error reply, without the leading `-`, in the words of Redis.
+#[inline]
 pub fn check(request: &Request<'_>) -> Result<&'static CommandSpec, String> {
     let spec = lookup(request.name()).ok_or_else(|| unknown_command(request))?;
     spec.check(request).map(|()| spec)
@@ -56,10 +57,12 @@ pub(crate) fn check_version(version: Version, request: &Request<'_>) -> Result<(
 }
 
 /// The error reply for a request with the wrong number of words.
+#[cold]
 pub(crate) fn wrong_arity(spec: &CommandSpec) -> String {
     CommandError::Arity.text(spec.name)
 }
 
+#[cold]
 fn unknown_command(request: &Request<'_>) -> String {
     let name = printed(request.name(), SHOWN_LENGTH);
     let mut text = [b"ERR unknown command '", name, b"', with args beginning with: "].concat();
@@ -74,6 +77,7 @@ fn unknown_command(request: &Request<'_>) -> String {
     one_line(&text)
 }
 
+#[cold]
 fn unknown_subcommand(command: &[u8], word: &[u8]) -> String {
     let (word, command) = (printed(word, SHOWN_LENGTH), command.to_ascii_uppercase());
     one_line(&[b"ERR unknown subcommand '", word, b"'. Try ", &command, b" HELP."].concat())

@@ -139,6 +139,7 @@ static TABLE: [CommandSpec; COUNT] = {
 pub static COMMANDS: &[CommandSpec] = &TABLE;
 
 /// The command called `name`, in any case.
+#[inline]
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
     let (start, rest) = (start_of(name), name.get(START..));

@@ -298,14 +298,14 @@ impl Scope<'_> {
     }
 
     /// Tells subscribers if a value of this `kind` is about to replace that of `key`.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn note_overwrite(&mut self, key: Key<'_>, kind: Kind) {
         let old = self.editor().overwritten_kind(key);
         self.observers().tell_overwrite(key, old, kind);
     }
 
     /// Records a change for eviction, and tells the clients and feeds that it concerns.
-    #[inline]
+    #[inline(always)]
     fn announce(&mut self, key: Key<'_>, change: Change, notification: Notification) {
         self.note_for_eviction(key, change);
         if self.state().is_observed() {

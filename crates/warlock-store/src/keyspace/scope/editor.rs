@@ -63,6 +63,10 @@ impl ItemEditor<'_, '_> {
         if !self.state.settings.notified.has(Classes::OVERWRITES) || self.table >= DATABASES {
             return None;
         }
+        self.kind(key)
+    }
+
+    fn kind(&mut self, key: Key<'_>) -> Option<Kind> {
         let clock = self.clock;
         self.find(key).filter(|item| !item.is_due(clock)).map(|item| item.kind())
     }
@@ -205,7 +209,9 @@ impl ItemEditor<'_, '_> {
             state.touched.note(db, key.hash, state.slot);
         }
         let mut present = table.find_mut(hasher, key);
-        state.keep(hasher.shard(key.hash), db, key, present.as_deref());
+        if state.keeps() {
+            state.keep(hasher.shard(key.hash), db, key, present.as_deref());
+        }
         views.keep(db, key, present.as_deref());
         let before = stubbed.or_else(|| present.as_deref().map(|item| Contribution::of(item, db)));
         let has_expired = present.as_deref().is_some_and(|item| item.is_due(clock));
@@ -236,11 +242,8 @@ impl ItemEditor<'_, '_> {
                 Some(share)
             }
         };
-        if let Some(before) = before {
-            state.stats.removed(db, key.hash, before, table, hasher);
-        }
-        if let Some(after) = after {
-            state.stats.added(db, key.hash, after);
+        state.stats.changed(db, key.hash, (before.as_ref(), after.as_ref()), table, hasher);
+        if let Some(after) = &after {
             state.saving.grown_bytes =
                 state.saving.grown_bytes.wrapping_add(after.bytes.saturating_sub(kept_bytes));
             if before.is_none()
@@ -285,7 +288,7 @@ impl ItemEditor<'_, '_> {
     }
 
     /// The table in which keys of this hash are, and the applier's own part of the state.
-    #[inline]
+    #[inline(always)]
     pub(super) fn parts(&mut self, hash: u64) -> (&mut dyn Table, &mut State) {
         let lock = self.locks.lock(self.shared, self.hasher.shard(hash), Locker::Writer);
         (&mut *self.locks[lock.expect(WRITER)].tables[self.table], self.state)

@@ -33,16 +33,22 @@ pub(super) enum Locker {
 
 impl<'a> ShardLocks<'a> {
     /// Locks a shard, unless it is locked. Returns the place of its lock.
-    #[inline]
+    #[inline(always)]
     pub(super) fn lock(&mut self, shared: &'a Shared, shard: usize, by: Locker) -> Outcome<usize> {
-        let guard = match (&self.0[..], by) {
-            ([(only, _)], _) if *only == shard => return Ok(0),
-            ([], Locker::Writer) => Guard::Write(shared.write(shard)),
-            ([], Locker::LogReader | Locker::Reader) => Guard::Read(shared.read(shard)),
+        match &self.0[..] {
+            [(only, _)] if *only == shard => {}
+            [] => self.lock_first(shared, shard, by),
             _ => return self.lock_another(shared, shard, by),
+        }
+        Ok(0)
+    }
+
+    fn lock_first(&mut self, shared: &'a Shared, shard: usize, by: Locker) {
+        let guard = match by {
+            Locker::Writer => Guard::Write(shared.write(shard)),
+            Locker::LogReader | Locker::Reader => Guard::Read(shared.read(shard)),
         };
         self.0.push((shard, guard));
-        Ok(0)
     }
 
     /// Like [`lock`](Self::lock), but a reader does not even wait for its first lock.
