@@ -241,7 +241,7 @@ impl Node {
         if let (Some(scout), Input::Peer { from, message: Message::P1b(p1b) }) =
             (self.scouts.get_mut(&ballot), input)
         {
-            scout.handle_p1b(now, from, p1b, out);
+            scout.handle_p1b(now, from, *p1b, out);
         }
     }
 

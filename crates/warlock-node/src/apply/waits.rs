@@ -42,14 +42,17 @@ pub(crate) struct Wait {
 /// How far the log of each node reaches, and the clients that wait for it to advance.
 #[derive(Debug, Default)]
 pub(crate) struct Replication {
-    held: BTreeMap<NodeId, Slot>,
+    held: Vec<(NodeId, Slot)>,
     waits: Vec<Wait>,
 }
 
 impl Replication {
     /// Replaces the watermarks of all nodes.
-    pub(crate) fn note_held(&mut self, held: impl IntoIterator<Item = (NodeId, Slot)>) {
-        self.held = held.into_iter().collect();
+    pub(crate) fn note_held(&mut self, mut held: Vec<(NodeId, Slot)>) {
+        // A peer may name a node twice.
+        held.sort_unstable();
+        held.dedup_by_key(|(node, _)| *node);
+        self.held = held;
     }
 
     pub(crate) fn wait(&mut self, wait: Wait) {
@@ -66,7 +69,7 @@ impl Replication {
         let master = overview.master().map_or(overview.local(), |ballot| ballot.node);
         let mut answers = Vec::new();
         self.waits.retain(|wait| {
-            let holds = |(node, held): &(&NodeId, &Slot)| **node != master && **held >= wait.slot;
+            let holds = |(node, held): &&(NodeId, Slot)| *node != master && *held >= wait.slot;
             // An applied slot was accepted by a quorum, of which at most one is the master.
             let replicas = self.held.iter().filter(holds).count().max(overview.voters() / 2) as u64;
             let is_due = replicas >= wait.replicas || wait.deadline.is_some_and(|at| at <= now);
@@ -84,7 +87,7 @@ impl Replication {
         now: Instant,
         overview: &Overview,
     ) -> impl Iterator<Item = (NodeId, Slot)> {
-        self.held.iter().map(|(&node, &slot)| (node, slot)).filter(move |&(node, _)| {
+        self.held.iter().copied().filter(move |&(node, _)| {
             let is_other_voter = overview.membership().is_voter(node) && node != overview.local();
             is_other_voter && overview.answers(now, node)
         })

@@ -22,6 +22,7 @@ mod recovery;
 mod views;
 mod watermarks;
 
+use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -166,7 +167,7 @@ impl Acceptor {
         // The parts of a promise must all be read under that promise.
         let is_forgotten = p1a.rest.is_some() && p1a.ballot > self.ballot;
         if self.refuses_promise(now, p1a.ballot) || is_forgotten {
-            out.send(from, Message::P1b(self.p1b(now, p1a)));
+            out.send(from, Message::P1b(Box::new(self.p1b(now, p1a))));
             return;
         }
         if p1a.rest.is_some() {
@@ -178,7 +179,8 @@ impl Acceptor {
         let record =
             self.promise(now, p1a.ballot, out).then_some(Record::Promise { ballot: p1a.ballot });
         assert!(self.ballot == p1a.ballot, "P2: promising {} at {}", p1a.ballot, self.ballot);
-        let mut then = vec![Output::Send { to: from, message: Message::P1b(self.p1b(now, p1a)) }];
+        let mut then =
+            vec![Output::Send { to: from, message: Message::P1b(Box::new(self.p1b(now, p1a))) }];
         if mutant!(PromiseBeforeSync) {
             out.append(&mut then);
         }

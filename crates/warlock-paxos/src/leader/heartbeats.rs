@@ -2,6 +2,7 @@
 //!
 //! The functions that take a `lead` get `None` on a node that does not lead.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::leadership::Leadership;
@@ -185,7 +186,7 @@ impl Context {
         self.clocks.publish(now, out);
         self.detector.distances.publish(out);
         let to = self.membership.everyone().clone();
-        out.broadcast(to, Message::Heartbeat(heartbeat));
+        out.broadcast(to, Message::Heartbeat(Box::new(heartbeat)));
     }
 
     /// Whether this node is the master, follows one, or sees none.

@@ -279,13 +279,13 @@ impl Leader {
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
     #[must_use]
     pub fn next_timeout(&self) -> Option<Instant> {
+        let heartbeat = self.context.heartbeats.due_at();
         let timeouts = [
-            Some(self.context.heartbeats.due_at()),
             self.context.candidacy.scout_at(),
             self.leadership().and_then(Leadership::next_timeout),
             self.handed_over.map(|(_, deadline)| deadline),
         ];
-        timeouts.into_iter().flatten().min()
+        Some(timeouts.iter().fold(heartbeat, |first, it| first.min(it.unwrap_or(first))))
     }
 
     /// The membership that `request` would propose now, or its refusal. It serves `--dry-run`.
@@ -497,7 +497,7 @@ mod tests {
         leader.handle_timeout(leader.context.heartbeats.due_at(), LogTime::ZERO, &mut out);
         for output in out {
             if let Output::Broadcast { message: Message::Heartbeat(heartbeat), .. } = output {
-                return heartbeat;
+                return *heartbeat;
             }
         }
         panic!("a leader starts with a heartbeat");

@@ -498,7 +498,7 @@ impl Replica {
             self.reads.next_timeout(),
             self.catch_up.next_timeout(),
         ];
-        timeouts.into_iter().flatten().min()
+        timeouts.iter().filter_map(|it| *it).min()
     }
 
     /// Fails overdue submissions and reads, and repeats unanswered requests.

@@ -66,7 +66,7 @@ pub fn route_message(from: NodeId, message: Message, mut deliver: impl FnMut(Rol
             return;
         }
         Message::Heartbeat(heartbeat) => {
-            let heard = Tell::Heard { from, heartbeat: Arc::new(heartbeat.clone()) };
+            let heard = Tell::Heard { from, heartbeat: Arc::new((**heartbeat).clone()) };
             deliver(RoleName::Acceptor, Input::Peer { from, message });
             deliver(RoleName::Leader, Input::Tell(heard.clone()));
             deliver(RoleName::Replica, Input::Tell(heard));

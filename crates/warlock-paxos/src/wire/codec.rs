@@ -250,7 +250,8 @@ fn contents_are_well_formed(message: &Message) -> bool {
         batch.check().is_ok() && batch.stamp().log_time.highest_number() < NUMBERS_END
     };
     match message {
-        Message::P1b(P1b { pvalues, reconfiguration, holders, .. }) => {
+        Message::P1b(p1b) => {
+            let P1b { pvalues, reconfiguration, holders, .. } = &**p1b;
             let accepted = reconfiguration.as_ref().map(|accepted| &accepted.record);
             accepted.is_none_or(is_membership)
                 && holders.len() <= HOLDERS_MAX

@@ -1,5 +1,6 @@
 //! The messages between nodes. `docs/internals/protocol.md` lists senders and receivers.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -15,7 +16,7 @@ pub enum Message {
     /// Asks an acceptor to promise a ballot (PMMC 2, phase 1).
     P1a(P1a),
     /// Reports what the acceptor has promised and accepted.
-    P1b(P1b),
+    P1b(Box<P1b>),
     /// Asks an acceptor to accept a pvalue (PMMC 2, phase 2).
     P2a(P2a),
     /// Confirms that the pvalue is durable, or names the higher ballot that forbids it.
@@ -33,7 +34,7 @@ pub enum Message {
     /// Lists proposals that the leader will never put into the log.
     Declined(Declined),
     /// Reports that the sender is alive, and how it sees the cluster.
-    Heartbeat(Heartbeat),
+    Heartbeat(Box<Heartbeat>),
     /// Answers a heartbeat, and may grant the lease.
     Ack(Ack),
     /// Asks a replica for decided slots.

@@ -51,7 +51,7 @@ fn reply(acceptor: &mut Acceptor, rest: Option<Slot>, version: u8) -> P1b {
     encode(&message, version, &mut bytes);
     assert!(bytes.len() <= MESSAGE_LENGTH_MAX);
     let Ok(Message::P1b(p1b)) = decode(&bytes) else { panic!("no promise: {message}") };
-    p1b
+    *p1b
 }
 
 /// The scout of n2 with its own promise, which holds slot 1 only.

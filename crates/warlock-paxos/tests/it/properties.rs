@@ -124,7 +124,7 @@ fn heartbeats() -> impl Strategy<Value = Message> {
     let rest = (held, proptest::option::of(log_times()), proptest::option::of(log_times()));
     (first, rest, proptest::option::of((slots(), any::<u64>()))).prop_map(
         |((round, ballot, lease, standing, applied, decided), (held, log_time, wall), digest)| {
-            Message::Heartbeat(Heartbeat {
+            Message::Heartbeat(Box::new(Heartbeat {
                 round,
                 view: ballot.view,
                 ballot,
@@ -147,7 +147,7 @@ fn heartbeats() -> impl Strategy<Value = Message> {
                 holders: holders(round % 3)
                     .map(|holder| Named { holder, is_leased: lease })
                     .collect(),
-            })
+            }))
         },
     )
 }
@@ -163,7 +163,7 @@ fn answers() -> impl Strategy<Value = Message> {
         |((asked, promised, decided, pvalues, unknown), bounds, log_time, reconfiguration)| {
             let (known, first, rest) = bounds;
             let view = promised.view;
-            Message::P1b(P1b {
+            Message::P1b(Box::new(P1b {
                 asked,
                 promised,
                 decided,
@@ -178,7 +178,7 @@ fn answers() -> impl Strategy<Value = Message> {
                 holders: holders(asked.round % 3)
                     .map(|it| (it, Span::from_nanos(it.boot)))
                     .collect(),
-            })
+            }))
         },
     )
 }
@@ -487,7 +487,7 @@ fn a_heartbeat_names_a_limited_number_of_holders() {
         let named = holders(count as u64).map(|holder| Named { holder, is_leased: false });
         let heartbeat = Heartbeat { holders: named.collect(), ..Heartbeat::first(View::new(1)) };
         let mut bytes = Vec::new();
-        encode(&Message::Heartbeat(heartbeat), 2, &mut bytes);
+        encode(&Message::Heartbeat(Box::new(heartbeat)), 2, &mut bytes);
         assert_eq!(decode(&bytes).is_ok(), is_taken, "{count}");
     }
 }

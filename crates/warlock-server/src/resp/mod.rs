@@ -9,6 +9,7 @@
 
 mod accept;
 mod answers;
+mod gathering;
 mod jobs;
 mod limits;
 mod listeners;

@@ -22,6 +22,7 @@ use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 
 use super::answers::{AnswerQueue, Arrival};
+use super::gathering::Gathering;
 use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
 use super::socket::{Deferred, Served, Socket};
 use super::sockets::{Sockets, Work};
@@ -64,6 +65,7 @@ pub(super) struct Worker {
     /// The host or the accepting thread woke the worker while it gathered.
     woken: bool,
     polling: Polling,
+    gathering: Gathering,
 }
 
 impl Worker {
@@ -81,6 +83,7 @@ impl Worker {
         Ok(Self {
             poll,
             polling: Polling::new(turn.front.limits.polling),
+            gathering: Gathering::default(),
             passer: passer.transpose()?,
             queue,
             halt,
@@ -169,7 +172,10 @@ impl Worker {
         let mut gathered = 0;
         for _ in 0..GATHERINGS_MAX {
             let leaving = self.turn.leaving();
-            if leaving <= mem::replace(&mut gathered, leaving) || self.turn.is_slow() {
+            if leaving <= mem::replace(&mut gathered, leaving)
+                || !self.gathering.is_worth(leaving)
+                || self.turn.is_slow()
+            {
                 return;
             }
             thread::yield_now();

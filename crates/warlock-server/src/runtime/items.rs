@@ -3,7 +3,6 @@
 use warlock_node::{ToAcceptor, ToLeader, ToReplica};
 use warlock_paxos::{Ballot, ChangeRequest, Commander, Input, NodeId, P2b, Slot};
 
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum AcceptorItem {
     Input(Input),
     Request(ToAcceptor),
@@ -11,7 +10,6 @@ pub(super) enum AcceptorItem {
     Synced(u64),
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum LeaderItem {
     Input(Input),
     Request(ToLeader),
@@ -23,7 +21,6 @@ pub(super) enum LeaderItem {
     },
 }
 
-#[expect(clippy::large_enum_variant, reason = "nearly all are inputs; a box would cost each")]
 pub(super) enum ReplicaItem {
     Input(Input),
     Request(ToReplica),

@@ -101,7 +101,10 @@ impl LogWriter {
             self.unwritten_bytes -= next.bytes;
             released.entries += 1;
             released.durable = next.durable;
-            released.outputs.extend(next.then);
+            match released.outputs.is_empty() {
+                true => released.outputs = next.then,
+                false => released.outputs.extend(next.then),
+            }
         }
         self.has_woken_thread = false;
         assert!(records == 0, "P1: more records were synced than written");

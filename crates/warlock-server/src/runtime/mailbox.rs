@@ -24,6 +24,7 @@ impl<T> Default for Mailbox<T> {
 }
 
 impl<T> Mailbox<T> {
+    #[inline]
     pub(crate) fn push(&self, item: T) {
         self.items.borrow_mut().push_back(item);
         self.wake();
@@ -40,6 +41,7 @@ impl<T> Mailbox<T> {
         self.wake();
     }
 
+    #[inline]
     pub(crate) fn pop(&self) -> Option<T> {
         self.items.borrow_mut().pop_front()
     }

@@ -323,7 +323,7 @@ impl Router {
                 if let (Some(mailbox), Input::Peer { from, message: Message::P1b(p1b) }) =
                     (self.scouts.find(&ballot), input)
                 {
-                    mailbox.push((from, p1b));
+                    mailbox.push((from, *p1b));
                 }
             }
             RoleName::Commander(..) => {

@@ -120,7 +120,7 @@ pub(crate) async fn run_disk(router: Rc<Router>, mut events: UnboundedReceiver<D
         match event {
             DiskEvent::Synced => {
                 if let Some(entries) = router.release_synced() {
-                    router.acceptor.push(AcceptorItem::Synced(entries));
+                    router.acceptor.push_quietly(AcceptorItem::Synced(entries));
                 }
             }
             DiskEvent::Full => router.with_host(|host, now, out| host.handle_full(now, out)),

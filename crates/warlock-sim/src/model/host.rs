@@ -224,7 +224,8 @@ impl Host {
     }
 
     fn note_told(&mut self, message: &Message) {
-        if let Message::P1b(P1b { asked, promised, .. }) = message
+        if let Message::P1b(p1b) = message
+            && let P1b { asked, promised, .. } = &**p1b
             && asked == promised
         {
             self.promised = self.promised.max(*promised);

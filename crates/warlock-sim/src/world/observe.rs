@@ -6,8 +6,8 @@ use warlock_node::RoleStates;
 use warlock_node::ToReplica;
 use warlock_paxos::limits::WALL_AHEAD_ERROR_MICROS;
 use warlock_paxos::{
-    Ballot, Batch, Decision, Declined, Event, Heartbeat, Instant, LogTime, Message, NodeId, Notice,
-    P1b, P2a, P2aView, P2b, P2bView, ReadIndexed, Record, Run, Slot, View, invariants,
+    Ballot, Batch, Decision, Declined, Event, Instant, LogTime, Message, NodeId, Notice, P1b, P2a,
+    P2aView, P2b, P2bView, ReadIndexed, Record, Run, Slot, View, invariants,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -344,7 +344,8 @@ impl World {
         let verdict = match message {
             // What counts is the highest that was promised or accepted; a refusal may tell of a
             // ballot that is not durable yet, and answers that waited for the disk may come late.
-            Message::P1b(P1b { asked, promised, unknown, .. }) if asked == promised => {
+            Message::P1b(p1b) if p1b.asked == p1b.promised => {
+                let P1b { promised, unknown, .. } = &**p1b;
                 self.observe_promise(index, *promised);
                 self.checks.readers.observe_promise(id, *promised, unknown);
                 self.observe_told(id, *promised)
@@ -383,8 +384,10 @@ impl World {
             Message::Declined(Declined { ballot, from_sequence }) => {
                 self.checks.declines.observe_declined(*ballot, to, *from_sequence)
             }
+            Message::Heartbeat(beat) if beat.lease => {
+                self.checks.watermarks.observe_watermark(beat.ballot, beat.decided)
+            }
             Message::Decision(Decision { ballot, decided })
-            | Message::Heartbeat(Heartbeat { ballot, decided, lease: true, .. })
             | Message::ReadIndexed(ReadIndexed {
                 index: Some(Decision { ballot, decided }), ..
             }) => self.checks.watermarks.observe_watermark(*ballot, *decided),

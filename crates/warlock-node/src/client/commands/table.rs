@@ -81,7 +81,7 @@ const NO_STEP: &str = "ERR Command not allowed inside a transaction: it cannot t
                        together with other commands. Send it by itself";
 
 /// Finds the command of a request and checks its arity, or returns the error reply.
-#[inline]
+#[inline(always)]
 pub(crate) fn look_up(request: Request<'_>, store: &Reader) -> Result<Command, String> {
     let in_store = store.check(&request);
     if !in_store.as_ref().is_ok_and(|spec| is_on_data(spec.class_of(&request)))

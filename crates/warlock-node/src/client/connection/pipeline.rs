@@ -112,7 +112,7 @@ impl Pipeline {
 
     /// Completes the reply that begins at `start` of the output. It is dropped if the client does
     /// not want it, and queued if earlier replies are missing.
-    #[inline]
+    #[inline(always)]
     fn end_reply(&mut self, start: usize) {
         if !self.state.replies.end() {
             self.output.buffer().truncate(start);

@@ -25,7 +25,7 @@ pub(super) enum Proof {
 }
 
 /// The proof that the verdict on a request needs, besides what its route asks for.
-#[inline]
+#[inline(always)]
 pub(super) fn proof_needed(
     state: &ConnectionState,
     command: Command,

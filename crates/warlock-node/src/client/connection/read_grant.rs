@@ -113,7 +113,7 @@ impl ReadGrant {
     }
 
     /// The only place that lets a read see local state.
-    #[inline]
+    #[inline(always)]
     pub(super) fn permit<'a>(
         &self,
         level: ReadLevel,

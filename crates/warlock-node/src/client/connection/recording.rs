@@ -18,7 +18,7 @@ use crate::statistics::turn::is_timed_in_log;
 use crate::statistics::words::{monitor_line, slow_words};
 
 /// Counts a command that has run here, and enters it into the slow log if it `took` long.
-#[inline]
+#[inline(always)]
 pub(super) fn count_call(
     state: &ConnectionState,
     name: &'static str,
@@ -58,7 +58,7 @@ pub(super) fn show_to_monitors(
 }
 
 /// Tracks the keys that a command reads, which ran, or is the one with this `number` in the log.
-#[inline]
+#[inline(always)]
 pub(super) fn track_reads(
     state: &mut ConnectionState,
     spec: &'static CommandSpec,

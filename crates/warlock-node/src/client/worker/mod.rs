@@ -251,6 +251,7 @@ impl Turn {
     ///
     /// It is read once per turn. It only makes expiry prompt: no read relies on it being current,
     /// because a TTL is a lower bound.
+    #[inline]
     pub(super) fn log_time_us(&mut self) -> u64 {
         // Without an estimate, the log decides about every key that has a deadline.
         let estimate = || self.shared.log_time_for_reads(self.front.now()).unwrap_or(u64::MAX);

@@ -30,10 +30,11 @@ impl Leadership {
     /// Proposes the change that is due without a request, if there is one. A master that is not
     /// part of it gives up its lease first (M5).
     pub(super) fn consider_change(&mut self, cx: &Context, now: Instant, out: &mut Outputs) {
-        if self.reconfigurer.proposed().is_some() || self.is_leaving() || !self.is_secured(cx) {
+        if self.reconfigurer.proposed().is_some() || self.is_leaving() {
             return;
         }
-        let Some(next) = self.reconfigurer.due(&cx.membership) else { return };
+        let due = self.reconfigurer.due(&cx.membership);
+        let Some(next) = due.filter(|_| self.is_secured(cx)) else { return };
         if next.is_elector(cx.node) || mutant!(RetiredKeepsLease) {
             self.begin_change(cx, now, None, next, out);
         } else {

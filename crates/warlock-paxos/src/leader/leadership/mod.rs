@@ -283,8 +283,8 @@ impl Leadership {
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         let transfer = self.transfer.map(|transfer| transfer.deadline);
-        let others = [self.reconfigurer.next_timeout(), self.window.pace.next_timeout()];
-        transfer.into_iter().chain(others.into_iter().flatten()).chain(self.gate_timeout()).min()
+        let (change, batch) = (self.reconfigurer.next_timeout(), self.window.pace.next_timeout());
+        [transfer, change, batch, self.gate_timeout()].iter().filter_map(|it| *it).min()
     }
 
     /// Whether this node holds the lease and is not leaving.

@@ -67,7 +67,9 @@ impl Leadership {
         if node == cx.node {
             self.window.note_own_sync(now, held);
         }
-        if self.replication.note_held(node, held) {
+        // The host sees no position above the watermark.
+        let was_behind = self.replication.held_by(node) < Some(self.window.decided());
+        if self.replication.note_held(node, held) && was_behind {
             self.publish_held(out);
         }
         self.consider_change(cx, now, out);

@@ -2,6 +2,7 @@
 //! heartbeat those from `is_upgrade_manual` on, an `Ack` `length`, a `P1a` `rest`, and a `P1b`
 //! those from `first` on. There is no `Note`, and there are no read leases.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use super::DecodeError;
@@ -30,9 +31,9 @@ pub(super) fn serialize(message: &Message, out: &mut Vec<u8>) {
     if let Message::P1a(p1a) = message {
         super::serialize(&Message::P1a(P1a { rest: None, ..*p1a }), out);
     } else if let Message::P1b(p1b) = message {
-        super::serialize(&Message::P1b(whole_or_refusal(p1b)), out);
+        super::serialize(&Message::P1b(Box::new(whole_or_refusal(p1b))), out);
     } else if let Message::Heartbeat(heartbeat) = message {
-        super::serialize(&Message::Heartbeat(plain(heartbeat)), out);
+        super::serialize(&Message::Heartbeat(Box::new(plain(heartbeat))), out);
     } else if let Message::Ack(ack) = message {
         super::serialize(&Message::Ack(Ack { length: None, ..*ack }), out);
     } else {

@@ -61,7 +61,6 @@ impl Weather {
 }
 
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "most events are arrivals")]
 enum Event {
     Arrival { from: NodeId, to: NodeId, message: Message },
     Sync(NodeId),

@@ -178,7 +178,7 @@ impl Liar<'_> {
                 decided: self.slot(),
                 rest: self.flag().then(|| self.slot()),
             }),
-            1 | 2 => Message::P1b(P1b {
+            1 | 2 => Message::P1b(Box::new(P1b {
                 asked: self.heard,
                 promised: if self.flag() { self.heard } else { self.ballot() },
                 decided: self.slot(),
@@ -193,7 +193,7 @@ impl Liar<'_> {
                 first: self.slot(),
                 rest: self.flag().then(|| self.slot()),
                 holders: self.flag().then(|| (self.holder(), self.span())).into_iter().collect(),
-            }),
+            })),
             3 => Message::P2a(P2a {
                 ballot: self.ballot(),
                 slot: self.slot(),
@@ -230,7 +230,7 @@ impl Liar<'_> {
             11 => {
                 Message::Declined(Declined { ballot: self.ballot(), from_sequence: self.number() })
             }
-            12 => Message::Heartbeat(self.heartbeat()),
+            12 => Message::Heartbeat(Box::new(self.heartbeat())),
             13 => Message::Ack(Ack {
                 round: self.number(),
                 view: self.view(),
@@ -405,7 +405,7 @@ impl Victim {
             wall: Some(WALL_START),
             ..Heartbeat::first(view_of(self.heard))
         };
-        self.node.receive(from, Message::Heartbeat(unhappy));
+        self.node.receive(from, Message::Heartbeat(Box::new(unhappy)));
     }
 }
 

@@ -143,7 +143,7 @@ impl Scene {
         let heartbeat = Heartbeat { wall: Some(wall), ..Heartbeat::first(self.membership.view()) };
         let before = std::mem::take(&mut self.network);
         for other in self.membership.others(id).to_vec() {
-            self.arrive(other, id, Message::Heartbeat(heartbeat.clone()));
+            self.arrive(other, id, Message::Heartbeat(Box::new(heartbeat.clone())));
         }
         // Answers to rounds that nobody began.
         self.network = before;

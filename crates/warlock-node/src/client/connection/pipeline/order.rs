@@ -61,7 +61,7 @@ impl Pipeline {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn may_start(&self, start: Start<'_>, turn: &Turn) -> bool {
         match (self.awaited(), start) {
             (Awaited::Nothing, _) | (Awaited::BackingRedis, Start::Proxy) => true,

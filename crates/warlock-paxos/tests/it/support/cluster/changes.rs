@@ -2,7 +2,7 @@
 
 use warlock_paxos::limits::PROMOTION_LAG_MAX;
 use warlock_paxos::{
-    Change, ChangeRequest, Membership, Message, NodeId, P1b, P2b, P2bView, Seat, Slot, View,
+    Change, ChangeRequest, Membership, Message, NodeId, P2b, P2bView, Seat, Slot, View,
 };
 
 use super::{Cluster, Event, Host, MILLISECOND};
@@ -106,8 +106,11 @@ impl Cluster {
 
     /// M4: a node that would remember a view acts in no lower one, and in none without it.
     pub(super) fn check_view_of(&self, index: usize, message: &Message) {
-        let acts = if let Message::P1b(P1b { asked, promised, .. })
-        | Message::P2b(P2b { asked, promised, .. })
+        let acts = if let Message::P1b(p1b) = message
+            && p1b.asked == p1b.promised
+        {
+            p1b.asked.view
+        } else if let Message::P2b(P2b { asked, promised, .. })
         | Message::P2bView(P2bView { asked, promised, .. }) = message
             && asked == promised
         {

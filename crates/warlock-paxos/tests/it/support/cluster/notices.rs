@@ -14,7 +14,8 @@ impl Cluster {
     pub(super) fn send(&mut self, index: usize, to: NodeId, message: Message) {
         self.check_view_of(index, &message);
         let host = &mut self.hosts[index];
-        if let Message::P1b(P1b { asked, promised, .. }) = &message
+        if let Message::P1b(p1b) = &message
+            && let P1b { asked, promised, .. } = &**p1b
             && asked == promised
         {
             host.told = host.told.max(*promised);
