@@ -64,5 +64,5 @@ pub use wire::{
     MetMember, Named, P1a, P1b, P2a, P2aView, P2b, P2bView, PValue, Proposal, Propose, ReadIndex,
     ReadIndexed, ReadLease, Reconfiguration, Record, Release, Remind, Reminded, Shortage,
     SnapshotChunk, SnapshotFetch, Stamp, Standing, decode, decode_membership, encode,
-    encode_membership,
+    encode_around, encode_membership,
 };

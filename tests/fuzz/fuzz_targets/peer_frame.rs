@@ -29,7 +29,7 @@ fuzz_target!(|data: &[u8]| {
     for message in whole.iter().flat_map(|it| &it.0) {
         let bytes = encode(message, warlock_paxos::MESSAGE_VERSION);
         let bytes = bytes.expect("what came in a frame fits into one");
-        assert_eq!(read([bytes.as_ref()]), Ok((vec![message.clone()], true)));
+        assert_eq!(read(bytes.parts().map(AsRef::as_ref)), Ok((vec![message.clone()], true)));
     }
 });
 

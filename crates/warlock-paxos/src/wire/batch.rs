@@ -13,7 +13,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 use wincode::{SchemaRead, SchemaWrite};
 
 use crate::base::{Incarnation, LogTime, NodeId, Origin};
@@ -88,6 +88,9 @@ const HEAD_LENGTH: usize = STAMP_LENGTH + 4;
 const PROPOSAL_HEAD_LENGTH: usize = 2 + 16 + 8 + 4;
 
 impl Batch {
+    /// No valid batch: it marks the place of one in an encoded message.
+    pub(super) const PLACEHOLDER: Self = Self(Bytes::new());
+
     /// Encodes `proposals` under `stamp`.
     ///
     /// # Panics
@@ -96,7 +99,7 @@ impl Batch {
     pub fn new(stamp: Stamp, proposals: &[Proposal]) -> Self {
         let payload: usize =
             proposals.iter().map(|proposal| PROPOSAL_HEAD_LENGTH + proposal.commands.len()).sum();
-        let mut bytes = BytesMut::with_capacity(HEAD_LENGTH + payload);
+        let mut bytes = Vec::with_capacity(HEAD_LENGTH + payload);
         stamp.log_time.encode(&mut bytes);
         bytes.put_u64_le(stamp.seed);
         bytes.put_u32_le(stamp.feature_version.0);
@@ -108,7 +111,7 @@ impl Batch {
             bytes.put_u32_le(u32::try_from(commands.len()).expect("a proposal is below 4 GiB"));
             bytes.put_slice(commands);
         }
-        Self(bytes.freeze())
+        Self(bytes.into())
     }
 
     /// A batch without commands: fills a gap in the log (P3), or moves the log time on.
@@ -171,20 +174,25 @@ impl Batch {
     /// If the batch came from a peer and was not [checked](Self::check).
     #[must_use]
     pub fn proposals(&self) -> Vec<Proposal> {
-        let mut rest = self.0.clone();
-        rest.advance(STAMP_LENGTH);
-        let count = rest.get_u32_le();
-        (0..count)
-            .map(|_| {
-                let origin = Origin {
-                    node: NodeId::new(rest.get_u16_le()),
-                    incarnation: Incarnation::new(rest.get_u128_le()),
-                    sequence: rest.get_u64_le(),
-                };
-                let length = rest.get_u32_le() as usize;
-                Proposal { origin, commands: rest.split_to(length) }
-            })
-            .collect()
+        let share = |(origin, commands)| Proposal { origin, commands: self.0.slice_ref(commands) };
+        self.entries().map(share).collect()
+    }
+
+    /// The origin and the commands of each proposal, without an allocation.
+    ///
+    /// # Panics
+    /// If the batch came from a peer and was not [checked](Self::check).
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (Origin, &[u8])> {
+        let mut rest = &self.0[STAMP_LENGTH..];
+        (0..rest.get_u32_le()).map(move |_| {
+            let origin = Origin {
+                node: NodeId::new(rest.get_u16_le()),
+                incarnation: Incarnation::new(rest.get_u128_le()),
+                sequence: rest.get_u64_le(),
+            };
+            let length = rest.get_u32_le() as usize;
+            (origin, rest.split_off(..length).expect("the batch was checked"))
+        })
     }
 
     /// Whether the contents are equal; quick when they share their memory.

@@ -8,7 +8,7 @@ mod v1;
 use alloc::vec::Vec;
 use core::fmt;
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes};
 use wincode::config::{self, Configuration};
 
 use crate::base::limits::{HOLDERS_MAX, MESSAGE_LENGTH_MAX, NOTE_LENGTH_MAX, NUMBERS_END};
@@ -63,12 +63,46 @@ const CONFIGURATION: WireConfiguration = Configuration::new();
 /// # Panics
 /// If this build does not speak `version`.
 pub fn encode(message: &Message, version: u8, out: &mut Vec<u8>) {
+    if let Message::P2a(p2a) = message {
+        // Otherwise the field behind the batch would make the vector grow, and copy the batch.
+        out.reserve(p2a.batch.as_bytes().len() + size_of::<Message>());
+    }
     out.put_u8(version);
     match version {
         1 => v1::serialize(message, out),
         MESSAGE_VERSION => serialize(message, out),
         _ => panic!("message version {version} was not offered"),
     }
+}
+
+/// Like [`encode`], but does not copy the batch of a `P2a` or the commands of a `Propose` if they
+/// exceed `copied_max` bytes. Returns them instead, with the index in `out` where they belong.
+///
+/// # Panics
+/// If this build does not speak `version`.
+pub fn encode_around<'a>(
+    message: &'a Message,
+    version: u8,
+    copied_max: usize,
+    out: &mut Vec<u8>,
+) -> Option<(usize, &'a Bytes)> {
+    let (hollow, content, bytes_behind) = if let Message::P2a(p2a) = message
+        && p2a.batch.as_bytes().len() > copied_max
+    {
+        let hollow = Message::P2a(P2a { batch: Batch::PLACEHOLDER, ..*p2a });
+        (hollow, p2a.batch.as_bytes(), size_of_val(&p2a.decided))
+    } else if let Message::Propose(propose) = message
+        && propose.commands.len() > copied_max
+    {
+        (Message::Propose(Propose { commands: Bytes::new(), ..*propose }), &propose.commands, 0)
+    } else {
+        encode(message, version, out);
+        return None;
+    };
+    encode(&hollow, version, out);
+    let (at, length) = (out.len() - bytes_behind, (content.len() as u64).to_le_bytes());
+    out[at - length.len()..at].copy_from_slice(&length);
+    Some((at, content))
 }
 
 fn serialize(message: &Message, out: &mut Vec<u8>) {

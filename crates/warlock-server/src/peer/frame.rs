@@ -11,11 +11,14 @@
 use std::sync::LazyLock;
 
 use bytes::{Buf, Bytes, BytesMut};
-use warlock_paxos::{DecodeError, MESSAGE_LENGTH_MAX, Message, decode};
+use warlock_paxos::{DecodeError, MESSAGE_LENGTH_MAX, Message, decode, encode_around};
 
-use super::limits::{READ_BUFFER_KEPT_MAX, READ_BUFFER_LENGTH};
+use super::limits::{BUFFER_LENGTH_MIN, READ_BUFFER_KEPT_MAX, READ_BUFFER_LENGTH};
 
 const HEAD_LENGTH: usize = 8;
+
+/// Room for a vote, a heartbeat or the proposal of one short command.
+const USUAL_LENGTH: usize = 512;
 
 /// Set in the length of a filler.
 const FILLER: u32 = 1 << 31;
@@ -34,16 +37,55 @@ pub(crate) enum FrameError {
     Message(DecodeError),
 }
 
-/// The frame of `message` in this message `version`; `None` if it is above the length limit.
-pub(crate) fn encode(message: &Message, version: u8) -> Option<Bytes> {
-    let mut bytes = Vec::with_capacity(256);
-    bytes.resize(HEAD_LENGTH, 0);
-    warlock_paxos::encode(message, version, &mut bytes);
-    let length = bytes.len() - HEAD_LENGTH;
-    if length > MESSAGE_LENGTH_MAX {
-        return None;
+/// The bytes of a frame, or of several short ones.
+#[derive(Clone, Debug)]
+pub(crate) struct Frame {
+    pub(super) first: Bytes,
+    /// Long content, which shares its memory with the message, and what follows it.
+    rest: Option<Box<[Bytes; 2]>>,
+}
+
+impl From<Bytes> for Frame {
+    fn from(first: Bytes) -> Self {
+        Self { first, rest: None }
     }
-    Some(headed(bytes, u32::try_from(length).ok()?))
+}
+
+impl Frame {
+    pub(super) fn len(&self) -> usize {
+        self.first.len() + self.rest.as_ref().map_or(0, |rest| rest[0].len() + rest[1].len())
+    }
+
+    /// Whether it may be written at once. Such a frame has only its first part.
+    pub(super) fn is_short(&self) -> bool {
+        self.rest.is_none() && self.first.len() <= BUFFER_LENGTH_MIN
+    }
+
+    pub(crate) fn parts(&self) -> impl Iterator<Item = &Bytes> {
+        std::iter::once(&self.first).chain(self.rest.iter().flat_map(|rest| rest.iter()))
+    }
+}
+
+/// The frame of `message` in this message `version`; `None` if it is above the length limit.
+pub(crate) fn encode(message: &Message, version: u8) -> Option<Frame> {
+    let mut bytes = Vec::with_capacity(USUAL_LENGTH);
+    bytes.resize(HEAD_LENGTH, 0);
+    let content = encode_around(message, version, BUFFER_LENGTH_MIN, &mut bytes);
+    let length = bytes.len() - HEAD_LENGTH + content.map_or(0, |(_, content)| content.len());
+    let length = u32::try_from(length).ok().filter(|_| length <= MESSAGE_LENGTH_MAX)?;
+    let rest = content.map(|(at, content)| Box::new([content.clone(), bytes.split_off(at).into()]));
+    fill_head(&mut bytes, length, rest.as_deref().map_or(&[], |rest| rest));
+    Some(Frame { first: bytes.into(), rest })
+}
+
+/// The frame of a vote, with room for a few more behind it.
+pub(super) fn encode_vote(vote: &Message, version: u8) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(USUAL_LENGTH);
+    bytes.resize(HEAD_LENGTH, 0);
+    warlock_paxos::encode(vote, version, &mut bytes);
+    let length = u32::try_from(bytes.len() - HEAD_LENGTH).expect("a vote is short");
+    fill_head(&mut bytes, length, &[]);
+    bytes
 }
 
 /// The message version of a frame; 0 for a filler.
@@ -52,24 +94,27 @@ pub(super) fn version(frame: &[u8]) -> u8 {
 }
 
 /// A frame that says nothing, and shows that long packets get through.
-pub(crate) fn filler() -> Bytes {
+pub(crate) fn filler() -> Frame {
     static FRAME: LazyLock<Bytes> = LazyLock::new(|| {
-        headed(vec![0; HEAD_LENGTH + FILLER_LENGTH as usize], FILLER | FILLER_LENGTH)
+        let mut bytes = vec![0; HEAD_LENGTH + FILLER_LENGTH as usize];
+        fill_head(&mut bytes, FILLER | FILLER_LENGTH, &[]);
+        bytes.into()
     });
-    FRAME.clone()
+    FRAME.clone().into()
 }
 
-/// Fills the space in front of a payload.
-fn headed(mut bytes: Vec<u8>, length: u32) -> Bytes {
-    let length = length.to_le_bytes();
-    let checksum = checksum(length, &bytes[HEAD_LENGTH..]);
-    bytes[..4].copy_from_slice(&length);
+/// Fills the space in front of a payload, which goes on in `rest`.
+fn fill_head(bytes: &mut [u8], length: u32, rest: &[Bytes]) {
+    let first = checksum(length.to_le_bytes(), bytes);
+    let checksum = rest.iter().fold(first, |sum, part| crc32c::crc32c_append(sum, part));
+    bytes[..4].copy_from_slice(&length.to_le_bytes());
     bytes[4..HEAD_LENGTH].copy_from_slice(&checksum.to_le_bytes());
-    Bytes::from(bytes)
 }
 
-fn checksum(length: [u8; 4], payload: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&length), payload)
+/// Overwrites the checksum in `frame`: next to the payload, the length needs no call of its own.
+fn checksum(length: [u8; 4], frame: &mut [u8]) -> u32 {
+    frame[4..HEAD_LENGTH].copy_from_slice(&length);
+    crc32c::crc32c(&frame[4..])
 }
 
 /// Bytes of one connection that are received and not decoded yet.
@@ -97,8 +142,9 @@ impl FrameBuffer {
     /// Decodes all complete frames. After an error the connection must be closed, because the start
     /// of the next frame is unknown.
     pub(crate) fn decode(&mut self) -> Result<Vec<Message>, FrameError> {
-        let mut messages = Vec::new();
-        while let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD_LENGTH>() {
+        // A first push would make room for four, which is beyond the allocator's fast path.
+        let mut messages = Vec::with_capacity(2);
+        while let Some(head) = self.bytes.first_chunk::<HEAD_LENGTH>() {
             let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
             let length = [l0, l1, l2, l3];
             let is_filler = u32::from_le_bytes(length) & FILLER != 0;
@@ -107,12 +153,12 @@ impl FrameBuffer {
             if promised == 0 || promised > most {
                 return Err(FrameError::Length(promised));
             }
-            let Some(payload) = rest.get(..promised) else { break };
-            if checksum(length, payload) != u32::from_le_bytes([c0, c1, c2, c3]) {
+            let Some(frame) = self.bytes.get_mut(..HEAD_LENGTH + promised) else { break };
+            if checksum(length, frame) != u32::from_le_bytes([c0, c1, c2, c3]) {
                 return Err(FrameError::Checksum);
             }
             if !is_filler {
-                messages.push(decode(payload).map_err(FrameError::Message)?);
+                messages.push(decode(&frame[HEAD_LENGTH..]).map_err(FrameError::Message)?);
             }
             self.bytes.advance(HEAD_LENGTH + promised);
         }
@@ -127,12 +173,15 @@ impl FrameBuffer {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Learn, Slot};
+    use warlock_paxos::{
+        Ballot, Batch, FeatureVersion, Incarnation, Learn, LogTime, NodeId, Origin, P2a, Proposal,
+        Propose, Slot, Stamp,
+    };
 
     use super::*;
 
     fn framed(message: &Message) -> Bytes {
-        encode(message, warlock_paxos::MESSAGE_VERSION).unwrap()
+        encode(message, warlock_paxos::MESSAGE_VERSION).unwrap().first
     }
 
     fn message(position: u64) -> Message {
@@ -155,6 +204,36 @@ mod tests {
             }
             assert_eq!(decoded, (0..20).map(message).collect::<Vec<_>>());
             assert!(buffer.is_empty());
+        }
+    }
+
+    #[test]
+    fn long_content_is_shared_and_the_bytes_stay_the_same() {
+        let origin = Origin { node: NodeId::new(2), incarnation: Incarnation::new(3), sequence: 4 };
+        let stamp =
+            Stamp { log_time: LogTime::ZERO, seed: 1, feature_version: FeatureVersion::FIRST };
+        let (ballot, slot, decided) = (Ballot::ZERO, Slot::new(9), Slot::new(7));
+        for length in [0, 3, 1000, BUFFER_LENGTH_MIN, BUFFER_LENGTH_MIN + 1] {
+            let commands: Bytes = (0..=250).cycle().take(length).collect();
+            let batch = Batch::new(stamp, &[Proposal { origin, commands: commands.clone() }]);
+            let messages = [
+                (batch.as_bytes().clone(), Message::P2a(P2a { ballot, slot, batch, decided })),
+                (
+                    commands.clone(),
+                    Message::Propose(Propose { ballot, origin, previous: Some(3), commands }),
+                ),
+            ];
+            for ((content, message), version) in messages.iter().flat_map(|it| [(it, 1), (it, 2)]) {
+                let mut payload = Vec::new();
+                warlock_paxos::encode(message, version, &mut payload);
+                let length = u32::try_from(payload.len()).unwrap().to_le_bytes();
+                let checksum = crc32c::crc32c_append(crc32c::crc32c(&length), &payload);
+                let whole = [&length[..], &checksum.to_le_bytes(), &payload].concat();
+                let frame = encode(message, version).unwrap();
+                assert!(frame.parts().flatten().eq(&whole) && frame.len() == whole.len());
+                let is_shared = frame.parts().any(|part| part.as_ptr() == content.as_ptr());
+                assert_eq!(is_shared, content.len() > BUFFER_LENGTH_MIN);
+            }
         }
     }
 

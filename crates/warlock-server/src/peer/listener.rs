@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use warlock_paxos::Message;
@@ -74,10 +75,7 @@ impl Listener {
                 let stream = Incoming::new(stream);
                 let (peer, lane) = (inbound.link.node, inbound.lane);
                 tracing::info!(%peer, %from, ?lane, "the peer connected");
-                let reason = match lane {
-                    Lane::Main | Lane::Content => self.receive(inbound, stream).await,
-                    Lane::Snapshots => self.receive_snapshots(inbound, stream).await,
-                };
+                let reason = self.receive(inbound, stream).await;
                 let reason = reason.unwrap_or_else(|error| error.to_string());
                 tracing::info!(%peer, ?lane, %reason, "connection from the peer ended");
             }
@@ -103,50 +101,46 @@ impl Listener {
         }
     }
 
-    /// Runs [`Self::receive`] on the thread for snapshots.
-    async fn receive_snapshots(
-        self: &Arc<Self>,
-        inbound: Inbound,
-        stream: Incoming,
-    ) -> io::Result<String> {
-        let (listener, stream) = (Arc::clone(self), stream.move_to(&self.context.streams)?);
-        // Dropping the set ends the task.
-        let mut tasks = JoinSet::new();
-        let receive = async move { listener.receive(inbound, stream).await };
-        tasks.spawn_on(receive, &self.context.streams);
-        tasks.join_next().await.and_then(Result::ok).unwrap_or(Ok(Closed::Stopping.to_string()))
-    }
-
     /// Delivers messages in its turn, and not for long after the connection should have been
     /// renewed. Returns the reason of its end, for the log.
-    async fn receive(&self, inbound: Inbound, stream: Incoming) -> io::Result<String> {
-        let overdue = async {
-            self.context.outlived(inbound.terms, Credentials::requires_tls).await;
-            sleep(inbound.link.renewal_time()).await;
-        };
-        let turn =
-            timeout(inbound.link.renewal_time(), inbound.link.lane(inbound.lane).turn.lock());
-        let Ok(_turn) = turn.await else {
+    async fn receive(self: &Arc<Self>, inbound: Inbound, stream: Incoming) -> io::Result<String> {
+        let Inbound { lane, number, terms, .. } = inbound;
+        let link = Arc::clone(&inbound.link);
+        let Ok(_turn) = timeout(link.renewal_time(), link.lane(lane).turn.lock()).await else {
             return Ok("the connection that it renews has not ended".to_owned());
         };
-        tokio::select! {
-            reason = self.deliver(&inbound, stream) => reason,
-            () = overdue => Ok("its secret is retired, or TLS is required".to_owned()),
-        }
+        let (stream, runtime) = match lane {
+            Lane::Main | Lane::Content => (stream, Handle::current()),
+            Lane::Snapshots => {
+                (stream.move_to(&self.context.streams)?, self.context.streams.clone())
+            }
+        };
+        // In a task of its own, a message polls only its socket. Dropping the set ends the task.
+        let (listener, mut task) = (Arc::clone(self), JoinSet::new());
+        task.spawn_on(async move { listener.deliver(inbound, stream).await }, &runtime);
+        let mut newest = link.lane(lane).newest.subscribe();
+        // The link keeps the sender alive, so this cannot fail.
+        let replaced = async { _ = newest.wait_for(|newest| *newest != number).await };
+        let overdue = async {
+            self.context.outlived(terms, Credentials::requires_tls).await;
+            sleep(link.renewal_time()).await;
+        };
+        let reason = tokio::select! {
+            Some(ended) = task.join_next() => return ended?,
+            () = replaced => "replaced by a newer connection",
+            () = overdue => "its secret is retired, or TLS is required",
+        };
+        // The turn must last until nothing more is delivered.
+        task.shutdown().await;
+        Ok(reason.to_owned())
     }
 
-    async fn deliver(&self, inbound: &Inbound, mut stream: Incoming) -> io::Result<String> {
-        let Inbound { ref link, lane, number, boot, .. } = *inbound;
-        let mut newest = link.lane(lane).newest.subscribe();
+    async fn deliver(&self, inbound: Inbound, mut stream: Incoming) -> io::Result<String> {
+        let Inbound { link, lane, number, boot, .. } = inbound;
+        let newest = &link.lane(lane).newest;
         let (mut buffer, mut unacknowledged) = (FrameBuffer::new(), 0);
         loop {
-            let count = tokio::select! {
-                read = stream.read(buffer.space()) => read?,
-                // The link keeps the sender alive, so this cannot fail.
-                () = async { _ = newest.wait_for(|newest| *newest != number).await } => {
-                    return Ok("replaced by a newer connection".to_owned());
-                }
-            };
+            let count = stream.read(buffer.space()).await?;
             if count == 0 {
                 let within = if buffer.is_empty() { "" } else { " within a frame" };
                 return Ok(format!("closed by the peer{within}"));

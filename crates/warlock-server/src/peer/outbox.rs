@@ -10,14 +10,14 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use bytes::{Buf, Bytes};
+use bytes::Buf;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 use warlock_node::SendWindow;
 use warlock_paxos::Span;
 
-use super::frame;
+use super::frame::{self, Frame};
 use super::limits::{
     BUFFER_LENGTH, BUFFER_LENGTH_MAX, BUFFER_LENGTH_MIN, HELD_BYTES_MAX, HELD_TIME_MAX,
 };
@@ -114,28 +114,28 @@ impl Outbox {
     }
 
     /// Sends or queues one frame, or drops and counts it.
-    pub(super) fn push(&self, frame: Bytes) {
+    pub(super) fn push(&self, frame: Frame) {
         self.push_joined(frame, 1);
     }
 
     /// The same for the frames of so many messages, one behind the other.
-    pub(super) fn push_joined(&self, mut frame: Bytes, messages: usize) {
+    pub(super) fn push_joined(&self, mut frame: Frame, messages: usize) {
         let mut state = self.state.lock();
-        if !state.takes(&frame) {
+        if !state.takes(&frame.first) {
             self.metrics.dropped_messages.inc();
             return;
         }
         if state.queue.is_empty()
             && !state.writing
-            && frame.len() <= BUFFER_LENGTH_MIN
+            && frame.is_short()
             && let Some(socket) = state.socket.as_ref().and_then(Weak::upgrade)
             // If the connection is broken, the writing task finds that out too.
-            && let Ok(written) = socket.try_write(&mut [IoSlice::new(&frame)])
+            && let Ok(written) = socket.try_write(&mut [IoSlice::new(&frame.first)].as_mut_slice())
         {
-            frame.advance(written);
+            frame.first.advance(written);
             state.room.note_sent(written);
             self.metrics.sent_bytes.inc_by(written as u64);
-            if frame.is_empty() {
+            if frame.first.is_empty() {
                 self.metrics.sent_messages.inc_by(messages as u64);
                 if socket.has_unsent() {
                     state.writing = true;
@@ -155,7 +155,7 @@ impl Outbox {
     }
 
     /// The same for a frame that must leave the room in the queue to others.
-    pub(super) fn offer(&self, frame: Bytes) {
+    pub(super) fn offer(&self, frame: Frame) {
         if self.state.lock().queue.is_short() {
             self.push(frame);
         } else {
@@ -164,10 +164,10 @@ impl Outbox {
     }
 
     /// The same for a frame that may wait a moment for more of its kind.
-    pub(super) fn hold(&self, frame: Bytes) {
+    pub(super) fn hold(&self, frame: Frame) {
         let mut state = self.state.lock();
         let is_first = state.queue.is_empty();
-        let may_wait = state.takes(&frame) && (is_first || state.held_until.is_some());
+        let may_wait = state.takes(&frame.first) && (is_first || state.held_until.is_some());
         if !may_wait || state.queue.bytes() + frame.len() > HELD_BYTES_MAX {
             drop(state);
             return self.push(frame);
@@ -185,7 +185,7 @@ impl Outbox {
     }
 
     /// Queues a heartbeat. The first of a connection, and one each second, follows a filler.
-    pub(super) fn ask(&self, round: u64, frame: Bytes) {
+    pub(super) fn ask(&self, round: u64, frame: Frame) {
         let (mut state, now) = (self.state.lock(), Instant::now());
         if state.asked.len() == ROUNDS_REMEMBERED {
             state.asked.pop_front();
@@ -257,7 +257,7 @@ impl Outbox {
 
     /// Takes the frames of one write, or marks the lane idle. Returns the size for the socket
     /// buffer of a content lane.
-    pub(super) fn take(&self, out: &mut VecDeque<Bytes>) -> usize {
+    pub(super) fn take(&self, out: &mut VecDeque<Frame>) -> usize {
         let mut state = self.state.lock();
         if state.held_until.is_none() {
             state.queue.take(out);
@@ -314,11 +314,11 @@ mod tests {
     fn taken(outbox: &Outbox) -> Vec<usize> {
         let mut frames = VecDeque::new();
         outbox.take(&mut frames);
-        frames.iter().map(Bytes::len).collect()
+        frames.iter().map(Frame::len).collect()
     }
 
-    fn frame(length: usize) -> Bytes {
-        vec![0; length].into()
+    fn frame(length: usize) -> Frame {
+        bytes::Bytes::from(vec![0; length]).into()
     }
 
     #[test]

@@ -4,15 +4,15 @@ use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes};
 use rustix::net::sockopt;
 use tokio::io::Interest;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::context::Link;
+use super::frame::Frame;
 use super::handshake::Lane;
-use super::limits::{WRITE_FRAMES_MAX, WRITE_STALL_MAX};
+use super::limits::WRITE_STALL_MAX;
 use super::outbox::Outbox;
 use super::secure::Outgoing;
 
@@ -42,10 +42,11 @@ pub(super) async fn pump(
                 reason = connection.closed() => return reason,
             }
         }
-        let (count, bytes) = (frames.len(), frames.iter().map(Bytes::len).sum::<usize>());
-        if let Err(error) = write_all(&connection, &mut frames, outbox, &mut buffer).await {
+        let (count, bytes) = (frames.len(), frames.iter().map(Frame::len).sum::<usize>());
+        if let Err(error) = write_all(&connection, &frames, outbox, &mut buffer).await {
             return error.to_string();
         }
+        frames.clear();
         link.metrics.sent_messages.inc_by(count as u64);
         link.metrics.sent_bytes.inc_by(bytes as u64);
     }
@@ -71,33 +72,23 @@ impl SendBuffer {
 /// Writes all frames with as few system calls as the socket allows.
 async fn write_all(
     connection: &Outgoing,
-    frames: &mut VecDeque<Bytes>,
+    frames: &VecDeque<Frame>,
     outbox: &Outbox,
     buffer: &mut SendBuffer,
 ) -> io::Result<()> {
-    let mut is_left = true;
+    let mut slices = Vec::with_capacity(frames.len());
+    slices.extend(frames.iter().flat_map(Frame::parts).map(|part| IoSlice::new(part)));
+    let (mut left, mut is_left) = (&mut slices[..], true);
     while is_left {
-        let write = connection.socket().async_io(Interest::WRITABLE, || {
-            let mut slices = [IoSlice::new(&[]); WRITE_FRAMES_MAX];
-            slices.iter_mut().zip(&*frames).for_each(|(slice, frame)| *slice = IoSlice::new(frame));
-            connection.try_write(&mut slices[..frames.len().min(WRITE_FRAMES_MAX)])
-        });
+        let write =
+            connection.socket().async_io(Interest::WRITABLE, || connection.try_write(&mut left));
         let stalled = || io::Error::new(io::ErrorKind::TimedOut, "the peer stopped reading");
-        let mut written = timeout(WRITE_STALL_MAX, write).await.map_err(|_| stalled())??;
-        if written == 0 && !frames.is_empty() {
+        let written = timeout(WRITE_STALL_MAX, write).await.map_err(|_| stalled())??;
+        if written == 0 && !left.is_empty() {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        let taken = written;
-        while let Some(first) = frames.front_mut() {
-            if written < first.len() {
-                first.advance(written);
-                break;
-            }
-            written -= first.len();
-            frames.pop_front();
-        }
-        is_left = !frames.is_empty() || connection.has_unsent();
-        buffer.resize(connection, outbox.note_written(taken))?;
+        is_left = !left.is_empty() || connection.has_unsent();
+        buffer.resize(connection, outbox.note_written(written))?;
     }
     Ok(())
 }

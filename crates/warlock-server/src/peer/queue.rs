@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use bytes::Bytes;
-
+use super::frame::Frame;
 use super::limits::{
     QUEUE_BYTES_MAX, QUEUE_FRAMES_MAX, QUEUE_SHORT_BYTES, QUEUE_SHORT_FRAMES, WRITE_BYTES_MAX,
     WRITE_FRAMES_MAX,
@@ -11,13 +10,13 @@ use super::limits::{
 
 #[derive(Debug, Default)]
 pub(super) struct SendQueue {
-    frames: VecDeque<Bytes>,
+    frames: VecDeque<Frame>,
     bytes: usize,
 }
 
 impl SendQueue {
     /// Appends `frame`, or returns false if the queue is full. Roles resend what is lost.
-    pub(super) fn push(&mut self, frame: Bytes) -> bool {
+    pub(super) fn push(&mut self, frame: Frame) -> bool {
         let is_full = self.bytes + frame.len() > QUEUE_BYTES_MAX;
         if self.frames.len() >= QUEUE_FRAMES_MAX || is_full {
             return false;
@@ -27,7 +26,7 @@ impl SendQueue {
         true
     }
 
-    pub(super) fn take(&mut self, out: &mut VecDeque<Bytes>) {
+    pub(super) fn take(&mut self, out: &mut VecDeque<Frame>) {
         let mut bytes = 0;
         while out.len() < WRITE_FRAMES_MAX
             && bytes < WRITE_BYTES_MAX
@@ -57,8 +56,8 @@ impl SendQueue {
 mod tests {
     use super::*;
 
-    fn frame(length: usize) -> Bytes {
-        Bytes::from(vec![0; length])
+    fn frame(length: usize) -> Frame {
+        bytes::Bytes::from(vec![0; length]).into()
     }
 
     #[test]

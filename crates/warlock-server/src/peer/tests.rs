@@ -89,7 +89,7 @@ fn message(position: u64) -> Message {
 }
 
 fn frames(positions: impl IntoIterator<Item = u64>) -> Vec<u8> {
-    let frame = |n| frame::encode(&message(n), MESSAGE_VERSION).unwrap().to_vec();
+    let frame = |n| frame::encode(&message(n), MESSAGE_VERSION).unwrap().first.to_vec();
     positions.into_iter().flat_map(frame).collect()
 }
 

@@ -222,9 +222,8 @@ impl Transport {
     pub(crate) fn prepare(&self, votes: &mut Votes, to: NodeId, vote: &Message, memory: Durable) {
         if let Some(link) = self.links.borrow().get(&to)
             && let Some(version) = link.main.outbox.version_or_count()
-            && let Some(frame) = frame::encode(vote, version)
         {
-            votes.add(&link.main.outbox, &frame, memory);
+            votes.add(&link.main.outbox, vote, version, memory);
         }
     }
 
@@ -321,7 +320,7 @@ impl Drop for Transport {
 fn is_spare(node: NodeId, quorum: &[NodeId], batch: &Batch) -> bool {
     !quorum.is_empty()
         && !quorum.contains(&node)
-        && batch.proposals().iter().all(|proposal| proposal.origin.node != node)
+        && batch.entries().all(|(origin, _)| origin.node != node)
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
-use warlock_paxos::Durable;
+use bytes::Bytes;
+use warlock_paxos::{Durable, Message};
 
-use super::BootBook;
 use super::outbox::Outbox;
+use super::{BootBook, frame};
 
 /// Encoded votes whose records are not durable yet.
 pub(crate) struct Votes {
@@ -25,13 +26,26 @@ impl Default for Votes {
 }
 
 impl Votes {
-    pub(super) fn add(&mut self, outbox: &Arc<Outbox>, frame: &[u8], memory: Durable) {
-        self.join(outbox, frame, 1);
+    pub(super) fn add(
+        &mut self,
+        outbox: &Arc<Outbox>,
+        vote: &Message,
+        version: u8,
+        memory: Durable,
+    ) {
+        self.join(Arc::clone(outbox), frame::encode_vote(vote, version), 1);
         self.memory.raise(&memory);
     }
 
-    pub(crate) fn append(&mut self, later: &Self) {
-        later.runs.iter().for_each(|(outbox, frames, count)| self.join(outbox, frames, *count));
+    pub(crate) fn append(&mut self, later: Self) {
+        if self.runs.is_empty() {
+            self.runs = later.runs;
+        } else {
+            later
+                .runs
+                .into_iter()
+                .for_each(|(outbox, frames, count)| self.join(outbox, frames, count));
+        }
         self.memory.raise(&later.memory);
     }
 
@@ -44,17 +58,17 @@ impl Votes {
         // disk.
         boots.note_durable(&self.memory);
         for (outbox, frames, count) in self.runs {
-            outbox.push_joined(frames.into(), count);
+            outbox.push_joined(Bytes::from(frames).into(), count);
         }
     }
 
-    fn join(&mut self, outbox: &Arc<Outbox>, frames: &[u8], count: usize) {
+    fn join(&mut self, outbox: Arc<Outbox>, frames: Vec<u8>, count: usize) {
         match self.runs.last_mut() {
-            Some((last, joined, joined_count)) if Arc::ptr_eq(last, outbox) => {
-                joined.extend_from_slice(frames);
+            Some((last, joined, joined_count)) if Arc::ptr_eq(last, &outbox) => {
+                joined.extend_from_slice(&frames);
                 *joined_count += count;
             }
-            Some(_) | None => self.runs.push((Arc::clone(outbox), frames.to_vec(), count)),
+            Some(_) | None => self.runs.push((outbox, frames, count)),
         }
     }
 }

@@ -195,7 +195,7 @@ impl Group {
         match op {
             LogOp::Append(Append { records, votes, is_awaited }) => {
                 self.is_awaited |= is_awaited;
-                self.votes.append(&votes);
+                self.votes.append(votes);
                 records.iter().for_each(|record| wal.append(record));
                 self.records += records.len() as u64;
             }

@@ -30,15 +30,17 @@ impl Outgoing {
         &self.socket
     }
 
-    /// Takes all bytes that it can without blocking, and fails with `WouldBlock` if it takes none.
+    /// Removes from `slices` what it can write at once, or fails with `WouldBlock` if that is none.
     /// Bytes that it took are sealed and cannot be dropped any more. While it
     /// [has some left](Self::has_unsent), it must be called again, if only with no bytes.
-    pub(in crate::peer) fn try_write(&self, mut slices: &mut [IoSlice<'_>]) -> io::Result<usize> {
+    pub(in crate::peer) fn try_write(&self, slices: &mut &mut [IoSlice<'_>]) -> io::Result<usize> {
         let Some(tls) = &self.tls else {
-            return match slices {
+            let taken = match slices {
                 [only] => self.socket.try_write(only),
                 _ => self.socket.try_write_vectored(slices),
-            };
+            }?;
+            IoSlice::advance_slices(slices, taken);
+            return Ok(taken);
         };
         let (mut tls, mut taken) = (tls.lock(), 0);
         loop {
@@ -55,7 +57,7 @@ impl Outgoing {
                 0 => return Ok(taken),
                 count => {
                     taken += count;
-                    IoSlice::advance_slices(&mut slices, count);
+                    IoSlice::advance_slices(slices, count);
                 }
             }
         }

@@ -258,7 +258,7 @@ async fn sealed_bytes_that_the_socket_did_not_take_are_sent_later() {
     // Nobody reads, so some frame is sealed whole and written in part.
     let mut pushed = 0;
     while !outgoing.has_unsent() {
-        outbox.push(Bytes::from(vec![0; 9999]));
+        outbox.push(Bytes::from(vec![0; 9999]).into());
         pushed += 9999;
     }
     assert!(!outbox.switch(&outgoing), "a frame stays on one connection");
