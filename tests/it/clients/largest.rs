@@ -91,6 +91,8 @@ fn the_largest_of_each_kind_goes_every_way_and_one_byte_more_is_refused() {
     cluster.await_ready();
     let follower = cluster.follower();
     eventually("it is reset", || cluster.node(follower).ask("RESET").map(drop));
+    // Until it has stopped, the node still shows the digest of its old state.
+    cluster.node(follower).await_log("discarding the state of this node");
     cluster.await_agreement();
     check(cluster.node(follower), &key, &rest);
 
