@@ -1,4 +1,4 @@
-"""The programs of docs/using/recipes.md as they stand there, with the lock free, held, and lost."""
+"""The JavaScript of docs/using/recipes.md as it stands there, with the lock free, held, and lost."""
 
 import os
 import subprocess
@@ -13,11 +13,8 @@ page = (Path(__file__).parents[2] / "docs/using/recipes.md").read_text()
 recipe = page.split(f"\n## {library}\n")[1].split("```")[1].split("\n", 1)[1]
 ip, port = sys.argv[2].split(":")
 recipe = recipe.replace("127.0.0.1", ip).replace("7001", port)
-if library == "redis-py":
-    interpreter, file, work = sys.executable, "recipe.py", 'print("working with", token)'
-else:
-    interpreter, file, work = "node", "recipe.mjs", "console.log(`working with ${token}`)"
-    Path("node_modules").symlink_to(os.environ["NODE_PATH"])
+interpreter, file, work = "node", "recipe.mjs", "console.log(`working with ${token}`)"
+Path("node_modules").symlink_to(os.environ["NODE_PATH"])
 call = clients(decode_responses=True, protocol=3)[2].execute_command
 
 

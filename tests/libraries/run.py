@@ -45,7 +45,6 @@ TESTS = [
     Test("connect-redis", "libraries.js", "npm connect-redis", False),
     Test("limits", "frameworks.py", "pypi limits", True),
     Test("rate-limiter-flexible", "libraries.js", "npm rate-limiter-flexible", True),
-    Test("recipe-redis-py", "recipes.py", "pypi redis", True),
     Test("recipe-node-redis", "recipes.py", "npm redis", True),
     Test("redis-rs", "rust-clients", "crate redis", False),
     Test("fred", "rust-clients", "crate fred", False),

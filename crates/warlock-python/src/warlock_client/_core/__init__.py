@@ -1,0 +1,1 @@
+"""The protocol, written once as coroutines. `runtime` explains how threads and asyncio run them."""

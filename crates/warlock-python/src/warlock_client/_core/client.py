@@ -1,0 +1,157 @@
+"""The settings of a client, and its state in each process."""
+
+import atexit
+import os
+import re
+import socket
+import threading
+import weakref
+from collections.abc import Callable, Iterable
+from typing import ClassVar
+
+from ..errors import Unavailable
+from . import arguments
+from .cluster import Cluster
+from .codec import Codec
+from .login import File, Login
+from .members import Members
+from .runtime import BLOCKING, Runtime, now, run
+from .session import Session
+
+DAY = 24 * 60 * 60
+
+
+class Process:
+    """What a client has in one process. A forked child leaves that of its parent untouched."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.session: Session | None = None
+        self.mutex = threading.RLock()
+        self._pid = os.getpid()
+
+    def close(self) -> None:
+        if self._pid == os.getpid():
+            with self.mutex:
+                if self.session:
+                    self.session.close()
+            self.cluster.close()
+
+
+class Client:
+    def __init__(
+        self, runtime: Runtime, login: Login, codec: Codec, name: str, ttl: float, timeout: float
+    ) -> None:
+        self.runtime, self.codec, self.members = runtime, codec, Members(login)
+        self.is_closed = False
+        self._login, self._name, self._ttl, self._timeout = login, name, ttl, timeout
+        self._processes: dict[int, Process] = {}
+        CLIENTS.add(self)
+
+    @property
+    def cluster(self) -> Cluster:
+        self.check_open()
+        return self._process().cluster
+
+    async def session(self) -> Session:
+        """The session of this process. One that is lost is replaced."""
+        process, deadline = self._process(), now() + self._timeout
+        while True:
+            with process.mutex:
+                self.check_open()
+                if process.session is None or process.session.lease.loss():
+                    process.session = Session(process.cluster, self._ttl)
+                session = process.session
+            await session.opened(self.runtime)
+            if not session.lease.loss():
+                return session
+            if now() > deadline:
+                raise Unavailable(f"replies take longer than ttl={self._ttl}: raise it")
+
+    def keep_until_closed(self) -> None:
+        """Keeps the garbage collector from ending a lock or a key that the program relies on."""
+        KEPT.add(self)
+
+    async def close(self, runtime: Runtime) -> None:
+        self.is_closed = True
+        process = self._process()
+        process.close()
+        if process.session:
+            await process.session.closed(runtime)
+        KEPT.discard(self)
+
+    def check_open(self) -> None:
+        if self.is_closed:
+            raise RuntimeError("this Warlock client is closed: create a new one")
+
+    def _process(self) -> Process:
+        if (pid := os.getpid()) not in self._processes:
+            name = self._name or re.sub("[^!-~]", "", f"{socket.gethostname()[:64]}:{pid}")
+            process = Process(Cluster(self._login, self.members, name, self._ttl, self._timeout))
+            self._processes.setdefault(pid, process)
+            weakref.finalize(self, process.close).atexit = False
+        return self._processes[pid]
+
+
+CLIENTS: weakref.WeakSet[Client] = weakref.WeakSet()
+KEPT: set[Client] = set()
+
+
+@atexit.register
+def close_clients() -> None:
+    for client in list(CLIENTS):
+        if not client.is_closed:
+            run(client.close(BLOCKING))
+
+
+class BaseWarlock:
+    """What the two classes `Warlock` share."""
+
+    _runtime: ClassVar[Callable[[], Runtime]]
+
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        *,
+        ttl: float = 10,
+        timeout: float = 10,
+        name: str | None = None,
+        db: int = 0,
+        decode_responses: bool = False,
+        username: str | None = None,
+        password: str | None = None,
+        credentials: File | None = None,
+        ssl: bool = False,
+        ssl_ca_certs: File | None = None,
+        ssl_certfile: File | None = None,
+        ssl_keyfile: File | None = None,
+    ) -> None:
+        """Checks the arguments. The client connects when it is entered or first used.
+
+        Args:
+            addresses: `host:port` or a URL; several as a list, or with commas.
+            ttl: Seconds for which others wait for the locks of a process that has died.
+            timeout: Seconds for which a command is repeated while no node serves.
+            name: What operators see of this client. The default is `host:pid`.
+            credentials: A credentials file, as `warlock-admin` writes it.
+
+        The other arguments are those of `redis.Redis`.
+        """
+        pems = {"ca": ssl_ca_certs, "certificate": ssl_certfile, "key": ssl_keyfile}
+        user = {"username": username, "password": password}
+        self._client = Client(
+            type(self)._runtime(),
+            Login.of(addresses, credentials, db=db, tls=ssl, **user, **pems),
+            Codec(decode_responses),
+            "" if name is None else arguments.label("name", name),
+            arguments.seconds("ttl", ttl, 0.1, DAY),
+            arguments.seconds("timeout", timeout, 0.1, DAY),
+        )
+
+    def __repr__(self) -> str:
+        return f"<Warlock {','.join(self.addresses)}>"
+
+    @property
+    def addresses(self) -> list[str]:
+        """The given nodes, and then those that the client has learned of."""
+        return [str(node) for node in self._client.members.nodes]

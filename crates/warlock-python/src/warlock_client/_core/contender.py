@@ -1,0 +1,164 @@
+"""One acquisition of a lock, from its request to its release."""
+
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from redis import RedisError
+
+from ..errors import LockLost, LockTimeout, Unavailable
+from . import arguments
+from .client import Client
+from .connection import Command, checked, is_error
+from .ledger import Claim, Request
+from .runtime import now
+from .session import Session, log
+
+NAMES_MAX = 32
+PERMITS_MAX = 2**31 - 1
+REVOKED = "it was force-released, or has expired"
+
+
+class Terms(NamedTuple):
+    """What is asked for."""
+
+    names: list[bytes]
+    wait: float
+    mode: Command = ()
+    candidate: str | None = None
+
+    @classmethod
+    def of(
+        cls, names: list[arguments.Text], wait: float | None, shared: bool, permits: int | None
+    ) -> "Terms":
+        unique = list(dict.fromkeys(map(arguments.lock_name, names)))
+        arguments.integer("the number of names", len(unique), 1, NAMES_MAX)
+        if not isinstance(shared, bool):
+            raise TypeError(f"shared must be True or False, not {shared!r}")
+        mode: Command = ("SHARED",) if shared else ()
+        if permits is not None:
+            if shared:
+                raise ValueError("a lock is either shared or has permits: give only one of them")
+            mode = ("PERMITS", arguments.integer("permits", permits, 1, PERMITS_MAX))
+        return cls(unique, arguments.limit("wait", wait), mode)
+
+    def __str__(self) -> str:
+        return ", ".join(repr(name.decode(errors="replace")) for name in self.names)
+
+
+class Contender:
+    """Whoever acquires it calls `abandon` in the end, whatever was raised in between."""
+
+    session: Session
+    request: Request
+    token: int
+
+    def __init__(self, client: Client, terms: Terms) -> None:
+        self.client, self.terms = client, terms
+        self.is_released = False
+        self._is_entered = False
+        self._final_loss: str | None = None
+
+    async def acquire(self) -> None:
+        deadline = now() + self.terms.wait
+        try:
+            while not await self._contend(deadline):
+                if now() >= deadline and not self.session.lease.loss():
+                    raise LockTimeout(f"lock {self.terms} was not free within {self.terms.wait} s")
+        except GeneratorExit:
+            raise  # A coroutine that is being destroyed cannot wait.
+        except BaseException:
+            with suppress(RedisError):
+                await self._give_up(is_hurried=True)
+            raise
+
+    async def release(self, pending: BaseException | None = None) -> None:
+        """Raises `LockLost` if the lock has not lasted, unless that would hide `pending`."""
+        if self.is_released or self.session.lease.is_inherited:
+            return
+        self._final_loss, self.is_released = self.loss(), True
+        try:
+            if not await self._give_up(is_hurried=pending is not None):
+                self._final_loss = self._final_loss or REVOKED
+        except RedisError as error:
+            # The work was done under the lock, so it must not look as if it had failed.
+            log.warning("lock %s will be released in the background: %s", self.terms, error)
+        if self._final_loss and pending is None:
+            self.check()
+
+    def abandon(self) -> None:
+        """Leaves whatever remains to the session's threads."""
+        if self._is_entered and not self.session.lease.is_inherited:
+            self._final_loss, self.is_released = self.loss(), True
+            self._retire(self._claim())
+
+    def loss(self) -> str | None:
+        if self.is_released:
+            return self._final_loss
+        return self.session.lease.loss() or (None if self.request.grant else REVOKED)
+
+    def check(self) -> None:
+        if loss := self.loss():
+            raise LockLost(f"lock {self.terms} is lost: {loss}")
+        if self.is_released:
+            raise LockLost(f"lock {self.terms} was released")
+
+    async def _contend(self, deadline: float) -> bool:
+        """Asks, and waits for news. Returns whether the lock is held."""
+        try:
+            # A waiter whose session is lost has nothing to stop, so it joins the queue again.
+            if not self._is_entered or self.session.lease.loss():
+                self.session = session = await self.client.session()
+                self.request = session.request(self.terms.candidate or session.cluster.name)
+                self._is_entered = True
+                session.enter(self.request)
+            await self._ask()
+        except Unavailable as error:
+            # A cluster that has never answered is more likely a wrong address than an outage.
+            if now() >= deadline or not self.client.members.cluster_id:
+                raise
+            log.warning("still waiting for lock %s: %s", self.terms, error)
+            return False
+        request, lease = self.request, self.session.lease
+        await self.client.runtime.until(
+            request.changed, lambda: request.grant or request.must_ask or lease.loss(), deadline
+        )
+        if (token := request.grant) is None or lease.loss():
+            return False
+        self.token = request.taken = token
+        return True
+
+    async def _ask(self) -> None:
+        self.request.must_ask = False
+        reply = await self._send(channel := self.session.channel)
+        if channel and is_error(reply, "NOPERM") and not is_error(reply := await self._send(None)):
+            self.session.channel = None
+        if not self.session.is_ended_by(reply) and isinstance(checked(reply), int):
+            self.request.note_grant(reply)
+
+    async def _send(self, channel: str | None) -> Any:
+        name, *others = self.terms.names
+        command = ["LOCK.ACQUIRE", name, self.request.owner, *self.terms.mode]
+        command += ["SESSION", self.session.id]
+        if self.terms.wait:
+            command += ["QUEUE", 0]
+        if channel:
+            command += ["NOTIFY", channel]
+        if others:
+            command += ["ALSO", *others]
+        return (await self.session.cluster.call(self.client.runtime, command)).reply
+
+    async def _give_up(self, *, is_hurried: bool) -> bool:
+        """False if the cluster says that the grant had ended before."""
+        if not self._is_entered or self.session.lease.loss():
+            return True
+        timeout = self.session.cluster.patience if is_hurried else None
+        has_lasted = await self.session.give_up(self.client.runtime, self._claim(), timeout)
+        self._retire(None)
+        return has_lasted
+
+    def _retire(self, left_behind: Claim | None) -> None:
+        self.session.retire(self.request, left_behind)
+        self._is_entered = False
+
+    def _claim(self) -> Claim:
+        return Claim(self.terms.names[0], self.request.owner, self.request.taken)

@@ -1,0 +1,41 @@
+"""An election is a lock whose owner carries the name of the candidate."""
+
+from typing import NamedTuple
+
+from . import arguments
+from .client import Client
+from .connection import pairs
+from .contender import Terms
+
+ASK_EVERY = 0.25
+
+
+class Leader(NamedTuple):
+    """The name that the leader has campaigned under, and the token of its lock."""
+
+    candidate: str
+    token: int
+
+
+class BaseElection:
+    def __init__(self, client: Client, name: arguments.Text) -> None:
+        self._client, self._name = client, arguments.lock_name(name)
+
+    def _terms(self, candidate: str, wait: float | None) -> Terms:
+        label = arguments.label("candidate", candidate)
+        return Terms([self._name], arguments.limit("wait", wait), candidate=label)
+
+    async def _leader(self) -> Leader | None:
+        info = await self._client.cluster.query(self._client.runtime, "LOCK.INFO", self._name)
+        if not (holders := pairs(info)[b"holders"]):
+            return None
+        holder = pairs(holders[0])
+        return Leader(holder[b"owner"].decode(errors="replace").rsplit("#", 1)[0], holder[b"token"])
+
+    async def _successor(self, known: Leader | None) -> Leader | None:
+        """Waits until the leader differs from this one, or the client is closed."""
+        while not self._client.is_closed:
+            if (leader := await self._leader()) != known:
+                return leader
+            await self._client.runtime.sleep(ASK_EVERY)
+        return None

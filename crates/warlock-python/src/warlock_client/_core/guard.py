@@ -1,0 +1,70 @@
+"""Commands that the cluster executes once, and only while a token holds its lock."""
+
+from typing import Any
+
+from ..errors import Unavailable
+from .codec import Call
+from .connection import Command, checked, is_error
+from .contender import Contender
+
+
+class BaseGuarded:
+    """What the command methods of redis-py need of their class."""
+
+    def __init__(self, contender: Contender) -> None:
+        self._contender, self._codec = contender, contender.client.codec
+
+    def get_encoder(self) -> Any:
+        return self._codec.encoder
+
+    def get_connection_kwargs(self) -> Any:
+        return self._codec.model.get_connection_kwargs()
+
+    async def _execute(self, call: Call) -> Any:
+        if call.name == "SCRIPT LOAD":  # It cannot be guarded, and changes no key.
+            client = self._contender.client
+            reply = await client.cluster.query(client.runtime, *call.words)
+        else:
+            reply = await self._send(self._guard(call))
+        return self._results([call], [reply], raise_on_error=True)[0]
+
+    async def _send(self, *commands: Command) -> Any:
+        contender = self._contender
+        contender.check()
+        try:
+            return await contender.session.lanes.call(contender.client.runtime, *commands)
+        except Unavailable:
+            contender.check()
+            raise
+
+    def _guard(self, call: Call) -> Command:
+        return ("LOCK.GUARD", self._contender.terms.names[0], self._contender.token, *call.words)
+
+    def _results(self, calls: list[Call], replies: list[Any], raise_on_error: bool) -> list[Any]:
+        contender = self._contender
+        # A command can also be refused for another token, which is its own affair.
+        if replies and is_error(replies[0], f"FENCED token {contender.token} "):
+            contender.request.note_end(contender.token)
+            contender.check()
+        results = [self._codec.result(*pair) for pair in zip(calls, replies, strict=True)]
+        for result in results:
+            if raise_on_error and isinstance(result, Exception):
+                raise result
+        return results
+
+
+class BasePipeline(BaseGuarded):
+    """Collects commands for one transaction."""
+
+    def __init__(self, contender: Contender) -> None:
+        super().__init__(contender)
+        self._calls: list[Call] = []
+
+    def execute_command(self, *args: Any, **options: Any) -> Any:
+        self._calls.append(self._codec.call(args, options))
+        return self
+
+    async def _commit(self, raise_on_error: bool) -> list[Any]:
+        calls, self._calls = self._calls, []
+        replies = checked(await self._send(["MULTI"], *map(self._guard, calls), ["EXEC"]))
+        return self._results(calls, replies, raise_on_error)

@@ -1,0 +1,170 @@
+"""Addresses, credentials files and TLS. No message quotes what may hold a password."""
+
+import ipaddress
+import os
+import re
+import ssl
+import tempfile
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+from urllib.parse import unquote, unquote_to_bytes, urlsplit
+
+from . import arguments
+
+File = str | os.PathLike[str]
+
+FILE_BYTES_MAX = 1024 * 1024
+PLAIN_SCHEMES = ("redis", "valkey", "tcp", "unix")
+TLS_SCHEMES = ("rediss", "valkeys", "tls")
+PEM_PARTS = ("ca", "certificate", "key")
+
+
+class Node(NamedTuple):
+    """A host and a port, or the path of a Unix socket and None."""
+
+    host: str
+    port: int | None
+
+    def __str__(self) -> str:
+        if self.port is None:
+            return self.host
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host == "localhost"
+
+
+@dataclass(frozen=True)
+class Login:
+    """The given nodes, and how to log in to any node."""
+
+    nodes: list[Node]
+    username: bytes
+    password: bytes = field(repr=False)
+    db: int
+    tls: ssl.SSLContext | None
+    has_certificate: bool
+
+    @classmethod
+    def of(cls, addresses: str | Iterable[str], credentials: File | None, **given: Any) -> "Login":
+        """What an address says comes before what is `given`, and that before the file."""
+        nodes, in_addresses = parse_addresses(addresses)
+        parts: dict[str, Any] = {} if credentials is None else read_credentials(credentials)
+        for name, value in given.items():
+            if value is not None:
+                parts[name] = read_file(value) if name in PEM_PARTS else value
+        parts |= in_addresses
+        return cls(
+            nodes,
+            arguments.text("username", parts.get("username", "")),
+            arguments.text("password", parts.get("password", "")),
+            arguments.integer("db", parts.get("db", 0), 0, 15),
+            tls_context(parts) if parts.get("tls") or parts.keys() & PEM_PARTS else None,
+            "certificate" in parts,
+        )
+
+
+def parse_addresses(addresses: str | Iterable[str]) -> tuple[list[Node], dict[str, Any]]:
+    """The nodes, and the parts of a login that their URLs hold."""
+    if isinstance(addresses, str):
+        addresses = addresses.split(",")
+    addresses = list(addresses) if isinstance(addresses, Iterable) else [addresses]
+    if not all(isinstance(it, str) for it in addresses):
+        raise TypeError('addresses must be a string such as "127.0.0.1:7001", or a list of them')
+    parsed = [parse_address(it.strip()) for it in addresses if it.strip()]
+    if not parsed:
+        raise ValueError('give the address of at least one node, such as "127.0.0.1:7001"')
+    login: dict[str, Any] = {}
+    for _, parts in parsed:
+        for name, value in parts.items():
+            if value and login.setdefault(name, value) != value:
+                raise ValueError(f"the addresses differ in their {name}: one holds for all nodes")
+    return [node for node, _ in parsed], login
+
+
+def parse_address(text: str) -> tuple[Node, dict[str, Any]]:
+    if text.startswith(("/", "./", "../")):
+        return Node(text, None), {}
+    if "://" not in text:
+        text = f"redis://:{text}" if text.isdigit() else f"redis://{text}"
+    try:
+        url = urlsplit(text)
+        node = Node(url.hostname or "127.0.0.1", 6379 if url.port is None else url.port)
+        is_sound = node.port and not url.fragment and b" " not in node.host.encode("idna")
+    except ValueError:
+        is_sound = False
+    if not is_sound:
+        raise ValueError(
+            "an address is HOST:PORT or a URL, with a port from 1 to 65535, an IPv6 host in "
+            "brackets, and a password percent-encoded"
+        )
+    if url.scheme not in PLAIN_SCHEMES + TLS_SCHEMES:
+        raise ValueError("the scheme of an address must be redis://, rediss:// or unix://")
+    query = dict(pair.partition("=")[::2] for pair in url.query.split("&") if pair)
+    # Another option may ask for protection that it would not get.
+    if query.keys() - {"db", "username", "password", "protocol"}:
+        raise ValueError("the query of an address may only have db, username and password")
+    is_socket = url.scheme == "unix"
+    db = query.get("db", "" if is_socket else url.path.strip("/")) or "0"
+    if not db.isdecimal():
+        raise ValueError("only the number of a database may follow the port of an address")
+    return Node(unquote(url.path), None) if is_socket else node, {
+        "username": unquote_to_bytes(query.get("username", url.username or "")),
+        "password": unquote_to_bytes(query.get("password", url.password or "")),
+        "db": int(db),
+        "tls": url.scheme in TLS_SCHEMES,
+    }
+
+
+def read_file(path: File) -> str:
+    with open(os.fspath(path), "rb") as file:
+        content = file.read(FILE_BYTES_MAX + 1)
+    if len(content) > FILE_BYTES_MAX:
+        raise ValueError(f"{path} has more than 1 MiB, which is too much for credentials")
+    return content.decode("utf-8-sig", "replace")
+
+
+def read_credentials(path: File) -> dict[str, str]:
+    parts: dict[str, str] = {}
+    section = None
+    for number, line in enumerate(map(str.strip, read_file(path).split("\n")), 1):
+        if not line or line.startswith("#"):
+            continue
+        if setting := re.fullmatch(r"(user|password)\s*=\s*(.*)", line):
+            parts["username" if setting[1] == "user" else "password"] = setting[2]
+        elif heading := re.fullmatch(r"\[(ca|certificate|key)]", line):
+            parts[section := heading[1]] = ""
+        elif section and not line.startswith("["):
+            parts[section] += line + "\n"
+        else:
+            raise ValueError(
+                f"{path}, line {number}: expected user =, password =, [ca], [certificate] or [key]"
+            )
+    return parts
+
+
+def tls_context(parts: dict[str, Any]) -> ssl.SSLContext:
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    try:
+        if "ca" in parts:
+            # Bundles have comments in any language.
+            context.load_verify_locations(cadata=parts["ca"].encode("ascii", "ignore").decode())
+        else:
+            context.load_default_certs()
+    except (ssl.SSLError, ValueError) as error:
+        raise ValueError("the CA holds no certificate in PEM") from error
+    if "certificate" in parts or "key" in parts:
+        # The module ssl reads a key only from a file. Only this user can read this one.
+        with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
+            print(parts.get("certificate", ""), parts.get("key", ""), sep="\n", file=file)
+            file.flush()
+            try:
+                context.load_cert_chain(file.name, password="")
+            except ssl.SSLError as error:
+                raise ValueError("give a client certificate and its key, in plain PEM") from error
+    return context

@@ -1,0 +1,57 @@
+"""The nodes of one cluster, and the choice among them."""
+
+from typing import Any
+
+from ..errors import Rejected
+from .connection import pairs
+from .login import Login, Node, parse_address
+
+
+class Members:
+    def __init__(self, login: Login) -> None:
+        self.current = login.nodes[0]
+        self.cluster_id: bytes | None = None
+        self._login = login
+        self._view = 0
+        self._learned: dict[int, Node] = {}
+
+    @property
+    def nodes(self) -> list[Node]:
+        """The given nodes, and then the learned ones."""
+        return list(dict.fromkeys([*self._login.nodes, *self._learned.values()]))
+
+    def after(self, node: Node) -> Node:
+        nodes = self.nodes
+        return nodes[(nodes.index(node) + 1) % len(nodes) if node in nodes else 0]
+
+    def admit(self, node: Node, hello: dict[bytes, Any]) -> None:
+        """Checks that a node is of the cluster that answered first, and learns its voters."""
+        if hello[b"cluster_id"] is None:
+            raise ConnectionError("it has not joined a cluster yet")
+        self.cluster_id = self.cluster_id or hello[b"cluster_id"]
+        if hello[b"cluster_id"] != self.cluster_id:
+            raise Rejected(
+                f"{node} belongs to another cluster than the node that answered first; "
+                "if the cluster was replaced or restored, create a new client"
+            )
+        # A node that is cut off still names the members of its time.
+        if node.port and hello.get(b"view", -1) >= self._view:
+            self._view = hello[b"view"]
+            self._learned = {
+                voter: found
+                for voter, address in pairs(hello[b"voters"]).items()
+                if (found := self._usable(address, node) or self._learned.get(voter))
+            }
+
+    def _usable(self, address: bytes, source: Node) -> Node | None:
+        try:
+            node, _ = parse_address(address.decode())
+        except ValueError:
+            return None
+        if not address or b"/" in address or node.host in ("0.0.0.0", "::"):
+            return None
+        if node.is_loopback:
+            return node if source.is_loopback else None
+        # A password that was given for loopback, perhaps for a tunnel, leaves it only under TLS.
+        is_exposed = source.is_loopback and self._login.password and not self._login.tls
+        return None if is_exposed else node

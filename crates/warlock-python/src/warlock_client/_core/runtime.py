@@ -1,0 +1,171 @@
+"""The ways to wait, which are all that differs between threads and asyncio.
+
+The protocol waits only through a `Runtime`. The methods of `Blocking` block their thread and never
+suspend, so `run` completes a coroutine in the caller's thread, without an event loop.
+"""
+
+import asyncio
+import queue
+import select
+import socket
+import sys
+import threading
+import time
+from abc import ABC, abstractmethod
+from collections import defaultdict
+from collections.abc import Callable, Coroutine, Hashable, Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from typing import Any, TypeVar, cast
+
+T = TypeVar("T")
+
+# Timers stand still while the machine is suspended, so a wait reads the clock this often.
+LOOK_EVERY = 0.25
+# Tasks of one event loop that use a connection, or a lane, at a time.
+TURNS_MAX = 32
+
+
+def now() -> float:
+    """Seconds on a clock that keeps running while the machine is suspended."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    return time.clock_gettime(time.CLOCK_MONOTONIC)
+
+
+def run(coroutine: Coroutine[Any, Any, T]) -> T:
+    """Completes a coroutine that waits only through `BLOCKING`."""
+    try:
+        coroutine.send(None)
+    except StopIteration as stop:
+        return cast(T, stop.value)
+    finally:
+        coroutine.close()
+    raise AssertionError("a blocking call has suspended")
+
+
+def poll(sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
+    """Blocks until the socket is ready. False if the time has passed first."""
+    poller = select.poll()
+    poller.register(sock, select.POLLOUT if write else select.POLLIN)
+    return bool(poller.poll(seconds * 1000))
+
+
+class Signal:
+    """Tells waiting threads and tasks to check their condition again."""
+
+    def __init__(self) -> None:
+        self.waiters: set[Callable[[], object]] = set()
+
+    def notify(self) -> None:
+        for wake in self.waiters.copy():
+            wake()
+
+
+class Runtime(ABC):
+    @abstractmethod
+    def caller(self) -> Hashable:
+        """Identifies the running thread or task."""
+
+    @abstractmethod
+    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
+        """Limits how many callers use a kind of resource at a time."""
+
+    @abstractmethod
+    async def resolve(self, host: str, port: int) -> Sequence[Any]:
+        """As `socket.getaddrinfo`, for TCP."""
+
+    @abstractmethod
+    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
+        """As `poll`."""
+
+    @abstractmethod
+    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+        """Waits for one notification, unless the condition is met already."""
+
+    async def until(self, signal: Signal, is_met: Callable[[], object], deadline: float) -> bool:
+        """Waits for a condition. False if the deadline has passed first."""
+        while not is_met():
+            if (left := deadline - now()) <= 0:
+                return False
+            await self.nap(signal, is_met, min(left, LOOK_EVERY))
+        return True
+
+    async def sleep(self, seconds: float) -> None:
+        await self.until(Signal(), lambda: False, now() + seconds)
+
+
+class Blocking(Runtime):
+    def caller(self) -> Hashable:
+        return threading.get_ident()
+
+    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
+        return nullcontext()  # The number of threads is the limit.
+
+    async def resolve(self, host: str, port: int) -> Sequence[Any]:
+        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
+        return poll(sock, seconds, write=write)
+
+    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+        # Unlike an event, this queue stays sound if Ctrl-C interrupts it.
+        wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+        signal.waiters.add(wake := lambda: wakes.put(None))
+        try:
+            if not is_met():
+                with suppress(queue.Empty):
+                    wakes.get(timeout=seconds)
+        finally:
+            signal.waiters.discard(wake)
+
+
+class Asyncio(Runtime):
+    def __init__(self) -> None:
+        self._thread = threading.local()
+
+    def caller(self) -> Hashable:
+        return asyncio.current_task()
+
+    def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
+        own, loop = self._thread, asyncio.get_running_loop()
+        if getattr(own, "loop", None) is not loop:
+            own.loop, own.turns = loop, defaultdict(lambda: asyncio.Semaphore(TURNS_MAX))
+        return cast(asyncio.Semaphore, own.turns[resource])
+
+    async def resolve(self, host: str, port: int) -> Sequence[Any]:
+        return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
+        loop, woken = asyncio.get_running_loop(), asyncio.Event()
+        (loop.add_writer if write else loop.add_reader)(sock.fileno(), woken.set)
+        try:
+            await self._wait(woken, seconds)
+        finally:
+            (loop.remove_writer if write else loop.remove_reader)(sock.fileno())
+        return poll(sock, 0, write=write)
+
+    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+        loop, woken = asyncio.get_running_loop(), asyncio.Event()
+
+        def wake() -> None:
+            with suppress(RuntimeError):  # The loop may have been closed.
+                loop.call_soon_threadsafe(woken.set)
+
+        signal.waiters.add(wake)
+        try:
+            if not is_met():
+                await self._wait(woken, seconds)
+        finally:
+            signal.waiters.discard(wake)
+
+    @staticmethod
+    async def _wait(woken: asyncio.Event, seconds: float) -> None:
+        # Before Python 3.12, `asyncio.wait_for` can swallow a cancellation.
+        timer = asyncio.get_running_loop().call_later(seconds, woken.set)
+        try:
+            await woken.wait()
+        finally:
+            timer.cancel()
+
+
+BLOCKING = Blocking()

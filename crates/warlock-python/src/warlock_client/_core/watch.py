@@ -1,0 +1,150 @@
+"""Follows the changes of the keys under a prefix, by reading a feed."""
+
+import math
+from collections import deque
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from . import arguments
+from .client import Client
+from .connection import DENIALS, Command, checked, is_error, pairs
+from .feeds import Feed, Feeds, Position
+from .runtime import now
+
+# Neither a node that hangs nor a feed that was dropped tells anything, so reads are short.
+BLOCK_MAX = 1.0
+CHECK_IN_EVERY = 30
+COUNT_MAX = 256
+
+Kind = Literal["written", "ttl", "deleted", "expired", "evicted"]
+KINDS: dict[str, Kind] = {
+    "expire": "ttl",
+    "persist": "ttl",
+    "del": "deleted",
+    "rename_from": "deleted",
+    "move_from": "deleted",
+    "expired": "expired",
+    "evicted": "evicted",
+}
+
+
+@dataclass(frozen=True)
+class Change:
+    """A change of one key. A command may make several: SET with a TTL gives two."""
+
+    key: bytes | str
+    kind: Kind
+    event: str  # Its name in keyspace notifications, such as "set".
+    value: bytes | str | None  # Of a string of up to 64 KiB, if the feed has values.
+    slot: int  # Its place in the log. A transaction or a script has one slot.
+
+    @property
+    def is_removal(self) -> bool:
+        return self.kind in ("deleted", "expired", "evicted")
+
+
+@dataclass(frozen=True)
+class Reset:
+    """Any key may have changed. Discard what you know, and call `state`."""
+
+    reason: Literal["flushed", "position-gone"]
+
+
+class BaseWatcher:
+    def __init__(
+        self, client: Client, prefix: arguments.Text, after: arguments.Text | None, values: bool
+    ) -> None:
+        self._client, self._prefix = client, arguments.text("prefix", prefix)
+        self._feeds = Feeds(client, self._prefix, values)
+        self._after = None if after is None else Position.parse(after)
+        self._position: Position | None = None
+        # The fields of the entries behind the position. None stands for a gap.
+        self._unread: deque[tuple[Position, dict[bytes, bytes] | None]] = deque()
+        self._checked_in = -math.inf
+
+    @property
+    def position(self) -> str:
+        """The place behind the last event or state. Pass it as `after` to go on from there."""
+        if self._position is None:
+            raise RuntimeError("the watch has not started: await it first")
+        return str(self._position)
+
+    async def _start(self) -> Position:
+        """Finds the first position, unless that was done. Returns the present one."""
+        if self._position:
+            return self._position
+        if self._after is None:
+            self._position = await self._feeds.present()
+        elif self._after.is_oldest and not self._after.feed:
+            self._position = (await self._feeds.present())._replace(ms=0, number=0)
+        elif resumed := await self._feeds.resume(self._after):
+            self._position = resumed
+        else:
+            self._unread.append((await self._feeds.present(), None))
+            # Until the caller is told, a position that it saves must be gone too.
+            self._position = self._after
+        return self._position
+
+    async def _next(self, timeout: float | None) -> Change | Reset | None:
+        deadline = now() + arguments.limit("timeout", timeout)
+        try:
+            await self._start()
+            while not (event := self._take()):
+                await self._read(min(deadline - now(), BLOCK_MAX))
+                if now() >= deadline:
+                    return self._take()
+        except RuntimeError:
+            if self._client.is_closed and timeout is None:
+                return None
+            raise
+        return event
+
+    async def _state(self) -> dict[Any, Any]:
+        client, wanted = self._client, (await self._start()).feed
+        step = [("MULTI",), ("KEY.PREFIX", self._prefix, "WITHVALUES"), ("FEED.LIST",), ("EXEC",)]
+        while True:
+            answer = await client.cluster.call(client.runtime, *step)
+            keys, listed = map(checked, checked(answer.reply))
+            feeds = {feed.end.feed: feed for feed in map(Feed.of, listed)}
+            if wanted in feeds and self._feeds.suits(feeds[wanted]):
+                break
+            wanted = (await self._feeds.present()).feed
+        # No feed tells of the changes of a feed.
+        state = dict(client.codec.decode([*it]) for it in pairs(keys).items() if it[0] not in feeds)
+        self._position = feeds[wanted].end
+        self._unread.clear()
+        return state
+
+    def _take(self) -> Change | Reset | None:
+        while self._unread:
+            self._position, fields = self._unread.popleft()
+            if fields is None:
+                return Reset("position-gone")
+            if (event := fields[b"event"].decode()) == "reset":
+                return Reset("flushed")
+            if fields[b"key"].startswith(self._prefix):
+                key, value = self._client.codec.decode([fields[b"key"], fields.get(b"value")])
+                return Change(key, KINDS.get(event, "written"), event, value, int(fields[b"slot"]))
+        return None
+
+    async def _read(self, seconds: float) -> None:
+        client, after = self._client, await self._start()
+        if now() > self._checked_in + CHECK_IN_EVERY:
+            await self._feeds.check_in(after.feed)
+            self._checked_in = now()
+        block = ("BLOCK", math.ceil(seconds * 1000)) if seconds > 0 else ()
+        read: Command = ("XREAD", "COUNT", COUNT_MAX, *block, "STREAMS", after.feed, after.id)
+        reply, _, _ = await client.cluster.call(client.runtime, read, blocks=max(seconds, 0))
+        if is_error(reply, *DENIALS):
+            raise reply.exception()
+        found = reply[0][1] if isinstance(reply, list) else []
+        entries = [(Position.parse(entry_id, after.feed), pairs(it)) for entry_id, it in found]
+        if entries:
+            is_gapless = after.is_oldest or entries[0][0].number == after.number + 1
+        else:
+            is_gapless = any(feed.reaches(after) for feed in await self._feeds.suitable())
+        if is_gapless:
+            checked(reply)
+            self._unread.extend(entries)
+        else:
+            self._unread.append((await self._feeds.present(), None))

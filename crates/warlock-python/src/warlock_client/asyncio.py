@@ -1,0 +1,276 @@
+"""The interface of `warlock_client` for asyncio.
+
+async with Warlock("127.0.0.1:7001", ttl=10) as warlock:
+    async with warlock.lock("report", wait=30) as lock:
+        await lock.guarded.set("report:state", "done")
+"""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import inspect
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
+
+from redis.commands.core import (
+    AsyncDataAccessCommands,
+    AsyncFunctionCommands,
+    AsyncPubSubCommands,
+    AsyncScriptCommands,
+)
+
+from ._core import session
+from ._core.arguments import Text
+from ._core.client import BaseWarlock, Client
+from ._core.contender import Contender, Terms
+from ._core.election import BaseElection, Leader
+from ._core.guard import BaseGuarded, BasePipeline
+from ._core.ledger import Loss
+from ._core.lock import BaseHeldLock, BaseLock
+from ._core.runtime import Asyncio, Runtime
+from ._core.watch import BaseWatcher, Change, Reset
+from .errors import LockLost, LockTimeout, OutcomeUnknown, Rejected, Unavailable, WarlockError
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+__all__ = [
+    "Change", "Election", "HeldLock", "Leader", "Lock", "LockLost", "LockTimeout", "OutcomeUnknown",
+    "Rejected", "Reset", "Session", "Unavailable", "Warlock", "WarlockError", "Watcher",
+]  # fmt: skip
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class Warlock(BaseWarlock):
+    """A client of one cluster. Tasks share it, and a forked child gets a session of its own."""
+
+    _runtime = Asyncio
+
+    async def __aenter__(self) -> Self:
+        await self._client.session()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def lock(
+        self,
+        name: Text,
+        *also: Text,
+        wait: float | None = None,
+        shared: bool = False,
+        permits: int | None = None,
+    ) -> Lock:
+        """A lock, to use in `async with`, as a decorator, or by `acquire`.
+
+        Args:
+            also: More names. All are granted together, under one token.
+            wait: Seconds in the queue before `LockTimeout`. None is no limit.
+            shared: Takes a read lock, which any number of shared holders have together.
+            permits: Takes one of so many permits of a semaphore.
+        """
+        return Lock(self._client, Terms.of([name, *also], wait, shared, permits))
+
+    def election(self, name: Text) -> Election:
+        """The election of this name. Nothing is sent yet."""
+        return Election(self._client, name)
+
+    async def session(self) -> Session:
+        """The session that holds this client's locks. After its loss, this opens a new one."""
+        return Session(self._client, await self._client.session())
+
+    def watch(self, prefix: Text, *, after: Text | None = None, values: bool = False) -> Watcher:
+        """The changes of the keys under a prefix, from now on or `after` a saved position.
+
+        With `values`, a feed that has no values is not used. The watch starts when it is awaited or
+        first read.
+        """
+        return Watcher(self._client, prefix, after, values)
+
+    async def close(self) -> None:
+        """Ends the session, which releases its locks and deletes its keys."""
+        await self._client.close(self._client.runtime)
+
+
+class HeldLock(BaseHeldLock):
+    """A lock that was granted. It is renewed in the background."""
+
+    @functools.cached_property
+    def lost(self) -> LossEvent:
+        """Set when the lock must not be relied on any more, and before it can expire."""
+        return LossEvent(self._contender.client.runtime, self._loss)
+
+    @functools.cached_property
+    def guarded(self) -> Guarded:
+        """redis-py's commands. Each is executed once, and only while this lock is held."""
+        return Guarded(self._contender)
+
+    async def release(self) -> None:
+        """Releases the lock, and raises `LockLost` if it was lost. A second call does nothing."""
+        try:
+            await self._contender.release()
+        finally:
+            self._contender.abandon()
+
+
+class Lock(BaseLock[HeldLock]):
+    """A lock that can be requested any number of times. Each request waits for its own turn."""
+
+    async def __aenter__(self) -> HeldLock:
+        self._check_entry()
+        contender = Contender(self._client, self._terms)
+        try:
+            await contender.acquire()
+            return self._begin_block(HeldLock(contender))
+        except BaseException:
+            contender.abandon()
+            raise
+
+    async def __aexit__(
+        self, _kind: object, error: BaseException | None, _traceback: object
+    ) -> None:
+        try:
+            await self._release_block(error)
+        finally:
+            self._end_block()
+
+    def __call__(
+        self, function: Callable[P, Coroutine[Any, Any, T]]
+    ) -> Callable[P, Coroutine[Any, Any, T]]:
+        """Decorates a function, so that each call holds the lock."""
+        if not inspect.iscoroutinefunction(function):
+            raise TypeError("this lock decorates only async functions that are no generators")
+
+        @functools.wraps(function)
+        async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
+            async with self:
+                return await function(*args, **kwargs)
+
+        return locked
+
+    async def acquire(self) -> HeldLock:
+        """Waits for the lock. It is held until the result is released, or the client is closed."""
+        self._client.keep_until_closed()
+        return await Lock(self._client, self._terms).__aenter__()
+
+
+class LossEvent(asyncio.Event):
+    """An event that only a loss sets. It reads the clock, so it is right at once after a pause."""
+
+    def __init__(self, runtime: Runtime, loss: Loss) -> None:
+        super().__init__()
+        self._runtime, self._loss = runtime, loss
+
+    def is_set(self) -> bool:
+        return self._loss.reason() is not None
+
+    __bool__ = is_set
+
+    async def wait(self, timeout: float | None = None) -> Any:
+        """Returns True after the loss, or False after `timeout` seconds."""
+        return await self._loss.wait(self._runtime, timeout)
+
+    def set(self) -> None:
+        raise TypeError("only the client changes this event")
+
+    clear = set
+
+
+class Commands(
+    AsyncDataAccessCommands, AsyncScriptCommands, AsyncFunctionCommands, AsyncPubSubCommands
+):
+    """The commands that can be guarded."""
+
+    # redis-py's type hints need these.
+    _is_async_client: Literal[True] = True
+    _event_dispatcher: Any = None
+
+
+class Guarded(BaseGuarded, Commands):
+    """Commands under the token of a lock. After its loss they raise `LockLost`."""
+
+    async def execute_command(self, *args: Any, **options: Any) -> Any:
+        return await self._execute(self._codec.call(args, options))
+
+    def pipeline(self, transaction: bool = True) -> Pipeline:
+        """Collects commands. They run as one transaction, also if that is not asked for."""
+        return Pipeline(self._contender)
+
+
+class Pipeline(BasePipeline, Commands):
+    """Guarded commands that are executed together."""
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        """As in redis-py, a collected command may be awaited."""
+        return self.__aenter__().__await__()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._calls.clear()
+
+    async def execute(self, raise_on_error: bool = True) -> list[Any]:
+        """Executes the collected commands, and returns their results."""
+        return await self._commit(raise_on_error)
+
+
+class Session:
+    """Keeps keys for as long as this process runs and reaches the cluster, or until `lost`."""
+
+    def __init__(self, client: Client, core: session.Session) -> None:
+        client.keep_until_closed()
+        self._client, self._core = client, core
+        self.id = core.id
+        self.lost = LossEvent(client.runtime, Loss(core.lease, core.changed, core.lease.loss))
+
+    async def set(self, key: Text, value: Text | float, *, nx: bool = False) -> bool:
+        """Writes a key that ends with the session. With `nx`, returns False if the key exists."""
+        encode = self._client.codec.encode
+        return await self._core.set(self._client.runtime, encode(key), encode(value), nx)
+
+
+class Election(BaseElection):
+    """Elects one leader among candidates, in the order of their arrival."""
+
+    def campaign(self, candidate: str, *, wait: float | None = None) -> Lock:
+        """The lock whose holder leads. `candidate` is what observers see, such as an address."""
+        return Lock(self._client, self._terms(candidate, wait))
+
+    async def leader(self) -> Leader | None:
+        """The present leader."""
+        return await self._leader()
+
+    async def observe(self) -> AsyncIterator[Leader | None]:
+        """The present leader, and then each change. A very short term may be skipped."""
+        leader = await self._leader()
+        while not self._client.is_closed:
+            yield leader
+            leader = await self._successor(leader)
+
+
+class Watcher(BaseWatcher):
+    """Yields each change once and in order, to one reader, until the client is closed."""
+
+    def __await__(self) -> Generator[Any, None, Self]:
+        yield from self._start().__await__()
+        return self
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change | Reset:
+        if event := await self._next(None):
+            return event
+        raise StopAsyncIteration
+
+    async def next(self, timeout: float | None = None) -> Change | Reset | None:
+        """The next event, or None after `timeout` seconds. No event is lost by an error."""
+        return await self._next(timeout)
+
+    async def state(self) -> dict[Any, Any]:
+        """All keys under the prefix, with the values of strings. The next event follows it."""
+        return await self._state()

@@ -1,0 +1,41 @@
+"""The fixtures. Tests share one cluster, and keep apart by their names for locks and keys."""
+
+import secrets
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+from harness import STEADY, Cluster
+
+from warlock_client import Warlock
+
+
+@pytest.fixture(scope="session")
+def cluster() -> Iterator[Cluster]:
+    with Cluster.start(3) as started:
+        yield started
+
+
+@pytest.fixture
+def warlock(cluster: Cluster) -> Iterator[Warlock]:
+    with Warlock(cluster.address, **STEADY) as client:
+        yield client
+
+
+@pytest.fixture
+def name() -> str:
+    return secrets.token_hex(6)
+
+
+@pytest.fixture
+def stack() -> Iterator[ExitStack]:
+    with ExitStack() as opened:
+        yield opened
+
+
+@pytest.fixture
+def threads() -> Iterator[ThreadPoolExecutor]:
+    pool = ThreadPoolExecutor(8)
+    yield pool
+    pool.shutdown(wait=False)
