@@ -91,13 +91,18 @@ test('C3, C4: lines appear once and in order through kills, and the server sees 
   await Promise.all(all.map(type));
   for (const lines of [100, 400]) {
     // A slow tab loses its vote for a while. A kill must leave a majority of the rest.
-    const isMaster = (lines) => {
-      const voters = room.status.members.filter((it) => it.votes);
-      const leads = voters.some((it) => it.isSelf && it.isMaster);
-      return leads && voters.length > 4 && log.length > lines;
+    // On a busy machine the server may lead. Then any voter is killed.
+    const isVictim = ({ members, length }) => {
+      const voters = members.filter((it) => it.votes);
+      const leads = voters.some((it) => it.isMaster && (it.isSelf || it.isServer));
+      return leads && voters.some((it) => it.isSelf) && voters.length > 4 && length > lines;
     };
-    const find = (tab) => tab.evaluate(isMaster, lines).then((it) => (it ? tab : assert.fail()));
-    await tabs.kill(await eventually(() => Promise.any(tabs.living.map(find))));
+    const look = (tab) => tab.evaluate(() => ({ ...room.status, length: log.length }));
+    const victim = await eventually(async () => {
+      const seen = await Promise.all(tabs.living.map(look));
+      return tabs.living[seen.findIndex(isVictim)] ?? assert.fail(JSON.stringify(seen));
+    });
+    await tabs.kill(victim);
   }
   await Promise.all(tabs.living.map((tab) => tab.evaluate(() => window.typed)));
   await tabs.settle(1);
