@@ -173,7 +173,7 @@ impl Host {
         if master.is_some_and(|it| activity.journal.lock().note_master(now, it, self.node)) {
             activity.failovers.fetch_add(1, Ordering::Relaxed);
         }
-        self.proposing.replication.note_held([]);
+        self.proposing.replication.note_held(Vec::new());
         self.proposing.liveness.note_new_master();
         self.health.overview.note_master(master);
         self.shared

@@ -225,7 +225,7 @@ impl Applier {
         let (Keyspace { shared, state }, hashed) = (&self.keyspace, &mut self.executor.hashed);
         hashed.clear();
         prefetch::commands(shared, Some(&state.touched), commands.first_words(), |key| {
-            hashed.push(key)
+            hashed.push(key);
         });
     }
 
