@@ -24,16 +24,16 @@ enum Plan {
 fn plan() -> impl Strategy<Value = Plan> {
     let length = prop_oneof![0..200_usize, 3000..5000_usize, 0..20_000_usize];
     prop_oneof![
-            2 => Just(Plan::Promise),
-            8 => (0..4_u64, length.clone()).prop_map(|(back, length)| Plan::Accept { back, length }),
-            2 => (0..4_u64, length).prop_map(|(back, length)| Plan::Learn { back, length }),
-            4 => (0..4_u64).prop_map(|back| Plan::Decide { back }),
-            8 => Just(Plan::Sync),
-            1 => (0..6_u64).prop_map(|back| Plan::Snapshot { back }),
-            1 => Just(Plan::CountStart),
-    3 => Just(Plan::Upgrade),
-    2 => Just(Plan::Probe),
-        ]
+        2 => Just(Plan::Promise),
+        8 => (0..4_u64, length.clone()).prop_map(|(back, length)| Plan::Accept { back, length }),
+        2 => (0..4_u64, length).prop_map(|(back, length)| Plan::Learn { back, length }),
+        4 => (0..4_u64).prop_map(|back| Plan::Decide { back }),
+        8 => Just(Plan::Sync),
+        1 => (0..6_u64).prop_map(|back| Plan::Snapshot { back }),
+        1 => Just(Plan::CountStart),
+        3 => Just(Plan::Upgrade),
+        2 => Just(Plan::Probe),
+    ]
 }
 
 /// Carries plans out from where `slot` and `round` stand.
