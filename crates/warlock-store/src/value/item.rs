@@ -328,11 +328,12 @@ impl Item {
 
     /// What the item takes in memory, and its share of the tables: the same everywhere.
     pub(crate) fn footprint(&self) -> u64 {
-        let large = match self {
+        let outside = match self {
+            Self::Small(_) if self.has_field_deadlines() => DEADLINE_PLACE as u64,
             Self::Small(_) => 0,
             Self::Large(large) => large.footprint(),
         };
-        large + self.head_footprint(0)
+        outside + self.head_footprint(0)
     }
 
     /// What its head would take with so many bytes more.

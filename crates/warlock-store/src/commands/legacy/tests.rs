@@ -259,7 +259,7 @@ fn values_from_version_2_keep_their_count_until_they_are_replaced() {
 
     fill(&mut replica);
     rename_twice(&mut replica);
-    assert_eq!(usage(&mut replica), ["60", "1836"]);
+    assert_eq!(usage(&mut replica), ["84", "1836"]);
     let mut restored = Replica::new(crate::new(4));
     restored.restore(&Vec::from_iter(replica.applier.snapshot())).unwrap();
     assert_eq!(restored.reader.used_bytes(), replica.reader.used_bytes());
