@@ -78,7 +78,9 @@ impl Row {
         let times = |[small, large]: [f64; 2]| format!("{small:.1} and {large:.1} us");
         let remark = format!("{}; Valkey: {}", times(own), other.map_or("none".to_owned(), times));
         let ratio = other.map(|other| (own[0] / other[0]).max(own[1] / other[1]));
-        let growth = own[1] / own[0] / other.map_or(1.0, |[small, large]| (large / small).max(1.0));
+        // A lead at the small size does not count as growth.
+        let expected = |[small, large]: [f64; 2]| own[0].max(small) * (large / small).max(1.0);
+        let growth = own[1] / other.map_or(own[0], expected);
         let growth_floor = other.map_or(Floor::None, |_| Floor::AtMost(GROWTH_MAX));
         let bar = |what: &str, floor, value| {
             let figure = format!("{}, {}: {what}", self.section, self.command);
