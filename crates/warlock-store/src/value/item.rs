@@ -49,6 +49,7 @@ impl Large {
     }
 
     /// What it takes beyond its head.
+    #[inline(never)]
     fn footprint(&self) -> u64 {
         let flags = flags(&self.head);
         if flags & COUNTS_NODES == 0 {
@@ -194,6 +195,7 @@ impl Item {
 
     /// When the first field of a hash expires by log time, and when the first does by date. Which
     /// of the two is earlier changes with the wall clocks.
+    #[inline]
     pub(crate) fn first_field_deadlines(&self) -> [Option<Deadline>; 2] {
         if self.has_field_deadlines() { hash::first_deadlines(self.value()) } else { [None; 2] }
     }
@@ -201,19 +203,24 @@ impl Item {
     /// Whether it is a hash with a field that expires.
     #[inline]
     pub(crate) fn has_field_deadlines(&self) -> bool {
-        let has_times = match self {
-            Self::Small(bytes) => bytes.starts_with(hash::times::MARK) && value_end(bytes) > 0,
-            Self::Large(large) => large.trees.len() == Kind::Hash.trees(),
-        };
-        has_times && self.kind() == Kind::Hash
+        const SMALL: u8 = Encoding::SmallHash.number();
+        const OTHER: u8 = Encoding::Hash.number();
+        let is_hash =
+            |head: &[u8]| head.last().is_some_and(|it| matches!(it & ENCODING, SMALL | OTHER));
+        match self {
+            Self::Small(bytes) => is_hash(bytes) && has_times(bytes),
+            Self::Large(large) => large.trees.len() == Kind::Hash.trees() && is_hash(&large.head),
+        }
     }
 
     /// Whether all fields of a hash are due, so that the key is absent.
+    #[inline]
     pub(crate) fn is_over(&self, log: Clock) -> bool {
         self.has_field_deadlines() && hash::is_over(self.value(), log)
     }
 
     /// Whether the key has expired at this time.
+    #[inline]
     pub(crate) fn is_due(&self, log: Clock) -> bool {
         self.deadline().is_some_and(|deadline| log.is_due(deadline)) || self.is_over(log)
     }
@@ -337,6 +344,7 @@ impl Item {
     }
 
     /// What its head would take with so many bytes more.
+    #[inline]
     fn head_footprint(&self, more: usize) -> u64 {
         let block = (self.head().len() + more + BLOCK_HEADER).next_multiple_of(BLOCK_UNIT);
         (block + PLACE + if self.is_volatile() { DEADLINE_PLACE } else { 0 }) as u64
@@ -401,6 +409,12 @@ impl Item {
             Self::Large(large) => &mut large.head,
         }
     }
+}
+
+/// Whether a small hash has deadlines. Inlined, it would slow down all other items.
+#[inline(never)]
+fn has_times(bytes: &[u8]) -> bool {
+    bytes.starts_with(hash::times::MARK) && value_end(bytes) > 0
 }
 
 const fn digest_in(db: usize, checksum: u64) -> u64 {
