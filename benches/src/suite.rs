@@ -10,13 +10,13 @@ pub use self::case::Case;
 pub use self::settings::Settings;
 use crate::Result;
 use crate::cases::contests::Contest;
-use crate::cases::counts::{allocations, counters};
+use crate::cases::counts::{allocations, counters, sweep};
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
     applications, backends, counts, distance, eviction, failover, feeds, footprint, gateway, large,
-    listeners, locks, membership, security, snapshots, sweep,
+    listeners, locks, membership, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;

@@ -4,6 +4,7 @@
 
 pub mod allocations;
 pub mod counters;
+pub mod sweep;
 
 use std::fs;
 use std::path::Path;

@@ -18,4 +18,3 @@ pub mod membership;
 pub mod security;
 pub mod snapshots;
 pub mod standard;
-pub mod sweep;

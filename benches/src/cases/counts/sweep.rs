@@ -17,7 +17,7 @@ use crate::system::redis::Redis;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::{Context as _, Error, Result};
 
-const ROWS: &str = include_str!("../../sweep.txt");
+const ROWS: &str = include_str!("../../../sweep.txt");
 /// Both servers pack a collection of the first size, and neither one of the second.
 const SIZES: [u64; 2] = [100, 1000];
 /// Commands in one measurement.
