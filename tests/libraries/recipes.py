@@ -1,4 +1,4 @@
-"""The JavaScript of docs/using/recipes.md as it stands there, with the lock free, held, and lost."""
+"""The JavaScript of docs/using/recipes.md as printed, with the lock free, held, and lost."""
 
 import os
 import subprocess

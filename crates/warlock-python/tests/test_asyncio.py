@@ -2,7 +2,9 @@
 
 import asyncio
 import inspect
+from collections.abc import AsyncGenerator
 from contextlib import suppress
+from typing import Any
 
 import pytest
 from harness import PATIENCE, STEADY, Cluster
@@ -63,6 +65,26 @@ def test_a_task_that_is_cancelled_anywhere_leaves_nothing(cluster: Cluster, name
     asyncio.run(main())
 
 
+def test_a_block_that_ends_in_another_task_releases_its_own_grant(
+    cluster: Cluster, name: str
+) -> None:
+    warlock = Warlock(cluster.address, **STEADY)
+    permit = warlock.lock(name, permits=2)
+
+    async def rows() -> AsyncGenerator[None]:
+        async with permit:
+            yield
+
+    async def main() -> None:
+        await asyncio.ensure_future(anext(generator := rows()))
+        async with warlock, permit as own:
+            await generator.aclose()
+            assert [it["token"] for it in cluster.holders(name)] == [own.token]
+            assert await asyncio.to_thread(lambda: permit.held) is own
+
+    asyncio.run(main())
+
+
 def test_every_feature_can_be_awaited(cluster: Cluster, name: str) -> None:
     async def main() -> None:
         async with Warlock(cluster.address, decode_responses=True, **STEADY) as warlock:
@@ -70,12 +92,19 @@ def test_every_feature_can_be_awaited(cluster: Cluster, name: str) -> None:
             await (await warlock.session()).set(name, 1)
             change = await anext(watcher)
             assert isinstance(change, Change) and (change.key, change.value) == (name, "1")
+            leaders = election.observe()
+            assert await anext(leaders) is None
+            with pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(anext(leaders), 0.01)
             lock = await election.campaign("me").acquire()
-            assert await anext(election.observe()) == Leader("me", lock.token)
+            assert await anext(leaders) == Leader("me", lock.token)
             async with lock.guarded.pipeline() as pipeline:
                 await pipeline.incr(name)
-                assert await pipeline.execute() == [2]
-            assert await watcher.state() == {name: "2"}
+                script: Any = lock.guarded.register_script(f"return '{name}'")
+                await script(client=pipeline)
+                assert await pipeline.execute() == [2, name]
+            await lock.guarded.append(name, b"\xff")
+            assert await watcher.state() == {name: "2\udcff"}
             with pytest.raises(LockTimeout):
                 await warlock.lock(name, wait=0.01).acquire()
             cluster.call("LOCK.FORCE", name, "a test")

@@ -118,6 +118,16 @@ def test_guarded_commands_return_what_redis_py_does(name: str, decode: bool) -> 
         assert plain.exists(name)
 
 
+def test_a_pipeline_brings_its_scripts_and_refuses_watch(warlock: Warlock, name: str) -> None:
+    with warlock.lock(name) as lock:
+        pipeline: Any = lock.guarded.pipeline()
+        pipeline.incr(name)
+        lock.guarded.register_script(f"return '{name}'")(client=pipeline)
+        pytest.raises(redis.exceptions.NoScriptError, pipeline.evalsha, "0" * 40, 0)
+        pytest.raises(TypeError, pipeline.watch, name)
+        assert pipeline.execute() == [1, name.encode()]
+
+
 def test_a_forced_lock_fences_and_raises(cluster: Cluster, warlock: Warlock, name: str) -> None:
     with pytest.raises(LockLost, match="force"), warlock.lock(name) as lock:
         cluster.call("LOCK.FORCE", name, "a test")

@@ -437,8 +437,8 @@ fn every_directory_of_crates_is_a_member() {
     for entry in fs::read_dir(root().join("crates")).expect("crates/ can be read") {
         let name = entry.expect("an entry can be read").file_name().into_string();
         let name = name.expect("crate names are UTF-8");
-        let is_of_npm = root().join("crates").join(&name).join("package.json").is_file();
-        if !members.contains(&name) && !is_of_npm {
+        let has = |manifest: &str| root().join("crates").join(&name).join(manifest).is_file();
+        if !members.contains(&name) && !has("package.json") && !has("pyproject.toml") {
             findings.add(format!("crates/{name}"), "add it to the workspace, or delete it");
         }
     }

@@ -4,17 +4,24 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sys
 import threading
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
-from redis.commands.core import DataAccessCommands, FunctionCommands, PubSubCommands, ScriptCommands
+from redis.commands.core import (
+    DataAccessCommands,
+    FunctionCommands,
+    PubSubCommands,
+    Script,
+    ScriptCommands,
+)
 
 from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
 from ._core.contender import Contender, Terms
-from ._core.election import BaseElection, Leader
+from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.ledger import Loss
 from ._core.lock import BaseHeldLock, BaseLock
@@ -105,20 +112,23 @@ class Lock(BaseLock[HeldLock]):
     """A lock that can be requested any number of times. Each request waits for its own turn."""
 
     def __enter__(self) -> HeldLock:
-        self._check_entry()
+        self._check_entry(frame := sys._getframe(1))
         contender = Contender(self._client, self._terms)
         try:
             run(contender.acquire())
-            return self._begin_block(HeldLock(contender))
+            return self._begin_block(HeldLock(contender), frame)
         except BaseException:
             contender.abandon()
             raise
 
     def __exit__(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
+        held = None
         try:
-            run(self._release_block(error))
+            # Inside of `try`, because Ctrl-C may interrupt the search.
+            held = self._block_of(sys._getframe(1))
+            run(held._contender.release(error))
         finally:
-            self._end_block()
+            self._end_block(held or self._block_of(sys._getframe(1)))
 
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Decorates a function, so that each call holds the lock."""
@@ -168,6 +178,9 @@ class Commands(DataAccessCommands, ScriptCommands, FunctionCommands, PubSubComma
     _is_async_client: Literal[False] = False
     _event_dispatcher: Any = None
 
+    def register_script(self, script: Text | memoryview) -> Script:
+        return Script(cast(Any, self), script)
+
 
 class Guarded(BaseGuarded, Commands):
     """Commands under the token of a lock. After its loss they raise `LockLost`."""
@@ -188,6 +201,13 @@ class Pipeline(BasePipeline, Commands):
 
     def __exit__(self, *_: object) -> None:
         self._calls.clear()
+
+    def reset(self) -> None:
+        """Drops the collected commands."""
+        self._calls.clear()
+
+    def script_load(self, script: Any) -> Any:
+        return self._note_script(script)
 
     def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Executes the collected commands, and returns their results."""
@@ -222,10 +242,16 @@ class Election(BaseElection):
 
     def observe(self) -> Iterator[Leader | None]:
         """The present leader, and then each change. A very short term may be skipped."""
-        leader = run(self._leader())
-        while not self._client.is_closed:
-            yield leader
-            leader = run(self._successor(leader))
+        return Observer(self)
+
+
+class Observer(BaseObserver, Iterator[Leader | None]):
+    """Unlike a generator, it can be read again after an error."""
+
+    def __next__(self) -> Leader | None:
+        if run(self._advance()):
+            return self._leader
+        raise StopIteration
 
 
 class Watcher(BaseWatcher):

@@ -10,13 +10,15 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+import sys
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
-from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, ParamSpec, TypeVar, cast
 
 from redis.commands.core import (
     AsyncDataAccessCommands,
     AsyncFunctionCommands,
     AsyncPubSubCommands,
+    AsyncScript,
     AsyncScriptCommands,
 )
 
@@ -24,7 +26,7 @@ from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
 from ._core.contender import Contender, Terms
-from ._core.election import BaseElection, Leader
+from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.ledger import Loss
 from ._core.lock import BaseHeldLock, BaseLock
@@ -120,11 +122,11 @@ class Lock(BaseLock[HeldLock]):
     """A lock that can be requested any number of times. Each request waits for its own turn."""
 
     async def __aenter__(self) -> HeldLock:
-        self._check_entry()
+        self._check_entry(frame := sys._getframe(1))
         contender = Contender(self._client, self._terms)
         try:
             await contender.acquire()
-            return self._begin_block(HeldLock(contender))
+            return self._begin_block(HeldLock(contender), frame)
         except BaseException:
             contender.abandon()
             raise
@@ -132,10 +134,11 @@ class Lock(BaseLock[HeldLock]):
     async def __aexit__(
         self, _kind: object, error: BaseException | None, _traceback: object
     ) -> None:
+        held = self._block_of(sys._getframe(1))
         try:
-            await self._release_block(error)
+            await held._contender.release(error)
         finally:
-            self._end_block()
+            self._end_block(held)
 
     def __call__(
         self, function: Callable[P, Coroutine[Any, Any, T]]
@@ -188,6 +191,9 @@ class Commands(
     _is_async_client: Literal[True] = True
     _event_dispatcher: Any = None
 
+    def register_script(self, script: Text | memoryview) -> AsyncScript:  # type: ignore[override]
+        return AsyncScript(cast(Any, self), script)
+
 
 class Guarded(BaseGuarded, Commands):
     """Commands under the token of a lock. After its loss they raise `LockLost`."""
@@ -212,6 +218,13 @@ class Pipeline(BasePipeline, Commands):
 
     async def __aexit__(self, *_: object) -> None:
         self._calls.clear()
+
+    async def reset(self) -> None:
+        """Drops the collected commands."""
+        self._calls.clear()
+
+    async def script_load(self, script: Any) -> Any:
+        return self._note_script(script)
 
     async def execute(self, raise_on_error: bool = True) -> list[Any]:
         """Executes the collected commands, and returns their results."""
@@ -244,12 +257,18 @@ class Election(BaseElection):
         """The present leader."""
         return await self._leader()
 
-    async def observe(self) -> AsyncIterator[Leader | None]:
+    def observe(self) -> AsyncIterator[Leader | None]:
         """The present leader, and then each change. A very short term may be skipped."""
-        leader = await self._leader()
-        while not self._client.is_closed:
-            yield leader
-            leader = await self._successor(leader)
+        return Observer(self)
+
+
+class Observer(BaseObserver, AsyncIterator[Leader | None]):
+    """Unlike a generator, it can be read again after an error."""
+
+    async def __anext__(self) -> Leader | None:
+        if await self._advance():
+            return self._leader
+        raise StopAsyncIteration
 
 
 class Watcher(BaseWatcher):

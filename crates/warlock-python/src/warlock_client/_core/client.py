@@ -7,7 +7,7 @@ import socket
 import threading
 import weakref
 from collections.abc import Callable, Iterable
-from typing import ClassVar
+from typing import ClassVar, NoReturn
 
 from ..errors import Unavailable
 from . import arguments
@@ -150,6 +150,9 @@ class BaseWarlock:
 
     def __repr__(self) -> str:
         return f"<Warlock {','.join(self.addresses)}>"
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a client cannot be pickled: create it in the other process, or inherit it")
 
     @property
     def addresses(self) -> list[str]:

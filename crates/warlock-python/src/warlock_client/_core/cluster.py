@@ -83,7 +83,8 @@ class Cluster:
             node = self.members.current
             while True:
                 for _ in self.members.nodes:
-                    allowed = max(min(patience, deadline - now()), PATIENCE_MIN)
+                    # A node that hangs must leave time for the next one.
+                    allowed = max(min(patience, (deadline - now()) / 2), PATIENCE_MIN)
                     try:
                         connection = await self._borrow(runtime, node, allowed)
                         connection.patience += blocks
@@ -95,8 +96,8 @@ class Cluster:
                         raise attempts.error(has_effect=has_effect)
                 if attempts.are_all(Rejected, AuthenticationError):
                     raise attempts.error(has_effect=has_effect)
-                if attempts.are_all(TimeoutError):
-                    patience *= 2  # The nodes may only be slow, or far away.
+                if attempts.are_all(TimeoutError, AuthenticationError):
+                    patience *= 4  # The nodes may be far away, or delay logins after wrong ones.
                 await runtime.sleep(backoff * random.uniform(0.5, 1))
                 backoff = min(backoff * 2, BACKOFF_MAX)
 
@@ -139,7 +140,7 @@ class Cluster:
         hello = pairs(replies[0])
         if login.username and hello[b"user"] != login.username:
             raise AuthenticationError(
-                f"the client certificate does not log in {login.username!r}: check that the user "
+                "the client certificate does not log in the user: check that the user "
                 "is on, and that tls-auth-clients-user is CN"
             )
         self.members.admit(node, hello)

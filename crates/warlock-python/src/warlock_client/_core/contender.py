@@ -4,6 +4,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from redis import RedisError
+from redis.exceptions import NoPermissionError
 
 from ..errors import LockLost, LockTimeout, Unavailable
 from . import arguments
@@ -15,7 +16,7 @@ from .session import Session, log
 
 NAMES_MAX = 32
 PERMITS_MAX = 2**31 - 1
-REVOKED = "it was force-released, or has expired"
+REVOKED = "it was force-released or has expired, or the user may not read its name"
 
 
 class Terms(NamedTuple):
@@ -132,6 +133,8 @@ class Contender:
         reply = await self._send(channel := self.session.channel)
         if channel and is_error(reply, "NOPERM") and not is_error(reply := await self._send(None)):
             self.session.channel = None
+        if is_error(reply, "NOPERM"):
+            raise NoPermissionError(f"cannot request lock {self.terms}: {reply.text}")
         if not self.session.is_ended_by(reply) and isinstance(checked(reply), int):
             self.request.note_grant(reply)
 

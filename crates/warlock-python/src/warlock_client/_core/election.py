@@ -32,10 +32,19 @@ class BaseElection:
         holder = pairs(holders[0])
         return Leader(holder[b"owner"].decode(errors="replace").rsplit("#", 1)[0], holder[b"token"])
 
-    async def _successor(self, known: Leader | None) -> Leader | None:
-        """Waits until the leader differs from this one, or the client is closed."""
+
+class BaseObserver:
+    def __init__(self, election: BaseElection) -> None:
+        self._election, self._client = election, election._client
+        self._leader: Leader | None = None
+        self._has_told = False
+
+    async def _advance(self) -> bool:
+        """Waits until there is news of the leader. False once the client is closed."""
         while not self._client.is_closed:
-            if (leader := await self._leader()) != known:
-                return leader
+            leader = await self._election._leader()
+            if leader != self._leader or not self._has_told:
+                self._leader, self._has_told = leader, True
+                return True
             await self._client.runtime.sleep(ASK_EVERY)
-        return None
+        return False

@@ -8,6 +8,8 @@ import re
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote_to_bytes
 
+from redis.exceptions import NoPermissionError
+
 from . import arguments
 from .client import Client
 from .connection import DENIALS, checked, is_error, pairs
@@ -119,7 +121,10 @@ class Feeds:
                 if other.startswith(OWN_NAMES) and await self._idle_ms(other) > idle_ms_max:
                     await self._ask("FEED.DROP", other)
             reply = await self._ask("FEED.CREATE", name, "PREFIX", self._prefix, "VALUES")
-            if not is_error(reply) or is_error(reply, *DENIALS):
+            if is_error(reply, "NOPERM"):
+                needs = "+@stream, ~__watch__:* and the right to read the prefix"
+                raise NoPermissionError(f"creating the feed of a watch needs {needs}: {reply.text}")
+            if not is_error(reply):
                 break
         checked(reply)
 

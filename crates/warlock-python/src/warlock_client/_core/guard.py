@@ -1,6 +1,9 @@
 """Commands that the cluster executes once, and only while a token holds its lock."""
 
-from typing import Any
+import hashlib
+from typing import Any, NoReturn
+
+from redis.exceptions import NoScriptError
 
 from ..errors import Unavailable
 from .codec import Call
@@ -19,6 +22,9 @@ class BaseGuarded:
 
     def get_connection_kwargs(self) -> Any:
         return self._codec.model.get_connection_kwargs()
+
+    def watch(self, *_: Any) -> NoReturn:
+        raise TypeError("WATCH cannot be guarded: lock the key's name too, or use a script")
 
     async def _execute(self, call: Call) -> Any:
         if call.name == "SCRIPT LOAD":  # It cannot be guarded, and changes no key.
@@ -59,10 +65,33 @@ class BasePipeline(BaseGuarded):
     def __init__(self, contender: Contender) -> None:
         super().__init__(contender)
         self._calls: list[Call] = []
+        self._scripts: dict[bytes, bytes] = {}
+
+    def __len__(self) -> int:
+        return len(self._calls)
+
+    def __bool__(self) -> bool:
+        return True
+
+    def multi(self) -> None:
+        """Does nothing, because every pipeline is a transaction."""
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
-        self._calls.append(self._codec.call(args, options))
+        call = self._codec.call(args, options)
+        # A script that the cluster lacks would fail after the commands before it have run. So its
+        # source is sent, which a registered script gives to `script_load` upon this error.
+        if call.name in ("EVALSHA", "EVALSHA_RO"):
+            if (source := self._scripts.get(call.words[1])) is None:
+                raise NoScriptError("a pipeline needs the source: use register_script or eval")
+            call.words[:2] = call.name.replace("SHA", "").encode(), source
+        self._calls.append(call)
         return self
+
+    def _note_script(self, script: Any) -> str:
+        source = self._codec.encode(script)
+        sha = hashlib.sha1(source, usedforsecurity=False).hexdigest()
+        self._scripts[sha.encode()] = source
+        return sha
 
     async def _commit(self, raise_on_error: bool) -> list[Any]:
         calls, self._calls = self._calls, []

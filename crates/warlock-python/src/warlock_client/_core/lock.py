@@ -1,7 +1,10 @@
 """What the blocking and the asyncio locks share."""
 
-from collections.abc import Hashable
-from typing import Generic, TypeVar
+import traceback
+import weakref
+from contextvars import ContextVar
+from types import FrameType
+from typing import Any, Generic, TypeVar
 
 from .client import Client
 from .contender import Contender, Terms
@@ -31,14 +34,21 @@ class BaseHeldLock:
 
 Held = TypeVar("Held", bound=BaseHeldLock)
 
+# The locks whose blocks this thread or task, or a task that has started it, has entered.
+ENTERED: ContextVar[tuple[weakref.ref[Any], ...]] = ContextVar("entered", default=())
+
 
 class BaseLock(Generic[Held]):
-    """Remembers which thread or task is in a `with` block, so that many can use one object."""
+    """Pairs the ends of `with` blocks with their grants, so that many can use one object.
+
+    A block is known by the frame of its statement, because a generator may leave it in another
+    thread or task than the one that has entered.
+    """
 
     def __init__(self, client: Client, terms: Terms) -> None:
         client.check_open()
         self._client, self._terms = client, terms
-        self._blocks: dict[Hashable, Held] = {}
+        self._blocks: dict[Held, FrameType] = {}
 
     def __repr__(self) -> str:
         return f"<Lock {self._terms}>"
@@ -46,25 +56,29 @@ class BaseLock(Generic[Held]):
     @property
     def held(self) -> Held:
         """The lock that this thread or task holds, in a `with` block or a decorated function."""
-        if held := self._blocks.get(self._client.runtime.caller()):
-            return held
+        for reference in reversed(ENTERED.get()):
+            held: Held | None = reference()
+            if held and held in self._blocks:
+                return held
         raise RuntimeError(f"this thread or task is in no block of lock {self._terms}")
 
-    def _check_entry(self) -> None:
-        held = self._blocks.get(self._client.runtime.caller())
-        if held and not held._contender.is_released and not held._loss.lease.is_inherited:
+    def _check_entry(self, frame: FrameType) -> None:
+        holders = {holder for held, holder in self._blocks.copy().items() if held.remaining}
+        if holders and any(outer in holders for outer, _ in traceback.walk_stack(frame)):
             raise RuntimeError(f"lock {self._terms} is not reentrant, and the caller holds it")
 
-    def _begin_block(self, held: Held) -> Held:
-        self._blocks[self._client.runtime.caller()] = held
+    def _begin_block(self, held: Held, frame: FrameType) -> Held:
+        outer = [it for it in ENTERED.get() if (lock := it()) and not lock._contender.is_released]
+        ENTERED.set((*outer, weakref.ref(held)))
+        self._blocks[held] = frame
         return held
 
-    async def _release_block(self, pending: BaseException | None) -> None:
-        # Frameworks leave some blocks in another thread or task than the one that has entered.
-        if self._client.runtime.caller() not in self._blocks and len(self._blocks) == 1:
-            self._begin_block(self._blocks.popitem()[1])
-        await self.held._contender.release(pending)
+    def _block_of(self, frame: FrameType) -> Held:
+        blocks = self._blocks.copy()
+        found = (held for held in reversed(blocks) if blocks[held] is frame or len(blocks) == 1)
+        # A helper such as ExitStack enters and leaves in different frames.
+        return next(found, None) or self.held
 
-    def _end_block(self) -> None:
-        if held := self._blocks.pop(self._client.runtime.caller(), None):
-            held._contender.abandon()
+    def _end_block(self, held: Held) -> None:
+        held._contender.abandon()
+        del self._blocks[held]

@@ -158,10 +158,12 @@ def tls_context(parts: dict[str, Any]) -> ssl.SSLContext:
             context.load_default_certs()
     except (ssl.SSLError, ValueError) as error:
         raise ValueError("the CA holds no certificate in PEM") from error
-    if "certificate" in parts or "key" in parts:
+    if "key" in parts and "certificate" not in parts:
+        raise ValueError("a key needs its certificate: give ssl_certfile too")
+    if "certificate" in parts:
         # The module ssl reads a key only from a file. Only this user can read this one.
         with tempfile.NamedTemporaryFile("w", encoding="utf-8") as file:
-            print(parts.get("certificate", ""), parts.get("key", ""), sep="\n", file=file)
+            print(parts["certificate"], parts.get("key", ""), sep="\n", file=file)
             file.flush()
             try:
                 context.load_cert_chain(file.name, password="")

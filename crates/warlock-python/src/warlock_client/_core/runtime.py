@@ -13,7 +13,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Callable, Coroutine, Hashable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import Any, TypeVar, cast
 
@@ -63,10 +63,6 @@ class Signal:
 
 class Runtime(ABC):
     @abstractmethod
-    def caller(self) -> Hashable:
-        """Identifies the running thread or task."""
-
-    @abstractmethod
     def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
         """Limits how many callers use a kind of resource at a time."""
 
@@ -95,9 +91,6 @@ class Runtime(ABC):
 
 
 class Blocking(Runtime):
-    def caller(self) -> Hashable:
-        return threading.get_ident()
-
     def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
         return nullcontext()  # The number of threads is the limit.
 
@@ -122,9 +115,6 @@ class Blocking(Runtime):
 class Asyncio(Runtime):
     def __init__(self) -> None:
         self._thread = threading.local()
-
-    def caller(self) -> Hashable:
-        return asyncio.current_task()
 
     def turn(self, resource: str) -> AbstractAsyncContextManager[None]:
         own, loop = self._thread, asyncio.get_running_loop()

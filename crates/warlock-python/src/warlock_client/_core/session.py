@@ -56,14 +56,16 @@ class Session:
         if self._failure:
             raise type(self._failure)(*self._failure.args)
 
-    def close(self) -> None:
+    def close(self, reason: str = "the client was closed") -> None:
         """Begins to close it, without waiting."""
         self._is_closing = True
-        self.end("the client was closed")
+        self.end(reason)
 
     async def closed(self, runtime: Runtime) -> None:
         if self.lease.deadline < math.inf:
-            deadline = min(self.lease.deadline, now() + self.cluster.timeout)
+            # Long enough to leave a node that hangs, and short enough for Ctrl-C in an outage.
+            seconds = max(2 * self.cluster.patience, self.cluster.timeout / 4)
+            deadline = min(self.lease.deadline, now() + seconds)
             await runtime.until(self.changed, lambda: self._is_closed, deadline)
 
     def end(self, reason: str) -> None:
@@ -213,10 +215,8 @@ class Session:
         if self.is_ended_by(reply):
             return
         locks = map(pairs, pairs(checked(reply))[b"locks"])
-        # The names that the user may not read are left out.
-        claims = [Claim(min(it[b"names"], default=b""), it[b"owner"], it[b"token"]) for it in locks]
-        strays = {claim for claim in self._ledger.compare(before, claims) if claim.name}
-        if strays - self._abandoned:
+        claims = [Claim(it[b"names"][0], it[b"owner"], it[b"token"]) for it in locks]
+        if strays := {*self._ledger.compare(before, claims)} - self._abandoned:
             self._abandoned |= strays
             self._doubt()
 
@@ -228,6 +228,6 @@ class Session:
                 # The cluster ends a wait when it takes the right away, but not a grant.
                 if claim.token:
                     if not self._ledger.requests:
-                        self.end("it was closed to free a lock that its user may not release")
+                        self.close("it was closed to free a lock that its user may not release")
                     continue
             self._abandoned.discard(claim)

@@ -109,11 +109,18 @@ class BaseWatcher:
             if wanted in feeds and self._feeds.suits(feeds[wanted]):
                 break
             wanted = (await self._feeds.present()).feed
-        # No feed tells of the changes of a feed.
-        state = dict(client.codec.decode([*it]) for it in pairs(keys).items() if it[0] not in feeds)
         self._position = feeds[wanted].end
         self._unread.clear()
-        return state
+        # No feed tells of the changes of a feed.
+        return {
+            self._text(key): self._text(it) for key, it in pairs(keys).items() if key not in feeds
+        }
+
+    def _text(self, word: bytes | None) -> Any:
+        """One binary value that somebody has written must not stop the watch."""
+        if word is None or not self._client.codec.encoder.decode_responses:
+            return word
+        return word.decode(errors="surrogateescape")
 
     def _take(self) -> Change | Reset | None:
         while self._unread:
@@ -123,7 +130,7 @@ class BaseWatcher:
             if (event := fields[b"event"].decode()) == "reset":
                 return Reset("flushed")
             if fields[b"key"].startswith(self._prefix):
-                key, value = self._client.codec.decode([fields[b"key"], fields.get(b"value")])
+                key, value = self._text(fields[b"key"]), self._text(fields.get(b"value"))
                 return Change(key, KINDS.get(event, "written"), event, value, int(fields[b"slot"]))
         return None
 
