@@ -1,8 +1,9 @@
 //! Sessions, and the task that keeps one alive and in agreement with the cluster.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -27,6 +28,9 @@ const PATIENCE_PARTS: u32 = 8;
 
 /// How often a session that may not subscribe asks what has become of its locks.
 const POLL_EVERY: Duration = Duration::from_millis(100);
+
+/// How often a session with a waiter asks in any case. No event tells of a right that was revoked.
+const WAITER_POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// The holder of locks. It is renewed in the background, and its locks are released when it ends.
 ///
@@ -53,6 +57,8 @@ pub(crate) struct Core {
     pub(crate) ledger: Arc<Ledger>,
     pub(crate) runtime: Handle,
     requests: AtomicU64,
+    /// The locks that the user was not allowed to release. `SESSION.INFO` may hide them.
+    stuck: Mutex<BTreeMap<Token, Vec<u8>>>,
 }
 
 /// Closes the session when the application has let go of it.
@@ -83,8 +89,9 @@ impl Client {
         let id = SessionId::from_value(opened.result?)?;
         ledger.begin(opened.sent + usable(ttl));
         let (application, runtime) = (self.clone(), Handle::current());
-        let requests = AtomicU64::new(0);
-        let core = Arc::new(Core { id, ttl, own, application, channel, ledger, runtime, requests });
+        let (requests, stuck) = (AtomicU64::new(0), Mutex::default());
+        let core =
+            Arc::new(Core { id, ttl, own, application, channel, ledger, runtime, requests, stuck });
         tokio::spawn(Arc::clone(&core).keep());
         Ok(Session { _closer: Arc::new(Closer(Arc::clone(&core))), core })
     }
@@ -142,9 +149,19 @@ impl Core {
             token = FromValue::from_value(self.own.repeat(&cancel).await.result?)?;
         }
         let Some(token) = token else { return Ok(()) };
+        self.release(name, token).await
+    }
+
+    async fn release(&self, name: &[u8], token: Token) -> Result<(), Error> {
         let release = Command::new("LOCK.RELEASE").arg(name).arg(token.to_string());
         let released = self.own.repeat(&release).await;
-        match released.result.map_err(Error::or_loss) {
+        let result = released.result.map_err(Error::or_loss);
+        match &result {
+            Ok(_) | Err(Error::Lost(_)) => drop(self.stuck().remove(&token)),
+            Err(error) if lacks_right(error) => drop(self.stuck().insert(token, name.to_vec())),
+            Err(_) => {}
+        }
+        match result {
             // The attempt whose reply was lost may be what has ended it.
             Err(Error::Lost(_)) if released.was_unknown => Ok(()),
             result => result.map(drop),
@@ -164,7 +181,10 @@ impl Core {
         tokio::select! {
             _ = self.ledger.ending(Duration::ZERO) => {}
             () = self.renew() => {}
-            () = self.tend() => {}
+            () = self.tend() => {
+                self.ledger.end(Loss::Ended);
+                let _or_by_its_ttl = self.close().await;
+            }
         }
     }
 
@@ -188,17 +208,32 @@ impl Core {
         }
     }
 
-    /// Compares with the cluster whenever there is a doubt, and once in a TTL without one.
+    /// Keeps in agreement with the cluster. Returns when all that the session still holds is locks
+    /// that its user may not release: only the end of the session frees those.
     async fn tend(&self) {
         loop {
-            let period = if self.ledger.is_subscribed() { self.ttl } else { POLL_EVERY };
-            let _either = timeout(period, self.ledger.doubt.notified()).await;
+            let _either = timeout(self.ttl, self.doubt()).await;
             let mut pause = self.own.options().backoff_min;
             if let Err(error) = self.reconcile().await {
+                let is_stuck = lacks_right(&error) && !self.stuck().is_empty();
+                if is_stuck && self.ledger.beliefs().is_empty() {
+                    return;
+                }
                 self.ledger.doubt.notify_one();
                 pause = self.pause(&error);
             }
             sleep(pause).await;
+        }
+    }
+
+    /// Completes when the cluster may know better than the ledger.
+    async fn doubt(&self) {
+        let must_poll = !self.ledger.is_subscribed();
+        let period = if must_poll { POLL_EVERY } else { WAITER_POLL_EVERY };
+        while timeout(period, self.ledger.doubt.notified()).await.is_err() {
+            if must_poll || self.ledger.beliefs().iter().any(|(_, fate)| fate.taken.is_none()) {
+                return;
+            }
         }
     }
 
@@ -215,12 +250,17 @@ impl Core {
         let info = SessionInfo::read(self.id, reply.map_err(|error| self.judge(error))?)?;
         for stray in self.ledger.compare(before, info.claims) {
             let Some(name) = stray.names.first() else { continue };
-            match self.give_up(name, &stray.owner, stray.token).await {
-                Ok(()) | Err(Error::Lost(_)) => {}
-                Err(error) => return Err(error),
-            }
+            unless_lost(self.give_up(name, &stray.owner, stray.token).await)?;
+        }
+        let stuck = self.stuck().clone();
+        for (token, name) in stuck {
+            unless_lost(self.release(&name, token).await)?;
         }
         Ok(())
+    }
+
+    fn stuck(&self) -> MutexGuard<'_, BTreeMap<Token, Vec<u8>>> {
+        self.stuck.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn close(&self) -> Result<(), Error> {
@@ -247,4 +287,13 @@ impl fmt::Debug for Session {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Session {{ id: {}, remaining: {:?} }}", self.id(), self.remaining())
     }
+}
+
+fn lacks_right(error: &Error) -> bool {
+    matches!(error, Error::Server(text) if text.starts_with("NOPERM "))
+}
+
+/// A lock that is lost needs no release.
+fn unless_lost(released: Result<(), Error>) -> Result<(), Error> {
+    if matches!(released, Err(Error::Lost(_))) { Ok(()) } else { released }
 }
