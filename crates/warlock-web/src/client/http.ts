@@ -26,8 +26,6 @@ export interface Request {
   headers?: Record<string, string>;
   /** It changes nothing that the caller needs to know of, so its outcome is never in doubt. */
   isHarmless?: boolean;
-  /** For how long it may wait at the node. No second node is asked meanwhile. */
-  waitMs?: () => number;
   timeoutMs?: number;
   signal?: AbortSignal | undefined;
 }
@@ -74,7 +72,7 @@ export class Http {
     const attempt = (url: string, over: AbortSignal) => this.#attempt(url, request, body, over);
     try {
       return await this.nodes.race(attempt, {
-        hedgeMs: request.waitMs ? 2 ** 30 : this.hedgeMs + uploadMs / 10,
+        hedgeMs: this.hedgeMs + uploadMs / 10,
         timeoutMs: (request.timeoutMs ?? this.timeoutMs) + uploadMs,
         signal: ending.signal,
       });
@@ -92,15 +90,14 @@ export class Http {
   }
 
   async #attempt(url: string, request: Request, body: string | undefined, over: AbortSignal) {
-    const [ending, waitMs] = [new AbortController(), request.waitMs?.()];
-    const limitMs = ATTEMPT_MS + (waitMs ?? 0) + (body?.length ?? 0) / BYTES_PER_MS;
+    const ending = new AbortController();
+    const limitMs = ATTEMPT_MS + (body?.length ?? 0) / BYTES_PER_MS;
     const timer = setTimeout(() => ending.abort(), limitMs);
     const undo = onAbort([over], () => ending.abort());
-    const path = waitMs === undefined ? request.path : `${request.path}?wait=${waitMs}ms`;
     const headers = { ...this.headers, ...request.headers };
     let response: Response, text: string;
     try {
-      const { method } = request;
+      const { method, path } = request;
       response = await fetch(url + path, { method, headers, body, signal: ending.signal });
       text = await response.text();
     } catch (error) {

@@ -1,17 +1,11 @@
 /** Native locks. Each has a session of its own, so it is kept for as long as this program runs. */
 
-import { onAbort, pause, randomId } from '../util.js';
-import { WarlockError, type Problem } from './error.js';
+import { onAbort, randomId } from '../util.js';
+import { WarlockError } from './error.js';
 import type { Http } from './http.js';
+import { Waiter } from './queue.js';
 import { checkTime, Session } from './session.js';
-import { encode, type Reply, type Word } from './words.js';
-
-/** The longest wait of one request. The gateway takes no more. */
-const WAIT_MAX_MS = 86_400_000;
-
-/** The pauses of a page between two looks at its place in a queue. */
-const POLL_MIN_MS = 10;
-const POLL_MAX_MS = 250;
+import type { Reply, Word } from './words.js';
 
 export interface LockOptions {
   /** Milliseconds to wait in the queue, after which the call fails with `lock-held`. */
@@ -47,12 +41,11 @@ export class Lock {
     if (wait !== Infinity) checkTime('wait', wait, 0);
     const [path, deadline] = [`/v1/locks/${encodeURIComponent(name)}`, Date.now() + wait];
     const session = await Session.open(http, { ttl, name: 'warlock-web' });
-    const body = { session: session.id, owner: `web-${randomId()}`, shared, permits };
+    const claim = { name, owner: `web-${randomId()}`, session: session.id, shared, permits };
+    const ending = new AbortController();
+    const undo = onAbort([signal, session.signal], () => ending.abort());
     try {
-      const signals = [signal, session.signal];
-      const token = await (typeof location === 'undefined' || wait === 0
-        ? request(http, { path, body }, deadline, signals)
-        : poll(http, name, body, deadline, signals));
+      const token = await new Waiter(http, claim, deadline, ending.signal).wait().finally(undo);
       // Somebody may have forced it.
       const check = { method: 'GET', path: `${path}?token=${token}`, signal: session.signal };
       session.check = async () => void (await http.send({ ...check, timeoutMs: Infinity }));
@@ -80,7 +73,9 @@ export class Lock {
   guard(...words: Word[]): Promise<Reply> {
     return this.execute('LOCK.GUARD', this.name, this.token, ...words).catch((error: unknown) => {
       const isFenced = error instanceof WarlockError && error.code === 'FENCED';
-      if (isFenced) this.release().catch(() => undefined);
+      // The command itself may have been refused for another token.
+      const isLost = isFenced && error.detail.startsWith(`token ${this.token} `);
+      if (isLost) this.release().catch(() => undefined);
       throw error;
     });
   }
@@ -96,74 +91,5 @@ export class Lock {
 
   release(): Promise<void> {
     return this.session.close();
-  }
-}
-
-/** Asks for the lock, again whenever the client moves to another node. Returns the token. */
-async function request(
-  http: Http,
-  target: { path: string; body: unknown },
-  deadline: number,
-  signals: (AbortSignal | undefined)[],
-): Promise<number> {
-  const waitMs = () => Math.min(Math.max(deadline - Date.now(), 0), WAIT_MAX_MS);
-  for (;;) {
-    const ending = new AbortController();
-    const undo = [
-      onAbort(signals, () => ending.abort()),
-      http.nodes.moves.add(() => ending.abort()),
-    ];
-    try {
-      const timeoutMs = waitMs() + http.timeoutMs;
-      const options = { method: 'POST', waitMs, timeoutMs, signal: ending.signal };
-      return (await http.send({ ...target, ...options }))['token'] as number;
-    } catch (error) {
-      const code = error instanceof WarlockError ? error.code : undefined;
-      const hasMoved = code === 'aborted' && !signals.some((signal) => signal?.aborted);
-      // An earlier request that arrives late takes the place of this one.
-      const goesOn = code === 'UNBLOCKED' || (code === 'lock-held' && Date.now() < deadline - 1000);
-      if (!hasMoved && !goesOn) throw error;
-    } finally {
-      undo.forEach((it) => it());
-    }
-  }
-}
-
-/**
- * The same for a page, which keeps a place in the queue and asks again. A browser opens only six
- * connections to a gateway, so requests that wait would starve the holder of the lock.
- */
-async function poll(
-  http: Http,
-  name: string,
-  claim: { session: number; owner: string; shared?: boolean; permits?: number },
-  deadline: number,
-  signals: (AbortSignal | undefined)[],
-): Promise<number> {
-  const words: Word[] = ['LOCK.ACQUIRE', name, claim.owner, 'SESSION', claim.session, 'QUEUE', 0];
-  if (claim.shared) words.push('SHARED');
-  if (claim.permits !== undefined) words.push('PERMITS', claim.permits);
-  const ending = new AbortController();
-  const undo = onAbort(signals, () => ending.abort());
-  try {
-    const { signal } = ending;
-    for (let pauseMs = POLL_MIN_MS; ; pauseMs = Math.min(1.5 * pauseMs, POLL_MAX_MS)) {
-      const timeoutMs = Math.max(deadline - Date.now(), 0) + http.timeoutMs;
-      const request = {
-        method: 'POST',
-        path: '/v1/command',
-        body: encode(words),
-        timeoutMs,
-        signal,
-      };
-      const { result, error } = await http.send(request);
-      if (typeof result === 'number') return result;
-      if (error) throw WarlockError.of(error as Problem);
-      if (Date.now() >= deadline)
-        throw new WarlockError('lock-held', `${name} is held`, 'not-executed', 409);
-      await pause(Math.min(pauseMs, deadline - Date.now()), signal);
-    }
-  } finally {
-    undo();
   }
 }
