@@ -16,7 +16,7 @@ use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
     applications, backends, counts, distance, eviction, failover, feeds, footprint, gateway, large,
-    listeners, locks, membership, security, snapshots,
+    listeners, locks, membership, python, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -91,6 +91,7 @@ impl Suite {
             Case::Counts => self.count_instructions(),
             Case::Etcd => self.contest_etcd(),
             Case::Locks => self.measure_clients(locks::measure),
+            Case::Python => self.compare_python(),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
             Case::ReadScripts => self.measure_read_scripts(),
             Case::Sessions => self.keep_sessions(),
@@ -191,6 +192,12 @@ impl Suite {
                 (self.fresh()?, Redis::start_valkey(&self.settings.data_root)?);
             self.bars.push(application.compare(&mut warlock, &valkey, self.settings.plan)?);
         }
+        Ok(())
+    }
+
+    fn compare_python(&mut self) -> Result<()> {
+        let bars = python::compare(self.fresh()?, &self.settings.data_root, self.settings.plan)?;
+        self.bars.extend(bars);
         Ok(())
     }
 

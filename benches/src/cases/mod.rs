@@ -15,6 +15,7 @@ pub mod large;
 pub mod listeners;
 pub mod locks;
 pub mod membership;
+pub mod python;
 pub mod security;
 pub mod snapshots;
 pub mod standard;

@@ -25,6 +25,8 @@ pub enum Case {
     Applications,
     /// Locks of one client against Redis, and their hand-over to the next of a hundred.
     Locks,
+    /// The locks of the Python package against redis-py's own on Valkey.
+    Python,
     /// The script that releases a lock, against Redis.
     Scripts,
     /// A read-only script of one GET, against Valkey.
@@ -112,6 +114,7 @@ impl Case {
             Self::Applications => "applications",
             Self::Counts => "counts",
             Self::Locks => "locks",
+            Self::Python => "python",
             Self::Scripts => "scripts",
             Self::ReadScripts => "read-scripts",
             Self::Sessions => "sessions",
