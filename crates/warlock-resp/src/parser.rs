@@ -29,7 +29,7 @@ pub enum Progress {
 /// Finds requests in the bytes of one connection.
 ///
 /// Resumable: it remembers how far it understood an incomplete request, so that each byte is
-/// read at most twice however the network cuts the stream. It takes no memory for what a peer merely
+/// read at most twice however the stream is cut. It takes no memory for what a peer merely
 /// announces. It is stricter than Redis in one point: a count or length must be followed by a
 /// whole line end, and so must an argument. Therefore an accepted array is byte for byte what
 /// [`encode_request`](crate::encode_request) writes, and can be stored or forwarded as it is.

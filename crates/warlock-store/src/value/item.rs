@@ -334,6 +334,7 @@ impl Item {
     }
 
     /// What the item takes in memory, and its share of the tables: the same everywhere.
+    #[inline]
     pub(crate) fn footprint(&self) -> u64 {
         let outside = match self {
             Self::Small(_) if self.has_field_deadlines() => DEADLINE_PLACE as u64,
