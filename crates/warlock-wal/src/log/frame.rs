@@ -231,7 +231,7 @@ mod tests {
             let (header, footer) = mark.encode_ends(1, PAGE_BYTES);
             let mut written = Vec::new();
             frame.write(&header, &footer, 0, |parts| {
-                parts.iter().for_each(|it| written.put_slice(it))
+                parts.iter().for_each(|it| written.put_slice(it));
             });
             assert_eq!(mark.zero_sectors, zero_sectors(&written), "{length} times {byte}");
         }
