@@ -168,8 +168,7 @@ impl Machine {
             return true;
         }
         let (has_blocked, spans) = (self.executor.applier.has_blocked(), &mut self.spans);
-        let mut proposals = batch.proposals().into_iter();
-        proposals.any(|proposal| warlock_store::is_heavy(&proposal.commands, has_blocked, spans))
+        batch.entries().any(|(_, commands)| warlock_store::is_heavy(commands, has_blocked, spans))
     }
 
     /// Applies a decided batch (P5) for which no client waits.

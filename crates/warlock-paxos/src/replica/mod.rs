@@ -595,8 +595,8 @@ impl Replica {
     fn apply(&mut self, now: Instant, slot: Slot, batch: Batch, out: &mut Outputs) {
         assert!(slot == self.applied, "P5: {slot} applied at {}", self.applied);
         let mut tickets = Vec::new();
-        for (index, proposal) in batch.proposals().iter().enumerate() {
-            if let Some(ticket) = self.submissions.applied(now, proposal.origin, out) {
+        for (index, (origin, _)) in batch.entries().enumerate() {
+            if let Some(ticket) = self.submissions.applied(now, origin, out) {
                 tickets.push((index, ticket));
             }
         }

@@ -203,7 +203,7 @@ impl Leadership {
 
     /// Starts a commander for `batch` in the next slot.
     fn propose(&mut self, cx: &Context, now: Instant, batch: Batch, out: &mut Outputs) {
-        let origins = batch.proposals().into_iter().map(|proposal| proposal.origin.node);
+        let origins = batch.entries().map(|(origin, _)| origin.node);
         let waiting = origins.filter(|&node| node != cx.node).collect();
         let slot = self.window.open(now, batch.as_bytes().len(), waiting);
         let decided = self.decision(cx).decided;
