@@ -135,15 +135,15 @@ impl Acceptor {
                 Message::Release(release) => self.handle_release(&release),
                 Message::P2aView(p2a) => self.handle_p2a_view(now, from, p2a, out),
                 Message::InForce(it) => self.handle_in_force(now, it.record, out),
-                Message::Reminded(it) => self.handle_reminded(now, from, it, out),
+                Message::Reminded(it) => self.handle_reminded(now, from, *it, out),
                 other => panic!("routing brought {other:?} to the acceptor"),
             },
             Input::Tell(Tell::Decided { slot, contents }) => {
                 self.handle_decided(now, slot, contents, out);
             }
             Input::Tell(Tell::Installed(slot)) => self.handle_snapshot_installed(slot),
-            Input::Tell(Tell::Remind { to, ask, own }) => self.handle_remind(to, ask, own, out),
-            Input::Tell(Tell::Reminded(memory)) => self.handle_recovered(memory, out),
+            Input::Tell(Tell::Remind { to, ask, own }) => self.handle_remind(to, ask, *own, out),
+            Input::Tell(Tell::Reminded(memory)) => self.handle_recovered(*memory, out),
             Input::Tell(other) => panic!("routing brought {other:?} to the acceptor"),
         }
     }

@@ -141,7 +141,7 @@ impl Acceptor {
         memory.merge(own);
         assert!(memory.ballot >= self.ballot, "P2: the answer omits the promise {}", self.ballot);
         let answer = Reminded { view: ask.view, question: ask.question, memory, state_lost };
-        out.send(to, Message::Reminded(answer));
+        out.send(to, Message::Reminded(answer.into()));
     }
 
     /// Handles another elector's answer, and records the result once it is complete.
@@ -167,7 +167,7 @@ impl Acceptor {
                 memory.merge(Memory { ballot, reconfiguration, ..Memory::default() });
                 assert!(memory.ballot >= ballot, "P2: recovery would lower the promise {ballot}");
                 self.persist_decided(now, out);
-                let then = vec![Output::Tell(Tell::Reminded(memory.clone()))];
+                let then = vec![Output::Tell(Tell::Reminded(memory.clone().into()))];
                 self.disk.persist(now, Some(Record::Reminded(memory)), then, out);
             }
         }

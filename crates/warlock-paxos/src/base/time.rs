@@ -14,6 +14,19 @@ use crate::base::Ballot;
 pub struct Instant(u64);
 
 impl Instant {
+    /// The earliest of some deadlines.
+    #[inline(always)]
+    #[must_use]
+    pub fn earliest<const N: usize>(deadlines: [Option<Self>; N]) -> Option<Self> {
+        let mut earliest = None;
+        for &deadline in &deadlines {
+            if deadline.is_some_and(|it| earliest.is_none_or(|earliest| it < earliest)) {
+                earliest = deadline;
+            }
+        }
+        earliest
+    }
+
     /// The reading `nanoseconds` after the clock's origin.
     #[must_use]
     pub const fn from_nanos(nanoseconds: u64) -> Self {

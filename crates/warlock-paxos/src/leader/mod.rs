@@ -405,7 +405,7 @@ impl Leader {
             Phase::Scouting { ballot, .. } => Memory { ballot: *ballot, ..Memory::default() },
             Phase::Leading(lead) => lead.memory(),
         };
-        out.tell(Tell::Remind { to, ask, own });
+        out.tell(Tell::Remind { to, ask, own: own.into() });
     }
 
     /// Runs `act` if this node leads, and carries out its verdict.

@@ -1,6 +1,5 @@
 //! Counts the replies to one request until they are a quorum (P4, M2).
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::Membership;
@@ -10,7 +9,8 @@ use crate::base::NodeId;
 /// count (P4).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Tally {
-    answered: BTreeSet<NodeId>,
+    /// In ascending order.
+    answered: Vec<NodeId>,
 }
 
 impl Tally {
@@ -21,7 +21,8 @@ impl Tally {
             true => self.missing(membership).first().copied().unwrap_or(node),
         };
         let counts = membership.is_elector(node) || mutant!(ObserverCounts);
-        counts && self.answered.insert(counted)
+        let place = self.answered.binary_search(&counted).err().filter(|_| counts);
+        place.inspect(|place| self.answered.insert(*place, counted)).is_some()
     }
 
     /// Whether a majority of the voters has answered, which chooses a value or grants the lease.

@@ -390,7 +390,7 @@ impl CatchUp {
         };
         let learning = self.learning.map(|learning| learning.ask_again_at);
         let fetching = self.fetching.as_ref().map(|fetching| fetching.ask_again_at);
-        [behind.filter(|_| !self.installing), learning, fetching].into_iter().flatten().min()
+        Instant::earliest([behind.filter(|_| !self.installing), learning, fetching])
     }
 
     pub(super) fn handle_timeout(&mut self, now: Instant, out: &mut Outputs) {

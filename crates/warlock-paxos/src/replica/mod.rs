@@ -498,7 +498,7 @@ impl Replica {
             self.reads.next_timeout(),
             self.catch_up.next_timeout(),
         ];
-        timeouts.iter().filter_map(|it| *it).min()
+        Instant::earliest(timeouts)
     }
 
     /// Fails overdue submissions and reads, and repeats unanswered requests.

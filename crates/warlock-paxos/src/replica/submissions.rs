@@ -197,7 +197,7 @@ impl Submissions {
     }
 
     pub(super) fn next_timeout(&self) -> Option<Instant> {
-        self.next_deadline().into_iter().chain(self.resend_at).min()
+        Instant::earliest([self.next_deadline(), self.resend_at])
     }
 
     fn next_deadline(&self) -> Option<Instant> {

@@ -8,6 +8,7 @@
 //!   overtake each other;
 //! - messages to this node's own id are delivered like any other, without encoding.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -148,10 +149,10 @@ pub enum Tell {
         /// The request.
         ask: Remind,
         /// What the leader remembers.
-        own: Memory,
+        own: Box<Memory>,
     },
     /// To the acceptor: the state that it has recovered from its peers is durable.
-    Reminded(Memory),
+    Reminded(Box<Memory>),
     /// To the leader: a peer's snapshot has replaced the state, so old digests no longer apply.
     Restored,
     /// To the leader: a membership has come into force, and is durable here.
@@ -213,7 +214,7 @@ pub enum Tell {
     /// parts and needs more time.
     Collecting(Ballot),
     /// To the leader: its scout has completed phase 1.
-    Adopted(Adopted),
+    Adopted(Box<Adopted>),
     /// To the leader: a scout or commander has met a higher ballot.
     Preempted {
         /// The ballot that lost.

@@ -125,7 +125,7 @@ impl Scout {
         if own && enough && self.every_slot_is_known(out) {
             assert!(self.answers.len() >= self.membership.quorum(), "P4: adopted without a quorum");
             self.finish();
-            out.tell(Tell::Adopted(self.adopted(now)));
+            out.tell(Tell::Adopted(self.adopted(now).into()));
         }
     }
 

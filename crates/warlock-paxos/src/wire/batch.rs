@@ -158,6 +158,7 @@ impl Batch {
     ///
     /// # Panics
     /// If the batch came from a peer and was not [checked](Self::check).
+    #[inline]
     #[must_use]
     pub fn stamp(&self) -> Stamp {
         let mut head: &[u8] = &self.0;
@@ -182,7 +183,7 @@ impl Batch {
     ///
     /// # Panics
     /// If the batch came from a peer and was not [checked](Self::check).
-    pub fn entries(&self) -> impl ExactSizeIterator<Item = (Origin, &[u8])> {
+    pub fn entries(&self) -> impl ExactSizeIterator<Item = (Origin, &[u8])> + Clone {
         let mut rest = &self.0[STAMP_LENGTH..];
         (0..rest.get_u32_le()).map(move |_| {
             let origin = Origin {

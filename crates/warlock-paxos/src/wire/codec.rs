@@ -218,7 +218,8 @@ pub(crate) fn highest_number(message: &Message) -> u64 {
         Message::ReadIndex(_) | Message::Met(_) | Message::Note(_) => 0,
         Message::Release(Release { ballot }) | Message::HandOver(HandOver { ballot }) => of(ballot),
         Message::Remind(Remind { view, .. }) => view.number(),
-        Message::Reminded(Reminded { view, memory, .. }) => {
+        Message::Reminded(reminded) => {
+            let Reminded { view, memory, .. } = &**reminded;
             let inherited = memory.reconfiguration.as_ref().map_or(0, highest_of_accepted);
             view.number().max(of(&memory.ballot)).max(memory.end.position()).max(inherited)
         }
@@ -296,8 +297,9 @@ fn contents_are_well_formed(message: &Message) -> bool {
         }
         Message::P2a(p2a) => well_formed(&p2a.batch),
         Message::Learned(Learned { batches, .. }) => batches.iter().all(well_formed),
-        Message::Reminded(Reminded { memory, .. }) => {
-            memory.reconfiguration.as_ref().is_none_or(|accepted| is_membership(&accepted.record))
+        Message::Reminded(reminded) => {
+            let accepted = reminded.memory.reconfiguration.as_ref();
+            accepted.is_none_or(|accepted| is_membership(&accepted.record))
         }
         Message::Heartbeat(heartbeat) => heartbeat.holders.len() <= HOLDERS_MAX,
         Message::Met(met) => met.is_well_formed(),

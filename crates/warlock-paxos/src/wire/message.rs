@@ -52,7 +52,7 @@ pub enum Message {
     /// Asks for help in recovering the sender's lost acceptor state.
     Remind(Remind),
     /// Reports what the sender knows of the receiver's lost votes.
-    Reminded(Reminded),
+    Reminded(Box<Reminded>),
     /// Asks for a chunk of a snapshot.
     SnapshotFetch(SnapshotFetch),
     /// Carries a chunk of a snapshot.

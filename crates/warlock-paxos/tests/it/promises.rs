@@ -86,7 +86,7 @@ fn collect(
         let part = reply(acceptor, rest, MESSAGE_VERSION);
         let out = give(&mut scout, 3, part.clone());
         if let [Output::Tell(Tell::Adopted(adopted))] = &out[..] {
-            return adopted.clone();
+            return (**adopted).clone();
         }
         assert!(requested(&out) > rest, "{out:?}");
         rest = requested(&out);

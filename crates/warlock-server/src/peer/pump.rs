@@ -37,6 +37,8 @@ pub(super) async fn pump(
         }
         if frames.is_empty() && !connection.has_unsent() {
             tokio::select! {
+                // Frames usually come first, and their write finds a broken connection too.
+                biased;
                 () = outbox.filled() => continue,
                 Ok(()) = newest.changed() => continue,
                 reason = connection.closed() => return reason,

@@ -288,8 +288,8 @@ impl Transport {
 
     /// Records that these nodes decided a slot quickly. The others get the next proposals a moment
     /// later, several for one wake-up and one sync.
-    pub(crate) fn rely_on(&self, quorum: Vec<NodeId>) {
-        self.quorum.replace(quorum);
+    pub(crate) fn rely_on(&self, quorum: &[NodeId]) {
+        quorum.clone_into(&mut self.quorum.borrow_mut());
     }
 
     /// Stops holding proposals back, because a slot has taken too long.

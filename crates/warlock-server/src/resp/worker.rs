@@ -200,7 +200,7 @@ impl Worker {
         let held = self.turn.held_until();
         let paused = self.turn.paused_until();
         let wakes = [deadline, self.next_sweep, held, paused, self.writers.deadline()];
-        let wake = wakes.into_iter().flatten().min()?;
+        let wake = Instant::earliest(wakes)?;
         // Rounded up: waking a moment before the deadline would only mean to sleep again.
         Some(Duration::from_nanos(wake.since(clock::now()).nanos()) + Duration::from_millis(1))
     }
@@ -295,6 +295,9 @@ impl Worker {
 
     /// Calls `run` for each place that is listed for `work`. It may list places again.
     fn work_off(&mut self, work: Work, run: impl Fn(&mut Self, usize)) {
+        if self.sockets.listed(work).is_empty() {
+            return;
+        }
         let mut places = mem::take(&mut self.spare_list);
         self.sockets.swap_list(work, &mut places);
         places.drain(..).for_each(|place| run(self, place));

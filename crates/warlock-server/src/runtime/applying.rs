@@ -47,14 +47,14 @@ impl ApplyThread {
         self.is_busy = false;
     }
 
-    /// Returns an output of the replica, unless it has to wait.
-    pub(super) fn pass(&mut self, output: Output) -> Option<Output> {
-        if !self.is_busy || !output.awaits_batch() {
-            return Some(output);
-        }
+    /// Whether an output of the replica has to wait.
+    pub(super) const fn holds_back(&self, output: &Output) -> bool {
+        self.is_busy && output.awaits_batch()
+    }
+
+    pub(super) fn hold(&mut self, output: Output) {
         self.held_bytes += output.unapplied_bytes();
         self.held.push_back(output);
-        None
     }
 
     /// Returns the oldest held output, unless the thread is busy again.
@@ -84,7 +84,7 @@ mod tests {
         let origin = Origin { node: to, incarnation: Incarnation::new(1), sequence: 1 };
         let propose =
             Propose { ballot: Ballot::ZERO, origin, previous: None, commands: vec![].into() };
-        assert!(thread.pass(Output::Notify(Notice::SnapshotWanted)).is_none());
-        assert!(thread.pass(Output::Send { to, message: Message::Propose(propose) }).is_some());
+        assert!(thread.holds_back(&Output::Notify(Notice::SnapshotWanted)));
+        assert!(!thread.holds_back(&Output::Send { to, message: Message::Propose(propose) }));
     }
 }

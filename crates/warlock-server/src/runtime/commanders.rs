@@ -27,21 +27,24 @@ struct Round {
 
 pub(super) async fn run(router: Rc<Router>) {
     let (mut rounds, mut out, mut alarm) = (VecDeque::<Round>::new(), Vec::new(), Alarm::new());
-    let mut timeout = None;
+    let (mut timeout, mut spare) = (None, Vec::new());
     while router.commanders.wait_until(timeout, &mut alarm).await {
         let now = clock::now();
         while let Some(item) = router.commanders.pop() {
             match item {
-                CommanderItem::Start(it) => rounds.push_back(Round::start(it, now, &mut out)),
+                CommanderItem::Start(it) => {
+                    rounds.push_back(Round::start(it, std::mem::take(&mut spare), now, &mut out));
+                }
                 CommanderItem::Vote(from, p2b) => match place_of(&rounds, p2b.asked, p2b.slot) {
-                    Some(at) => rounds[at].count(now, from, &p2b, &router.transport, &mut out),
+                    Some(at) => rounds[at].count(now, from, &p2b, &router, &mut out),
                     None => {
                         let late = Input::Peer { from, message: Message::P2b(p2b) };
                         router.leader.push(LeaderItem::Input(late));
                     }
                 },
                 CommanderItem::Retire(ballot, slot) => {
-                    place_of(&rounds, ballot, slot).and_then(|at| rounds.remove(at));
+                    let round = place_of(&rounds, ballot, slot).and_then(|at| rounds.remove(at));
+                    spare = round.map_or(spare, |round| round.quorum);
                 }
             }
             router.carry_out(&mut out);
@@ -62,9 +65,15 @@ fn place_of(rounds: &VecDeque<Round>, ballot: Ballot, slot: Slot) -> Option<usiz
 }
 
 impl Round {
-    fn start(mut commander: Commander, now: Instant, out: &mut Vec<Output>) -> Self {
+    /// Of `quorum`, only the memory is used.
+    fn start(
+        mut commander: Commander,
+        mut quorum: Vec<NodeId>,
+        now: Instant,
+        out: &mut Vec<Output>,
+    ) -> Self {
         commander.start(now, out);
-        let quorum = commander.holders().to_vec();
+        commander.holders().clone_into(&mut quorum);
         Self { commander, quorum, quick_until: Some(now.after(QUICK_SLOT)) }
     }
 
@@ -73,16 +82,18 @@ impl Round {
         now: Instant,
         from: NodeId,
         vote: &P2b,
-        transport: &Transport,
+        router: &Router,
         out: &mut Vec<Output>,
     ) {
-        self.check_pace(now, transport);
+        self.check_pace(now, &router.transport);
         self.commander.handle_p2b(from, vote, out);
         if self.quick_until.is_some() {
             self.quorum.push(from);
             if self.commander.next_timeout().is_none() {
                 self.quick_until = None;
-                transport.rely_on(std::mem::take(&mut self.quorum));
+                router.transport.rely_on(&self.quorum);
+                // The replies then leave first, and the leader runs once for all that follows.
+                router.replica.wake();
             }
         }
     }

@@ -24,7 +24,7 @@ impl<T> Default for Mailbox<T> {
 }
 
 impl<T> Mailbox<T> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push(&self, item: T) {
         self.items.borrow_mut().push_back(item);
         self.wake();
@@ -41,7 +41,7 @@ impl<T> Mailbox<T> {
         self.wake();
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn pop(&self) -> Option<T> {
         self.items.borrow_mut().pop_front()
     }
@@ -76,7 +76,8 @@ impl<T> Mailbox<T> {
         Poll::Pending
     }
 
-    fn wake(&self) {
+    /// Has the reader run before the tasks that are woken later.
+    pub(super) fn wake(&self) {
         if let Some(reader) = self.reader.borrow_mut().take() {
             reader.wake();
         }

@@ -20,7 +20,7 @@ use warlock_node::{
 };
 use warlock_paxos::{
     Ballot, Change, Durable, FeatureVersion, Input, Instant, Message, NodeId, Notice, Output, P1b,
-    Record, RoleName, Slot, SnapshotChunk, Span, View, addressee, route_message,
+    PValue, Record, RoleName, Slot, SnapshotChunk, Span, Tell, View, addressee, route_message,
 };
 use warlock_wal::ClusterKey;
 
@@ -230,8 +230,9 @@ impl Router {
     /// Carries out the outputs of the replica, which wait while a batch is being applied.
     pub(super) fn carry_out_in_turn(self: &Rc<Self>, outputs: &mut Vec<Output>) {
         for output in outputs.drain(..) {
-            let passed = self.applying.borrow_mut().pass(output);
-            if let Some(output) = passed {
+            if self.applying.borrow().holds_back(&output) {
+                self.applying.borrow_mut().hold(output);
+            } else {
                 self.carry_out_one(output);
             }
         }
@@ -261,6 +262,12 @@ impl Router {
                 }
             }
             Output::Persist { record, then } => self.persist(record, then),
+            // A master's replica needs these only with the slot's outcome, or the next heartbeat.
+            Output::Tell(
+                tell @ (Tell::Accepted(PValue { ballot, .. }) | Tell::Watermark { ballot, .. }),
+            ) if ballot.node == self.node => {
+                self.replica.push_quietly(ReplicaItem::Input(Input::Tell(tell)));
+            }
             Output::Tell(tell) => self.deliver(addressee(&tell), Input::Tell(tell)),
             Output::SpawnScout(scout) => {
                 let mailbox = self.scouts.open(scout.ballot());

@@ -284,7 +284,7 @@ impl Leadership {
     pub(super) fn next_timeout(&self) -> Option<Instant> {
         let transfer = self.transfer.map(|transfer| transfer.deadline);
         let (change, batch) = (self.reconfigurer.next_timeout(), self.window.pace.next_timeout());
-        [transfer, change, batch, self.gate_timeout()].iter().filter_map(|it| *it).min()
+        Instant::earliest([transfer, change, batch, self.gate_timeout()])
     }
 
     /// Whether this node holds the lease and is not leaving.

@@ -111,8 +111,11 @@ impl Leadership {
 
     /// When the first lease runs out that a slot may wait for.
     pub(super) fn gate_timeout(&self) -> Option<Instant> {
+        if self.gate.is_empty() {
+            return None;
+        }
         let ends = self.lessees.values().filter_map(Lessee::lease_end);
-        ends.chain(self.gate.next_timeout()).min().filter(|_| !self.gate.is_empty())
+        ends.chain(self.gate.next_timeout()).min()
     }
 
     fn grant_read_lease(&mut self, cx: &Context, now: Instant, node: NodeId, out: &mut Outputs) {

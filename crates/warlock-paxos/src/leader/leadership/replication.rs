@@ -1,6 +1,5 @@
 //! Tracks how much of the log each node holds: accepted under this ballot, or recorded as decided.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::base::{NodeId, Slot};
@@ -8,30 +7,32 @@ use crate::membership::Membership;
 use crate::wire::Ack;
 
 /// For each node that has replied to this ballot, the slot below which it holds the whole log.
+/// The nodes are in ascending order.
 #[derive(Clone, Debug, Default, Hash)]
-pub(super) struct Replication(BTreeMap<NodeId, Slot>);
+pub(super) struct Replication(Vec<(NodeId, Slot)>);
 
 impl Replication {
     /// Raises the position of `node`, and returns whether it rose.
     pub(super) fn note_held(&mut self, node: NodeId, held: Slot) -> bool {
-        let rises = self.held_by(node).is_none_or(|known| known < held);
-        if rises {
-            self.0.insert(node, held);
+        match self.0.binary_search_by_key(&node, |it| it.0) {
+            Ok(place) if self.0[place].1 >= held => return false,
+            Ok(place) => self.0[place].1 = held,
+            Err(place) => self.0.insert(place, (node, held)),
         }
-        rises
+        true
     }
 
     /// Records the position in a heartbeat reply. It may fall only on a node that has just
     /// restarted, because an operator may have reset that node.
     pub(super) fn note_ack(&mut self, node: NodeId, ack: &Ack) {
         if ack.silent {
-            self.0.remove(&node);
+            self.0.retain(|it| it.0 != node);
         }
         self.note_held(node, ack.held);
     }
 
     pub(super) fn held_by(&self, node: NodeId) -> Option<Slot> {
-        self.0.get(&node).copied()
+        self.0.iter().find(|it| it.0 == node).map(|it| it.1)
     }
 
     /// Whether a majority of the voters holds every slot below `slot`.
@@ -41,7 +42,7 @@ impl Replication {
 
     /// All positions, capped at `decided`: a later ballot may still replace the slots above it.
     pub(super) fn held_below(&self, decided: Slot) -> Vec<(NodeId, Slot)> {
-        self.0.iter().map(|(&node, &held)| (node, held.min(decided))).collect()
+        self.0.iter().map(|&(node, held)| (node, held.min(decided))).collect()
     }
 }
 

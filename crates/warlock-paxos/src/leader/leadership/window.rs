@@ -1,6 +1,6 @@
 //! Tracks the slots in flight, and limits how many there may be (W1).
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -12,7 +12,7 @@ use crate::base::{Instant, NodeId, Slot};
 #[derive(Clone, Debug, Hash)]
 pub(crate) struct Window {
     /// Consecutive slots, which end just before `next_slot`.
-    in_flight: BTreeMap<Slot, InFlight>,
+    in_flight: VecDeque<InFlight>,
     next_slot: Slot,
     /// The shortest recent round to a quorum. It rises by at most 1/64 per sample.
     round_nanos: Option<u64>,
@@ -23,6 +23,7 @@ pub(crate) struct Window {
 
 #[derive(Clone, Debug, Hash)]
 struct InFlight {
+    slot: Slot,
     proposed_at: Instant,
     /// The length of the batch.
     bytes: usize,
@@ -34,23 +35,28 @@ struct InFlight {
 
 impl Window {
     pub(super) fn new(next_slot: Slot) -> Self {
-        let (in_flight, pace) = (BTreeMap::new(), Pace::default());
+        let (in_flight, pace) = (VecDeque::new(), Pace::default());
         Self { in_flight, next_slot, round_nanos: None, sync_nanos: None, pace }
     }
 
     /// Puts the next slot in flight and returns it.
     pub(super) fn open(&mut self, now: Instant, bytes: usize, waiting: Vec<NodeId>) -> Slot {
         let slot = self.next_slot;
-        let before = self
-            .in_flight
-            .insert(slot, InFlight { proposed_at: now, bytes, chosen: false, waiting });
-        assert!(before.is_none(), "P3: {slot} is proposed twice under one ballot");
+        let is_new = self.in_flight.back().is_none_or(|last| last.slot < slot);
+        assert!(is_new, "P3: {slot} is proposed twice under one ballot");
+        self.in_flight.push_back(InFlight {
+            slot,
+            proposed_at: now,
+            bytes,
+            chosen: false,
+            waiting,
+        });
         self.next_slot = slot.next();
         slot
     }
 
     pub(super) fn note_chosen(&mut self, now: Instant, slot: Slot) {
-        if let Some(flight) = self.in_flight.get_mut(&slot) {
+        if let Some(flight) = self.in_flight.iter_mut().find(|it| it.slot == slot) {
             flight.chosen = true;
             let took = now.since(flight.proposed_at).nanos();
             self.round_nanos =
@@ -60,7 +66,7 @@ impl Window {
 
     /// Measures the local disk: the local acceptor has synced every slot below `held`.
     pub(super) fn note_own_sync(&mut self, now: Instant, held: Slot) {
-        if let Some((_, flight)) = self.in_flight.range(..held).next_back() {
+        if let Some(flight) = self.in_flight.iter().rfind(|it| it.slot < held) {
             let took = now.since(flight.proposed_at).nanos();
             self.sync_nanos = Some(self.sync_nanos.map_or(took, |mean| mean - mean / 8 + took / 8));
         }
@@ -75,11 +81,9 @@ impl Window {
         waiting: &mut BTreeSet<NodeId>,
     ) -> Range<u64> {
         let start = self.decided();
-        while let Some(first) = self.in_flight.first_entry()
-            && *first.key() < applied
-            && (first.get().chosen || mutant!(WindowByOthersProgress))
-        {
-            let flight = first.remove();
+        let is_complete =
+            |it: &mut InFlight| it.slot < applied && (it.chosen || mutant!(WindowByOthersProgress));
+        while let Some(flight) = self.in_flight.pop_front_if(is_complete) {
             self.pace.note_round(now.since(flight.proposed_at));
             waiting.extend(flight.waiting);
         }
@@ -104,7 +108,7 @@ impl Window {
 
     /// The bytes after which a batch is full if slots are spread, while so many are `queued`.
     pub(super) fn batch_bytes(&self, queued: usize) -> Option<usize> {
-        self.pace.batch_bytes(queued + self.in_flight.values().map(|it| it.bytes).sum::<usize>())
+        self.pace.batch_bytes(queued + self.in_flight.iter().map(|it| it.bytes).sum::<usize>())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -112,7 +116,7 @@ impl Window {
     }
 
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> {
-        self.in_flight.keys().copied()
+        self.in_flight.iter().map(|it| it.slot)
     }
 
     pub(crate) const fn next_slot(&self) -> Slot {
@@ -122,13 +126,13 @@ impl Window {
     /// Every lower slot that this ballot proposed was chosen under it, and is applied. A slot that
     /// only another ballot decided does not count, for the window or for the watermark.
     pub(crate) fn decided(&self) -> Slot {
-        self.in_flight.first_key_value().map_or(self.next_slot, |(&slot, _)| slot)
+        self.in_flight.front().map_or(self.next_slot, |it| it.slot)
     }
 
     /// The slot after the last chosen one, ignoring gaps; only for the mutant `DecidedBeyondGap`.
     pub(super) fn past_last_chosen(&self) -> Slot {
-        let last = self.in_flight.iter().rev().find(|(_, flight)| flight.chosen);
-        last.map_or_else(|| self.decided(), |(slot, _)| slot.next())
+        let last = self.in_flight.iter().rfind(|flight| flight.chosen);
+        last.map_or_else(|| self.decided(), |flight| flight.slot.next())
     }
 
     /// The window is small on a LAN, where a further slot only splits batches. It grows when a

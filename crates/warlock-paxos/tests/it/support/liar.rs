@@ -266,7 +266,7 @@ impl Liar<'_> {
                 let (ballot, end) = (self.ballot(), self.slot());
                 let memory = Memory { ballot, end, reconfiguration: None };
                 let (view, question, state_lost) = (self.view(), self.number(), self.flag());
-                Message::Reminded(Reminded { view, question, memory, state_lost })
+                Message::Reminded(Reminded { view, question, memory, state_lost }.into())
             }
             _ if self.flag() => Message::SnapshotFetch(SnapshotFetch {
                 slot: self.flag().then(|| self.slot()),
