@@ -11,8 +11,12 @@ use crate::apply::uploads::NAME_LENGTH;
 /// A batch that takes longer delays heartbeats. Most take a tenth of this.
 pub(crate) const SLOW_BATCH: Span = Span::from_millis(5);
 
-/// For this long after a slow batch, no batch is applied inline.
-const SLOW_LASTS: Span = Span::from_millis(1000);
+/// After a slow batch, none is applied inline for so many times its duration. Slow batches then
+/// take a small share of the core thread, and one that was only preempted costs few hand-overs.
+const SLOW_FACTOR: u64 = 10;
+
+/// The limit of that time.
+const SLOW_LASTS_MAX: Span = Span::from_millis(1000);
 
 /// A master whose backing Redis takes longer for one batch transfers its leadership.
 const REDIS_PATIENCE: Span = Span::from_millis(1500);
@@ -152,7 +156,8 @@ impl BatchRunner {
     /// after a slow batch none is applied inline for a while.
     pub(crate) fn note_pace(&mut self, now: Instant, took: Span) {
         if took > SLOW_BATCH {
-            self.slow_until = Some(now.after(SLOW_LASTS));
+            self.slow_until =
+                Some(now.after(took.per_mille(1000 * SLOW_FACTOR).min(SLOW_LASTS_MAX)));
         }
     }
 
@@ -241,4 +246,30 @@ pub fn outdated(in_force: FeatureVersion, known: FeatureVersion) -> String {
     format!(
         "the cluster is at {in_force}, and this program supports only {known}: upgrade this node"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_paxos::Stamp;
+
+    use super::*;
+
+    #[test]
+    fn batches_leave_the_core_thread_for_a_time_that_follows_the_slow_one() {
+        let (zero, feature_version) = (Instant::from_nanos(0), FeatureVersion::FIRST);
+        let is_inline = |took_ms, after_ms| {
+            let (applier, store) = warlock_store::new(4);
+            let machine = Machine::new(applier, LogTime::ZERO, 1);
+            let mut runner = BatchRunner::new(machine, Slot::FIRST, feature_version, 1024);
+            runner.note_recovered(zero);
+            runner.note_pace(zero, Span::from_millis(took_ms));
+            let batch = Batch::no_op(Stamp { log_time: LogTime::ZERO, seed: 1, feature_version });
+            let decided = Decided { slot: Slot::FIRST, batch, tickets: vec![], chunks: vec![] };
+            runner.start(zero.after(Span::from_millis(after_ms)), decided, &store);
+            runner.busy_since().is_none()
+        };
+        assert!(is_inline(5, 0));
+        assert!(!is_inline(6, 59) && is_inline(6, 60));
+        assert!(!is_inline(500, 999) && is_inline(500, 1000));
+    }
 }
