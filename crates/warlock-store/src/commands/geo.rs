@@ -63,7 +63,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              | DESC] [COUNT count [ANY]] [STOREDIST]",
         ),
     write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
-        .copies_all()
+        .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")
         .docs("3.2.0", CIRCLE_COST, "Find places in a circle, and perhaps store them")
@@ -79,7 +79,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [COUNT count [ANY]] [ASC | DESC]",
         ),
     write("georadiusbymember", -5, georadiusbymember, "denyoom movablekeys", "geo")
-        .copies_all()
+        .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")
         .docs(
@@ -186,15 +186,26 @@ fn middle(cell: u32, range: &RangeInclusive<f64>) -> f64 {
 /// The bits of two numbers in turn, those of `even` the lower ones.
 fn interleave(even: u32, odd: u32) -> u64 {
     let spread = |number: u32| {
-        (0..u32::BITS).fold(0, |sum, bit| sum | u64::from(number >> bit & 1) << (2 * bit))
+        (0..5).rev().fold(u64::from(number), |bits, step| (bits | bits << (1 << step)) & RUNS[step])
     };
     spread(even) | spread(odd) << 1
 }
 
 /// Every second bit.
 fn separate(bits: u64) -> u32 {
-    (0..u32::BITS).fold(0, |sum, bit| sum | u32::from(bits >> (2 * bit) & 1 == 1) << bit)
+    let join = |bits: u64, step: usize| (bits | bits >> (1 << step)) & RUNS[step + 1];
+    u32::try_from((0..5).fold(bits & RUNS[0], join)).expect("the lower half")
 }
+
+/// Every second run of 1, 2, 4, 8, 16 and 32 bits.
+const RUNS: [u64; 6] = [
+    0x5555_5555_5555_5555,
+    0x3333_3333_3333_3333,
+    0x0f0f_0f0f_0f0f_0f0f,
+    0x00ff_00ff_00ff_00ff,
+    0x0000_ffff_0000_ffff,
+    0x0000_0000_ffff_ffff,
+];
 
 /// Metres in a unit.
 fn parse_unit(args: &mut Args<'_>) -> Outcome<f64> {
@@ -299,7 +310,7 @@ impl Shape {
     fn distance(&self, middle: Place, place: Place) -> Option<f64> {
         let is_within = match *self {
             Self::Polygon(ref polygon) => polygon.contains(place),
-            Self::Circle(radius) => middle.distance(place) <= radius,
+            Self::Circle(radius) => return Some(middle.distance(place)).filter(|it| *it <= radius),
             Self::Box(width, height) => {
                 let beside = Place { latitude: place.latitude, ..middle };
                 place.distance_of_latitudes(middle) <= height / 2.0
@@ -624,4 +635,18 @@ fn answer(
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_bit_has_its_place_in_a_score() {
+        for bit in 0..u32::BITS {
+            assert_eq!(interleave(1 << bit, 0), 1 << (2 * bit));
+            assert_eq!(interleave(0, 1 << bit), 2 << (2 * bit));
+            assert_eq!([1, 2].map(|it| separate(it << (2 * bit))), [1 << bit, 0]);
+        }
+    }
 }

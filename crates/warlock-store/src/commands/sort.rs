@@ -9,14 +9,16 @@ use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::number::parse_double;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
-use crate::value::Kind;
 use crate::value::hash::Hash;
 use crate::value::list::List;
 use crate::value::set::Set;
 use crate::value::sorted::SortedSet;
+use crate::value::{Kind, packed};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sort", -2, sort, "denyoom movablekeys", "generic")
+        .copies_all()
+        .unbounded_with(&["BY", "GET"])
         .notifies_as("list", "sortstore")
         .key("RO access")
         .categories("set sortedset list dangerous")
@@ -76,8 +78,9 @@ impl<'a> Options<'a> {
     }
 
     /// What the patterns cost for these, without what is found for them.
-    fn cost(&self, elements: &[Vec<u8>]) -> u64 {
-        let (count, bytes) = (elements.len() as u64, elements.iter().map(Vec::len).sum::<usize>());
+    fn cost(&self, elements: &[&[u8]]) -> u64 {
+        let count = elements.len() as u64;
+        let bytes: usize = elements.iter().map(|it| it.len()).sum();
         let patterns: Vec<_> = self.by.iter().chain(&self.get).collect();
         // Each makes a name for each element.
         let names = patterns.iter().map(|it| count.saturating_mul(it.len() as u64) + bytes as u64);
@@ -93,25 +96,26 @@ impl<'a> Options<'a> {
 
 /// What an element is sorted by.
 #[derive(Debug)]
-enum Weight {
+enum Weight<'e> {
     Number(f64),
-    Text(Option<Vec<u8>>),
+    Text(Option<Cow<'e, [u8]>>),
 }
 
 fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
     let may_store = step.request.name().len() == "sort".len();
     let options = Options::parse(step.args(2), may_store)?;
-    let elements = elements(step, &options)?;
+    let mut copy = Vec::new();
+    let elements = elements(step, &options, &mut copy)?;
     step.scope.work(options.cost(&elements))?;
     let sorted = if options.sorts() { sorted(step, &options, elements)? } else { elements };
     let mut found = Vec::new();
     for element in limited(&options, sorted) {
         if options.get.is_empty() {
-            found.push(Some(element));
+            found.push(Some(Cow::Borrowed(element)));
             continue;
         }
         for pattern in &options.get {
-            found.push(look_up(step, pattern, &element)?);
+            found.push(look_up(step, pattern, element)?.map(Cow::Owned));
         }
     }
     let Some(target) = options.target else {
@@ -126,8 +130,12 @@ fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.count(found.len())
 }
 
-/// The elements in the order that they have.
-fn elements(step: &mut Step<'_, '_, '_>, options: &Options<'_>) -> Outcome<Vec<Vec<u8>>> {
+/// The elements in the order that they have. Their bytes are put into `copy`.
+fn elements<'c>(
+    step: &mut Step<'_, '_, '_>,
+    options: &Options<'_>,
+    copy: &'c mut Vec<u8>,
+) -> Outcome<Vec<&'c [u8]>> {
     let key = step.key(1);
     let kind = step.scope.get(key)?.map(|item| item.kind());
     let scope = &mut step.scope;
@@ -135,15 +143,19 @@ fn elements(step: &mut Step<'_, '_, '_>, options: &Options<'_>) -> Outcome<Vec<V
         None => Vec::new(),
         Some(Kind::List) => {
             let list = scope.copy::<List<'_>>(key)?;
-            copied(scope, list.iter().flat_map(|list| list.iter_from(0)))?
+            copied(scope, copy, list.iter().flat_map(|list| list.iter_from(0)))?
         }
         Some(Kind::Set) => {
             let set = scope.copy::<Set<'_>>(key)?;
-            copied(scope, set.iter().flat_map(|set| set.iter_from(0)))?
+            copied(scope, copy, set.iter().flat_map(|set| set.iter_from(0)))?
         }
         Some(Kind::SortedSet) => {
             let set = scope.copy::<SortedSet<'_>>(key)?;
-            copied(scope, set.iter().flat_map(|set| set.iter_from(0)).map(|(member, _)| member))?
+            copied(
+                scope,
+                copy,
+                set.iter().flat_map(|set| set.iter_from(0)).map(|(member, _)| member),
+            )?
         }
         Some(Kind::String | Kind::Hash | Kind::Stream) => return Err(CommandError::WrongType),
     };
@@ -164,27 +176,31 @@ fn elements(step: &mut Step<'_, '_, '_>, options: &Options<'_>) -> Outcome<Vec<V
 }
 
 /// Each is paid for before it is copied, with what it costs to sort it.
-fn copied<'e>(
+fn copied<'c, 'e>(
     scope: &mut Scope<'_>,
+    copy: &'c mut Vec<u8>,
     elements: impl Iterator<Item = &'e [u8]>,
-) -> Outcome<Vec<Vec<u8>>> {
-    let copy = |it: &[u8]| scope.work_on([it].into_iter(), 1 + COMPARED).map(|()| it.to_vec());
-    elements.map(copy).collect()
+) -> Outcome<Vec<&'c [u8]>> {
+    for element in elements {
+        scope.work_on([element].into_iter(), 1 + COMPARED)?;
+        packed::append(element, copy);
+    }
+    Ok(packed::elements(copy).collect())
 }
 
-fn sorted(
+fn sorted<'e>(
     step: &mut Step<'_, '_, '_>,
     options: &Options<'_>,
-    elements: Vec<Vec<u8>>,
-) -> Outcome<Vec<Vec<u8>>> {
+    elements: Vec<&'e [u8]>,
+) -> Outcome<Vec<&'e [u8]>> {
     let mut weighed = Vec::with_capacity(elements.len());
     for element in elements {
         let text = match options.by {
-            Some(pattern) => look_up(step, pattern, &element)?.map(Cow::Owned),
-            None => Some(Cow::Borrowed(&element[..])),
+            Some(pattern) => look_up(step, pattern, element)?.map(Cow::Owned),
+            None => Some(Cow::Borrowed(element)),
         };
         let weight = match (options.is_alphabetic, text) {
-            (true, text) => Weight::Text(text.map(Cow::into_owned)),
+            (true, text) => Weight::Text(text),
             (false, None) => Weight::Number(0.0),
             (false, Some(text)) if text.is_empty() => Weight::Number(0.0),
             (false, Some(text)) => Weight::Number(parse_double(&text).ok_or(NOT_DOUBLE)?),
@@ -198,15 +214,15 @@ fn sorted(
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
 }
 
-fn compare(one: &(Weight, Vec<u8>), two: &(Weight, Vec<u8>)) -> Ordering {
+fn compare(one: &(Weight<'_>, &[u8]), two: &(Weight<'_>, &[u8])) -> Ordering {
     match (&one.0, &two.0) {
-        (Weight::Number(a), Weight::Number(b)) => a.total_cmp(b).then_with(|| one.1.cmp(&two.1)),
+        (Weight::Number(a), Weight::Number(b)) => a.total_cmp(b).then_with(|| one.1.cmp(two.1)),
         (Weight::Text(a), Weight::Text(b)) => a.cmp(b),
         _ => Ordering::Equal,
     }
 }
 
-fn limited(options: &Options<'_>, elements: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+fn limited<'e>(options: &Options<'_>, elements: Vec<&'e [u8]>) -> Vec<&'e [u8]> {
     let Some((offset, count)) = options.limit else { return elements };
     // A negative offset is 0, and a negative count is no limit.
     let (offset, count) = (usize::try_from(offset).unwrap_or(0), usize::try_from(count));

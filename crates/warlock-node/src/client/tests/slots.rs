@@ -13,7 +13,6 @@ const DEPTH: usize = 32;
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("it may block", "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin"),
     ("it frees whole databases", "flushall flushdb"),
-    ("it may look up other keys", "sort"),
     ("it compiles or frees any amount of code", "function script"),
     ("it ends any number of locks, keys or entries", "feed.drop lock.force session.close"),
     ("it is rare, and has no estimate", "feed.create shared.tag"),
@@ -145,12 +144,14 @@ fn a_command_is_charged_for_its_work_and_not_for_its_key() {
         "LPOP list 30000",
         "ZREMRANGEBYSCORE sorted 0 +inf",
         "ZUNIONSTORE copy 1 sorted",
+        "SORT list ALPHA STORE copy",
         "SETBIT new 70000000 1",
         "MULTI\r\nLTRIM list 0 9\r\nEXEC",
     ] {
         assert_eq!(count(much), 0, "the host paces {much}");
     }
     assert!(count(&format!("LREM list -1 {}", "e".repeat(250))) > 1, "it ends at once");
+    assert_eq!(count("SORT small by weight:*"), 1, "it looks up other keys");
     let some = count("LPOP list 500");
     assert!((2..=VISITED_IN_FLIGHT_MAX / (500 * 250)).contains(&some), "{some}");
     assert_eq!(count("RENAME list small\r\nLREM small 0 absent"), 1, "its size is not known yet");

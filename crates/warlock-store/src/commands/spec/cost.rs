@@ -20,6 +20,8 @@ pub(crate) struct Cost {
     /// The command is also heavy if the word at this place has at least so many bytes.
     heavy_word: Option<(usize, usize)>,
     extent: Extent,
+    /// The extent of a request that has any of these words.
+    with_options: Option<(&'static [&'static str], Extent)>,
 }
 
 /// How much of each of its keys a heavy command visits.
@@ -65,7 +67,7 @@ impl Cost {
     /// Of a command that is not `fast`, it is assumed that nothing bounds its work.
     pub(super) const fn new(is_fast: bool) -> Self {
         let heavy_from = if is_fast { usize::MAX } else { 0 };
-        Self { heavy_from, heavy_word: None, extent: Extent::Unbounded }
+        Self { heavy_from, heavy_word: None, extent: Extent::Unbounded, with_options: None }
     }
 }
 
@@ -105,6 +107,18 @@ impl CommandSpec {
         self
     }
 
+    /// It [copies all](Self::copies_all) with one of these options, and else only visits it.
+    pub(crate) const fn copies_with(mut self, options: &'static [&'static str]) -> Self {
+        self.cost.with_options = Some((options, Extent::Copied));
+        self.visits_all()
+    }
+
+    /// With one of these options, its keys do not bound its work.
+    pub(crate) const fn unbounded_with(mut self, options: &'static [&'static str]) -> Self {
+        self.cost.with_options = Some((options, Extent::Unbounded));
+        self
+    }
+
     /// When it is heavy, it visits only a part of each key.
     pub(crate) const fn visits(mut self, measure: Measure) -> Self {
         self.cost.extent = Extent::Part(measure);
@@ -125,10 +139,16 @@ impl CommandSpec {
 
     /// Whether `request` may look at, or change, much more than its words name.
     #[must_use]
+    #[inline]
     pub fn is_heavy(&self, request: &Request<'_>) -> bool {
-        if let Some((spec, request)) = self.innermost(request) {
-            return !spec.is_guard && spec.is_heavy(&request);
+        match self.innermost(request) {
+            Some((spec, request)) => !spec.is_guard && spec.is_heavy_itself(&request),
+            None => self.is_heavy_itself(request),
         }
+    }
+
+    #[inline]
+    fn is_heavy_itself(&self, request: &Request<'_>) -> bool {
         let is_long =
             |(place, bytes)| request.arg(place).is_some_and(|word: &[u8]| word.len() >= bytes);
         request.len() >= self.cost.heavy_from || self.cost.heavy_word.is_some_and(is_long)
@@ -157,7 +177,9 @@ impl CommandSpec {
             }
             None => Work { is_unbounded: true, ..Work::default() },
         };
-        match self.cost.extent {
+        let has = |it: &&str| request.args().any(|word| word.eq_ignore_ascii_case(it.as_bytes()));
+        let chosen = self.cost.with_options.filter(|(options, _)| options.iter().any(has));
+        match chosen.map_or(self.cost.extent, |(_, extent)| extent) {
             Extent::Whole => scan(false),
             Extent::Copied => scan(true),
             Extent::Part(measure) => Work { visited: part(measure), ..Work::default() },
