@@ -83,6 +83,7 @@ impl RequestParser {
     /// # Errors
     /// The bytes are not the protocol, or past a limit. From then on every call gives the same
     /// error.
+    #[inline(always)]
     pub fn parse(
         &mut self,
         input: &[u8],
@@ -101,6 +102,7 @@ impl RequestParser {
     }
 
     /// Reads the usual request, a complete array within the limits, and returns its length.
+    #[inline(always)]
     fn read_whole(&self, input: &[u8], spans: &mut RequestSpans) -> Option<usize> {
         spans.clear();
         let input = &input[..input.len().min(self.limits.request_length)];

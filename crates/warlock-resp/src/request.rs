@@ -118,6 +118,13 @@ impl<'a> Request<'a> {
         Self { spans: self.spans.get(count..).unwrap_or_default(), ..self }
     }
 
+    /// The request that consists of these arguments; an empty one unless it has them all.
+    #[inline]
+    #[must_use]
+    pub fn part(self, arguments: Range<usize>) -> Self {
+        Self { spans: self.spans.get(arguments).unwrap_or_default(), ..self }
+    }
+
     /// All arguments, the name first.
     pub fn args(self) -> impl ExactSizeIterator<Item = &'a [u8]> + DoubleEndedIterator + Clone {
         let bytes = self.bytes;

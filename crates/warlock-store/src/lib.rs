@@ -72,6 +72,7 @@ pub use keyspace::counts::{LockChange, LockCounts, Lookups, Removals};
 pub use keyspace::events::live::{LiveChange, Subject};
 pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::pending::Outlook;
+pub use keyspace::prefetch::hashed::HashedKeys;
 pub use keyspace::refusals::{Addressee, Context, Refusal};
 pub use keyspace::settings::Settings;
 pub use keyspace::shared::memory_use::{FeedUse, MemoryUse};

@@ -11,11 +11,9 @@ use std::convert::Infallible;
 use std::mem;
 use std::sync::Arc;
 
-use warlock_paxos::{
-    Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Proposal, Slot, mutant,
-};
+use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Slot, mutant};
 use warlock_resp::{ReplyWriter, RequestSpans};
-use warlock_store::entry::{Entries, Kind};
+use warlock_store::entry::{Entries, GroupSpans, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{
     Addressee, Applier, Directive, Event, Fetch, Observer as _, Pressure, Process, Reader,
@@ -27,7 +25,7 @@ pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
 use self::recorder::Recorder;
-use crate::api::worker::{Answer, Bulletin, Chunk};
+use crate::api::worker::{Answer, Bulletin, Caller, Chunk};
 use crate::apply::tracker::{Position, Tracker};
 use crate::limits::SEQUENCE_BITS;
 
@@ -59,9 +57,9 @@ pub struct Work {
 }
 
 impl Work {
-    pub(crate) fn new(machine: Box<Machine>, decided: Decided) -> Self {
-        let began = machine.executor.log_time;
-        Self { machine, decided, began, progress: Progress::default(), answers: Vec::new() }
+    pub(crate) fn new(mut machine: Box<Machine>, decided: Decided) -> Self {
+        let (began, answers) = (machine.executor.log_time, mem::take(&mut machine.spare_answers));
+        Self { machine, decided, began, progress: Progress::default(), answers }
     }
 
     /// What the batch needs from an engine for other nodes' clients. Local ones fetched their own.
@@ -115,6 +113,9 @@ pub struct Machine {
     executor: Executor,
     outboxes: Outboxes,
     spans: RequestSpans,
+    group_spans: GroupSpans,
+    /// Empty; kept to reuse its allocation.
+    pub(crate) spare_answers: Answers,
     /// It applies what an earlier start has, which has logged what there was to say.
     pub(crate) is_repeating: bool,
     /// This node is the master. It chooses where the batch runs, as that may read from a disk.
@@ -130,6 +131,8 @@ impl Machine {
             executor: Executor::new(applier, log_time),
             outboxes: Outboxes::new(workers),
             spans: RequestSpans::default(),
+            group_spans: GroupSpans::default(),
+            spare_answers: Vec::new(),
             is_repeating: false,
             chooses_victims: false,
         }
@@ -192,12 +195,11 @@ impl Machine {
         }
         let (first, skipped) = progress.next.unwrap_or_default();
         let mut waiting = tickets.iter().zip(chunks).peekable();
-        let proposals = batch.proposals();
-        for (index, proposal) in proposals.iter().enumerate() {
+        let mut proposals = batch.entries().enumerate();
+        while let Some((index, proposal)) = proposals.next() {
             let is_own =
                 |index: usize| tickets.binary_search_by_key(&index, |(own, _)| *own).is_ok();
-            let later = proposals.iter().enumerate().skip(index + 1);
-            let later = later.map(|(index, it)| (Entries::new(&it.commands), is_own(index)));
+            let later = proposals.clone().map(|(index, (_, it))| (Entries::new(it), is_own(index)));
             let chunk = waiting.next_if(|((waiting, _), _)| *waiting == index).map(|(_, it)| it);
             let skipped = if index == first { skipped } else { 0 };
             if index >= first
@@ -263,72 +265,78 @@ impl Machine {
     /// fuel. `later` are the following proposals, each with whether it is from this node.
     fn apply_commands<'p>(
         &mut self,
-        (number, proposal, chunk): (usize, &'p Proposal, Option<&Chunk>),
+        (number, (origin, commands), chunk): (usize, (Origin, &'p [u8]), Option<&Chunk>),
         later: impl Iterator<Item = (Entries<'p>, bool)> + Clone,
         skipped: usize,
         progress: &mut Progress,
         out: &mut Answers,
     ) -> Option<usize> {
-        let mut spans = mem::take(&mut self.spans);
-        let mut entries = Entries::new(&proposal.commands);
+        let mut spans = mem::take(&mut self.group_spans);
+        let mut entries = Entries::new(commands);
         let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
         if let Some(chunk) = chunk.filter(|_| skipped == 0) {
             self.outboxes.reserve(chunk);
         }
-        self.executor.applier.begin_proposal(process_of(proposal.origin), chunk.is_some());
-        self.recorder().begin_proposal(proposal.origin.node, chunk.map(|it| &it.remarks));
-        for index in 0_usize.. {
-            if index.is_multiple_of(LOOKED_AHEAD) {
-                self.executor.tracker.reach(Position::From(number, index));
-                self.executor.applier.look_ahead(&entries);
-            }
-            if self.executor.applier.may_send_ahead() && !entries.is_empty() {
-                self.executor.tracker.reach(Position::From(number, index));
-                let rest = (entries.clone(), chunk.is_some());
-                self.executor.applier.send_ahead([rest].into_iter().chain(later.clone()));
-            }
-            let Some(entry) = entries.next(&mut spans) else { break };
-            let Ok((head, request)) = entry else {
-                tracing::error!(origin = ?proposal.origin, "{MALFORMED}");
+        self.executor.applier.begin_proposal(process_of(origin), chunk.is_some());
+        self.recorder().begin_proposal(origin.node, chunk.map(|it| &it.remarks));
+        for first in (0_usize..).step_by(LOOKED_AHEAD) {
+            self.executor.tracker.reach(Position::From(number, first));
+            let Some(group) = entries.next_group(&mut spans) else { break };
+            let Ok(group) = group else {
+                tracing::error!(?origin, "{MALFORMED}");
                 break;
             };
-            self.executor.tracker.reach(Position::At(number, index));
-            let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
-            let is_asked = directive.is_none_or(Directive::is_answered);
-            let refusable = Some(&request).filter(|_| directive.is_none() && head.caller.is_none());
-            let recipient = calls.as_mut().filter(|_| is_asked).and_then(|(worker, calls)| {
-                Some(Recipient { worker: *worker, caller: *calls.next()?, refusable })
-            });
-            if index < skipped {
-                continue;
-            }
-            let is_left_out = mutant!(RefusedReadLeftOut)
-                && recipient.is_some_and(|it| self.outboxes.refuses(it));
-            let (entry, fuel) = ((proposal.origin, head, &request), progress.fuel.as_mut());
-            let executed = self.answer(recipient, out, |executor, reply| match is_left_out {
-                true => Ok(()),
-                false => executor.execute(entry, fuel, reply),
-            });
-            if executed.is_err() {
-                self.recorder().take_back();
-                return Some(index);
-            }
-            progress.commands += u64::from(is_asked);
-        }
-        self.spans = spans;
-        if let Some((worker, calls)) = calls {
-            if let Some(report) = self.recorder().take_report() {
-                self.outboxes.report(worker, report);
-            }
-            for &caller in calls {
-                let recipient = Recipient { worker, caller, refusable: None };
-                let Ok(()) = self.answer(Some(recipient), out, |_, reply| {
-                    reply.error(MALFORMED);
-                    Ok::<(), Infallible>(())
+            self.executor.applier.look_ahead(group);
+            for ((&head, request), index) in group.entries().zip(first..) {
+                if self.executor.applier.may_send_ahead() {
+                    self.executor.tracker.reach(Position::From(number, index));
+                    let rest = (group.walk_from(index - first), chunk.is_some());
+                    self.executor.applier.send_ahead([rest].into_iter().chain(later.clone()));
+                }
+                self.executor.tracker.reach(Position::At(number, index));
+                let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
+                let is_asked = directive.is_none_or(Directive::is_answered);
+                let refusable =
+                    Some(&request).filter(|_| directive.is_none() && head.caller.is_none());
+                let recipient = calls.as_mut().filter(|_| is_asked).and_then(|(worker, calls)| {
+                    Some(Recipient { worker: *worker, caller: *calls.next()?, refusable })
                 });
+                if index < skipped {
+                    continue;
+                }
+                let is_left_out = mutant!(RefusedReadLeftOut)
+                    && recipient.is_some_and(|it| self.outboxes.refuses(it));
+                let (entry, fuel) = ((origin, head, &request), progress.fuel.as_mut());
+                let executed = self.answer(recipient, out, |executor, reply| match is_left_out {
+                    true => Ok(()),
+                    false => executor.execute(entry, fuel, reply),
+                });
+                if executed.is_err() {
+                    self.recorder().take_back();
+                    return Some(index);
+                }
+                progress.commands += u64::from(is_asked);
             }
+        }
+        self.group_spans = spans;
+        if let Some((worker, calls)) = calls {
+            self.end_chunk(worker, calls.as_slice(), out);
         }
         None
+    }
+
+    /// Reports to the worker of a chunk, and answers the callers of its entries that were `lost`.
+    fn end_chunk(&mut self, worker: usize, lost: &[Caller], out: &mut Answers) {
+        if let Some(report) = self.recorder().take_report() {
+            self.outboxes.report(worker, report);
+        }
+        for &caller in lost {
+            let recipient = Recipient { worker, caller, refusable: None };
+            let Ok(()) = self.answer(Some(recipient), out, |_, reply| {
+                reply.error(MALFORMED);
+                Ok::<(), Infallible>(())
+            });
+        }
     }
 
     /// Runs an entry, and gives its reply to the client of this node that waits for it, if any.
@@ -378,14 +386,14 @@ fn process_of(origin: Origin) -> Process {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Incarnation, Stamp};
+    use warlock_paxos::{Incarnation, Proposal, Stamp};
     use warlock_resp::Protocol;
     use warlock_store::access::{Act, Change, UsersChange};
     use warlock_store::conformance::{Draw, with_request};
     use warlock_store::{COMMANDS, Class, Transaction, entry};
 
     use super::*;
-    use crate::api::worker::{Caller, ConnectionId, Delivery};
+    use crate::api::worker::{ConnectionId, Delivery};
     use crate::apply::uploads::name_of;
 
     fn machine() -> (Machine, Reader) {

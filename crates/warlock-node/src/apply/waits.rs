@@ -50,8 +50,10 @@ impl Replication {
     /// Replaces the watermarks of all nodes.
     pub(crate) fn note_held(&mut self, mut held: Vec<(NodeId, Slot)>) {
         // A peer may name a node twice.
-        held.sort_unstable();
-        held.dedup_by_key(|(node, _)| *node);
+        if !held.is_sorted_by(|one, next| one.0 < next.0) {
+            held.sort_unstable();
+            held.dedup_by_key(|(node, _)| *node);
+        }
         self.held = held;
     }
 

@@ -214,6 +214,10 @@ pub const SCRIPTS_FOLLOWING: u8 = 64;
 /// How long slow commands may run in one turn. Each other connection then runs at least one.
 pub const TURN_MAX: Span = Span::from_millis(5);
 
+/// Bytes of long replies after which a connection yields. They are then sent while they are in the
+/// processor's cache, and the next ones reuse their memory.
+pub(crate) const REPLIES_PER_TURN: usize = 256 * 1024;
+
 /// Slow turns for which a renewal delays the end of leases while it waits behind requests of its
 /// own connection. Without a limit, one endless pipeline would keep every lease alive.
 pub const RENEWAL_HELD_TURNS: usize = 8;

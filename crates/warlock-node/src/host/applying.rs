@@ -51,11 +51,12 @@ impl Host {
 
     /// Handles a batch that has been applied.
     pub fn handle_applied(&mut self, now: Instant, work: Work, out: &mut Vec<Effect>) {
-        let Work { machine, decided, began, progress, answers } = work;
+        let Work { mut machine, decided, began, progress, mut answers } = work;
         if let Some(error) = progress.engine_error {
             out.push(Effect::Fatal(Fatal::Engine(error)));
         }
-        answer_all(answers, out);
+        answer_all(answers.drain(..), out);
+        machine.spare_answers = answers;
         self.workers.announce_access(out);
         self.follow_placement(now, out);
         if let Some(since) = self.runner.finish(machine, decided.slot) {

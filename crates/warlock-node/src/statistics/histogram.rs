@@ -12,8 +12,8 @@ pub struct Histogram(Mutex<Distribution>);
 /// Some durations, such as those of a [`Histogram`] at one moment.
 #[derive(Clone, Debug, Default)]
 pub struct Distribution {
-    /// By the upper bound of their bucket, in nanoseconds.
-    counts: BTreeMap<u64, u64>,
+    /// The upper bound of each bucket in nanoseconds, ascending, and its count.
+    counts: Vec<(u64, u64)>,
     nanos: u128,
 }
 
@@ -38,7 +38,7 @@ impl Distribution {
     /// How many durations it has.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.counts.values().sum()
+        self.counts.iter().map(|(_, count)| count).sum()
     }
 
     /// Their sum in microseconds.
@@ -50,18 +50,24 @@ impl Distribution {
     /// How many are at most so many microseconds, which must be a power of two.
     #[must_use]
     pub fn at_most(&self, micros: u64) -> u64 {
-        self.counts.range(..=micros * 1000).map(|(_, count)| count).sum()
+        self.counts.iter().take_while(|it| it.0 <= micros * 1000).map(|(_, count)| count).sum()
     }
 
     pub(super) fn add(&mut self, nanos: u64, count: u64) {
-        *self.counts.entry(bucket(nanos)).or_default() += count;
+        let bound = bucket(nanos);
+        match self.counts.binary_search_by_key(&bound, |it| it.0) {
+            Ok(place) => self.counts[place].1 += count,
+            Err(place) => self.counts.insert(place, (bound, count)),
+        }
         self.nanos += u128::from(nanos) * u128::from(count);
     }
 
     pub(super) fn since(&self, earlier: &Self) -> Self {
         let mut later = Self { counts: self.counts.clone(), nanos: self.nanos - earlier.nanos };
+        // No bucket is ever removed.
+        let mut earlier = earlier.counts.iter().peekable();
         for (bound, count) in &mut later.counts {
-            *count -= earlier.counts.get(bound).unwrap_or(&0);
+            *count -= earlier.next_if(|it| it.0 == *bound).map_or(0, |it| it.1);
         }
         later
     }

@@ -96,6 +96,11 @@ impl Stats {
         self.transfers[1] += (bytes > 0) as u64;
     }
 
+    /// Whether one request has come since the last publication, and nothing was sent.
+    pub(crate) fn has_lone_request(&self) -> bool {
+        self.requests == 1 && self.transfers == [1, 0]
+    }
+
     pub(crate) const fn count_lookups(&mut self, lookups: Lookups) {
         self.tally.lookups.include(lookups);
     }
@@ -148,7 +153,7 @@ impl Stats {
     }
 
     /// Notes the reply to a command, if it is an error.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn replied(&mut self, name: Option<&'static str>, reply: &[u8]) {
         if reply.first() == Some(&b'-') {
             if let Some(name) = name {
@@ -158,7 +163,7 @@ impl Stats {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn add_to_lap(&mut self, name: &'static str, is_timed_elsewhere: bool) {
         match self.untimed.last_mut() {
             Some(last)

@@ -37,7 +37,7 @@ use crate::keyspace::state::Replaced;
 use crate::keyspace::{Keyspace, prefetch};
 use crate::log::FIRST_SLOT;
 use crate::log::directive::Directive;
-use crate::log::entry::{Entries, Head, Kind, User};
+use crate::log::entry::{Entries, EntryGroup, Head, Kind, User};
 use crate::snapshot::write_back::WriteBack;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
@@ -219,14 +219,14 @@ impl Applier {
         self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None);
     }
 
-    /// Prefetches the keys of the next [`LOOKED_AHEAD`](crate::limits::LOOKED_AHEAD) `commands`.
-    /// They must stay where they are until the batch ends.
-    pub fn look_ahead(&mut self, commands: &Entries<'_>) {
+    /// Prefetches the keys of the next entries. They must stay where they are until the batch ends.
+    pub fn look_ahead(&mut self, group: EntryGroup<'_, '_>) {
         let (Keyspace { shared, state }, hashed) = (&self.keyspace, &mut self.executor.hashed);
-        hashed.clear();
-        prefetch::commands(shared, Some(&state.touched), commands.first_words(), |key| {
-            hashed.push(key);
-        });
+        let db_of = |head: &Head| if let Kind::Command(db) = head.kind { db } else { u8::MAX };
+        let commands = group.entries().map(|(head, request)| (db_of(head), request));
+        if commands.len() >= prefetch::KEYS_MIN {
+            prefetch::commands(shared, Some(&state.touched), commands, Some(hashed));
+        }
     }
 
     /// Executes one entry at the log time of the batch, and then the commands of those who waited
@@ -302,7 +302,7 @@ impl Applier {
         if usize::from(db) >= DATABASES {
             return reply.error("ERR DB index is out of range");
         }
-        let spec = match self.executor.commands.check_decided(&self.keyspace.shared, request) {
+        let spec = match self.executor.check_entry(&self.keyspace.shared, request) {
             Ok(spec) => spec,
             Err(text) => return reply.error(&text),
         };

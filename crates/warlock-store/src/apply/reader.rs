@@ -19,6 +19,7 @@ use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{LockCounts, Lookups, Removals};
 use crate::keyspace::pending::Outlook;
 use crate::keyspace::prefetch;
+use crate::keyspace::prefetch::hashed::HashedKeys;
 use crate::keyspace::room::Need;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
@@ -126,8 +127,21 @@ impl Reader {
     pub fn read_beside(
         &self,
         spec: &CommandSpec,
-        (user, db): (User, u8),
+        asker: (User, u8),
         request: &Request<'_>,
+        at: (u64, Option<&Outlook<'_>>),
+        reply: &mut ReplyWriter<'_>,
+        lookups: &mut Lookups,
+    ) -> ReadOutcome {
+        self.read_hashed(spec, asker, (request, &mut HashedKeys::default()), at, reply, lookups)
+    }
+
+    /// The same for a request whose key may have been [prefetched](Self::look_ahead).
+    pub fn read_hashed(
+        &self,
+        spec: &CommandSpec,
+        (user, db): (User, u8),
+        (request, hashed): (&Request<'_>, &mut HashedKeys),
         (now_us, outlook): (u64, Option<&Outlook<'_>>),
         reply: &mut ReplyWriter<'_>,
         lookups: &mut Lookups,
@@ -149,23 +163,24 @@ impl Reader {
         }
         let (mut first, mut long) = (None, None);
         for _ in 0..TRIES {
-            let mut scope = Scope::of_reader(&self.shared, db, now_us, first);
-            (scope.may_take_long, scope.outlook) = (long.is_some(), outlook);
-            if !self.counts_uses {
-                scope.uses.decline();
-            }
-            scope.read_as(user);
-            match commands::look(spec, &mut scope, request, reply) {
+            // The scope ends first: a reader never waits while it holds a lock.
+            let outcome = {
+                let mut scope = Scope::of_reader(&self.shared, db, now_us, None);
+                scope.lock_first(first);
+                (scope.may_take_long, scope.outlook) = (long.is_some(), outlook);
+                if !self.counts_uses {
+                    scope.uses.decline();
+                }
+                scope.read_as(user);
+                commands::look(spec, &mut scope, (request, hashed), reply)
+            };
+            match outcome {
                 Ok(found) => {
                     lookups.include(found);
                     return ReadOutcome::Done;
                 }
                 Err(Retry::From(shard)) => first = Some(shard),
-                Err(Retry::Long) => {
-                    // A reader never waits while it holds a lock.
-                    drop(scope);
-                    long = Some(self.shared.long_reads.read());
-                }
+                Err(Retry::Long) => long = Some(self.shared.long_reads.read()),
                 Err(Retry::InLog) => break,
             }
         }
@@ -295,9 +310,13 @@ impl Reader {
     }
 
     /// Prefetches for the first of these reads. Each is its name, its key, and the next word.
-    pub fn look_ahead<'k>(&self, db: u8, reads: impl Iterator<Item = [&'k [u8]; 3]>) {
-        let reads = reads.map(|[name, key, word]| (db, [name, key, word, &[]]));
-        prefetch::commands(&self.shared, None, reads, drop);
+    pub fn look_ahead<'k>(
+        &self,
+        db: u8,
+        reads: impl Iterator<Item = [&'k [u8]; 3]>,
+        hashed: &mut HashedKeys,
+    ) {
+        prefetch::commands(&self.shared, None, reads.map(|words| (db, words)), Some(hashed));
     }
 
     /// Like [`CommandSpec::only_reads`], and also for a script or function that this node knows to

@@ -45,9 +45,9 @@ impl Hasher {
         first..=first | u64::MAX >> self.shard_bits
     }
 
-    #[expect(clippy::cast_possible_truncation, reason = "at most 16 bits remain")]
     pub(crate) fn shard(self, hash: u64) -> usize {
-        hash.checked_shr(u64::BITS - self.shard_bits).unwrap_or(0) as usize
+        // There are at most 16 bits. In two steps, 0 of them needs no branch.
+        ((hash >> u32::BITS).wrapping_shl(self.shard_bits) >> u32::BITS) as usize
     }
 }
 

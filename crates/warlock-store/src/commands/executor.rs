@@ -12,7 +12,7 @@ use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
 use super::script_host::Scripts;
 use super::spec::{Class, CommandSpec, ConnectionCommand};
-use super::table::{check, check_version, lookup, wrong_arity};
+use super::table::{RequestShape, check, check_version, lookup, wrong_arity};
 use crate::features::clients::blocked::{BlockMode, Turn, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
@@ -34,9 +34,12 @@ impl CommandSet {
     }
 
     /// Like [`check`], with the commands of the newest feature version. Not for log entries.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check_newest(&self, request: &Request<'_>) -> Checked {
-        self.0.as_ref().map_or_else(|| check(request), |backend| backend.catalog.check(request))
+        match &self.0 {
+            None => check(request),
+            Some(backend) => backend.catalog.check(request),
+        }
     }
 
     /// The same with the commands of the feature version in force.
@@ -87,6 +90,8 @@ pub(crate) struct Executor {
     pub(crate) pipeline: Pipeline,
     pub(crate) observation: Observation,
     pub(crate) hashed: HashedKeys,
+    /// The last command that passed its check. Pipelines often repeat one.
+    pub(crate) checked: Option<(RequestShape, &'static CommandSpec)>,
     /// The users by which a compound read is judged, and its own.
     pub(crate) asker: Option<Asker>,
     /// The random seed of the current entry.
@@ -96,8 +101,23 @@ pub(crate) struct Executor {
 }
 
 impl Executor {
+    /// Like [`CommandSet::check_decided`], but reuses the row of the previous entry.
+    #[inline(always)]
+    pub(crate) fn check_entry(&mut self, shared: &Shared, request: &Request<'_>) -> Checked {
+        let is_plain = Version(shared.version()) >= Version::NEWEST && self.commands.0.is_none();
+        let Some(shape) = RequestShape::of(request).filter(|_| is_plain) else {
+            return self.commands.check_decided(shared, request);
+        };
+        if let Some((_, spec)) = self.checked.filter(|(last, _)| *last == shape) {
+            return Ok(spec);
+        }
+        let spec = check(request)?;
+        self.checked = spec.subcommands.is_empty().then_some((shape, spec));
+        Ok(spec)
+    }
+
     /// Executes a command. Returns what it waits for, if it has not replied.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn step(
         &mut self,
         Keyspace { shared, state }: &mut Keyspace,
@@ -115,7 +135,7 @@ impl Executor {
                 return None;
             }
         };
-        let hashed = request.arg(1).and_then(|key| self.hashed.find(key));
+        let hashed = request.arg(1).and_then(|key| self.hashed.find(scope.hasher, key));
         let mut step = Step::new(&mut scope, Some(self), *request, reply);
         (step.block_mode, step.hashed) = (block_mode, hashed);
         let is_new = !matches!(block_mode, BlockMode::Retry(_));
@@ -159,5 +179,27 @@ pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionComman
         (ConnectionCommand::Ping, None) => step.reply.simple("PONG"),
         (ConnectionCommand::Ping | ConnectionCommand::Echo, Some(text)) => step.reply.bulk(text),
         _ => step.reply.error("ERR command is not allowed in a transaction"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::conformance::with_request;
+
+    #[test]
+    fn the_previous_entry_never_changes_the_verdict_on_the_next() {
+        let (shared, mut executor) = (crate::new(1).1.shared, Executor::default());
+        shared.publish_version(Version::NEWEST.0);
+        let lines = "SET k v,set k v,SET k,GET k,SETT k v,HSET k f v,HSETHSET k f v,\
+                     OBJECT FREQ k,OBJECT NONE k,ZREVRANGE k 0 1,ZREVRANGX k 0 1";
+        for pair in lines.split(',').flat_map(|one| lines.split(',').map(move |two| [one, two])) {
+            for line in pair {
+                with_request(&Vec::from_iter(line.split(' ').map(str::as_bytes)), |request| {
+                    let found = executor.check_entry(&shared, request).map(|spec| spec.name);
+                    assert_eq!(found, check(request).map(|spec| spec.name), "{pair:?}");
+                });
+            }
+        }
     }
 }

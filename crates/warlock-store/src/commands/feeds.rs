@@ -129,7 +129,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 impl Step<'_, '_, '_> {
     /// Refuses a write that would change a feed (C3), or append too much to feeds.
-    #[inline]
+    #[inline(always)]
     pub(super) fn protect_feeds(&self, spec: &CommandSpec) -> Outcome {
         let Some(index) = self.scope.feed_index() else { return Ok(()) };
         let is_long = self.request.len() * FEEDS_PER_KEY > FEED_ENTRIES_PER_COMMAND;

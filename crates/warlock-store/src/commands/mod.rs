@@ -69,6 +69,7 @@ use crate::base::placement::Key;
 use crate::commands::table::{help_in, lookup};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::keyspace::counts::Lookups;
+use crate::keyspace::prefetch::hashed::HashedKeys;
 use crate::keyspace::scope::{Budget, Scope};
 use crate::keyspace::shared::Shared;
 use crate::log::entry::Caller;
@@ -168,7 +169,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     }
 
     /// Calls the function of its request, and replies its error.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn execute(&mut self, spec: &CommandSpec) {
         let outcome = self.call(spec);
         self.conclude(spec, outcome);
@@ -338,11 +339,12 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
 pub(crate) fn look<'s>(
     spec: &CommandSpec,
     scope: &mut Scope<'_>,
-    request: &Request<'s>,
+    (request, hashed): (&Request<'s>, &mut HashedKeys),
     reply: &'s mut ReplyWriter<'_>,
 ) -> Result<Lookups, Retry> {
     scope.lookups.switch(true);
     let mut step = Step::new(scope, None, *request, reply);
+    step.hashed = request.arg(1).and_then(|key| hashed.find(step.scope.hasher, key));
     step.reply.limit(step.reply_max);
     let retry = match step.call(spec) {
         Err(CommandError::Undecided) => Some(Retry::InLog),

@@ -230,8 +230,10 @@ fn key_behind(
     let start = scope.hasher.shard(place);
     let (visibility, mut keys) = (scope.visibility(), 0);
     for (turn, shard) in (start..scope.shared.shards()).chain(0..=start).enumerate() {
-        scope.lock(shard)?;
         *passed += 1;
+        if !scope.lock_for_walk(shard)? {
+            continue;
+        }
         let from = if turn == 0 { place } else { 0 };
         let is_new = |hash| turn == 0 || shard != start || hash < place;
         for (_, item) in scope.locked().some_of(shard, from).take_while(|(hash, _)| is_new(*hash)) {
@@ -294,7 +296,9 @@ struct Page {
 impl Page {
     /// Takes the keys of a shard with a hash of at least `from`.
     fn take(&mut self, scope: &mut Scope<'_>, shard: usize, from: u64) -> Outcome {
-        scope.lock(shard)?;
+        if !scope.lock_for_walk(shard)? {
+            return Ok(());
+        }
         for (hash, item) in scope.locked().some_of(shard, from) {
             if !self.end.admits(hash, item.key(), self.options.count) {
                 break;

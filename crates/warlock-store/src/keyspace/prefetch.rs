@@ -8,10 +8,12 @@ pub(crate) mod hashed;
 
 use parking_lot::RwLockReadGuard;
 use smallvec::SmallVec;
+use warlock_resp::Request;
 
+use self::hashed::HashedKeys;
 use crate::base::limits::{DATABASES, LOOKED_AHEAD};
 use crate::base::number::parse_double;
-use crate::base::placement::{Hasher, Key};
+use crate::base::placement::Hasher;
 use crate::base::prefetch::{BYTES_MAX, Ends, LINE, one};
 use crate::keyspace::shared::Shared;
 use crate::keyspace::touched::Touched;
@@ -23,103 +25,130 @@ use crate::value::tree::Descent;
 use crate::value::{Kind, fields, packed};
 
 /// With fewer keys, prefetching costs more than it saves.
-const KEYS_MIN: usize = 4;
+pub(crate) const KEYS_MIN: usize = 4;
 /// More keys would evict the first ones from the cache.
 const KEYS_MAX: usize = 1024;
-/// The bit that makes a letter lower case.
-const LOWER_CASE: u8 = 0x20;
+/// The bits that make four letters lower case.
+const LOWER_CASE: u32 = 0x2020_2020;
+const EVAL: u32 = u32::from_le_bytes(*b"eval");
+const LOCK: u32 = u32::from_le_bytes(*b"lock");
 /// A value of fewer elements has few nodes, or is in the cache.
 const ELEMENTS_MIN: u64 = 4096;
 
-/// What a command will probably look up, judging by its arguments alone.
-#[derive(Clone, Copy, Debug, Default)]
-struct Lookup<'c> {
-    /// Which of the places has its key.
-    place: usize,
-    /// The two words behind the key, or empty ones.
-    words: [&'c [u8]; 2],
+/// The first words of a command, by which its lookups are guessed.
+pub(crate) trait Words<'c>: Copy {
+    /// The word at `index`, or an empty one.
+    fn word(self, index: usize) -> &'c [u8];
+}
+
+impl<'c> Words<'c> for Request<'c> {
+    fn word(self, index: usize) -> &'c [u8] {
+        self.arg(index).unwrap_or_default()
+    }
+}
+
+impl<'c, const N: usize> Words<'c> for [&'c [u8]; N] {
+    fn word(self, index: usize) -> &'c [u8] {
+        self.get(index).copied().unwrap_or_default()
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Place {
+    shard: usize,
     table: usize,
     hash: u64,
     ends: Ends,
 }
 
-/// Prefetches for the first [`LOOKED_AHEAD`] commands. Only the applier has `touched`. `keep` gets
-/// each key with its hash.
+/// Prefetches for the first [`LOOKED_AHEAD`] commands. Only the applier has `touched`. Their keys
+/// replace those in `hashed`.
 pub(crate) fn commands<'c>(
     shared: &Shared,
     touched: Option<&Touched>,
-    commands: impl Iterator<Item = (u8, [&'c [u8]; 4])>,
-    mut keep: impl FnMut(Key<'c>),
+    commands: impl Iterator<Item = (u8, impl Words<'c>)>,
+    mut hashed: Option<&mut HashedKeys>,
 ) {
     let (hasher, order) = (shared.hasher(), shared.order());
-    let mut places = SmallVec::<[Place; LOOKED_AHEAD]>::new();
-    let mut lookups = SmallVec::<[Lookup<'_>; LOOKED_AHEAD]>::new();
-    // Parts of long commands have no key in front.
-    let commands = commands.take(LOOKED_AHEAD).filter(|(db, _)| usize::from(*db) < DATABASES);
-    for (db, [name, key, words @ ..]) in commands {
-        let start = name.first_chunk().map(|start| start.map(|letter| letter | LOWER_CASE));
-        let (key, words) = match start.as_ref() {
+    hashed.iter_mut().for_each(|hashed| hashed.begin(hasher));
+    let (mut places, mut count) = ([Place::default(); LOOKED_AHEAD], 0);
+    // Each command, and which of the places has its key.
+    let mut lookups = [None; LOOKED_AHEAD];
+    for (lookup, (db, words)) in lookups.iter_mut().zip(commands) {
+        let name = words.word(0);
+        let key = match name.first_chunk().map(|start| u32::from_le_bytes(*start) | LOWER_CASE) {
+            // Parts of long commands have no key in front.
+            _ if usize::from(db) >= DATABASES => continue,
             // The first key of a script stands behind its name and a count.
-            Some(b"eval") => (words[1], Default::default()),
+            Some(EVAL) => hasher.key(words.word(3)),
             // The name of a lock is no key.
-            Some(b"lock") => continue,
-            _ => (key, words),
+            Some(LOCK) => continue,
+            _ => hasher.key(words.word(1)),
         };
-        let (table, ends) = (order.table(db.into()), Ends::of(name));
-        let place = Place { table, hash: hasher.hash(key), ends };
-        keep(Key { bytes: key, hash: place.hash });
-        if places.last().is_none_or(|last| last.hash != place.hash) {
-            shared.prefetch(hasher.shard(place.hash));
-            touched.inspect(|touched| touched.prefetch(place.table, place.hash));
-            places.push(place);
+        hashed.iter_mut().for_each(|hashed| hashed.push(key));
+        if count == 0 || places[count - 1].hash != key.hash {
+            let (shard, table) = (hasher.shard(key.hash), order.table(db.into()));
+            shared.prefetch(shard);
+            touched.inspect(|touched| touched.prefetch(table, key.hash));
+            places[count] = Place { shard, table, hash: key.hash, ends: Ends::of(name) };
+            count += 1;
         }
-        lookups.push(Lookup { place: places.len() - 1, words });
+        *lookup = Some((count - 1, words));
     }
-    if lookups.len() < KEYS_MIN {
+    if lookups.iter().flatten().nth(KEYS_MIN - 1).is_none() {
         return;
     }
-    // All locks first: to take one waits for every read of memory before it.
-    let mut shards: [Option<RwLockReadGuard<'_, Shard>>; LOOKED_AHEAD] = Default::default();
-    for (shard, place) in shards.iter_mut().zip(&places) {
-        *shard = shared.try_read(hasher.shard(place.hash));
-        shard.iter().for_each(|shard| one(&shard.tables[place.table]));
-    }
-    let mut items: [Option<&Item>; LOOKED_AHEAD] = Default::default();
-    let locked = || shards.iter().zip(&places).filter_map(|(it, at)| Some((it.as_deref()?, at)));
-    for (shard, place) in locked() {
-        shard.tables[place.table].prefetch(hasher, place.hash, 0);
-        shard.uses.prefetch(Tag::of(place.table, place.hash));
-    }
-    for (shard, place) in locked() {
-        shard.tables[place.table].prefetch(hasher, place.hash, 1);
-    }
-    for ((item, shard), place) in items.iter_mut().zip(&shards).zip(&places) {
-        let Some(shard) = shard else { continue };
-        *item = shard.tables[place.table].prefetch(hasher, place.hash, 2);
-    }
-    let (mut deeper, mut depth) = (items, 0);
-    while deeper.iter().any(Option::is_some) {
-        for (item, place) in deeper.iter_mut().zip(&places) {
-            *item = item.filter(|item| item.prefetch(depth, place.ends));
-        }
-        depth += 1;
-    }
-    if depth > 1 {
-        let found = lookups.iter().filter_map(|it| Some((items[it.place]?, it.words)));
+    let mut shards = Default::default();
+    let large = items(shared, hasher, &places[..count], &mut shards);
+    if large.iter().any(Option::is_some) {
+        let found = lookups
+            .iter()
+            .flatten()
+            .filter_map(|(place, words)| Some((large[*place]?, [words.word(2), words.word(3)])));
         elements(found, hasher, touched.is_some());
     }
+}
+
+/// Prefetches the items at these places. Returns the large ones, which `shards` keeps locked.
+#[inline(never)]
+fn items<'s, 'g>(
+    shared: &'s Shared,
+    hasher: Hasher,
+    places: &[Place],
+    shards: &'g mut [Option<RwLockReadGuard<'s, Shard>>; LOOKED_AHEAD],
+) -> [Option<&'g Item>; LOOKED_AHEAD] {
+    // All locks first: to take one waits for every read of memory before it.
+    for (shard, place) in shards.iter_mut().zip(places) {
+        *shard = shared.try_read(place.shard).inspect(|shard| one(&shard.tables[place.table]));
+    }
+    let mut probes = [None; LOOKED_AHEAD];
+    for ((probe, shard), place) in probes.iter_mut().zip(&*shards).zip(places) {
+        let Some(shard) = shard else { continue };
+        *probe = shard.tables[place.table].probe(hasher, place.hash);
+        shard.uses.prefetch(Tag::of(place.table, place.hash));
+    }
+    probes.iter().flatten().for_each(|probe| probe.prefetch_tags());
+    let mut items = probes.map(|probe| probe?.likely_item());
+    let descend = |items: &mut [Option<&Item>], depth| {
+        for (item, place) in items.iter_mut().zip(places) {
+            *item = item.filter(|item| item.prefetch(depth, place.ends));
+        }
+    };
+    descend(&mut items, 0);
+    let (mut deeper, mut depth) = (items, 1);
+    while deeper.iter().any(Option::is_some) {
+        descend(&mut deeper, depth);
+        depth += 1;
+    }
+    items
 }
 
 /// The same for the keys of one command in database `db`, as far as a cache holds them.
 pub(crate) fn keys<'c>(shared: &Shared, db: usize, keys: impl Iterator<Item = &'c [u8]>) {
     let Ok(db) = u8::try_from(db) else { return };
-    let mut lookups = keys.take(KEYS_MAX).map(|key| (db, [&[], key, &[], &[]])).peekable();
+    let mut lookups = keys.take(KEYS_MAX).map(|key| (db, [&[], key])).peekable();
     while lookups.peek().is_some() {
-        commands(shared, None, lookups.by_ref(), drop);
+        commands(shared, None, lookups.by_ref(), None);
     }
 }
 

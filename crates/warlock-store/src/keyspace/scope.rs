@@ -140,10 +140,16 @@ impl<'a> Scope<'a> {
         let now = Clock { log_time_us: now_us.max(log.log_time_us), ..log };
         let role = Role::Reader(User::ANONYMOUS);
         let mut scope = Self::new(shared, db, Moment { log, now }, now_us, role);
-        if let Some(shard) = first {
-            scope.lock(shard).expect("a reader waits for its first lock");
-        }
+        scope.lock_first(first);
         scope
+    }
+
+    /// Has a reader without locks take this one. A scope that does so in its place is not copied.
+    #[inline(always)]
+    pub(crate) fn lock_first(&mut self, shard: Option<usize>) {
+        if let Some(shard) = shard {
+            self.lock(shard).expect("a reader waits for its first lock");
+        }
     }
 
     /// Has a reader list the names that `user` may read.
@@ -324,7 +330,7 @@ impl<'a> Scope<'a> {
     }
 
     /// What `key` holds, if it is there; an error if that is of another type.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn view<'s, V: View<'s>>(&'s mut self, key: Key<'_>) -> Outcome<Option<V>> {
         let (hasher, log) = (self.hasher, self.moment.log);
         let item = self.of_kind(key, V::NEW.kind())?;
@@ -338,7 +344,7 @@ impl<'a> Scope<'a> {
         Ok(item.map(|item| V::of(item.encoding(), item.value().into_owned(), hasher).at(log)))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn string(&mut self, key: Key<'_>) -> Outcome<Option<Text<'_>>> {
         self.view(key)
     }
@@ -516,6 +522,11 @@ impl<'a> Scope<'a> {
             Role::Reader(_) => Locker::Reader,
         };
         self.locks.lock(self.shared, shard, locker)
+    }
+
+    /// Locks a shard, and returns whether it may have keys of this database.
+    pub(crate) fn lock_for_walk(&mut self, shard: usize) -> Outcome<bool> {
+        self.lock(shard).map(|place| !self.locks.lacks_keys(place, self.table))
     }
 
     pub(crate) const fn locked(&self) -> LockedItems<'_, 'a> {

@@ -300,10 +300,10 @@ impl Shared {
     }
 
     pub(crate) fn publish_mean_deadlines(&self, state: &State) {
-        let tables = self.counters.iter().zip(&state.stats.databases).take(DATABASES);
-        for (counters, db_stats) in tables.filter(|(_, db_stats)| db_stats.volatile > 0) {
+        let tables = state.stats.timed_tables().take_while(|(table, _)| *table < DATABASES);
+        for (table, db_stats) in tables.filter(|(_, db_stats)| db_stats.volatile > 0) {
             let mean = db_stats.deadlines.mean_due_ms(state.clock);
-            counters.mean_due_ms.store(mean, Ordering::Relaxed);
+            self.counters[table].mean_due_ms.store(mean, Ordering::Relaxed);
         }
     }
 

@@ -20,7 +20,11 @@ pub(crate) struct KeyspaceStats {
     pub(crate) databases: [DatabaseStats; TABLES],
     /// What all items take in memory.
     pub(crate) used_bytes: u64,
+    /// A bit for each table that may have deadlines. Every batch looks for the first one.
+    timed: u32,
 }
+
+const _: () = assert!(TABLES <= u32::BITS as usize);
 
 #[derive(Debug, Default)]
 pub(crate) struct DatabaseStats {
@@ -157,7 +161,7 @@ impl Contribution {
         match item {
             Item::Small(bytes) if db != PARTS && item.encoding() == Encoding::String => Self {
                 digest: Item::small_digest(bytes, db),
-                bytes: item.footprint(),
+                bytes: item.head_footprint(0),
                 history_bytes: 0,
                 is_long: bytes.len() > SHORT_VALUE && item.is_long(),
                 is_pinned: item.is_pinned(),
@@ -224,6 +228,10 @@ impl DatabaseStats {
         [self.keys, self.long, self.digest, self.used_bytes]
     }
 
+    fn has_deadlines(&self) -> bool {
+        self.deadlines.hashes().chain(self.fields.hashes()).next().is_some()
+    }
+
     /// What is due first, be it a key or a field.
     fn first_deadline(&self, clock: Clock) -> Option<(Deadline, u64)> {
         let firsts = [self.deadlines.first(clock), self.fields.first(clock)].into_iter().flatten();
@@ -234,10 +242,12 @@ impl DatabaseStats {
 impl KeyspaceStats {
     pub(crate) fn of(databases: [DatabaseStats; TABLES]) -> Self {
         let used_bytes = databases.iter().map(|db_stats| db_stats.used_bytes).sum();
-        Self { databases, used_bytes }
+        let bit = |table: usize| u32::from(databases[table].has_deadlines()) << table;
+        Self { timed: (0..TABLES).map(bit).sum(), databases, used_bytes }
     }
 
     /// A key with this hash had the first share in `table` of database `db`, and has the second.
+    #[inline(always)]
     pub(crate) fn changed(
         &mut self,
         db: usize,
@@ -274,10 +284,12 @@ impl KeyspaceStats {
             db_stats.histories.add((share.deadline, hash), share.history_bytes);
         }
         if let Some(deadline) = share.deadline {
+            self.timed |= 1 << db;
             db_stats.volatile += 1;
             db_stats.deadlines.insert((deadline, hash, share.is_pinned));
         }
         for deadline in share.fields.into_iter().flatten() {
+            self.timed |= 1 << db;
             db_stats.fields.insert((deadline, hash, false));
         }
     }
@@ -320,6 +332,7 @@ impl KeyspaceStats {
     /// Database `db` has other keys altogether; gives what its account was.
     pub(crate) fn replace(&mut self, db: usize, new: DatabaseStats) -> DatabaseStats {
         self.used_bytes = self.used_bytes - self.databases[db].used_bytes + new.used_bytes;
+        self.timed |= u32::from(new.has_deadlines()) << db;
         std::mem::replace(&mut self.databases[db], new)
     }
 
@@ -338,6 +351,16 @@ impl KeyspaceStats {
         self.databases.iter().map(|db_stats| db_stats.keys).sum()
     }
 
+    /// The tables that may have deadlines, in ascending order.
+    pub(crate) fn timed_tables(&self) -> impl Iterator<Item = (usize, &DatabaseStats)> {
+        let mut rest = self.timed;
+        std::iter::from_fn(move || {
+            let table = rest.trailing_zeros() as usize;
+            rest &= rest.checked_sub(1)?;
+            Some((table, &self.databases[table]))
+        })
+    }
+
     /// The first date at which a key or a field is due, with its database and hash.
     pub(crate) fn first_date(&self) -> Option<(Deadline, usize, u64)> {
         let firsts = self.databases.iter().enumerate().flat_map(|(db, db_stats)| {
@@ -351,7 +374,7 @@ impl KeyspaceStats {
     /// What is due first, with the database and hash of its key.
     pub(crate) fn first_deadline(&self, clock: Clock) -> Option<(Deadline, usize, u64)> {
         let mut first: Option<(Deadline, usize, u64)> = None;
-        for (db, db_stats) in self.databases.iter().enumerate() {
+        for (db, db_stats) in self.timed_tables() {
             if db_stats.keys > 0
                 && let Some((deadline, hash)) = db_stats.first_deadline(clock)
                 && first.is_none_or(|(known, ..)| clock.due_us(deadline) < clock.due_us(known))

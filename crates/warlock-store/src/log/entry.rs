@@ -8,14 +8,16 @@
 //! ```
 //!
 //! Numbers take 7 bits a byte, the lowest first; all bytes but the last have the highest bit set.
-//! Entries follow each other without a gap. Every node reads each of them twice, and to find the
-//! arguments costs a third of what it costs in RESP.
+//! Entries follow each other without a gap. To find the arguments costs a third of what it costs in
+//! RESP.
 
 use std::mem;
+use std::ops::Range;
 
 use warlock_resp::{Protocol, Request, RequestSpans};
 use wincode::{SchemaRead, SchemaWrite};
 
+use crate::base::limits::LOOKED_AHEAD;
 use crate::value::packed::{append_number, element, number};
 
 /// What an entry says beside its words.
@@ -212,24 +214,30 @@ impl<'a> Entries<'a> {
         heads.filter_map(|head| head.arrival?.known_us()).min()
     }
 
-    /// The database and the first four words of each entry, or empty ones.
-    pub(crate) fn first_words(&self) -> impl Iterator<Item = (u8, [&'a [u8]; 4])> {
-        let mut entries = self.rest;
-        std::iter::from_fn(move || {
-            let (head, words) = Head::decode(entries)?;
-            let db = if let Kind::Command(db) = head.kind { db } else { u8::MAX };
-            let (count, rest) = number(words)?;
-            let mut first = [&[][..]; 4];
-            (first[0], entries) = element(rest)?;
-            for index in 1..count {
-                let word;
-                (word, entries) = element(entries)?;
-                if let Some(place) = first.get_mut(index) {
-                    *place = word;
-                }
-            }
-            Some((db, first))
-        })
+    /// Decodes up to [`LOOKED_AHEAD`] entries; `None` at the end of the batch. Like
+    /// [`next`](Self::next), it reports a malformed entry only after all that precede it.
+    pub fn next_group<'s>(
+        &mut self,
+        GroupSpans { entries, words }: &'s mut GroupSpans,
+    ) -> Option<Result<EntryGroup<'a, 's>, MalformedEntry>>
+    where
+        'a: 's,
+    {
+        self.rest.first()?;
+        let (bytes, mut start) = (mem::take(&mut self.rest), 0);
+        entries.clear();
+        words.clear();
+        while entries.len() < LOOKED_AHEAD {
+            let first = words.request(bytes).len();
+            let Some((head, end)) = find_arguments(bytes, start, words) else { break };
+            entries.push(GroupedEntry { head, start, words: first..words.request(bytes).len() });
+            start = end;
+        }
+        if entries.is_empty() {
+            return Some(Err(MalformedEntry(())));
+        }
+        self.rest = &bytes[start..];
+        Some(Ok(EntryGroup { bytes, entries, words: words.request(bytes) }))
     }
 
     /// The next head and request, or why there is none; `None` at the end of the batch.
@@ -245,11 +253,50 @@ impl<'a> Entries<'a> {
     {
         self.rest.first()?;
         let entry = mem::take(&mut self.rest);
-        let Some((head, end)) = find_arguments(entry, spans) else {
+        spans.clear();
+        let Some((head, end)) = find_arguments(entry, 0, spans) else {
             return Some(Err(MalformedEntry(())));
         };
         self.rest = &entry[end..];
         Some(Ok((head, spans.request(entry))))
+    }
+}
+
+/// Consecutive entries, which are decoded once for both prefetching and execution.
+#[derive(Clone, Copy, Debug)]
+pub struct EntryGroup<'a, 's> {
+    /// From its first entry to the end of the batch.
+    bytes: &'a [u8],
+    entries: &'s [GroupedEntry],
+    /// Those of all its entries.
+    words: Request<'s>,
+}
+
+/// The reusable memory of an [`EntryGroup`].
+#[derive(Debug, Default)]
+pub struct GroupSpans {
+    entries: Vec<GroupedEntry>,
+    words: RequestSpans,
+}
+
+#[derive(Debug)]
+struct GroupedEntry {
+    head: Head,
+    start: usize,
+    words: Range<usize>,
+}
+
+impl<'a, 's> EntryGroup<'a, 's> {
+    /// The head and the request of each entry.
+    #[inline]
+    pub fn entries(self) -> impl ExactSizeIterator<Item = (&'s Head, Request<'s>)> {
+        self.entries.iter().map(move |entry| (&entry.head, self.words.part(entry.words.clone())))
+    }
+
+    /// A walk from its entry with this index to the end of the batch.
+    #[must_use]
+    pub fn walk_from(self, index: usize) -> Entries<'a> {
+        Entries::new(&self.bytes[self.entries[index].start..])
     }
 }
 
@@ -265,11 +312,20 @@ pub(crate) fn beginning(start: &[u8]) -> Option<(Head, Vec<&[u8]>)> {
     Some((head, whole.take(count).collect()))
 }
 
-/// Notes where the arguments of the first of `entries` are, and returns its head and its end.
+/// The first words of an entry, and empty ones for those that it lacks.
+pub(crate) fn first_words<const N: usize>(entry: &[u8]) -> Option<[&[u8]; N]> {
+    let (count, mut rest) = number(Head::decode(entry)?.1)?;
+    let mut words = [&[][..]; N];
+    for word in words.iter_mut().take(count) {
+        (*word, rest) = element(rest)?;
+    }
+    Some(words)
+}
+
+/// Appends where the arguments of the entry at `start` are, and returns its head and its end.
 #[inline(always)]
-fn find_arguments(entries: &[u8], spans: &mut RequestSpans) -> Option<(Head, usize)> {
-    spans.clear();
-    let (head, words) = Head::decode(entries)?;
+fn find_arguments(entries: &[u8], start: usize, spans: &mut RequestSpans) -> Option<(Head, usize)> {
+    let (head, words) = Head::decode(&entries[start..])?;
     let (count, mut rest) = number(words)?;
     for _ in 0..count {
         let argument;
@@ -306,6 +362,29 @@ mod tests {
         let (head, request) = entries.next(&mut spans).unwrap().unwrap();
         assert_eq!((head, &request[1]), (Head::command(15), &b"k"[..]));
         assert!(entries.next(&mut spans).is_none());
+    }
+
+    #[test]
+    fn groups_have_the_entries_of_a_walk_wherever_the_batch_is_cut() {
+        let entry = |it: u8| encoded(it % 16, &["DEL", "a", "", "bc"][..=usize::from(it % 4)]);
+        let batch = Vec::from_iter((0..40).flat_map(entry));
+        let (mut spans, mut room) = (RequestSpans::default(), GroupSpans::default());
+        for length in 0..=batch.len() {
+            let mut singly = Entries::new(&batch[..length]);
+            let mut grouped = singly.clone();
+            while let Some(group) = grouped.next_group(&mut room) {
+                let Ok(group) = group else {
+                    assert!(singly.next(&mut spans).unwrap().is_err());
+                    continue;
+                };
+                for (index, (head, request)) in group.entries().enumerate() {
+                    assert_eq!(group.walk_from(index).rest(), singly.rest());
+                    let single = singly.next(&mut spans).unwrap().unwrap();
+                    assert!(*head == single.0 && request.args().eq(single.1.args()));
+                }
+            }
+            assert!(singly.is_empty(), "cut at {length}");
+        }
     }
 
     #[test]

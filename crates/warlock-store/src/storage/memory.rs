@@ -141,21 +141,36 @@ impl Table for Segments {
             self.divide(hasher, wanted.max(count + count / 4));
         }
     }
+}
+
+/// A lookup in steps, each of which prefetches what the next one reads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Probe<'t> {
+    items: &'t HashTable<Item>,
+    spread: u64,
+}
+
+impl<'t> Probe<'t> {
+    /// Reads the tags of the first buckets. Nothing waits for what they are.
+    #[inline(always)]
+    pub(crate) fn prefetch_tags(self) {
+        drop(black_box(self.items.iter_hash(self.spread)));
+    }
 
     #[inline(always)]
-    fn prefetch(&self, hasher: Hasher, hash: u64, step: usize) -> Option<&Item> {
-        let items = &self.segments[self.index(hasher, hash)?].items;
-        match step {
-            0 => prefetch::one(items),
-            // It reads the tags of the first buckets, and nothing waits for what they are.
-            1 => drop(black_box(items.iter_hash(spread(hash)))),
-            _ => return items.iter_hash(spread(hash)).next().inspect(|item| prefetch::one(*item)),
-        }
-        None
+    pub(crate) fn likely_item(self) -> Option<&'t Item> {
+        self.items.iter_hash(self.spread).next().inspect(|item| prefetch::one(*item))
     }
 }
 
 impl Segments {
+    #[inline(always)]
+    pub(crate) fn probe(&self, hasher: Hasher, hash: u64) -> Option<Probe<'_>> {
+        let items = &self.segments[self.index(hasher, hash)?].items;
+        prefetch::one(items);
+        Some(Probe { items, spread: spread(hash) })
+    }
+
     /// The place of the segment for keys of this hash, if there is any.
     fn index(&self, hasher: Hasher, hash: u64) -> Option<usize> {
         match self.segments.len() {

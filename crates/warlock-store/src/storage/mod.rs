@@ -18,7 +18,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use self::disk::{Disk, DiskTable};
-use self::memory::Segments;
+use self::memory::{Probe, Segments};
 use self::uses::Uses;
 use crate::base::limits::TABLES;
 use crate::base::placement::{Hasher, Key};
@@ -48,12 +48,12 @@ pub(crate) enum Holder {
 }
 
 impl Holder {
-    /// [`Table::prefetch`], inlined for a memory table.
+    /// Begins to prefetch a key, if this is a memory table.
     #[inline(always)]
-    pub(crate) fn prefetch(&self, hasher: Hasher, hash: u64, step: usize) -> Option<&Item> {
+    pub(crate) fn probe(&self, hasher: Hasher, hash: u64) -> Option<Probe<'_>> {
         match self {
-            Self::Memory(table) => table.prefetch(hasher, hash, step),
-            Self::Disk(_) | Self::Other(_) => (**self).prefetch(hasher, hash, step),
+            Self::Memory(table) => table.probe(hasher, hash),
+            Self::Disk(_) | Self::Other(_) => None,
         }
     }
 }
@@ -120,12 +120,6 @@ pub(crate) trait Table: Debug + Send + Sync {
 
     /// Makes room for so many further keys at once.
     fn reserve(&mut self, _hasher: Hasher, _keys: usize) {}
-
-    /// Gets what leads to a key on its way from memory, a step for each call. The last one gives
-    /// what is probably its item.
-    fn prefetch(&self, _hasher: Hasher, _hash: u64, _step: usize) -> Option<&Item> {
-        None
-    }
 
     /// The keys of the database in all shards, if this table is the place for such an index.
     /// Whoever puts or removes a key keeps it true.

@@ -33,7 +33,7 @@ struct Bucket {
 impl Uses {
     /// Records a use of a key that exists. `is_news` if other replicas do not see it. Returns
     /// whether there is now something to [tell](Self::take_news) them.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn note(&self, tag: Tag, meter: Meter, is_news: bool) -> bool {
         let Some(bucket) = self.bucket(tag) else { return false };
         let (cell, old) = match bucket.find(tag) {
@@ -85,6 +85,9 @@ impl Uses {
         for (index, bucket) in self.buckets.iter().enumerate().skip(first) {
             if !has_room {
                 return Some(index);
+            }
+            if !Record(bucket.records.iter().fold(0, |all, it| all | it.load(Relaxed))).is_news() {
+                continue;
             }
             for cell in bucket.records.iter().filter(|it| Record(it.load(Relaxed)).is_news()) {
                 has_room &= tell(cell.fetch_and(!record::NEWS, Relaxed));

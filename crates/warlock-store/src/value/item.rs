@@ -220,7 +220,7 @@ impl Item {
     }
 
     /// Whether the key has expired at this time.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn is_due(&self, log: Clock) -> bool {
         self.deadline().is_some_and(|deadline| log.is_due(deadline)) || self.is_over(log)
     }
@@ -345,8 +345,8 @@ impl Item {
     }
 
     /// What its head would take with so many bytes more.
-    #[inline]
-    fn head_footprint(&self, more: usize) -> u64 {
+    #[inline(always)]
+    pub(crate) fn head_footprint(&self, more: usize) -> u64 {
         let block = (self.head().len() + more + BLOCK_HEADER).next_multiple_of(BLOCK_UNIT);
         (block + PLACE + if self.is_volatile() { DEADLINE_PLACE } else { 0 }) as u64
     }
@@ -374,7 +374,7 @@ impl Item {
     }
 
     /// Prefetches one more pointer with each `depth`. Returns whether there is more to fetch.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn prefetch(&self, depth: usize, ends: Ends) -> bool {
         let Self::Large(large) = self else {
             prefetch::all(self.head());

@@ -143,7 +143,7 @@ impl Command {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn route(self, request: Request<'_>) -> Route {
         match self.row {
             Some(row) if (row.has_needs)(request) => Route::Here(row.needs),

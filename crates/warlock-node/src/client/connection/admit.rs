@@ -35,7 +35,7 @@ impl Admitted {
 
 /// Admits a command, or tells why not. It has no side effects, because a deferred request
 /// is admitted again when it is retried.
-#[inline]
+#[inline(always)]
 pub(super) fn admit(
     command: Command,
     request: Request<'_>,
@@ -68,7 +68,9 @@ pub(super) fn admit(
         return Err(moved.into());
     }
     // The state machine would refuse it too, but only when the password is in the log (A7).
-    if let Some(inner) = spec.all_guarded_words(&request).last() {
+    if spec.guarded_words(&request).is_some()
+        && let Some(inner) = spec.all_guarded_words(&request).last()
+    {
         let is_once = spec.name == CommandSpec::ONCE;
         if is_once && command.is_on_data() && is_connection_command(inner) {
             return Err(CommandSpec::NOT_ONCE.to_owned().into());

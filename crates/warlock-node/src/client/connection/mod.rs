@@ -173,6 +173,9 @@ impl Connection {
     /// Sends what `stream` takes in one call. A broken connection is an error; a full one is not.
     pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
         let sent = self.pipeline.output.flush(stream, turn.now)?;
+        if self.pipeline.output.is_oversized() {
+            self.pipeline.output.shrink(self.may_resume(turn));
+        }
         turn.stats.count_output(sent);
         self.client().note_output(sent);
         Ok(())
@@ -419,6 +422,7 @@ impl Connection {
                 }
             }
         }
+        turn.hashed.clear();
         self.client().note_commands(commands);
         turn.stats.end_lap(turn.front.now());
         start

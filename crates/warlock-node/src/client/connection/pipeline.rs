@@ -191,6 +191,7 @@ impl Pipeline {
     }
 
     /// Whether the next request must not be parsed now.
+    #[inline(always)]
     pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
         let depth = self.in_flight.all() + self.in_flight.queued_count() + self.deferred_count();
         let deferred_bytes = self.deferred.as_ref().map_or(0, |deferred| deferred.bytes());

@@ -38,13 +38,13 @@ pub(crate) enum Verdict {
 }
 
 /// Prefetches the keys of the reads at the start of `input`.
-pub(super) fn look_ahead(state: &ConnectionState, input: &[u8], turn: &Turn) {
+pub(super) fn look_ahead(state: &ConnectionState, input: &[u8], turn: &mut Turn) {
     let (next, store, database) = (glance(input), &turn.shared.store, state.database);
     let looks = |[name, ..]: [&[u8]; 3]| {
         warlock_store::lookup(name).is_some_and(|it| it.is_looked_up(store.has_long(database)))
     };
     if next.clone().next().is_some_and(looks) {
-        store.look_ahead(database, next);
+        store.look_ahead(database, next, &mut turn.hashed);
     }
 }
 
@@ -84,8 +84,8 @@ impl LocalReader<'_> {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = ReplyWriter::new(self.output.buffer(), self.state.protocol);
             reply.limit(turn.memory.reply_limit(turn.now));
-            let at = (now_us, permit.outlook());
-            let outcome = store.read_beside(spec, asker, &request, at, &mut reply, &mut lookups);
+            let (words, at) = ((&request, &mut turn.hashed), (now_us, permit.outlook()));
+            let outcome = store.read_hashed(spec, asker, words, at, &mut reply, &mut lookups);
             if reply.is_cut() {
                 turn.memory.note_cut(&turn.front.limits, turn.now);
                 self.output.trim();

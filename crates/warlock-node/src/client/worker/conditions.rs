@@ -71,7 +71,7 @@ impl Conditions {
 
     /// Refuses a data command that the feature version in force lacks. The state machine would
     /// refuse it too, but as an unknown command and without the remedy.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check_version(
         &self,
         spec: &CommandSpec,
@@ -96,7 +96,7 @@ impl Conditions {
     }
 
     /// Refuses a command that may add data while a node is full.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn check_room(
         &self,
         spec: &CommandSpec,

@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use warlock_paxos::Instant;
 use warlock_resp::RequestSpans;
+use warlock_store::HashedKeys;
 
 use self::batcher::Batcher;
 use self::compounds::Compounds;
@@ -69,6 +70,8 @@ pub struct Turn {
     pub(super) stats: Stats,
     /// Scratch space for parsing deferred commands.
     pub(super) deferred_spans: RequestSpans,
+    /// The prefetched keys of the input that is being parsed; empty at all other times.
+    pub(super) hashed: HashedKeys,
     /// Limits the warnings about oversized requests.
     pub(super) oversized: LogThrottle,
     /// The last turn that took so long that requests waited in their sockets.
@@ -99,6 +102,7 @@ impl Turn {
             tracked: TrackedKeys::default(),
             stats: Stats::default(),
             deferred_spans: RequestSpans::default(),
+            hashed: HashedKeys::default(),
             oversized: LogThrottle::default(),
             stall: LastStall::default(),
             unblocks: VecDeque::new(),
@@ -126,7 +130,8 @@ impl Turn {
     pub fn finish(&mut self, cover: impl FnMut(ConnectionId, u64) -> bool) {
         let ended = self.front.now();
         // A chunk that is held back after a slow turn might wait through another one.
-        if self.leaving() > 0 || ended.since(self.now) > SLOW_TURN {
+        let is_sending = self.leaving() > 0;
+        if is_sending || ended.since(self.now) > SLOW_TURN {
             self.batcher.flush(self.now);
         }
         self.read_indexes.note_turn(self.now);
@@ -136,7 +141,10 @@ impl Turn {
         if self.tracked.is_over(self.tracked_max()) {
             self.subscribers.broadcast(Bulletin::TrackingOverrun);
         }
-        self.publish_stats();
+        // A lone write is counted in the next turn, which its reply brings at the latest.
+        if !(is_sending && self.stats.has_lone_request()) {
+            self.publish_stats();
+        }
         self.stall.note_gap(self.now, ended);
         self.lag.end_turn(self.now, ended);
     }

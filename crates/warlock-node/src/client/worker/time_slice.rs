@@ -6,7 +6,7 @@ use warlock_paxos::{Instant, Span};
 
 use crate::api::worker::ConnectionId;
 use crate::client::front::Front;
-use crate::client::limits::{HEAVY_REPLY, TURN_MAX};
+use crate::client::limits::{HEAVY_REPLY, REPLIES_PER_TURN, TURN_MAX};
 
 /// Decides when a connection must yield to others. Reading the clock costs as much as a short
 /// command, so it is read only around commands that may be slow.
@@ -16,6 +16,8 @@ pub(crate) struct TimeSlice {
     times_all: bool,
     /// The last connection that has run a possibly slow command in this turn.
     heavy: Option<ConnectionId>,
+    /// Bytes of the replies to those commands of it.
+    replied: usize,
     /// When the last timed command ended; saves the next reading of the clock.
     ended: Cell<Option<Instant>>,
     /// How long the command that is about to end has run in earlier turns.
@@ -45,9 +47,10 @@ impl TimeSlice {
     }
 
     /// Records a command that ran and wrote a reply of `length` bytes.
-    pub(crate) const fn note_work(&mut self, by: ConnectionId, is_heavy: bool, length: usize) {
+    pub(crate) fn note_work(&mut self, by: ConnectionId, is_heavy: bool, length: usize) {
         if is_heavy || length >= HEAVY_REPLY {
-            self.heavy = Some(by);
+            let is_same = self.heavy.replace(by) == Some(by);
+            self.replied = length + if is_same { self.replied } else { 0 };
         }
     }
 
@@ -55,6 +58,7 @@ impl TimeSlice {
     /// commands goes on, or each of them would wait for another turn of slow ones.
     pub(crate) fn is_spent(&self, by: ConnectionId, began: Instant, front: &Front) -> bool {
         let now = || self.ended.take().unwrap_or_else(|| front.now());
-        self.heavy == Some(by) && now().since(began) > TURN_MAX
+        self.heavy == Some(by)
+            && (self.replied >= REPLIES_PER_TURN || now().since(began) > TURN_MAX)
     }
 }

@@ -337,7 +337,7 @@ impl CommandSpec {
 
     /// How `request` makes its client a part of the state, if it does.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn bond(&self, request: &Request<'_>) -> Option<Bond> {
         let (bond, option) = self.bond?;
         let is_it = |word: &[u8]| word.eq_ignore_ascii_case(option.as_bytes());

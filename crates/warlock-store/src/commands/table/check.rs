@@ -11,7 +11,7 @@ use crate::commands::spec::CommandSpec;
 ///
 /// # Errors
 /// The text of the error reply, without the leading `-`, in the words of Redis.
-#[inline]
+#[inline(always)]
 pub fn check(request: &Request<'_>) -> Result<&'static CommandSpec, String> {
     let spec = lookup(request.name()).ok_or_else(|| unknown_command(request))?;
     spec.check(request).map(|()| spec)
@@ -22,13 +22,13 @@ impl CommandSpec {
     ///
     /// # Errors
     /// The error reply, without the leading `-`.
-    #[inline]
+    #[inline(always)]
     pub fn check(&self, request: &Request<'_>) -> Result<(), String> {
         if !self.accepts_length(request.len()) {
             return Err(wrong_arity(self));
         }
-        if let Some(word) = request.arg(1)
-            && !self.subcommands.is_empty()
+        if !self.subcommands.is_empty()
+            && let Some(word) = request.arg(1)
         {
             let sub =
                 self.subcommand(word).ok_or_else(|| unknown_subcommand(request.name(), word))?;

@@ -79,7 +79,7 @@ impl CommandSpec {
 
     /// Begins to count the keys of a command that is about to run. The frequent reads are counted
     /// as they look their keys up. The keys of a write are counted now, before it changes them.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count_before(&self, request: &Request<'_>, tally: Tally<'_, '_>) {
         match self.counted(request) {
             Counted::Nothing => {}

@@ -62,8 +62,12 @@ impl CommandSpec {
 
     /// The last of those commands.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn innermost<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
+        if self.is_guard { self.last_guarded(request) } else { None }
+    }
+
+    fn last_guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
         let inner = self.all_guarded_words(request).last()?;
         Some((lookup(inner.name())?, inner))
     }
@@ -194,18 +198,42 @@ const START: usize = size_of::<u64>();
 /// A one in each byte.
 const EACH: u64 = u64::MAX / 255;
 
-/// These letters, in lower case. Of a shorter name some come twice, which saves a loop.
+/// All that decides the check of a request whose command has no subcommands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RequestShape {
+    letters: u64,
+    name_length: usize,
+    words: usize,
+}
+
+impl RequestShape {
+    /// `None` if the name does not fit.
+    #[inline(always)]
+    pub(crate) fn of(request: &Request<'_>) -> Option<Self> {
+        let (name, words) = (request.name(), request.len());
+        let shape = || Self { letters: letters_of(name), name_length: name.len(), words };
+        (2..=START).contains(&name.len()).then(shape)
+    }
+}
+
+/// The first letters of a name. Of a short one some come twice, which saves a loop.
+#[inline(always)]
+const fn letters_of(name: &[u8]) -> u64 {
+    if let Some(start) = name.first_chunk() {
+        u64::from_le_bytes(*start)
+    } else if let (Some(start), Some(end)) = (name.first_chunk(), name.last_chunk()) {
+        u32::from_le_bytes(*start) as u64 | (u32::from_le_bytes(*end) as u64) << u32::BITS
+    } else if let (Some(start), Some(end)) = (name.first_chunk(), name.last()) {
+        u16::from_le_bytes(*start) as u64 | (*end as u64) << u16::BITS
+    } else {
+        0
+    }
+}
+
+/// The same in lower case.
 const fn start_of(name: &[u8]) -> u64 {
-    let letters = match (name, name.last_chunk()) {
-        (&[a, b, c, d, e, f, g, h, ..], _) | (&[a, b, c, d, ..], Some(&[e, f, g, h])) => {
-            [a, b, c, d, e, f, g, h]
-        }
-        (&[a, b, c], _) => [a, b, c, 0, 0, 0, 0, 0],
-        (&[a, b], _) => [a, b, 0, 0, 0, 0, 0, 0],
-        _ => [0; START],
-    };
     // The top bit of each byte that is from A to Z becomes the bit of lower case.
-    let word = u64::from_le_bytes(letters);
+    let word = letters_of(name);
     let low = word & (EACH * 0x7f);
     let is_capital = (low + EACH * (0x80 - b'A' as u64)) & !(low + EACH * (0x7f - b'Z' as u64));
     word | (is_capital & !word & (EACH * 0x80)) >> 2

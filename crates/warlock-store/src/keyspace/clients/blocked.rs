@@ -11,7 +11,7 @@ use wincode::{SchemaRead, SchemaWrite};
 use super::Client;
 use crate::base::limits::SEATS_PER_TRY;
 use crate::base::placement::{Hasher, Key};
-use crate::log::entry::Entries;
+use crate::log::entry::{self, Entries};
 
 /// What a blocked client waits for.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
@@ -90,7 +90,7 @@ impl Waiter {
         let from = || self.keys.iter().map(|key| hasher.hash(key)).collect();
         match self.wanted {
             Wanted::Element => {
-                let (_, [name, _, target, _]) = Entries::new(&self.entry).first_words().next()?;
+                let [name, _, target] = entry::first_words(&self.entry)?;
                 let moves = ["blmove", "brpoplpush"].map(str::as_bytes);
                 let is_move = moves.iter().any(|it| name.eq_ignore_ascii_case(it));
                 is_move.then(|| Link { from: from(), to: smallvec![hasher.hash(target)] })

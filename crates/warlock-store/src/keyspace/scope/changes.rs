@@ -43,13 +43,14 @@ impl Scope<'_> {
     }
 
     /// Gives `key` this string, and this deadline or none, whatever it held.
+    #[inline(always)]
     pub(crate) fn put_string(&mut self, key: Key<'_>, string: &[u8], deadline: Option<Deadline>) {
         self.put(key, Encoding::String, value_of(string), deadline);
     }
 
     /// Like [`put_string`](Self::put_string), for a new value of which subscribers are told that it
     /// has overwritten the old one.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn set_string(&mut self, key: Key<'_>, string: &[u8], deadline: Option<Deadline>) {
         self.note_overwrite(key, Kind::String);
         self.put_string(key, string, deadline);

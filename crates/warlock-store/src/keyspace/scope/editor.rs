@@ -58,15 +58,15 @@ impl ItemEditor<'_, '_> {
     }
 
     /// The kind of what `key` holds, if the cluster tells of overwrites. It costs no work.
-    #[inline]
-    pub(super) fn overwritten_kind(&mut self, key: Key<'_>) -> Option<Kind> {
+    #[inline(always)]
+    pub(super) fn overwritten_kind(self, key: Key<'_>) -> Option<Kind> {
         if !self.state.settings.notified.has(Classes::OVERWRITES) || self.table >= DATABASES {
             return None;
         }
         self.kind(key)
     }
 
-    fn kind(&mut self, key: Key<'_>) -> Option<Kind> {
+    fn kind(mut self, key: Key<'_>) -> Option<Kind> {
         let clock = self.clock;
         self.find(key).filter(|item| !item.is_due(clock)).map(|item| item.kind())
     }

@@ -73,6 +73,12 @@ impl<'a> ShardLocks<'a> {
         Ok(place)
     }
 
+    /// Whether the shard with this lock is known to have no key in `table`.
+    #[inline]
+    pub(super) fn lacks_keys(&self, place: usize, table: usize) -> bool {
+        self[place].tables[table].is_empty()
+    }
+
     pub(super) fn find(&self, shard: usize) -> Option<&Shard> {
         self.place(shard).ok().map(|place| &self[place])
     }
@@ -135,7 +141,7 @@ pub(crate) struct LockedItems<'s, 'a> {
 impl<'s> LockedItems<'s, '_> {
     /// All items in the order of their hashes. Every shard must be locked.
     pub(crate) fn all(self) -> impl Iterator<Item = Cow<'s, Item>> {
-        let has_keys = move |shard: &usize| !self.locks[*shard].tables[self.table].is_empty();
+        let has_keys = move |shard: &usize| !self.locks.lacks_keys(*shard, self.table);
         (0..self.locks.len())
             .filter(has_keys)
             .flat_map(move |shard| self.of(shard, 0))

@@ -58,7 +58,7 @@ impl Scope<'_> {
 }
 
 impl<'s, 'a> UseRecord<'s, 'a> {
-    #[inline]
+    #[inline(always)]
     pub(crate) fn of(scope: &'s mut Scope<'a>, key: Key<'_>) -> Outcome<Self> {
         let lock = scope.lock(scope.hasher.shard(key.hash))?;
         Ok(Self::at(scope, lock, key))
@@ -107,7 +107,7 @@ impl<'s, 'a> UseRecord<'s, 'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn count(self, meter: Meter) {
         let Self { scope, uses, tag } = self;
         if scope.uses.is_on

@@ -151,7 +151,7 @@ impl Sampler {
                 continue;
             };
             let rest = guard.uses.take_news(bucket, |record| {
-                samples.extend(sample(shard, record));
+                samples.extend_from_slice(&sample(shard, record));
                 has_room(&samples)
             });
             self.position = rest.map(|bucket| (shard, bucket)).or(self.position);
@@ -196,9 +196,12 @@ pub(crate) fn merge(shared: &Shared, samples: &[u8], log_time_us: u64) -> Vec<u8
     rest
 }
 
-fn sample(shard: usize, record: u64) -> impl Iterator<Item = u8> {
+fn sample(shard: usize, record: u64) -> [u8; SAMPLE] {
     let number = u16::try_from(shard).expect("at most 65536 shards");
-    number.to_le_bytes().into_iter().chain(record.to_le_bytes())
+    let mut sample = [0; SAMPLE];
+    sample[..size_of::<u16>()].copy_from_slice(&number.to_le_bytes());
+    sample[size_of::<u16>()..].copy_from_slice(&record.to_le_bytes());
+    sample
 }
 
 /// Marks the word of [`Ranking::Frequency`], whose factor is below 2^31.

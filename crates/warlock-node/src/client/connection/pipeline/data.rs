@@ -35,7 +35,7 @@ impl Pipeline {
     }
 
     /// Answers a read from the local store, or else sends it to the log.
-    #[inline]
+    #[inline(always)]
     pub(super) fn read(
         &mut self,
         spec: &'static CommandSpec,

@@ -45,7 +45,7 @@ pub(super) enum Start<'a> {
 }
 
 impl Pipeline {
-    #[inline]
+    #[inline(always)]
     pub(super) fn awaited(&self) -> Awaited {
         if self.wait.is_waiting() || self.state.login.awaits_act() || self.ongoing.is_transaction()
         {

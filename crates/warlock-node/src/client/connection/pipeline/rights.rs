@@ -13,7 +13,7 @@ use crate::client::worker::Turn;
 
 impl Pipeline {
     /// Catches up with the users of the local state. Returns whether the connection may go on.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn follow_users(&mut self, turn: &mut Turn) -> bool {
         match self.state.login.is_current(&turn.shared.store) {
             true => !self.state.login.is_revoked(),

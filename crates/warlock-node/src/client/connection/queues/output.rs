@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind, Write};
 
 use warlock_paxos::{Instant, Span, mutant};
 
-use crate::client::limits::{BUFFER_RETAINED, SENDS_FIRST_MIN};
+use crate::client::limits::{BUFFER_RETAINED, REPLIES_PER_TURN, SENDS_FIRST_MIN};
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
 
@@ -74,11 +74,13 @@ impl Output {
 
     /// Whether the client must read before it gets more replies. One that sends its whole pipeline
     /// first may go on up to the hard limit, or each side would wait for the other.
+    #[inline]
     pub(crate) fn is_full(&self, login: &Login, turn: &Turn) -> bool {
         self.is_over_soft_limit(login, turn)
             && !(self.sends_first && login.is_let_in() && !turn.memory.is_crowded())
     }
 
+    #[inline]
     pub(crate) fn is_over_soft_limit(&self, login: &Login, turn: &Turn) -> bool {
         let soft = turn.front.limits.output_soft(login.is_let_in(), turn.memory.is_crowded());
         self.pending() >= soft && !mutant!(OutputUnbounded)
@@ -124,12 +126,21 @@ impl Output {
         Ok(taken)
     }
 
-    /// Shrinks an empty buffer, and drops the front of a half-sent one. Otherwise the buffer of a
-    /// client that always lags a little would grow without bound.
+    /// Whether the buffer is empty, and larger than that of an idle connection may be.
+    pub(crate) const fn is_oversized(&self) -> bool {
+        self.bytes.capacity() > BUFFER_RETAINED && self.bytes.is_empty()
+    }
+
+    /// Frees memory, except what the replies need that follow in the next turn, if any do.
+    pub(crate) fn shrink(&mut self, has_more: bool) {
+        self.bytes.shrink_to(if has_more { 2 * REPLIES_PER_TURN } else { BUFFER_RETAINED });
+    }
+
+    /// Drops the front of a half-sent buffer. Otherwise that of a client that always lags a little
+    /// would grow without bound.
     fn compact(&mut self) {
         if self.pending() == 0 {
             self.bytes.clear();
-            self.bytes.shrink_to(BUFFER_RETAINED);
             self.sent = 0;
         } else if self.sent >= self.bytes.len() / 2 {
             self.bytes.drain(..self.sent);
@@ -189,6 +200,9 @@ mod tests {
         output.buffer().resize(BUFFER_RETAINED * 8, b'x');
         let mut socket = Socket { room: usize::MAX, got: Vec::new() };
         output.flush(&mut socket, NOW).unwrap();
+        output.shrink(true);
+        assert!(output.is_oversized(), "more replies are about to follow");
+        output.shrink(false);
         assert!(output.bytes.capacity() <= BUFFER_RETAINED * 2);
     }
 }
