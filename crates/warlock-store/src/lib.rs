@@ -20,7 +20,7 @@
 //! | `conformance` | the checks that every backend must pass |
 //! | `apply` | the applier and the reader |
 //! | `commands` | the command table, the commands, and the executor that runs them |
-//! | `features` | locks, blocked clients, subscriptions, scripts, eviction, settings, exports |
+//! | `features` | locks, blocked clients, subscriptions, scripts, etcd keys, eviction, exports |
 //! | `snapshot` | snapshots, restores and write-backs |
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 //! | `storage` | tables in memory or on disk; the connection to a backing Redis |
@@ -68,7 +68,7 @@ pub use commands::{Args, parse_database};
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};
 pub use features::locks::rewind::LockClaim;
 pub use keyspace::clients::{ClientCounts, Presence, Process};
-pub use keyspace::counts::{LockChange, LockCounts, Lookups, Removals};
+pub use keyspace::counts::{EtcdCounts, LockChange, LockCounts, Lookups, Removals};
 pub use keyspace::events::live::{LiveChange, Subject};
 pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use keyspace::pending::Outlook;

@@ -46,6 +46,8 @@ pub enum Change {
     Placement(PlacementChange),
     /// Issues or ends a token or a ticket. It must be the only change of its act.
     Pass(PassChange),
+    /// Says that the state was restored or recovered, so that etcd revisions must not repeat (E8).
+    Restored,
 }
 
 impl UsersChange {
@@ -54,6 +56,24 @@ impl UsersChange {
     pub fn admin(name: String, hash: &str) -> Self {
         let rules = ["on", &format!("#{hash}"), "allkeys", "allchannels", "+@all"];
         Self::Set { name, rules: rules.map(|it| it.as_bytes().to_vec()).into() }
+    }
+
+    /// Whether one of its rules allows or forbids this category.
+    pub(crate) fn names_category(&self, category: &str) -> bool {
+        let is_it = |word: &[u8]| {
+            let rule = word.strip_prefix(b"(").unwrap_or(word);
+            let rule = rule.strip_suffix(b")").unwrap_or(rule);
+            let [b'+' | b'-', b'@', name @ ..] = rule else { return false };
+            name.eq_ignore_ascii_case(category.as_bytes())
+        };
+        let has_it = |rules: &[Vec<u8>]| {
+            rules.iter().flat_map(|it| it.split(|byte| *byte == b' ')).any(is_it)
+        };
+        match self {
+            Self::Set { rules, .. } => has_it(rules),
+            Self::Replace(users) => users.iter().any(|(_, rules)| has_it(rules)),
+            Self::Delete(_) => false,
+        }
     }
 }
 

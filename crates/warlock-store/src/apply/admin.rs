@@ -11,7 +11,7 @@ use crate::access::{
 use crate::commands::legacy::Version;
 use crate::commands::table::authorize_name;
 use crate::features::settings::{self, Exists, get, put};
-use crate::features::{audit, passes, placement};
+use crate::features::{audit, etcd, passes, placement};
 use crate::keyspace::Keyspace;
 use crate::keyspace::settings::Settings;
 
@@ -74,6 +74,7 @@ fn try_apply(
         return change_pass(keyspace, change);
     }
     let is_only_a_record = changes.is_empty();
+    let is_restored = changes.contains(&Change::Restored);
     let mut draft =
         Draft { access: Access::clone(&before), settings: None, placed: Vec::new(), count: None };
     for change in changes {
@@ -90,6 +91,9 @@ fn try_apply(
         let access = Arc::clone(&keyspace.state.access);
         let is_new = access.founded != before.founded;
         passes::end_all(keyspace, |pass| is_new || !pass.bearer.is_backed_by(&access));
+    }
+    if is_restored {
+        etcd::note_restore(&mut keyspace.scope(0));
     }
     if let Some(settings) = settings {
         settings::store(keyspace, &settings, exists);
@@ -138,6 +142,9 @@ impl Draft {
                 access.users.keep_revocations(&mut change);
                 self.count = access.users.apply_keeping_hosts(change)?;
             }
+            Change::Users(change) if change.names_category("etcd") => {
+                return Err(NO_ETCD.to_owned());
+            }
             Change::Users(change) => self.count = access.users.apply(change)?,
             Change::Policy { name, value } => {
                 access.policy.set(&name, value.as_bytes()).map_err(|why| format!("ERR {why}"))?;
@@ -150,7 +157,8 @@ impl Draft {
             Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
             Change::Found(id) => access.founded = Some(id),
             Change::Placement(change) => self.placed.push(change),
-            Change::Pass(_) => return Err(DAMAGED.to_owned()),
+            Change::Restored if Version(keyspace.shared.version()).has_etcd() => {}
+            Change::Restored | Change::Pass(_) => return Err(DAMAGED.to_owned()),
         }
         Ok(())
     }
@@ -179,6 +187,8 @@ fn publish(keyspace: &mut Keyspace, access: Access) {
 }
 
 const DAMAGED: &str = "ERR the change was damaged on its way into the log";
+const NO_ETCD: &str =
+    "ERR the category @etcd needs a newer feature version: see `warlock-admin upgrade status`";
 const FOUNDED: &str = "ERR the cluster has been founded already";
 const TOO_LARGE: &str = "ERR the users would take too much space; nothing was changed";
 const LAST_ADMIN: &str = "ERR this would leave no user who can log in and run ACL SETUSER: create \

@@ -26,7 +26,7 @@ use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
 use crate::features::eviction::chooser::Chooser;
 use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{audit, feeds, parts, pins, settings, watches};
+use crate::features::{audit, etcd, feeds, parts, pins, settings, watches};
 use crate::keyspace::clients::Process;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::events::Event;
@@ -446,6 +446,7 @@ impl Applier {
     /// Ends the batch: from here on its slot counts as applied.
     pub fn end_batch(&mut self) {
         let batch = self.batch.expect("P5: a batch ends that began");
+        etcd::end_batch(&mut self.keyspace);
         let is_unpinning = pins::continue_pass(&mut self.keyspace);
         self.is_evicting = self.free_memory(batch) || is_unpinning;
         self.serve_blocked(Living::Nobody);

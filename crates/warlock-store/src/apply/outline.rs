@@ -177,7 +177,7 @@ fn subjects_of(change: &Change) -> Vec<Vec<u8>> {
         Change::Settings(encoded) => setting_names(encoded),
         Change::Trust(_) => vec![word("cluster-keys")],
         Change::Tokens(_) => vec![word("join-tokens")],
-        Change::Found(_) | Change::Placement(_) | Change::Pass(_) => Vec::new(),
+        Change::Restored | Change::Found(_) | Change::Placement(_) | Change::Pass(_) => Vec::new(),
     }
 }
 

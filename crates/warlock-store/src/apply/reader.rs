@@ -16,7 +16,7 @@ use crate::commands::script_counts::ScriptCounts;
 use crate::commands::spec::{Class, CommandSpec, Stored, Work};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
-use crate::keyspace::counts::{LockCounts, Lookups, Removals};
+use crate::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 use crate::keyspace::pending::Outlook;
 use crate::keyspace::prefetch;
 use crate::keyspace::room::Need;
@@ -394,6 +394,12 @@ impl Reader {
         Version(self.shared.version()).has_stops()
     }
 
+    /// Whether the feature version in force has the key space of the etcd API.
+    #[must_use]
+    pub fn has_etcd(&self) -> bool {
+        Version(self.shared.version()).has_etcd()
+    }
+
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> u32 {
@@ -567,6 +573,12 @@ impl Reader {
     #[must_use]
     pub fn lock_counts(&self) -> LockCounts {
         self.shared.lock_counts()
+    }
+
+    /// The size of the key space of the etcd API, as of the last batch.
+    #[must_use]
+    pub fn etcd_counts(&self) -> EtcdCounts {
+        self.shared.etcd_counts()
     }
 
     /// Keys that this replica has evicted since it was made.

@@ -12,9 +12,11 @@ use crate::base::error::FEED_DENIED;
 use crate::base::limits::CLIENTS;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::{judge_migration, judge_words};
+use crate::commands::legacy::Version;
 use crate::commands::table::authorize_name;
 use crate::features::clients::blocked::end_wait;
 use crate::features::clients::subscriptions;
+use crate::features::etcd;
 use crate::features::locks::{Claim, Locks, WHOLE, withdraw_queued};
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
@@ -190,7 +192,9 @@ fn judge_claim(access: &Access, user: User, claim: &Claim) -> Result<(), Denial>
 
 /// As in Redis, a client that loses one subscription loses its connection.
 fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
+    let has_etcd = Version(keyspace.shared.version()).has_etcd();
     let is_allowed = |user, topic, name: &[u8]| {
+        let is_of_etcd = has_etcd && (topic, name) == (Topic::Channel, etcd::CHANNEL);
         let words = match topic {
             Topic::Channel => &[b"subscribe", name],
             Topic::Pattern => &[b"psubscribe", name],
@@ -198,6 +202,7 @@ fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
             Topic::Keys => TRACKING,
         };
         judge_words(access, (user, 0), words).is_ok()
+            || (is_of_etcd && judge_words(access, (user, 0), &[b"etcd.subscribe"]).is_ok())
     };
     let all = keyspace.state.clients.topics.all();
     let lost = all.filter(|(_, topic, name, user)| !is_allowed(*user, *topic, name));

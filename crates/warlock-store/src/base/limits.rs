@@ -486,3 +486,46 @@ pub const OBJECT_HISTORY_BYTES: u64 = 64 * 1024;
 
 /// They are kept for at least this long after the last change, and at most twice as long.
 pub const OBJECT_HISTORY_MS: u64 = 15 * 60 * 1000;
+
+/// Bytes of the words of an etcd transaction. The etcd API accepts 1.5 MiB in its own encoding.
+pub const ETCD_WORDS_BYTES: usize = 2 * 1024 * 1024;
+
+/// Comparisons of an etcd transaction, and operations of each of its branches, nested ones included.
+pub const ETCD_OPERATIONS_MAX: usize = 1024;
+
+/// Levels of etcd transactions.
+pub const ETCD_NESTING_MAX: usize = 16;
+
+/// Keys of one etcd lease, and keys that one request deletes.
+pub const ETCD_KEYS_AT_ONCE: u64 = 100_000;
+
+/// Leased keys from which the end of a session may take long.
+pub(crate) const ETCD_LEASED_MANY: u64 = 1000;
+
+/// The shortest time to live of an etcd lease, in seconds.
+pub(crate) const ETCD_TTL_S_MIN: i64 = 2;
+
+/// Revisions stay below this, because Lua clients round longer numbers (E1).
+pub const ETCD_REVISION_MAX: i64 = 100_000_000_000_000;
+
+/// The default of `etcd-history-bytes`.
+pub(crate) const ETCD_HISTORY_BYTES: u64 = 128 * 1024 * 1024;
+
+/// The history of etcd keys takes at most one in so many bytes of the memory limit.
+pub(crate) const ETCD_HISTORY_SHARE: u64 = 8;
+
+/// So many bytes of history always get their grace. It is also the least `etcd-history-bytes`.
+pub const ETCD_HISTORY_LEAST: u64 = 64 * 1024;
+
+/// Microseconds for which running watches can still read what was compacted.
+pub const ETCD_GRACE_US: u64 = 1_000_000;
+
+/// Changes that a batch frees beyond twice those that it has made.
+pub(crate) const ETCD_COMPACTED_PER_BATCH: u64 = 500;
+
+/// Bytes of events, and changes looked at, after which a page of `ETCD.CHANGES` begins no revision.
+pub(crate) const ETCD_PAGE_BYTES: usize = 512 * 1024;
+pub(crate) const ETCD_PAGE_CHANGES: usize = 20_000;
+
+/// Bytes of the longest page of the changes of all keys.
+pub(crate) const ETCD_SHARED_REVISION_BYTES: usize = 8 * 1024 * 1024;

@@ -17,7 +17,7 @@ use crate::value::string::{Text, value_of};
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("setbit", 4, setbit, "denyoom", "bitmap")
         .adds(added_by_setbit)
-        .light_below(2, 7)
+        .light_below::<2, 7>()
         .key("RW access update")
         .docs("2.2.0", "O(1)", "Set or clear a bit of a string")
         .usage("key offset value"),

@@ -19,7 +19,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.6.0", "O(N) for N elements", "Get a value in the format of Redis' backups")
         .usage("key"),
     write("restore", -4, restore, "denyoom", "generic")
-        .light_below(3, 4096)
+        .light_below::<3, 4096>()
         .key("OW update")
         .categories("dangerous")
         .docs("2.6.0", "O(N) for N elements", "Create a key from what DUMP returned")

@@ -192,7 +192,7 @@ fn targets<'r>(spec: &CommandSpec, request: Request<'r>, db: usize) -> Vec<(usiz
     };
     let keys: Vec<&[u8]> = match spec.name {
         // The commands that these call are checked.
-        _ if matches!(spec.group, "feed" | "lock" | "pubsub" | "scripting") => Vec::new(),
+        _ if matches!(spec.group, "etcd" | "feed" | "lock" | "pubsub" | "scripting") => Vec::new(),
         // These change only consumer groups.
         "xack" | "xautoclaim" | "xclaim" | "xgroup" | "xnack" | "xreadgroup" => Vec::new(),
         "copy" => {

@@ -92,9 +92,19 @@ static EARLIER: &[Differences] = &[
     // Release 0.2.0.
     Differences {
         version: 2,
-        missing_commands: &[],
+        missing_commands: &[
+            "etcd.changes",
+            "etcd.compact",
+            "etcd.import",
+            "etcd.lease",
+            "etcd.lease_ro",
+            "etcd.login",
+            "etcd.subscribe",
+            "etcd.txn",
+            "etcd.txn_ro",
+        ],
         missing_directives: &[],
-        missing_settings: &["allkeys-lrm", "volatile-lrm", "overwritten"],
+        missing_settings: &["allkeys-lrm", "volatile-lrm", "overwritten", "etcd-history-bytes"],
         functions: &[],
         lengths: &[],
         summaries: &[],
@@ -256,6 +266,11 @@ impl Version {
     /// Whether the state keeps revoked certificates and the former hosts of apps, and limits their
     /// feeds.
     pub(crate) const fn knows_apps(self) -> bool {
+        self.0 > Self::SECOND.0
+    }
+
+    /// Whether the state has the key space of the etcd API.
+    pub(crate) const fn has_etcd(self) -> bool {
         self.0 > Self::SECOND.0
     }
 

@@ -349,7 +349,7 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     let wraps = spec.guarded(&request).is_some() || spec.name == CommandSpec::ONCE;
-    if !is_on_data || spec.is_subscription() || wraps {
+    if !is_on_data || spec.is_subscription() || wraps || spec.group == "etcd" {
         return refuse("ERR only a command on data, or a script, can be guarded");
     }
     if !mutant!(GuardAsksNothing) {

@@ -8,6 +8,8 @@ pub(crate) mod bits;
 mod blocking;
 pub(crate) mod databases;
 pub(crate) mod dump;
+pub(crate) mod etcd;
+mod etcd_syntax;
 pub(crate) mod executor;
 pub(crate) mod expiry;
 pub(crate) mod feeds;

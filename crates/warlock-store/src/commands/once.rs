@@ -101,7 +101,7 @@ pub(crate) fn admit<'r>(
     if let Some(inner) = spec.guarded_words(&request).filter(|_| spec.name != CommandSpec::ONCE) {
         (spec, request) = (executor.commands.check(scope.shared, &inner)?, inner);
     }
-    if spec.is_guard || spec.is_subscription() {
+    if spec.is_guard || spec.is_subscription() || spec.group == "etcd" {
         return refuse(CommandSpec::NOT_ONCE);
     }
     // A replica without an index of its keys may refuse what the others list.

@@ -58,7 +58,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("7.0.0", "O(N) for N channels", "Stop listening to shard channels")
         .usage("[shardchannel [shardchannel ...]]"),
     write("publish", 3, |step| send(step, Topic::Channel), PUBLISHING, "pubsub")
-        .light_below(1, 1024)
+        .light_below::<1, 1024>()
         .docs("2.0.0", "O(N+M) for N subscribers and M patterns", "Send a message to a channel")
         .usage("channel message"),
     write("spublish", 3, |step| send(step, Topic::ShardChannel), PUBLISHING, "pubsub")
@@ -97,7 +97,20 @@ fn ssubscribe(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn begin(step: &mut Step<'_, '_, '_>, topic: Topic, word: &str) -> Outcome {
-    let (caller, names) = (subscriber(step)?, step.args(1).rest());
+    subscribe(step, (topic, word), step.args(1).rest())
+}
+
+/// Subscribes to a channel on which the state machine itself publishes.
+pub(super) fn listen(step: &mut Step<'_, '_, '_>, channel: &[u8]) -> Outcome {
+    subscribe(step, (Topic::Channel, "subscribe"), [channel].into_iter())
+}
+
+fn subscribe<'n>(
+    step: &mut Step<'_, '_, '_>,
+    (topic, word): (Topic, &str),
+    names: impl ExactSizeIterator<Item = &'n [u8]> + Clone,
+) -> Outcome {
+    let caller = subscriber(step)?;
     step.scope.state().clients.topics.admit(step.scope.is_overfull(), topic, names.clone())?;
     group_confirmations(step, names.len());
     for name in names {

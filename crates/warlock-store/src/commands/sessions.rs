@@ -136,9 +136,5 @@ pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, S
 pub(crate) const ONCE: &[CommandSpec] =
     &[write(CommandSpec::ONCE, -4, |step| step.run_once(), "noscript", "lock")
         .guards()
-        .docs(
-            "0.2.0",
-            "That of the command",
-            "Execute a command |step| step.run_once(), however often it is sent",
-        )
+        .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
         .usage("session-id serial command [arg [arg ...]]")];

@@ -76,7 +76,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("setrange", 4, setrange, "denyoom", "string")
         .adds(added_by_setrange)
         .always_notifies("setrange")
-        .light_below(2, 6)
+        .light_below::<2, 6>()
         .key("RW update")
         .docs("2.2.0", "O(N) for N bytes written", "Overwrite a part of a string")
         .usage("key offset value"),

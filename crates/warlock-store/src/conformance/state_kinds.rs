@@ -11,7 +11,7 @@ use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::records::{
     FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, RECORDS, REDIS_REPLIES, SESSION,
-    SUBSCRIPTION, WAITER, record,
+    SUBSCRIPTION, WAITER, is_etcd, record,
 };
 use crate::snapshot::restore::Restore;
 use crate::storage::memory::Memory;
@@ -30,6 +30,8 @@ const USER_CLAIM: &str = "lock claim of a user";
 const USER_SESSION: &str = "session of a user";
 const PINNED: &str = "pinned key";
 const FEED: &str = "stream of a feed";
+const ETCD_TREES: [&str; 5] =
+    ["etcd: current", "etcd: past", "etcd: changes", "etcd: leased", "etcd: leases"];
 const LONG_KEY: &str = "key longer than 255 bytes";
 
 /// The names of all kinds of state, with a backing Redis or without one.
@@ -49,6 +51,7 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
     kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
     kinds.extend(Topic::ALL.map(subscription));
+    kinds.extend(ETCD_TREES.map(str::to_owned));
     let grant = Wanted::Grant { number: 0, session: None };
     let wanted = [Wanted::Element, Wanted::Member, Wanted::Entry, Wanted::Delivery, grant];
     kinds.extend(wanted.map(waiter));
@@ -105,7 +108,9 @@ fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
         SUBSCRIPTION => Some(subscription(Topic::ALL[usize::from(item.key()[TOPIC_AT])])),
         _ => None,
     };
-    detail.into_iter().chain([name.to_owned()]).collect()
+    let trees = ETCD_TREES.into_iter().zip(item.trees()).filter(|_| is_etcd(db, item));
+    let filled = trees.filter(|(_, tree)| tree.summary().count > 0).map(|(name, _)| name);
+    detail.into_iter().chain(filled.chain([name]).map(str::to_owned)).collect()
 }
 
 fn kinds_of_key(item: &Item) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 pub(crate) mod audit;
 pub(crate) mod clients;
+pub(crate) mod etcd;
 pub(crate) mod eviction;
 pub(crate) mod export;
 pub(crate) mod feeds;

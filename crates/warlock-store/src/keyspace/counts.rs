@@ -183,3 +183,34 @@ impl LockTally {
         self.changes.truncate(mark.changes);
     }
 }
+
+/// The size of the key space of the etcd API. All are 0 if it was never used.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub struct EtcdCounts {
+    /// The newest revision.
+    pub revision: u64,
+    /// The oldest revision that can be read.
+    pub compacted: u64,
+    /// Keys that exist.
+    pub keys: u64,
+    /// Leases that have not been removed.
+    pub leases: u64,
+    /// Keys that have a lease.
+    pub leased_keys: u64,
+    /// Changes in the history.
+    pub changes: u64,
+    /// The memory of the keys.
+    pub keys_bytes: u64,
+    /// The memory of the history.
+    pub history_bytes: u64,
+}
+
+/// What the applier knows of that key space, as of the end of the last batch.
+#[derive(Debug, Default)]
+pub(crate) struct EtcdTally {
+    pub(crate) counts: EtcdCounts,
+    /// The log time from which there is history to free.
+    pub(crate) due_us: Option<u64>,
+    /// The present batch may have changed the space.
+    pub(crate) is_stale: bool,
+}

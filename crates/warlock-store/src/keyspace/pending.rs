@@ -46,6 +46,8 @@ pub(crate) enum Area {
     SomeSession,
     /// The scripts and functions.
     Scripts,
+    /// The keys and leases of the etcd API.
+    Etcd,
     /// The keys that end with a session.
     SessionKeys,
     /// The keys that have a deadline.

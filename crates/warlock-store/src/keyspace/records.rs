@@ -25,6 +25,7 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("VERSION"), "feature version"),
     (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
     (PARTS, Keys::Named("FEEDS"), FEEDS),
+    (PARTS, Keys::Named(ETCD), ETCD_KEYS),
     (PARTS, Keys::Named("ACCESS"), "users"),
     (PARTS, Keys::Named("PLACEMENT"), "holders and priorities"),
     (PARTS, Keys::Prefixed("pass:"), "token or ticket"),
@@ -63,6 +64,10 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (LOCKS, Keys::Tagged(b'W'), "clients of a sweep"),
 ];
 
+/// The name of the record that holds the key space of the etcd API. Its first tree has the keys.
+pub(crate) const ETCD: &str = "ETCD";
+
+pub(crate) const ETCD_KEYS: &str = "etcd keys";
 pub(crate) const SETTINGS: &str = "settings";
 pub(crate) const FEEDS: &str = "feeds";
 pub(crate) const OBJECT_CLIENTS: &str = "clients of a shared object";
@@ -79,7 +84,12 @@ pub(crate) const OBJECT_HISTORY_PREFIX: &str = "object history:";
 
 /// Whether this item of table `db` is of a known kind.
 pub(crate) fn is_listed(db: usize, item: &Item) -> bool {
-    item.trees().len() <= item.kind().trees() && (db < DATABASES || record(db, item).is_some())
+    let has_its_trees = item.trees().len() <= item.kind().trees() || is_etcd(db, item);
+    has_its_trees && (db < DATABASES || record(db, item).is_some())
+}
+
+pub(crate) fn is_etcd(db: usize, item: &Item) -> bool {
+    db == PARTS && item.key() == ETCD.as_bytes()
 }
 
 pub(crate) fn record(db: usize, item: &Item) -> Option<&'static str> {

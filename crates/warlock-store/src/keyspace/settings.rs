@@ -8,7 +8,9 @@ use warlock_resp::decimal;
 use warlock_resp::units::{parse_duration, parse_size};
 
 use super::notification::Classes;
-use crate::base::limits::{LEASE_MS, MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH};
+use crate::base::limits::{
+    ETCD_HISTORY_BYTES, ETCD_HISTORY_LEAST, LEASE_MS, MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH,
+};
 use crate::storage::uses::Ranking;
 
 /// What `CONFIG SET` changes for the whole cluster.
@@ -25,11 +27,13 @@ pub struct Settings {
     pub(crate) lock_bytes: Option<u64>,
     /// Milliseconds of the master lease, if an operator has replaced that of the nodes.
     pub(crate) lease_ms: Option<u64>,
+    /// `None` stands for the default.
+    pub(crate) etcd_history: Option<u64>,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 10] = [
+    pub const NAMES: [&str; 11] = [
         NOTIFIED,
         EVICTION,
         MEMORY_MAX,
@@ -40,6 +44,7 @@ impl Settings {
         MODULE_COMMANDS,
         Self::REMEMBERED,
         Self::LEASE,
+        ETCD_HISTORY,
     ];
 
     /// The setting that holds the length of the master lease. No step depends on it.
@@ -62,6 +67,7 @@ impl Settings {
             DECAY_TIME => self.tuning.decay_minutes.to_string(),
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
+            ETCD_HISTORY => self.etcd_history_bytes().to_string(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
             Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
             LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
@@ -88,6 +94,7 @@ impl Settings {
             EVICTION => self.eviction = Policy::parse(value)?,
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
+            ETCD_HISTORY => self.etcd_history = parse_etcd_history(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
             Self::LEASE => self.lease_ms = parse_lease(value)?,
@@ -106,6 +113,10 @@ impl Settings {
     #[must_use]
     pub const fn lease_ms(&self) -> Option<u64> {
         self.lease_ms
+    }
+
+    pub(crate) fn etcd_history_bytes(&self) -> u64 {
+        self.etcd_history.unwrap_or(ETCD_HISTORY_BYTES)
     }
 
     /// Whether locks get memory beyond the limit when nothing is left to evict.
@@ -186,6 +197,14 @@ fn parse_memory_max(text: &[u8]) -> Result<Option<u64>, &'static str> {
         1..MIB => Err("a limit below 1mb leaves no room for data: add the unit, as in 512mb"),
         bytes @ MIB..=MEMORY_MAX_MOST => Ok(Some(bytes)),
         _ => Err("argument must be at most 64tb"),
+    }
+}
+
+fn parse_etcd_history(text: &[u8]) -> Result<Option<u64>, &'static str> {
+    match parse_size(text) {
+        Ok(ETCD_HISTORY_BYTES) => Ok(None),
+        Ok(bytes @ ETCD_HISTORY_LEAST..=MEMORY_MAX_MOST) => Ok(Some(bytes)),
+        _ => Err("argument must be a size from 64kb to 64tb, such as 128mb"),
     }
 }
 
@@ -365,6 +384,7 @@ const MEMORY_MAX: &str = "maxmemory";
 pub(crate) const LOCK_BYTES: &str = "maxmemory-lock-bytes";
 pub(crate) const MODULE_COMMANDS: &str = "module-commands";
 
+pub(crate) const ETCD_HISTORY: &str = "etcd-history-bytes";
 const UNLIMITED: &str = "unlimited";
 const MIB: u64 = 1 << 20;
 const MEMORY_MAX_MOST: u64 = 64 << 40;

@@ -22,7 +22,7 @@ use crate::base::limits::{
 };
 use crate::base::placement::{Hasher, Order};
 use crate::keyspace::clients::ClientCounts;
-use crate::keyspace::counts::{LockCounts, RemovalCounters};
+use crate::keyspace::counts::{EtcdCounts, LockCounts, RemovalCounters};
 use crate::keyspace::pending::Marks;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
@@ -81,6 +81,7 @@ struct Counts {
     clients: ClientCounts,
     locks: LockCounts,
     memory: MemoryUse,
+    etcd: EtcdCounts,
 }
 
 #[derive(Debug)]
@@ -319,6 +320,10 @@ impl Shared {
         self.counts.read().locks
     }
 
+    pub(crate) fn etcd_counts(&self) -> EtcdCounts {
+        self.counts.read().etcd
+    }
+
     pub(crate) fn memory_use(&self) -> MemoryUse {
         self.counts.read().memory.clone()
     }
@@ -327,6 +332,7 @@ impl Shared {
         let mut counts = self.counts.write();
         counts.clients = state.clients.client_counts();
         counts.locks = locks;
+        counts.etcd = state.etcd.counts;
         counts.memory.update(state);
     }
 

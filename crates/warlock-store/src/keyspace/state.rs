@@ -6,7 +6,7 @@ use warlock_resp::mutant;
 
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
-use super::counts::{LockTally, LockTallyMark};
+use super::counts::{EtcdTally, LockTally, LockTallyMark};
 use super::events::live::{LiveChange, Subject};
 use super::events::{Event, Events};
 use super::feeds::{Feed, FeedIndex, Feeds};
@@ -54,6 +54,7 @@ pub(crate) struct State {
     pub(crate) author: Option<ConnectionId>,
     pub(crate) locking: Locking,
     pub(crate) lock_tally: LockTally,
+    pub(crate) etcd: EtcdTally,
     pub(crate) events: Events,
     pub(crate) feeds: Feeds,
     pub(crate) saving: Saving,

@@ -11,6 +11,7 @@ use super::write::{DATA, ELEMENTS, END, HEADER, LARGE, RDB, RECORD_HEADER, SORTE
 use crate::access::ACCESS;
 use crate::base::limits::{DATABASES, PARTS, TABLES};
 use crate::base::placement::{Hasher, Order};
+use crate::keyspace::records::is_etcd;
 use crate::keyspace::state::Checkpoint;
 use crate::log::FIRST_SLOT;
 use crate::storage::disk::{Disk, Frozen, NodeWriter, Space};
@@ -93,6 +94,8 @@ pub struct Contents {
     pub keys: Option<u64>,
     /// Users, the security policy or keys have been set.
     pub has_access: bool,
+    /// The keys of the etcd API, if that has been used.
+    pub etcd_keys: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -335,10 +338,14 @@ impl Audit {
         let progress = self.0.progress.lock();
         let is_access = |(_, db, head): &(u64, usize, Item)| *db == PARTS && head.key() == ACCESS;
         let has_access = progress.has_access || progress.large.iter().any(is_access);
+        let etcd = progress.large.iter().find(|(_, db, head)| is_etcd(*db, head));
+        // The head of a large value begins with the length of its first tree.
+        let etcd_keys =
+            etcd.and_then(|(.., it)| it.head().first_chunk().copied().map(u64::from_le_bytes));
         drop(progress);
         let Restored { stats, checkpoint, rdb, .. } = self.0.finish()?;
         let keys = stats.databases[..DATABASES].iter().map(|db_stats| db_stats.keys).sum();
-        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys), has_access })
+        Ok(Contents { checkpoint, keys: rdb.is_none().then_some(keys), has_access, etcd_keys })
     }
 }
 

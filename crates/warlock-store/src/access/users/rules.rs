@@ -10,10 +10,10 @@ use crate::base::pattern::Pattern;
 
 /// The ACL categories, in the order of Redis, and then Warlock's own.
 #[rustfmt::skip]
-pub const CATEGORIES: [&str; 22] = [
+pub const CATEGORIES: [&str; 23] = [
     "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap",
     "hyperloglog", "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous",
-    "connection", "transaction", "scripting", "lock",
+    "connection", "transaction", "scripting", "lock", "etcd",
 ];
 
 /// Looks up a command or a subcommand (`family|name`) by its name in lower case.

@@ -79,7 +79,12 @@ impl Selector {
 
     /// Whether it allows reading every key that begins with `prefix`.
     pub(crate) fn allows_prefix(&self, prefix: &[u8]) -> bool {
-        self.keys.cover(prefix, Rights::READ)
+        self.covers(prefix, Rights::READ)
+    }
+
+    /// Whether one pattern grants these rights to every key that has `prefix`.
+    pub(crate) fn covers(&self, prefix: &[u8], rights: Rights) -> bool {
+        self.keys.cover(prefix, rights)
     }
 
     pub(crate) fn allows_all_keys(&self, rights: Rights) -> bool {

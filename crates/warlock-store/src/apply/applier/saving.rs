@@ -8,7 +8,7 @@ use warlock_resp::mutant;
 use super::Applier;
 use crate::apply::admin;
 use crate::features::locks::{LockSummary, count_lines};
-use crate::features::{eviction, feeds, history, settings};
+use crate::features::{etcd, eviction, feeds, history, settings};
 use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
@@ -86,6 +86,7 @@ impl Applier {
         history::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
         count_lines(&mut self.keyspace);
+        etcd::recount(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         self.publish_counts();
         self.is_evicting |= eviction::awaits_victims(&self.keyspace);

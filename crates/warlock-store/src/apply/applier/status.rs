@@ -2,10 +2,11 @@
 
 use super::Applier;
 use crate::base::deadline::Clock;
+use crate::base::limits::ETCD_LEASED_MANY;
 use crate::features::feeds;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::{Presence, Process};
-use crate::keyspace::counts::LockChange;
+use crate::keyspace::counts::{EtcdCounts, LockChange};
 use crate::keyspace::state::State;
 use crate::log::entry::ConnectionId;
 
@@ -29,6 +30,7 @@ impl Applier {
             clients.next_deadline_us(self.keyspace.state.clock.log_time_us),
             self.locks.first_due_us,
             eviction,
+            self.keyspace.state.etcd.due_us,
             feeds,
         ];
         deadlines.into_iter().flatten().min()
@@ -97,10 +99,26 @@ impl Applier {
         self.keyspace.state.clients.is_crowded(self.locks.counts.waiting) || self.locks.is_behind
     }
 
-    /// Whether the last batch has left due keys, or work on locks and sessions, for the next one.
+    /// Whether the last batch has left due keys, or work on locks or history, for the next one.
     #[must_use]
     pub const fn has_work_left(&self) -> bool {
-        self.locks.is_behind || self.is_expiring
+        let State { etcd, clock, .. } = &self.keyspace.state;
+        self.locks.is_behind
+            || self.is_expiring
+            || matches!(etcd.due_us, Some(us) if us <= clock.log_time_us)
+    }
+
+    /// Whether a batch at this log time may delete many etcd keys at once, because a lease ends.
+    #[must_use]
+    pub fn may_end_large_lease(&self, log_time_us: u64) -> bool {
+        self.keyspace.state.etcd.counts.leased_keys > ETCD_LEASED_MANY
+            && self.locks.first_due_us.is_some_and(|us| us <= log_time_us)
+    }
+
+    /// The size of the key space of the etcd API, as of the last batch.
+    #[must_use]
+    pub const fn etcd_counts(&self) -> EtcdCounts {
+        self.keyspace.state.etcd.counts
     }
 
     /// What has happened to requests for locks in the last batch.

@@ -146,6 +146,7 @@ impl<'a> Footprint<'a> {
             "pubsub" => {}
             "lock" => self.lock_command(spec, request),
             "scripting" => self.script(spec, request),
+            "etcd" => self.etcd_command(spec, request),
             _ if spec.is_confined_to_keys() => self.write(spec, request),
             _ => self.all_data(),
         }
@@ -193,6 +194,20 @@ impl<'a> Footprint<'a> {
                 }
             }
             _ => self.all_data(),
+        }
+    }
+
+    /// A lease does not name its session, so a read that finds such a session depends on the area.
+    fn etcd_command(&mut self, spec: &CommandSpec, request: Request<'_>) {
+        self.area(Area::Etcd);
+        // A deletion adds to the history for each key, and a kept value is stored again.
+        let keeps = request.args().any(|word| word.eq_ignore_ascii_case(b"KEEPVALUE"));
+        self.grow(if keeps || spec.is_heavy(&request) { u64::MAX } else { ITEM_GROWTH });
+        if spec.name == "etcd.lease" {
+            self.area(Area::SomeSession);
+            if request.arg(1).is_some_and(|verb| verb.eq_ignore_ascii_case(b"REVOKE")) {
+                self.area(Area::SessionKeys);
+            }
         }
     }
 

@@ -17,8 +17,8 @@ const ELEMENT_BYTES_MIN: usize = 64;
 pub(crate) struct Cost {
     /// With so many words it may look at, or change, much more than they name.
     heavy_from: usize,
-    /// The command is also heavy if the word at this place has at least so many bytes.
-    heavy_word: Option<(usize, usize)>,
+    /// The command is also heavy if its request passes this test.
+    heavy_if: Option<fn(Request<'_>) -> bool>,
     extent: Extent,
 }
 
@@ -65,7 +65,7 @@ impl Cost {
     /// Of a command that is not `fast`, it is assumed that nothing bounds its work.
     pub(super) const fn new(is_fast: bool) -> Self {
         let heavy_from = if is_fast { usize::MAX } else { 0 };
-        Self { heavy_from, heavy_word: None, extent: Extent::Unbounded }
+        Self { heavy_from, heavy_if: None, extent: Extent::Unbounded }
     }
 }
 
@@ -86,10 +86,14 @@ impl CommandSpec {
         self
     }
 
-    /// It is light unless the word at `place` has so many bytes, from which much more is made, or
-    /// so many digits.
-    pub(crate) const fn light_below(mut self, place: usize, bytes: usize) -> Self {
-        self.cost.heavy_word = Some((place, bytes));
+    /// It is light if the word at `PLACE` has fewer than `BYTES` bytes or digits.
+    pub(crate) const fn light_below<const PLACE: usize, const BYTES: usize>(self) -> Self {
+        self.heavy_if(|request| request.arg(PLACE).is_some_and(|word| word.len() >= BYTES))
+    }
+
+    /// It is heavy only if its request passes this test.
+    pub(crate) const fn heavy_if(mut self, test: fn(Request<'_>) -> bool) -> Self {
+        self.cost.heavy_if = Some(test);
         self.light()
     }
 
@@ -129,9 +133,9 @@ impl CommandSpec {
         if let Some((spec, request)) = self.innermost(request) {
             return !spec.is_guard && spec.is_heavy(&request);
         }
-        let is_long =
-            |(place, bytes)| request.arg(place).is_some_and(|word: &[u8]| word.len() >= bytes);
-        request.len() >= self.cost.heavy_from || self.cost.heavy_word.is_some_and(is_long)
+
+        request.len() >= self.cost.heavy_from
+            || self.cost.heavy_if.is_some_and(|test| test(*request))
     }
 
     /// The work of a heavy request. `inspect` applies a function to a key. It returns `None` if

@@ -161,7 +161,7 @@ impl CommandSpec {
     /// Whether a backing Redis executes it, if there is one: it is about keys.
     pub(crate) fn is_proxied(&self) -> bool {
         !matches!(self.class, Class::Connection(_))
-            && !matches!(self.group, "lock" | "pubsub" | "scripting")
+            && !matches!(self.group, "etcd" | "lock" | "pubsub" | "scripting")
             && self.name != "time"
     }
 
@@ -302,7 +302,7 @@ impl CommandSpec {
     #[must_use]
     #[inline]
     pub fn concerns_locks(&self) -> bool {
-        matches!(self.group, "lock" | "scripting")
+        matches!(self.group, "lock" | "scripting") || self.name == "etcd.lease"
     }
 
     /// It changes what its client listens to.

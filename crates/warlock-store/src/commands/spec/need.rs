@@ -5,6 +5,7 @@ use warlock_resp::{Request, decimal};
 use super::CommandSpec;
 use crate::base::deadline::{Clock, MICROSECONDS};
 use crate::base::limits::SHORT_LOCK_MS;
+use crate::commands::etcd_syntax::frees_or_renews;
 use crate::keyspace::room::Need;
 
 impl CommandSpec {
@@ -12,6 +13,9 @@ impl CommandSpec {
     /// a lock renew it, however little room there is.
     #[must_use]
     pub fn renews(&self, request: &Request<'_>) -> bool {
+        if self.group == "etcd" {
+            return frees_or_renews(self.name, *request);
+        }
         let value = request.arg(2).unwrap_or_default();
         self.name == "set" && option(request, "IFEQ").is_some_and(|old| value.len() <= old.len())
     }

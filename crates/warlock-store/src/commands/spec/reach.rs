@@ -60,6 +60,12 @@ impl CommandSpec {
     pub(crate) fn note_reach(&self, outlook: &Outlook<'_>) {
         match self.name {
             _ if self.is_confined_to_keys() => {}
+            _ if self.group == "etcd" => {
+                // The end of a session may be that of a lease.
+                for area in [Area::Etcd, Area::SessionKeys, Area::Data] {
+                    outlook.depend_on_area(area);
+                }
+            }
             "lock.check" | "lock.info" | "lock.queue" => {}
             "dbsize" | "keys" | "scan" | "randomkey" | "key.prefix" | "key.range" => {
                 outlook.depend_on_every_key();

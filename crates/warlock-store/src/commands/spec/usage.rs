@@ -77,7 +77,7 @@ impl Argument {
 const KEYS: &str = "key newkey source destination destkey key1 key2 dst src";
 const INTEGERS: &str = "seconds milliseconds count start stop end offset index increment decrement \
                         cursor numkeys bit ms len rank num-matches numreplicas timeout client-id \
-                        numids num-vertices";
+                        numids num-vertices revision lease run";
 const DOUBLES: &str = "score min max longitude latitude radius width height";
 
 /// Reads what follows a name.

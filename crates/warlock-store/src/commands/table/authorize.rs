@@ -11,6 +11,7 @@ use self::profile::{Extra, Profile};
 use super::lookup;
 use crate::access::{Account, Denial, Rights, Selector};
 use crate::commands::args::parse_database;
+use crate::commands::etcd_syntax::denied_key;
 use crate::commands::spec::{CommandSpec, Place, migrated_keys};
 
 pub use profile::acl_categories;
@@ -152,6 +153,11 @@ impl Trial<'_> {
             }
             Extra::Lock => self.further_locks(),
             Extra::Feed => self.feed_prefix(),
+            Extra::Etcd => denied_key(self.selector, self.request).map_or(Ok(()), |key| {
+                Err(words
+                    .find(|place| self.request[*place] == *key)
+                    .map_or(Lack::AllKeys, Lack::Key))
+            }),
             Extra::Publish => self.channel(1, false),
             Extra::Subscribe { is_pattern } => {
                 words.try_for_each(|place| self.channel(place, is_pattern))

@@ -74,6 +74,7 @@ const GROUPS: &[&[CommandSpec]] = &[
     commands::bits::COMMANDS,
     commands::databases::COMMANDS,
     commands::dump::COMMANDS,
+    commands::etcd::COMMANDS,
     commands::expiry::COMMANDS,
     commands::feeds::COMMANDS,
     commands::functions::COMMANDS,

@@ -224,6 +224,10 @@ impl CommandSpec {
                 _ => false,
             });
             let is_own = self.subcommands.is_empty() && *category == of_group;
+            // A rule such as `+@read` must not reveal the etcd keys.
+            if of_group == "etcd" {
+                return is_own;
+            }
             access
                 || is_own
                 || *category == speed

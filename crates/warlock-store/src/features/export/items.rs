@@ -147,6 +147,9 @@ fn hidden(
             runs[0].each(spool, |block| value.write_all(block))?;
             exported.note_settings(&value);
         }
+        (PARTS, Some(records::ETCD_KEYS), Content::Large(runs)) => {
+            exported.etcd_keys = runs[0].count
+        }
         (PARTS, ..) if item.key() == ACCESS => exported.has_access = true,
         (LOCKS, Some(LOCK_CLAIM), _) => exported.claims += 1,
         (LOCKS, Some(SESSION), _) => exported.sessions += 1,

@@ -1,6 +1,6 @@
 //! What an export has written, and what an RDB file cannot hold.
 
-use crate::keyspace::settings::{LOCK_BYTES, MODULE_COMMANDS, Settings};
+use crate::keyspace::settings::{ETCD_HISTORY, LOCK_BYTES, MODULE_COMMANDS, Settings};
 
 /// The counts of one export.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +19,7 @@ pub struct Exported {
     pub(super) sessions: u64,
     pub(super) session_keys: u64,
     pub(super) feeds: u64,
+    pub(super) etcd_keys: u64,
     pub(super) field_deadlines: u64,
     pub(super) module_states: u64,
     pub(super) has_access: bool,
@@ -43,7 +44,7 @@ impl Exported {
         let usual = Settings::default();
         let settings = usual.clone().changed(stored, |_| true).unwrap_or_default();
         let names = Settings::NAMES.into_iter().filter(|name| {
-            ![LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE].contains(name)
+            ![ETCD_HISTORY, LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE].contains(name)
                 && settings.get(name) != usual.get(name)
         });
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
@@ -68,6 +69,7 @@ impl Exported {
             ("locks", self.claims, "native lock", "stop their holders and waiters first"),
             ("sessions", self.sessions, "session", "Redis has none"),
             ("session_keys", self.session_keys, "session key", "their owners must set them again"),
+            ("etcd_keys", self.etcd_keys, "etcd key", "copy them with etcdctl make-mirror"),
             ("feeds", self.feeds, "feed", "each is in the file as a stream that nothing fills"),
             ("field_deadlines", self.field_deadlines, "hash field deadline", KEEP),
             ("module_states", self.module_states, "module record", "create indexes again"),

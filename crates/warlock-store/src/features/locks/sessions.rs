@@ -12,9 +12,10 @@ use super::{Claim, Index, Locks, RELEASED};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
+use crate::features::etcd::leases;
 use crate::features::shadows;
 use crate::keyspace::notification::Notification;
-use crate::keyspace::pending::Name;
+use crate::keyspace::pending::{Area, Name};
 use crate::keyspace::stats::Deadlines;
 use crate::log::entry::User;
 
@@ -64,6 +65,7 @@ impl Locks<'_, '_> {
             // None of its claims is granted from here on.
             session.deadline_ms = 0;
             self.put_with_user(&key, &session, session.user);
+            self.work += KEY_WORK * leases::end(self.scope, id, &session.name)?;
         }
         let key_work = if is_first { 0 } else { KEY_WORK };
         if self.scope.shared.redis.is_some() {
@@ -130,7 +132,12 @@ impl Locks<'_, '_> {
         if let Some(outlook) = self.scope.outlook {
             outlook.depend_on(Name::Session(id));
         }
-        let found = self.get_with_user(&numbered(SESSION, id))?;
+        let found = self.get_with_user::<Session>(&numbered(SESSION, id))?;
+        if let Some((outlook, (session, _))) = self.scope.outlook.zip(found.as_ref())
+            && leases::id_in(&session.name).is_some()
+        {
+            outlook.depend_on_area(Area::Etcd);
+        }
         Ok(found.map(|(session, user)| Session { user, ..session }))
     }
 

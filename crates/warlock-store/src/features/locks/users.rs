@@ -15,6 +15,7 @@ use crate::access::Account;
 use crate::base::deadline::Deadline;
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, LOCKS};
+use crate::features::etcd::leases;
 use crate::keyspace::Keyspace;
 use crate::log::entry::User;
 use crate::value::item::Item;
@@ -60,7 +61,10 @@ impl Locks<'_, '_> {
         if is_shared && self.scope.shared.version() >= HOLDINGS_JUDGED_SINCE {
             let access = Arc::clone(&self.scope.state().access);
             let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
-            if !account.has_all_keys() && !self.may_write_holdings(account, id)? {
+            if !account.has_all_keys()
+                && !(self.may_write_holdings(account, id)?
+                    && leases::may_end(self.scope, (id, &session.name), account)?)
+            {
                 return Err(FOREIGN_HOLDINGS);
             }
         }

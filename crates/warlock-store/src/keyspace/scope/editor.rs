@@ -11,6 +11,7 @@ use crate::base::deadline::{Clock, Deadline};
 use crate::base::limits::DATABASES;
 use crate::base::placement::{Hasher, Key};
 use crate::keyspace::notification::Classes;
+use crate::keyspace::records::is_etcd;
 use crate::keyspace::room::may_be_lock;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::state::{Flushed, State};
@@ -159,13 +160,13 @@ impl ItemEditor<'_, '_> {
         stubbed: Option<Contribution>,
         edit: impl FnOnce(Option<&mut Item>) -> Option<Item>,
     ) -> Change {
-        let (shared, is_visible) = (self.shared, self.table < DATABASES);
+        let (shared, table) = (self.shared, self.table);
         self.change_as_counted(key, stubbed, |mut old| {
             // A value from before the upgrade keeps its count, so that the upgrade evicts nothing.
             let keeps_count = matches!(&old, Some(it @ Item::Large(_)) if !it.counts_nodes());
             let mut new = edit(old.as_deref_mut());
             if let Some(item @ Item::Large(_)) = new.as_mut().or(old.filter(|_| !keeps_count))
-                && is_visible
+                && (table < DATABASES || is_etcd(table, item))
                 && shared.version() >= COMPACT_VERSION
             {
                 item.count_nodes();

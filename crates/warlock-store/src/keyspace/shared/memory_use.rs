@@ -19,6 +19,8 @@ pub struct MemoryUse {
     pub object_history: u64,
     /// Native locks, sessions, and the replies that sessions keep.
     pub locks: u64,
+    /// The keys of the etcd API, and their history.
+    pub etcd: u64,
     /// All other records, such as scripts, users and blocked clients.
     pub other: u64,
     index: Option<Arc<FeedIndex>>,
@@ -45,7 +47,9 @@ impl MemoryUse {
         self.feeds = state.stats.history_bytes() - self.object_history;
         self.keys = visible - self.feeds;
         self.locks = tables[LOCKS].used_bytes;
-        self.other = state.stats.used_bytes - visible - self.locks - self.object_history;
+        self.etcd = state.etcd.counts.keys_bytes + state.etcd.counts.history_bytes;
+        self.other =
+            state.stats.used_bytes - visible - self.locks - self.object_history - self.etcd;
         self.index.clone_from(&state.feeds.index);
         self.feed_sizes.clear();
         self.feed_sizes.extend(state.feed_sizes());
@@ -54,7 +58,7 @@ impl MemoryUse {
     /// The sum of all parts.
     #[must_use]
     pub const fn total(&self) -> u64 {
-        self.keys + self.feeds + self.object_history + self.locks + self.other
+        self.keys + self.feeds + self.object_history + self.locks + self.etcd + self.other
     }
 
     /// The feeds that `account` may read, the largest first.

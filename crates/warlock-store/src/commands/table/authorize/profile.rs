@@ -43,6 +43,8 @@ pub(super) enum Extra {
     Lock,
     /// It reads every key that has the word behind `PREFIX`.
     Feed,
+    /// The ranges of an etcd transaction, or of the changes that are read.
+    Etcd,
     Publish,
     Subscribe {
         is_pattern: bool,
@@ -206,6 +208,8 @@ fn extra(name: &str) -> Extra {
         "georadiusbymember" => Extra::Radius(5),
         "lock.acquire" => Extra::Lock,
         "feed.create" => Extra::Feed,
+        "etcd.txn" | "etcd.txn_ro" | "etcd.changes" => Extra::Etcd,
+        "etcd.compact" | "etcd.import" => Extra::AllKeys(Rights::WRITE),
         "publish" | "spublish" => Extra::Publish,
         "subscribe" | "ssubscribe" => Extra::Subscribe { is_pattern: false },
         "psubscribe" => Extra::Subscribe { is_pattern: true },

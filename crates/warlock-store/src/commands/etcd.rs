@@ -1,0 +1,184 @@
+//! The commands through which the etcd API reaches its key space.
+
+use super::spec::cost::nothing;
+use super::spec::{CommandSpec, read, write};
+use super::{Args, SYNTAX, Step, etcd_syntax, pubsub, refuse};
+use crate::base::error::Outcome;
+use crate::features::etcd::request::Operation;
+use crate::features::etcd::{self, Space, Version, import, leases, transaction};
+use crate::keyspace::visibility::KeyVisibility;
+use crate::log::entry::User;
+
+const SINCE: &str = "0.3.0";
+const ALONE: &str = "noscript no_multi";
+const GROWING: &str = "denyoom noscript no_multi";
+const PER_KEY: &str = "O(log N) for each key that it concerns";
+
+pub(crate) const COMMANDS: &[CommandSpec] = &[
+    write("etcd.txn", -3, txn, GROWING, "etcd")
+        .heavy_if(etcd_syntax::is_heavy)
+        .visits(nothing)
+        .docs(SINCE, PER_KEY, "Read and change etcd keys in one revision")
+        .usage("<GET | PUT | DEL | IF> arg [arg ...]"),
+    read("etcd.txn_ro", -3, txn, ALONE, "etcd")
+        .heavy_if(etcd_syntax::is_heavy)
+        .docs(SINCE, PER_KEY, "Read etcd keys")
+        .usage("<GET | IF> arg [arg ...]"),
+    read("etcd.changes", -2, changes, ALONE, "etcd")
+        .docs(SINCE, PER_KEY, "Get a page of the changes of etcd keys, from a revision on")
+        .usage("revision [KEY name [TO name]] [PREV] [COUNT count]"),
+    write("etcd.subscribe", 1, |step| pubsub::listen(step, etcd::CHANNEL), ALONE, "etcd")
+        .subscribes()
+        .docs(SINCE, "O(1)", "Get an empty message when etcd keys have changed"),
+    write("etcd.compact", 2, compact, ALONE, "etcd")
+        .light()
+        .docs(SINCE, "O(1)", "Drop the history of etcd keys before a revision")
+        .usage("revision"),
+    write("etcd.lease", -3, lease, GROWING, "etcd")
+        .heavy_if(|request| Args::new(request, 1).takes("REVOKE"))
+        .visits(nothing)
+        .docs(SINCE, PER_KEY, "Begin, renew or end a lease of etcd keys")
+        .usage("<GRANT lease seconds | RENEW lease | REVOKE lease>"),
+    read("etcd.lease_ro", -2, describe_leases, ALONE, "etcd")
+        .docs(SINCE, "O(N) for N leases or keys", "List the leases of etcd keys, or describe one")
+        .usage("<LIST | TTL lease [KEYS]>"),
+    read("etcd.login", 2, login, ALONE, "etcd")
+        .light()
+        .docs(SINCE, "O(1)", "Tell whether an etcd client with this user name has to log in")
+        .usage("username"),
+    write("etcd.import", -3, import_step, GROWING, "etcd")
+        .visits(nothing)
+        .docs(SINCE, PER_KEY, "Take one step of an import of etcd keys")
+        .usage("<BEGIN | KEYS | LEASE | END | ABORT> run [arg [arg ...]]"),
+];
+
+fn txn(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let operation = etcd_syntax::operation(step.request)?;
+    if step.is_read && operation.any(|it| !matches!(it, Operation::Get(_))) {
+        return refuse("ERR ETCD.TXN_RO changes nothing: use ETCD.TXN");
+    }
+    transaction::execute(step.scope, &operation, step.reply)
+}
+
+fn changes(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (query, space) = (etcd_syntax::changes(step.request)?, Space::of(step.scope)?);
+    step.scope.release()?;
+    let (visibility, users) = (visibility(step), step.scope.asker().0.version);
+    etcd::reply_changes(&space, &query, (&visibility, users), step.reply);
+    Ok(())
+}
+
+fn compact(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let floor = step.integer(1)?;
+    let revision = etcd::compact(step.scope, floor)?;
+    step.reply_integer(revision)
+}
+
+/// Replies the id, the seconds to live and the revision.
+fn lease(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (mut args, id) = (step.args(1), step.integer(2)?);
+    let [id, ttl] = match step.request.len() {
+        4 if args.takes("GRANT") => {
+            step.integer(3).and_then(|it| leases::grant(step.scope, id, it))?
+        }
+        3 if args.takes("RENEW") => {
+            let space = Space::of(step.scope)?;
+            [id, leases::renew(step.scope, &space, id)?]
+        }
+        3 if args.takes("REVOKE") => leases::revoke(step.scope, id).map(|()| [id, 0])?,
+        _ => return Err(SYNTAX),
+    };
+    let revision = Space::of(step.scope)?.revision();
+    step.reply.array(3);
+    [id, ttl, revision].into_iter().try_for_each(|number| step.reply_integer(number))
+}
+
+fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (mut args, space) = (step.args(1), Space::of(step.scope)?);
+    if args.takes("TTL") {
+        let (id, has_keys) = (args.next_integer()?, args.takes("KEYS"));
+        args.end().and_then(|()| describe_lease(step, &space, id, has_keys))
+    } else if args.takes("LIST") {
+        args.end().and_then(|()| list_leases(step, &space))
+    } else {
+        Err(SYNTAX)
+    }
+}
+
+/// Replies the keys, the seconds that are left or -1, the whole time to live, and the revision.
+fn describe_lease(step: &mut Step<'_, '_, '_>, space: &Space, id: i64, has_keys: bool) -> Outcome {
+    let session = leases::session(step.scope, space, id)?;
+    step.scope.release()?;
+    let keys = Vec::from_iter(space.keys_of(id).take_while(|_| has_keys && session.is_some()));
+    let (visibility, now_ms) = (visibility(step), step.scope.moment.now_ms());
+    if !keys.iter().all(|key| visibility.shows(key)) {
+        return refuse("NOPERM No permissions to access a key");
+    }
+    let [left, ttl] = session.map_or([-1, 0], |it| {
+        [it.deadline_ms.saturating_sub(now_ms), it.ttl_ms].map(|ms| (ms / 1000).cast_signed())
+    });
+    step.reply.array(4);
+    step.reply_array(&keys)?;
+    [left, ttl, space.revision()].into_iter().try_for_each(|number| step.reply_integer(number))
+}
+
+/// Replies the ids and the revision. A user who may not read all keys sees only its own leases (A5).
+fn list_leases(step: &mut Step<'_, '_, '_>, space: &Space) -> Outcome {
+    step.scope.release()?;
+    let (viewer, mut ids) =
+        (visibility(step).is_restricted().then(|| step.scope.asker().1), Vec::new());
+    for id in space.lease_ids() {
+        if viewer.is_none() || leases::session(step.scope, space, id)?.map(|it| it.user) == viewer {
+            ids.push(id);
+        }
+        step.scope.release()?;
+    }
+    step.reply.array(2);
+    step.reply.array(ids.len());
+    ids.into_iter().chain([space.revision()]).try_for_each(|number| step.reply_integer(number))
+}
+
+fn login(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let users = &step.scope.asker().0.users;
+    let is_needed = users.acting(User::ANONYMOUS).is_err() || users.named(step.arg(1)).is_some();
+    step.reply_integer(is_needed.into())
+}
+
+fn import_step(step: &mut Step<'_, '_, '_>) -> Outcome {
+    let (mut verb, run, mut args) = (step.args(1), step.integer(2)?, step.args(3));
+    match args.len() {
+        1 if verb.takes("BEGIN") => {
+            let revision = import::begin(step.scope, run, args.next_integer()?)?;
+            return step.reply_integer(revision);
+        }
+        2 if verb.takes("LEASE") => {
+            import::add_lease(step.scope, run, args.next_integer()?, args.next_integer()?)?;
+        }
+        0 if verb.takes("END") => import::end(step.scope, run)?,
+        0 if verb.takes("ABORT") => import::abort(step.scope, run)?,
+        _ if verb.takes("KEYS") => import::add_keys(step.scope, run, &versions(args)?)?,
+        _ => return Err(SYNTAX),
+    }
+    step.ok()
+}
+
+/// Parses keys whose fields are in the order of replies.
+fn versions(mut args: Args<'_>) -> Outcome<Vec<Version<'_>>> {
+    let mut versions = Vec::new();
+    while !args.is_empty() {
+        versions.push(Version {
+            key: args.next()?.into(),
+            value: args.next()?,
+            created: args.next_integer()?,
+            revision: args.next_integer()?,
+            number: args.next_integer()?,
+            lease: args.next_integer()?,
+        });
+    }
+    Ok(versions)
+}
+
+/// The keys that the selectors show which allow the command.
+fn visibility(step: &Step<'_, '_, '_>) -> KeyVisibility {
+    KeyVisibility::of_values(step.scope.asker(), step.scope.db, step.request)
+}
