@@ -9,11 +9,13 @@ use std::{fmt, io};
 
 use serde::Serialize;
 
-use crate::limits::{LARGE_READ_BYTES, UNCOUNTED_BYTES};
+use crate::limits::{LARGE_READ_BYTES, REPLY_BYTES_MAX, UNCOUNTED_BYTES};
 
 /// A number of bytes, and how many of them are reserved.
 pub struct Budget {
     limit: usize,
+    /// Bytes of the replies to one request.
+    reply_max: usize,
     reserved: AtomicUsize,
     /// Closes a connection that holds memory and makes no progress. Returns whether there was one.
     reclaim: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
@@ -54,7 +56,13 @@ impl Budget {
     /// A budget of `limit` bytes.
     #[must_use]
     pub fn new(limit: usize) -> Arc<Self> {
-        Arc::new(Self { limit, reserved: AtomicUsize::new(0), reclaim: OnceLock::new() })
+        Self::for_replies(limit, REPLY_BYTES_MAX)
+    }
+
+    /// The same, with another limit on the replies to one request.
+    #[must_use]
+    pub fn for_replies(limit: usize, reply_max: usize) -> Arc<Self> {
+        Arc::new(Self { limit, reply_max, reserved: AtomicUsize::new(0), reclaim: OnceLock::new() })
     }
 
     /// Its size in bytes.
@@ -107,6 +115,10 @@ impl Budget {
 }
 
 impl Reservation {
+    pub(crate) fn reply_max(&self) -> usize {
+        self.budget.reply_max
+    }
+
     /// Makes it at least `bytes`, if the budget has room.
     pub(crate) fn grow_to(&mut self, bytes: usize, purpose: Purpose) -> Result<(), Shortage> {
         if bytes <= self.bytes.max(UNCOUNTED_BYTES) {

@@ -1,6 +1,7 @@
 //! What a node knows of its cluster, as `WARLOCK STATUS`, `INFO`, `ROLE` and the status page show
 //! it. The tools read these types too, also from nodes of earlier releases.
 
+mod etcd;
 mod lease;
 mod membership;
 mod memory;
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
 
+pub use self::etcd::EtcdStatus;
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
 pub use self::membership::MembershipFacts;
 pub use self::memory::{FeedStatus, MemoryStatus};

@@ -4,23 +4,20 @@
 mod announcer;
 mod apps;
 pub(crate) mod discovery;
+pub(crate) mod etcd;
+pub(crate) mod port;
 pub(crate) mod voter;
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
 
 use rustix::process::{Resource, Rlimit, setrlimit};
 use tokio::net::TcpStream;
-use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use warlock_gateway::limits::{LINKS_MAX, WORKER_BYTES_MAX};
-use warlock_gateway::server::{
-    self, Encryption, Limits, Options, Site, Stage, Standing, Statistics,
-};
+use warlock_gateway::server::{self, Encryption, Limits, Options, Site, Standing, Statistics};
 use warlock_gateway::sockets::{Merger, Voters};
 use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Peer};
 use warlock_node::Shared;
@@ -30,8 +27,9 @@ use warlock_store::{Class, CommandSpec};
 
 use self::announcer::Announcer;
 use self::apps::Apps;
+use self::port::{ApiThread, adopt, connect, shake_hands};
 use crate::process::{clock, files, program};
-use crate::resp::{BACKLOG, FrontHandle, Relay};
+use crate::resp::{FrontHandle, Relay};
 use crate::settings::{BackendKind, Settings};
 use crate::tls::Certificates;
 
@@ -47,8 +45,7 @@ pub(crate) struct GatewayServer {
     address: SocketAddr,
     share: Share,
     statistics: Arc<Statistics>,
-    stage: watch::Sender<Stage>,
-    thread: Option<JoinHandle<()>>,
+    thread: ApiThread,
 }
 
 /// The node as the gateway sees it.
@@ -61,7 +58,7 @@ struct Host {
     announced: OnceLock<String>,
 }
 
-/// How the gateway uses its part of the limit on open files.
+/// How an API uses its part of the limit on open files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Share {
     connections: usize,
@@ -79,16 +76,11 @@ impl GatewayServer {
     ) -> io::Result<Self> {
         let room = files::of_clients(settings.backend.kind == BackendKind::Disk)?;
         let (clients, wanted) = (settings.client.connections_max, Share::FULL.files());
-        let share = Share::of(files::of_gateway(room, clients, wanted));
+        let share = Share::FULL.within(files::of_gateway(room, clients, wanted));
         let (address, Share { connections, links }) = (listener.local_addr()?, share);
         tracing::info!(%address, connections, links, "the gateway listens");
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let adopt = |listener: TcpListener| {
-            listener.set_nonblocking(true)?;
-            rustix::net::listen(&listener, BACKLOG)?;
-            let _entered = runtime.enter();
-            tokio::net::TcpListener::from_std(listener)
-        };
+        let adopt = |listener| adopt(listener, &runtime);
         let port = settings.gateway.port_of_app.as_ref().map(|(number, app)| AppPort {
             number: *number,
             host: format!("{app}.localhost").into(),
@@ -110,37 +102,29 @@ impl GatewayServer {
             limits: Limits { connections, ..Limits::DEFAULT },
             statistics: Arc::clone(&statistics),
         };
-        let (site, (stage, stages)) = (Arc::clone(&host), watch::channel(Stage::Serving));
-        if settings.gateway.announces {
-            let announcer = Announcer::new(Arc::clone(&host), settings, address);
-            runtime.spawn(announcer.run(stages.clone()));
-        }
+        let site = Arc::clone(&host);
+        let announcer = settings
+            .gateway
+            .announces
+            .then(|| Announcer::new(Arc::clone(&host), settings, address));
         let voters = Voters::new(voter::command, settings.gateway.rooms_max);
         let merger = Merger::new(worker, settings.gateway.drops_deleted_content);
-        let serve = async move {
+        let thread = ApiThread::start("gateway", runtime, |stages| async move {
+            if let Some(announcer) = announcer {
+                tokio::spawn(announcer.run(stages.clone()));
+            }
             let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
             let routers = server::routers(gateway, Vec::from_iter(registry), merger, voters);
             server::serve(listener, of_app, site, routers, options, stages).await;
-        };
-        let thread = std::thread::Builder::new().name("gateway".into());
-        let thread = Some(thread.spawn(move || runtime.block_on(serve))?);
-        Ok(Self { host, address, share, statistics, stage, thread })
+        })?;
+        Ok(Self { host, address, share, statistics, thread })
     }
 
     /// Passes requests on to the node from now on.
-    pub(crate) fn open(&self, shared: Arc<Shared>, front: &FrontHandle) {
+    pub(crate) fn open(self, shared: Arc<Shared>, front: &FrontHandle) -> ApiThread {
         shared.counters.activity.gateway.get_or_init(|| self.address);
         self.host.node.get_or_init(|| (shared, front.relay(self.address)));
-    }
-
-    /// Closes the port and the idle connections, and ends streams. Running requests go on.
-    pub(crate) fn stop(&self) {
-        self.stage.send_replace(Stage::Stopping);
-    }
-
-    /// After [`Self::stop`], whether a request still runs.
-    pub(crate) fn is_running(&self) -> bool {
-        !self.stage.is_closed()
+        self.thread
     }
 
     /// The most files that it opens.
@@ -168,25 +152,14 @@ pub(crate) fn work() {
     _ = warlock_gateway::sockets::work(io::stdin().lock(), io::stdout().lock());
 }
 
-impl Drop for GatewayServer {
-    fn drop(&mut self) {
-        self.stage.send_replace(Stage::Stopped);
-        if let Some(thread) = self.thread.take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the gateway's thread panicked");
-        }
-    }
-}
-
 impl Share {
     const FULL: Self = Self { connections: Limits::DEFAULT.connections, links: LINKS_MAX };
 
     /// Two thirds or more are for HTTP connections.
-    fn of(files: usize) -> Self {
+    fn within(self, files: usize) -> Self {
         let files = files.saturating_sub(FILES_SPARE);
-        let links = (files / 6).clamp(1, LINKS_MAX);
-        let connections = files.saturating_sub(2 * links).clamp(1, Self::FULL.connections);
+        let links = (files / 6).clamp(1, self.links);
+        let connections = files.saturating_sub(2 * links).clamp(1, self.connections);
         Self { connections, links }
     }
 
@@ -206,14 +179,7 @@ impl Host {
 impl Node for Host {
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
         let (_, relay) = self.node.get().ok_or_else(|| io::Error::other("the node is starting"))?;
-        let certificate =
-            peer.certificate.as_ref().map(|it| warlock_node::client::CertificateNames {
-                common_name: it.common_name.clone(),
-                uris: it.uris.clone(),
-                issued: it.issued,
-            });
-        let app_user = peer.app.as_ref().map(|app| app.user.clone());
-        relay.connect(peer.address, peer.is_tls, certificate, app_user)
+        connect(relay, peer)
     }
 
     fn only_reads(&self, name: &[u8]) -> bool {
@@ -263,17 +229,7 @@ impl Encryption for Host {
         stream: TcpStream,
         address: SocketAddr,
     ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
-        let current = self.certificates.current();
-        let handshake = TlsAcceptor::from(Arc::clone(&current.for_gateway)).accept(stream).await;
-        let stream =
-            handshake.inspect_err(|it| self.certificates.note_failure(address, it)).ok()?;
-        let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
-        let names = names.map(|it| CertificateNames {
-            common_name: it.common_name,
-            uris: it.uris,
-            issued: it.issued,
-        });
-        Some((stream, names))
+        shake_hands(&self.certificates, |current| &current.for_gateway, stream, address).await
     }
 }
 
@@ -315,11 +271,12 @@ mod tests {
 
     #[test]
     fn a_share_of_files_is_never_exceeded() {
-        assert_eq!(Share::of(Share::FULL.files()), Share::FULL);
+        assert_eq!(Share::FULL.within(Share::FULL.files()), Share::FULL);
         for files in [60, 101, 2048, 9001] {
-            assert!((files - 1..=files).contains(&Share::of(files).files()), "{files}");
+            assert!((files - 1..=files).contains(&Share::FULL.within(files).files()), "{files}");
         }
-        let limits = Limits { connections: Share::of(2048).connections, ..Limits::DEFAULT };
+        let limits =
+            Limits { connections: Share::FULL.within(2048).connections, ..Limits::DEFAULT };
         assert!(limits.connections_of_address() > 1000);
     }
 }

@@ -11,7 +11,7 @@
 //! | `security` | the audit file, `reset-admin`, and new keys for administrative commands |
 //! | `first_release` | a reader for the data directories of the first release |
 //! | `runtime` | the tasks of the roles, the router between them, and the disk threads |
-//! | `gateway` | the thread of the HTTP API, its TLS, and its way to the I/O workers |
+//! | `gateway` | the threads of the HTTP and etcd APIs, their TLS, and their way to the workers |
 //! | `http` | metrics, health checks and the status page |
 //! | `resp` | client connections and the I/O workers |
 //! | `peer` | connections with other nodes |

@@ -43,7 +43,7 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
 ];
 
 /// At most this many crates: a new one must be a law, an artefact or a quarantine.
-const CRATES_MAX: usize = 15;
+const CRATES_MAX: usize = 16;
 
 /// Direct dependencies that each crate may have. To add one, add it here with the change that
 /// needs it, and say in the description of the change why no present library does the job.
@@ -97,6 +97,26 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("warlock-errors", &[]),
+    (
+        "warlock-etcd",
+        &[
+            "base64",
+            "bytes",
+            "futures-util",
+            "http-body-util",
+            "hyper",
+            "hyper-util",
+            "itoa",
+            "parking_lot",
+            "percent-encoding",
+            "prost",
+            "serde_json",
+            "socket2",
+            "tokio",
+            "tracing",
+            "warlock-gateway",
+        ],
+    ),
     (
         "warlock-gateway",
         &[
@@ -207,6 +227,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "tracing-subscriber",
             "warlock-client",
             "warlock-errors",
+            "warlock-etcd",
             "warlock-gateway",
             "warlock-node",
             "warlock-paxos",
@@ -276,6 +297,11 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
         "warlock-registry",
         &["warlock-node", "warlock-paxos", "warlock-store", "warlock-wal"],
         "the gateway and its applications are RESP clients of their node",
+    ),
+    (
+        "warlock-etcd",
+        &["warlock-node", "warlock-paxos", "warlock-store", "warlock-wal"],
+        "the etcd API is a RESP client of its node",
     ),
     (
         "warlock-admin",

@@ -9,6 +9,7 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster output cli manual"),
+    ("etcd", "server services watches commands seats host status messages limits"),
     (
         "gateway",
         "server console apps routes sockets feeds auth link parameters text json problem budget \

@@ -7,8 +7,8 @@ use std::{fs, iter};
 
 use crate::{Error, Result};
 
-/// The first ports of `warlockd dev` for clients, peers, metrics and gateways, from its base port.
-const LANES: [u16; 4] = [0, 100, 200, 300];
+/// The first ports of `warlockd dev` for clients, peers, metrics, gateways and etcd, from its base.
+const LANES: [u16; 5] = [0, 100, 200, 300, 400];
 /// Ports in each lane.
 const NODES_MAX: u16 = 7;
 
@@ -33,7 +33,7 @@ pub fn reserve(kind: &str, mut numbers: impl Iterator<Item = u16>) -> Result<Res
 /// Reserves a base port for a cluster on 127.0.0.1 with the layout of `warlockd dev`.
 pub fn reserve_base_port() -> Result<Reserved> {
     // Below the range from which connections take their ports.
-    let bases = (10_000..28_000).step_by(400);
+    let bases = (10_000..28_000).step_by(500);
     let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
     let all_free = |base: &u16| {
         LANES.iter().all(|lane| (0..NODES_MAX).all(|node| is_free(base + lane + node)))

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 use warlock_node::status::{
-    LeaseStatus, MemoryStatus, Role, SnapshotProgress, SnapshotStage, State, Trouble,
+    EtcdStatus, LeaseStatus, MemoryStatus, Role, SnapshotProgress, SnapshotStage, State, Trouble,
 };
 
 use crate::output::counted;
@@ -28,6 +28,8 @@ pub(crate) struct Status {
     /// Releases before 0.3.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) memory: Option<MemoryStatus>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) etcd: Option<EtcdStatus>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,

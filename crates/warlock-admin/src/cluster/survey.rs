@@ -30,7 +30,7 @@ pub(crate) async fn survey(
 ) -> Result<(MembershipFacts, Survey), Failure> {
     let began = Instant::now();
     loop {
-        let (membership, status) = report(client).await?;
+        let (membership, mut status) = report(client).await?;
         let (mut others, mut outdated) = (Vec::new(), Vec::new());
         for (node, answer) in ask_others(membership.node, &status, client).await {
             match answer {
@@ -38,6 +38,10 @@ pub(crate) async fn survey(
                 Err(failure) if is_outdated(&failure) => outdated.push((node, failure.message)),
                 Err(_) => {}
             }
+        }
+        if let Some(etcd) = &mut status.etcd {
+            etcd.watches +=
+                others.iter().filter_map(|(_, it)| it.etcd).map(|it| it.watches).sum::<u64>();
         }
         let mut survey = Survey::new(membership.node, status, others);
         outdated.into_iter().for_each(|(node, why)| survey.note_refused_certificate(node, why));

@@ -7,7 +7,9 @@ use serde::Serialize;
 use serde_json::json;
 use warlock_client::Client;
 use warlock_errors::{AdminExit, ErrorCode};
-use warlock_node::status::{FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble};
+use warlock_node::status::{
+    EtcdStatus, FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble,
+};
 
 use super::upgrade::Progress;
 use super::{lease, placement};
@@ -53,6 +55,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     text.push_str(&render(&table));
     text.push_str(&placement::summary(status));
     text.extend(status.memory.as_ref().map(memory_summary));
+    text.extend(status.etcd.and_then(etcd_summary));
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
@@ -171,6 +174,7 @@ fn memory_summary(memory: &MemoryStatus) -> String {
         ("feeds", memory.feeds_bytes),
         ("history of shared objects", memory.object_history_bytes),
         ("locks and sessions", memory.locks_bytes),
+        ("etcd", memory.etcd_bytes),
         ("other", memory.other_bytes),
     ];
     let parts = parts.into_iter().filter(|(_, size)| *size > 0);
@@ -182,6 +186,19 @@ fn memory_summary(memory: &MemoryStatus) -> String {
         format!("  feed '{}' in database {db}: {}\n", name.escape_debug(), bytes(*size))
     }));
     text
+}
+
+/// A line about the etcd API, once it is used.
+fn etcd_summary(etcd: EtcdStatus) -> Option<String> {
+    let EtcdStatus { revision, keys, leases, watches, history_bytes, .. } = etcd;
+    (revision + leases + watches > 1).then(|| {
+        let (keys, leases) = (counted(keys, "key"), counted(leases, "lease"));
+        let (ending, history) = (if watches == 1 { "" } else { "es" }, bytes(history_bytes));
+        format!(
+            "\netcd revision {revision}: {keys}, {leases}, {watches} watch{ending}, \
+             history {history}\n"
+        )
+    })
 }
 
 /// A line about the distances of the node that was asked, unless all peers are on its LAN.

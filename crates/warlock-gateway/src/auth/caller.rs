@@ -36,7 +36,7 @@ pub(crate) const DATABASE: Parameter = Parameter {
 #[derive(Clone)]
 pub struct Caller {
     gateway: Gateway,
-    pool: Arc<Pool>,
+    pub(super) pool: Arc<Pool>,
     pub(super) token: Option<Arc<Grant>>,
     visit: Option<Visit>,
 }
@@ -197,7 +197,7 @@ impl Caller {
         &self.pool
     }
 
-    fn granted(
+    pub(super) fn granted(
         gateway: &Gateway,
         peer: &Peer,
         login: Arc<Login>,
@@ -237,10 +237,7 @@ impl Caller {
         let password = match Shown::parse(&parts.headers, peer)? {
             Shown::Nothing => None,
             Shown::Password(password) => Some(password),
-            Shown::Token(secret) => {
-                let token = gateway.find_token(secret, peer).await?.ok_or_else(invalid_token)?;
-                return Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)));
-            }
+            Shown::Token(secret) => return Self::of_token(gateway, peer, secret).await,
         };
         let login = Login { password, certificate: peer.certificate.clone(), ..Login::default() };
         let visit = parts.extensions.get::<Visit>();
@@ -301,7 +298,8 @@ pub(super) async fn verify(
 pub(super) fn pin(login: &Login, user: User) -> Arc<Login> {
     let (password, certificate) = (login.password.clone(), login.certificate.clone());
     let (app, bearer) = (login.app.clone(), login.bearer.clone());
-    Arc::new(Login { password, certificate, app, bearer, user: Some(user) })
+    let lasting_bearer = login.lasting_bearer.clone();
+    Arc::new(Login { password, certificate, app, bearer, lasting_bearer, user: Some(user) })
 }
 
 pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
@@ -309,7 +307,7 @@ pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
     parts.extensions.get().ok_or_else(missing)
 }
 
-fn invalid_token() -> Problem {
+pub(super) fn invalid_token() -> Problem {
     let detail = "the token has ended: get a new one with POST /v1/login";
     Problem::new(HttpError::InvalidToken, detail)
 }

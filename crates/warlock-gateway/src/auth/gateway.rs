@@ -27,10 +27,21 @@ impl Gateway {
     /// A gateway of `node`, with at most `links` connections to it. It connects when a request
     /// needs it, on the runtime of that request.
     pub fn new(node: Arc<dyn Node>, links: usize, budget: Arc<Budget>) -> Self {
+        Self::of_protocol(node, links, budget, "warlock-token-")
+    }
+
+    /// The same for another protocol, whose tokens begin with `prefix` and are valid only there.
+    #[must_use]
+    pub fn of_protocol(
+        node: Arc<dyn Node>,
+        links: usize,
+        budget: Arc<Budget>,
+        prefix: &'static str,
+    ) -> Self {
         Self(Arc::new(Shared {
             links: Arc::new(Links::new(node, links, budget)),
             gates: Gates::default(),
-            tokens: Tokens::new("warlock-token-"),
+            tokens: Tokens::new(prefix),
             tickets: Tokens::new("warlock-ticket-"),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         }))

@@ -5,6 +5,7 @@ mod gates;
 mod gateway;
 mod header;
 mod passes;
+mod protocols;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -13,4 +14,5 @@ mod tokens;
 pub use caller::{Caller, Visit};
 pub(crate) use caller::{DATABASE, TICKET, peer};
 pub use gateway::Gateway;
+pub use protocols::{LoginKey, Subscription};
 pub use routes::router;

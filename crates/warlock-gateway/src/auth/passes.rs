@@ -34,18 +34,29 @@ impl Gateway {
         (login, token): Granted,
         ttl: Duration,
     ) -> Result<String, Problem> {
-        let table = self.table(purpose);
-        if login.app.is_none() && token.as_ref().is_none_or(|it| it.is_shared()) {
-            let ((secret, key), ttl_ms) = (table.draw()?, ttl.as_millis().to_string());
-            let word = if purpose == Purpose::Token { "TOKEN" } else { "TICKET" };
-            let option = [b"ISSUE", &key[..], word.as_bytes(), ttl_ms.as_bytes()];
-            let identity = Identity::new(peer, Arc::clone(&login));
-            if self.0.links.ask_about_pass(&identity, Access::Write, &option).await.is_ok() {
-                return Ok(secret);
-            }
+        if login.app.is_none()
+            && token.as_ref().is_none_or(|it| it.is_shared())
+            && let Ok(secret) = self.issue_shared(purpose, peer, &login, ttl).await
+        {
+            return Ok(secret);
         }
         let now = Instant::now();
-        table.issue(login, token, (now, now + ttl))
+        self.table(purpose).issue(login, token, (now, now + ttl))
+    }
+
+    /// Makes a secret that the cluster keeps.
+    pub(super) async fn issue_shared(
+        &self,
+        purpose: Purpose,
+        peer: &Peer,
+        login: &Arc<Login>,
+        ttl: Duration,
+    ) -> Result<String, Problem> {
+        let ((secret, key), ttl_ms) = (self.table(purpose).draw()?, ttl.as_millis().to_string());
+        let word = if purpose == Purpose::Token { "TOKEN" } else { "TICKET" };
+        let option = [b"ISSUE", &key[..], word.as_bytes(), ttl_ms.as_bytes()];
+        let identity = Identity::new(peer, Arc::clone(login));
+        self.0.links.ask_about_pass(&identity, Access::Write, &option).await.map(|_| secret)
     }
 
     /// The token with this secret, unless it has ended. Its requests are judged by the node.
@@ -96,15 +107,17 @@ impl Gateway {
                 Err(problem) if problem.is(ErrorCode::WrongPass) => return Ok(None),
                 reply => reply?,
             };
-        let Some([name, stamp, Reply::Bulk(bearer), Reply::Bulk(token), Reply::Integer(token_ms)]) =
+        let Some([name, stamp, bearer, lasting, Reply::Bulk(token), Reply::Integer(token_ms)]) =
             reply.as_array()
         else {
             return Err(Problem::unexpected("HELLO"));
         };
         let [name, stamp] = [name, stamp].map(|it| it.as_str().unwrap_or_default().to_owned());
         // The bytes of the reply would keep the whole input of their connection.
-        let (bearer, user) = (Some(bearer.to_vec().into()), Some(User { name, stamp }));
-        let login = Arc::new(Login { bearer, user, ..Login::default() });
+        let [bearer, lasting_bearer] =
+            [bearer, lasting].map(|it| Some(it.as_bytes()?.to_vec().into()));
+        let user = Some(User { name, stamp });
+        let login = Arc::new(Login { bearer, lasting_bearer, user, ..Login::default() });
         let life = (asked, asked + Duration::from_millis(token_ms.unsigned_abs()));
         let token = Key::try_from(&token[..]).ok();
         let token = token.map(|key| self.0.tokens.keep(key, Arc::clone(&login), None, life));

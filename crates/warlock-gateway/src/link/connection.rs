@@ -13,7 +13,7 @@ use super::command::Request;
 use super::decoder::{Decoder, Malformed, Message, READ_LENGTH};
 use super::reply::Reply;
 use crate::budget::{Budget, Reservation, Shortage};
-use crate::limits::{PUSH_BYTES_MAX, REPLY_BYTES_MAX};
+use crate::limits::PUSH_BYTES_MAX;
 use crate::problem::Problem;
 
 /// The push with which the node says that it has executed nothing but what it has answered.
@@ -86,7 +86,7 @@ impl Pending {
     /// Whether its next reply may take `bytes`, which this reserves.
     fn may_take(&mut self, bytes: usize, memory: &mut Reservation) -> bool {
         let size = self.size.saturating_add(bytes);
-        if self.loss.is_none() && size > REPLY_BYTES_MAX {
+        if self.loss.is_none() && size > memory.reply_max() {
             self.loss = Some(Loss::TooLarge);
         } else if self.loss.is_none() {
             let outcome = memory.grow_to(size, self.job.request.access.purpose());

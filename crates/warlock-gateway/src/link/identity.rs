@@ -62,6 +62,8 @@ pub(crate) struct Identity {
     is_tls: bool,
     pub(crate) login: Arc<Login>,
     pub(super) database: u64,
+    /// Its reads do not wait for the master.
+    pub(crate) accepts_stale: bool,
 }
 
 /// What a client has shown. Without anything it is user 0.
@@ -72,6 +74,8 @@ pub(crate) struct Login {
     pub(crate) app: Option<Arc<App>>,
     /// A token or a ticket of any node, as this node has described it.
     pub(crate) bearer: Option<Bytes>,
+    /// The same login, which does not end with the token.
+    pub(crate) lasting_bearer: Option<Bytes>,
     /// Behind a token: whom the rest must still stand for.
     pub(crate) user: Option<User>,
 }
@@ -102,7 +106,13 @@ impl Peer {
 
 impl Identity {
     pub(crate) const fn new(peer: &Peer, login: Arc<Login>) -> Self {
-        Self { address: peer.address.ip().to_canonical(), is_tls: peer.is_tls, login, database: 0 }
+        Self {
+            address: peer.address.ip().to_canonical(),
+            is_tls: peer.is_tls,
+            login,
+            database: 0,
+            accepts_stale: false,
+        }
     }
 
     /// The same for all identities that the node treats alike once they have logged in: of their

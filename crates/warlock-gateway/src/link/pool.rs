@@ -193,7 +193,7 @@ impl Pool {
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
         if Request::length(commands) > SHARED_REQUEST_BYTES_MAX {
-            return self.exclusive()?.send(access, commands).await;
+            return Box::pin(self.exclusive()?.send(access, commands)).await;
         }
         // The log judges a write by its user, not by its password. A login waits until this node
         // has all acknowledged changes of users, and so has closed the connections of a lost one.
@@ -271,8 +271,13 @@ impl Pool {
 
     /// The pool of the same client in another database.
     pub(crate) fn of_database(&self, database: u64) -> Arc<Self> {
+        self.varied(|identity| identity.database = database)
+    }
+
+    /// The pool of the same client, with a changed identity.
+    pub(crate) fn varied(&self, change: impl FnOnce(&mut Identity)) -> Arc<Self> {
         let mut identity = self.identity.clone();
-        identity.database = database;
+        change(&mut identity);
         self.links.pool(identity, &self.identity.peer(self.port))
     }
 
@@ -421,10 +426,8 @@ fn explain(loss: Loss, access: Access) -> Problem {
 
 /// The login. The node does not throttle a password that `is_verified`.
 fn hello(identity: &Identity, is_verified: bool) -> Request {
-    Request::new(
-        Access::Read,
-        &[greeting(identity, is_verified).args(["IDENTIFY", "warlock-gateway"])],
-    )
+    let hello = greeting(identity, is_verified).args(["IDENTIFY", "warlock-gateway"]);
+    Request::new(Access::Read, &[hello.args(identity.accepts_stale.then_some("STALE"))])
 }
 
 /// With the option about a pass, it must fit the ten arguments that a request before a login has.

@@ -14,6 +14,8 @@ pub enum Port {
     Clients,
     /// `gateway.listen`.
     Gateway,
+    /// `etcd.listen`.
+    Etcd,
     /// `http.listen`, apart from the health checks.
     Status,
     /// `peer.listen`.
@@ -52,7 +54,7 @@ impl Openness<'_> {
         let clients = policy.tls_clients.is_required().then_some("tls-clients");
         let http = policy.tls_http.is_required().then_some("tls-http");
         match port {
-            Port::Clients => clients,
+            Port::Clients | Port::Etcd => clients,
             Port::Gateway => clients.or(http),
             Port::Status => http,
             Port::Peers => policy.tls_peers.is_required().then_some("tls-peers"),
@@ -64,7 +66,7 @@ impl Openness<'_> {
     pub fn demand(self, port: Port, is_local: bool) -> Option<Demand> {
         let Access { policy, users, trust, .. } = self.0;
         let needs_credentials = match port {
-            Port::Clients | Port::Gateway => users.acting(User::ANONYMOUS).is_err(),
+            Port::Clients | Port::Gateway | Port::Etcd => users.acting(User::ANONYMOUS).is_err(),
             Port::Status => policy.http_auth.is_required(),
             Port::Peers => trust.has_keys() || policy.join_token.is_required(),
         };
@@ -81,6 +83,7 @@ impl Openness<'_> {
         open.filter_map(|port| match port {
             Port::Clients => Some(SERVES_CLIENTS),
             Port::Gateway => Some(SERVES_HTTP),
+            Port::Etcd => Some(SERVES_ETCD),
             Port::Peers => Some(ADMITS_ANYBODY),
             Port::Status => None,
         })
@@ -107,6 +110,8 @@ impl Openness<'_> {
 const SERVES_CLIENTS: &str = "anybody who reaches the client port is served without a login: see \
                               `warlock-admin secure --help`";
 const SERVES_HTTP: &str = "anybody who reaches the gateway is served without a login: see \
+                           `warlock-admin secure --help`";
+const SERVES_ETCD: &str = "anybody who reaches the etcd port is served without a login: see \
                            `warlock-admin secure --help`";
 const ADMITS_ANYBODY: &str =
     "anybody who reaches the peer port can join the cluster: run `warlock-admin secure init`";

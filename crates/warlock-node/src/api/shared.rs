@@ -22,6 +22,7 @@ use crate::access::status::CertificateNotice;
 use crate::api::stalls::Stalls;
 use crate::statistics::counters::Counters;
 use crate::statistics::report::Report;
+use crate::status::EtcdStatus;
 use crate::status::Status;
 
 /// The master lease (L3) or a read lease, as workers see it.
@@ -341,6 +342,29 @@ impl Shared {
         peers.map(|(node, report)| (node, report.gateway)).chain([own]).collect()
     }
 
+    /// The recent reports of the members, with that of this node. The next ones are asked for.
+    pub fn reports(&self, now: Instant) -> BTreeMap<u16, Report> {
+        let mut reports = self.counters.activity.peers.lock().want(now);
+        let local = self.status.lock().local;
+        reports.insert(local, Report::of(self));
+        reports
+    }
+
+    /// The figures of the etcd API, if it is on or has been used.
+    pub fn etcd_status(&self) -> Option<EtcdStatus> {
+        let (counts, own) = (self.store.etcd_counts(), &self.counters.activity.etcd);
+        let is_used =
+            own.address.get().is_some() || counts.keys + counts.leases + counts.changes > 0;
+        is_used.then(|| EtcdStatus {
+            revision: counts.revision.max(1),
+            compacted: counts.compacted,
+            keys: counts.keys,
+            leases: counts.leases,
+            watches: own.watches.load(Ordering::Relaxed),
+            history_bytes: counts.history_bytes,
+        })
+    }
+
     /// What a stranger on the network can do with this node. Empty if it is closed.
     #[must_use]
     pub fn warnings(&self) -> Vec<&'static str> {
@@ -439,6 +463,8 @@ impl Report {
             used_bytes: shared.store.used_bytes(),
             memory_max: shared.memory_max(),
             gateway: activity.gateway.get().copied(),
+            etcd: activity.etcd.address.get().cloned(),
+            etcd_watches: activity.etcd.watches.load(Ordering::Relaxed),
             rates: activity.history.lock().newest(),
         }
     }

@@ -164,7 +164,11 @@ impl Machine {
 
     /// Whether `batch` may take long: it has at least `bytes` bytes, or a heavy command.
     pub(crate) fn is_long(&mut self, batch: &Batch, bytes: usize) -> bool {
-        if batch.as_bytes().len() >= bytes || self.executor.applier.is_crowded() {
+        let (applier, time_us) = (&self.executor.applier, batch.stamp().log_time.micros());
+        if batch.as_bytes().len() >= bytes
+            || applier.is_crowded()
+            || applier.may_end_large_lease(time_us)
+        {
             return true;
         }
         let (has_blocked, spans) = (self.executor.applier.has_blocked(), &mut self.spans);

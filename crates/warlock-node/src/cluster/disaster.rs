@@ -305,6 +305,11 @@ impl<D: Disk> Survivor<D> {
         self.machine.applier().access()
     }
 
+    /// Whether the etcd API has been used.
+    pub fn has_etcd_keys(&mut self) -> bool {
+        self.machine.applier().etcd_counts().revision > 0
+    }
+
     /// How many keys have expired at this time, in microseconds since the Unix epoch.
     pub fn keys_due_at(&mut self, date_micros: u64) -> u64 {
         let ahead = self.machine.log_time().date_ahead();

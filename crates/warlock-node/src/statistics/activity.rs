@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use warlock_paxos::Ballot;
 use warlock_paxos::Span;
 use warlock_store::LockChange;
 
@@ -32,6 +33,8 @@ pub struct Activity {
     pub last_backup_us: AtomicU64,
     /// Where the gateway listens, if there is one.
     pub gateway: OnceLock<SocketAddr>,
+    /// The etcd API of this node.
+    pub etcd: EtcdActivity,
     /// The setting `backend.memory_max`.
     pub(crate) memory_max: AtomicU64,
     pub(crate) history: Mutex<History>,
@@ -50,6 +53,30 @@ pub struct LockActivity {
     pub forced: AtomicU64,
     /// How long those have waited that were not granted at once.
     pub waits: Histogram,
+}
+
+/// What the etcd API and its node tell each other.
+#[derive(Debug, Default)]
+pub struct EtcdActivity {
+    /// The address that clients are told, if the API is on.
+    pub address: OnceLock<String>,
+    /// Open watches.
+    pub watches: AtomicU64,
+    /// What stands for the term of Raft. It never falls (E11).
+    pub term: AtomicU64,
+}
+
+impl EtcdActivity {
+    /// Raises the term to that of a ballot. Rounds start again in each view.
+    pub fn note_ballot(&self, ballot: Ballot) {
+        const ROUNDS: u64 = 1_000_000_000;
+        let term = ballot
+            .view
+            .number()
+            .saturating_mul(ROUNDS)
+            .saturating_add(ballot.round.min(ROUNDS - 1));
+        self.term.fetch_max(term, Ordering::Relaxed);
+    }
 }
 
 impl LockActivity {

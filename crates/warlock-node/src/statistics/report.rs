@@ -34,6 +34,10 @@ pub struct Report {
     pub memory_max: u64,
     /// Where its gateway listens.
     pub gateway: Option<SocketAddr>,
+    /// The address of its etcd API.
+    pub etcd: Option<String>,
+    /// The open watches of that API.
+    pub etcd_watches: u64,
     /// Those of its last second.
     pub rates: Option<Rates>,
 }

@@ -12,6 +12,8 @@ pub struct MemoryStatus {
     pub feeds_bytes: u64,
     pub object_history_bytes: u64,
     pub locks_bytes: u64,
+    #[serde(default)]
+    pub etcd_bytes: u64,
     pub other_bytes: u64,
     pub largest_feeds: Vec<FeedStatus>,
 }

@@ -130,9 +130,9 @@ pub(super) enum Action {
     /// Run a development cluster on this machine until Ctrl-C
     ///
     /// Once a master serves, a line that starts with `ready` lists the addresses and process ids,
-    /// and lines that start with `gateway` and `console` the URLs of the HTTP API and the console.
-    /// Each change of master and each exit of a node then prints a line. Settings given as flags
-    /// apply to every node. Each node reserves 320 MB of disk.
+    /// and lines that start with `gateway`, `console` and `etcd` the URLs of the HTTP API, the
+    /// console and the etcd API. Each change of master and each exit of a node then prints a line.
+    /// Settings given as flags apply to every node. Each node reserves 320 MB of disk.
     Dev(dev::DevOptions),
     /// Serve a web app to the local network until Ctrl-C
     ///

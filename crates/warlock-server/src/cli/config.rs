@@ -126,9 +126,10 @@ pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failur
         ClusterStart::Join { address: None, .. } => ", waits for warlock-admin join".to_owned(),
     };
     let gateway = settings.gateway.listen.map(|it| format!(", gateway {it}")).unwrap_or_default();
+    let etcd = settings.etcd.listen.map(|it| format!(", etcd {it}")).unwrap_or_default();
     let mut text = format!(
         "ok: {}\n  {} in cluster {:?}{place}\n  \
-         clients {}, peers {}, http {}{gateway}\n  data in {}, durability {}\n",
+         clients {}, peers {}, http {}{gateway}{etcd}\n  data in {}, durability {}\n",
         file.display(),
         settings.node_id,
         settings.cluster.name,

@@ -230,10 +230,12 @@ impl<'a> Survey<'a> {
         let (directory, incarnation) =
             (&self.settings.data_dir, incarnation_of(&self.options.seed));
         let former = bootstrap_policy::load(directory, self.survivor.identity.incarnation())?;
+        let has_etcd = self.survivor.has_etcd_keys();
         let access = self.survivor.access();
         let policy = match former {
             Some(BootstrapPolicy::Found(id, _)) if access.founded != Some(id) => former,
-            _ => (access.version > 0).then_some(BootstrapPolicy::Inherit(incarnation.bits())),
+            _ => (access.version > 0 || has_etcd)
+                .then_some(BootstrapPolicy::Inherit(incarnation.bits())),
         };
         bootstrap_policy::store(directory, incarnation, policy.as_ref())
     }

@@ -87,7 +87,8 @@ pub(crate) fn restore(
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
     // A directory that is in use is refused below, and must keep its own bootstrap policy.
     let is_secured = backup.contents.has_access;
-    if is_secured && !settings.data_dir.join(IDENTITY_FILE).exists() {
+    let has_policy = is_secured || backup.contents.etcd_keys.is_some();
+    if has_policy && !settings.data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
         let policy = BootstrapPolicy::Inherit(incarnation.bits());
         bootstrap_policy::store(&settings.data_dir, incarnation, Some(&policy))
@@ -100,6 +101,9 @@ pub(crate) fn restore(
     offline::give_to_owner(&settings.data_dir);
     let keys =
         backup.contents.keys.map(|it| format!(": {}", offline::keys(it))).unwrap_or_default();
+    let etcd = backup.contents.etcd_keys.filter(|keys| *keys > 0);
+    let keys =
+        etcd.iter().fold(keys, |all, it| format!("{all}, and {} of etcd", offline::keys(*it)));
     Ok(format!(
         "The data of cluster {:?} as of {} is in {}{keys}\nKeys that have expired by this \
          machine's clock, which shows {}, are removed when the node starts.\nLocks and sessions \

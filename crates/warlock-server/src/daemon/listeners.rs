@@ -27,6 +27,7 @@ pub(super) struct Listeners {
     pub(super) peer: tokio::net::TcpListener,
     pub(super) http: HttpServer,
     pub(super) gateway: Option<GatewayServer>,
+    pub(super) etcd: Option<TcpListener>,
     /// What all of them show to TLS clients.
     pub(super) certificates: Arc<Certificates>,
 }
@@ -90,6 +91,11 @@ pub(super) async fn start_gateway(
     let gateway = GatewayServer::start(listener, of_app, settings, Arc::clone(certificates))?;
     http.show_gateway(gateway.statistics());
     Ok(Some(gateway))
+}
+
+pub(super) async fn listen_for_etcd(settings: &Settings) -> Result<Option<TcpListener>, RunError> {
+    let Some(address) = settings.etcd.listen else { return Ok(None) };
+    listen("etcd.listen", address, async |address| TcpListener::bind(address)).await.map(Some)
 }
 
 /// By default `[::]` also takes the port of every IPv4 address.

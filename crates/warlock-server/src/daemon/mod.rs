@@ -29,7 +29,9 @@ use crate::tls::Certificates;
 use crate::tls::files::Files;
 use crate::{http, resp};
 pub(crate) use error::{Restart, RunError};
-use listeners::{Listeners, listen, listen_for_clients, listen_locally, start_gateway};
+use listeners::{
+    Listeners, listen, listen_for_clients, listen_for_etcd, listen_locally, start_gateway,
+};
 use running::Running;
 
 /// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
@@ -71,6 +73,7 @@ async fn run_node(
     http.show_backend_wait(false);
     let shutdown = Shutdown::install()?.without_terminal()?;
     let client = listen_for_clients(&settings.client).await?;
+    let etcd = listen_for_etcd(&settings).await?;
     let bind = async |address| tokio::net::TcpListener::bind(address).await;
     let peer = listen("peer.listen", settings.peer.listen, bind).await?;
     let socket = listen_locally(&settings, false).await?;
@@ -78,7 +81,7 @@ async fn run_node(
     let unusable = |error| RunError::Directory(path.clone(), error);
     let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
     let client = resp::Listeners::new(client, socket.or(listen_locally(&settings, true).await?))?;
-    let listeners = Listeners { client, peer, http, gateway, certificates: Arc::clone(&tls) };
+    let listeners = Listeners { client, peer, http, gateway, etcd, certificates: Arc::clone(&tls) };
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
     let access = read_security(&settings, identity, membership.is_some(), tls).map_err(unusable)?;

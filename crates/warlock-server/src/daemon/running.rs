@@ -27,6 +27,8 @@ use crate::cluster::join::Joiner;
 use crate::cluster::keys::KeyKeeper;
 use crate::cluster::{directory, rivals, start};
 use crate::gateway::GatewayServer;
+use crate::gateway::etcd::EtcdPort;
+use crate::gateway::port::ApiThread;
 use crate::http::{HttpServer, SecurityHints};
 use crate::metrics::{Metrics, SharedMetrics};
 use crate::peer::{BootBook, Credentials, PeerEvent, Streams, Transport};
@@ -63,7 +65,8 @@ pub(super) struct Running {
     pub(super) router: Rc<Router>,
     front: FrontHandle,
     http: HttpServer,
-    gateway: Option<GatewayServer>,
+    /// The gateway and the etcd API.
+    apis: Vec<ApiThread>,
     pub(super) fatals: UnboundedReceiver<Fatal>,
     hand_overs: UnboundedReceiver<()>,
     /// Set if the node was removed before it started: the message for the operator.
@@ -111,8 +114,8 @@ impl Running {
         let log = disk::start_log(wal, &boots, disk_inbox.clone(), &metrics, &shared)?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let shown = front_identity(settings, settings_file, incarnation);
-        let (port, tls, gateway) = (listeners.client, listeners.certificates, listeners.gateway);
-        let front = serve(settings, port, gateway.as_ref(), shown, &shared, tls, asks)?;
+        let Listeners { client, gateway, etcd, certificates: tls, .. } = listeners;
+        let (front, apis) = serve(settings, client, (gateway, etcd), shown, &shared, tls, asks)?;
         listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
         let machine = equipped(machine, settings, recovery.recorded);
@@ -140,24 +143,24 @@ impl Running {
         let (clients, data, http) = (front.address, settings.data_dir.display(), listeners.http);
         tracing::info!(version = VERSION, %clients, %data, backend, "started");
         spawn_local(announce_readiness(Arc::clone(&shared), clients));
-        Ok(Self { shared, router, front, http, gateway, fatals, hand_overs, removed, _watch })
+        Ok(Self { shared, router, front, http, apis, fatals, hand_overs, removed, _watch })
     }
 
     /// Stops the node. If `orderly`, it first transfers leadership and sends pending replies.
     pub(super) async fn stop(self, orderly: bool) {
-        let Self { shared, router, front, http, gateway, mut hand_overs, .. } = self;
+        let Self { shared, router, front, http, apis, mut hand_overs, .. } = self;
         if orderly {
             let _ = tokio::time::timeout(SILENCE_PATIENCE, end_of_silence(&router)).await;
         }
         // Answers to earlier transfers say nothing about the one that follows.
         while hand_overs.try_recv().is_ok() {}
         shared.stopping.store(true, Ordering::Release);
-        gateway.iter().for_each(GatewayServer::stop);
+        apis.iter().for_each(ApiThread::stop);
         if orderly {
             let round_trip = shared.status.lock().voters_round_trip();
             let distance = Duration::from_nanos(Span::ZERO.with_round_trips(3, round_trip).nanos());
             // First, because no request can finish while there is no master.
-            finish(gateway.as_ref(), REQUEST_PATIENCE + distance).await;
+            finish(&apis, REQUEST_PATIENCE + distance).await;
             tracing::info!("stopping: transferring leadership");
             (&*router).tell_replica(ToReplica::Stopping);
             (&*router).tell_leader(ToLeader::Transfer(None));
@@ -173,8 +176,8 @@ impl Running {
             tracing::error!(%error, "the front end did not stop");
         }
         // The front end has just answered those that waited.
-        finish(gateway.as_ref(), Duration::from_nanos(REPLY_PATIENCE.nanos())).await;
-        drop(gateway);
+        finish(&apis, Duration::from_nanos(REPLY_PATIENCE.nanos())).await;
+        drop(apis);
         if orderly {
             // The last commands, such as a reset, may have left entries for the audit trail.
             tokio::task::yield_now().await;
@@ -194,26 +197,28 @@ impl Running {
 fn serve(
     settings: &Settings,
     port: resp::Listeners,
-    gateway: Option<&GatewayServer>,
+    (gateway, etcd): (Option<GatewayServer>, Option<std::net::TcpListener>),
     shown: Identity,
     shared: &Arc<Shared>,
     tls: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
-) -> std::io::Result<FrontHandle> {
+) -> std::io::Result<(FrontHandle, Vec<ApiThread>)> {
     let room = files::of_clients(shared.store.has_engine())?;
-    let room = room.saturating_sub(gateway.map_or(0, GatewayServer::files));
+    let room = room.saturating_sub(gateway.as_ref().map_or(0, GatewayServer::files));
+    let etcd = etcd.map(|listener| EtcdPort::new(listener, settings, room));
+    let room = room.saturating_sub(etcd.as_ref().map_or(0, EtcdPort::files));
     let (workers, limits) = (settings.client.workers, front_limits(settings, room));
-    let front = resp::start(port, workers, limits, shown, Arc::clone(shared), tls, asks)?;
-    if let Some(gateway) = gateway {
-        gateway.open(Arc::clone(shared), &front);
-    }
-    Ok(front)
+    let front =
+        resp::start(port, workers, limits, shown, Arc::clone(shared), Arc::clone(&tls), asks)?;
+    let gateway = gateway.map(|it| it.open(Arc::clone(shared), &front));
+    let etcd = etcd.map(|it| it.serve(settings, Arc::clone(shared), &front, tls)).transpose()?;
+    Ok((front, gateway.into_iter().chain(etcd).collect()))
 }
 
 /// Returns when a stopping gateway has answered its requests, or after `patience`.
-async fn finish(gateway: Option<&GatewayServer>, patience: Duration) {
+async fn finish(apis: &[ApiThread], patience: Duration) {
     let began = tokio::time::Instant::now();
-    while gateway.is_some_and(GatewayServer::is_running) && began.elapsed() < patience {
+    while apis.iter().any(ApiThread::is_running) && began.elapsed() < patience {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
 }
@@ -304,7 +309,9 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
     let client = &settings.client;
     recovery.reader.limit_replies(client.output_bytes_max.min(client.memory_max));
     let cluster = recovery.identity.key().map(|key| key.id.into()).unwrap_or_default();
-    Shared { cluster, logins: recovery.logins(), ..Shared::new(recovery.reader.clone(), status) }
+    let shared = Shared::new(recovery.reader.clone(), status);
+    shared.counters.activity.etcd.note_ballot(recovery.roles.leader.ballot);
+    Shared { cluster, logins: recovery.logins(), ..shared }
 }
 
 /// Gives the state machine what is local to this node, whose log has the slots below `recorded`.

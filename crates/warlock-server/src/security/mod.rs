@@ -46,6 +46,7 @@ fn exposure(settings: &Settings) -> Exposure {
     let ports = [
         (Port::Clients, settings.client.addresses().find(is_remote)),
         (Port::Gateway, settings.gateway.listen),
+        (Port::Etcd, settings.etcd.listen),
         (Port::Status, Some(settings.http.listen)),
         (Port::Peers, Some(settings.peer.listen)),
     ];

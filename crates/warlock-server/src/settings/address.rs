@@ -23,6 +23,7 @@ pub(super) enum Service {
     Peers,
     Http,
     Gateway,
+    Etcd,
 }
 
 /// One address to listen on.
@@ -227,7 +228,8 @@ fn without_scheme(word: &str, service: Service) -> Result<&str, String> {
     match (&*scheme.to_ascii_lowercase(), service) {
         ("tcp", _)
         | ("redis" | "rediss", Service::Clients)
-        | ("http", Service::Http | Service::Gateway) => {}
+        | ("http", Service::Http | Service::Gateway)
+        | ("http" | "https", Service::Etcd) => {}
         ("redis" | "rediss", Service::Peers) => {
             return Err("is a client address: give the peer address, as \"host:7379\"".to_owned());
         }

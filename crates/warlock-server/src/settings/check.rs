@@ -168,7 +168,7 @@ fn listeners(values: &Values, problems: &mut Vec<Problem>) {
         );
         problems.push(values.problem("client.unix_socket", complaint));
     }
-    let paths = ["client.listen", "peer.listen", "http.listen", "gateway.listen"];
+    let paths = ["client.listen", "peer.listen", "http.listen", "gateway.listen", "etcd.listen"];
     for (position, later) in paths.iter().enumerate() {
         let Some(own) = values.listen(later).first() else { continue };
         for earlier in &paths[..position] {
@@ -231,6 +231,7 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
         doubts.push("tls.names has no effect: clients get the certificate of tls.cert_file".into());
     }
     doubts.extend(settings.gateway.doubt().map(str::to_owned));
+    doubts.extend(settings.etcd.doubt().map(str::to_owned));
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));
     if !elsewhere.is_empty() && settings.peer.listen.ip().is_loopback() {

@@ -1,8 +1,9 @@
-//! The sections `[gateway]` and `[registry]`.
+//! The sections `[gateway]`, `[etcd]` and `[registry]`.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::address::Service;
 use super::given::Given;
 use super::problem::Problem;
 use super::sites::listen;
@@ -26,6 +27,15 @@ pub struct GatewaySettings {
     pub rooms_max: usize,
     /// The merger of a Yjs document leaves out what was deleted.
     pub drops_deleted_content: bool,
+}
+
+/// Section `[etcd]`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EtcdSettings {
+    /// Where the etcd API is served, if at all.
+    pub listen: Option<SocketAddr>,
+    /// The address that its clients are told, as `HOST:PORT`, if that is not derived.
+    pub advertise: Option<String>,
 }
 
 /// Section `[registry]`.
@@ -56,7 +66,8 @@ impl GatewaySettings {
 
     /// Whether this value of `gateway.listen` turns the gateway off.
     pub(crate) fn is_off(value: &str) -> bool {
-        listen(&Given::Text(value.to_owned()), &[], None).is_ok_and(|it| it.is_empty())
+        listen(&Given::Text(value.to_owned()), Service::Gateway, &[], None)
+            .is_ok_and(|it| it.is_empty())
     }
 
     /// What is allowed but probably not meant.
@@ -73,6 +84,26 @@ impl GatewaySettings {
                  from a browser that reaches it: require a login",
             ),
         }
+    }
+}
+
+impl EtcdSettings {
+    pub(super) fn of(values: &Values) -> Self {
+        Self {
+            listen: values.listen("etcd.listen").first().map(|it| it.address),
+            advertise: Some(values.text("etcd.advertise").to_owned()).filter(|it| !it.is_empty()),
+        }
+    }
+
+    pub(crate) fn advertised_host(&self) -> Option<String> {
+        let (host, _) = self.advertise.as_ref()?.rsplit_once(':')?;
+        Some(host.trim_matches(['[', ']']).to_owned())
+    }
+
+    /// What is allowed but probably not meant.
+    pub(super) fn doubt(&self) -> Option<&'static str> {
+        (self.listen.is_none() && self.advertise.is_some())
+            .then_some("etcd.advertise has no effect without etcd.listen")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use warlock_node::client::limits::REQUEST_LENGTH_MAX;
 
-use super::address::Service::{self, Clients, Gateway, Http, Peers};
+use super::address::Service::{self, Clients, Etcd, Gateway, Http, Peers};
 use super::number::TimeUnit::{self, Microseconds, Milliseconds, Seconds};
 
 /// One setting.
@@ -128,7 +128,7 @@ impl Key {
             Kind::Text => "TEXT",
             Kind::Password => "PASSWORD",
             Kind::Listen(Clients) => "HOST:PORT,...",
-            Kind::Listen(Peers | Http | Gateway) | Kind::Advertise(_) => "HOST:PORT",
+            Kind::Listen(Peers | Http | Gateway | Etcd) | Kind::Advertise(_) => "HOST:PORT",
             Kind::Server => "HOST:PORT|PATH",
             Kind::Choice(_) | Kind::Preset(_) => "WORD",
             Kind::Members => "ID=HOST:PORT,...",
@@ -394,6 +394,18 @@ const DEFAULTS: &[Key] = &[
         comment: "Whether Yjs documents drop deleted content. Snapshots of Yjs need false.",
         kind: Kind::Switch,
         standard: Standard::Default("true"),
+    },
+    Key {
+        path: "etcd.listen",
+        comment: "Address of the etcd API, such as 127.0.0.1:2379. Empty means off.",
+        kind: Kind::Listen(Etcd),
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "etcd.advertise",
+        comment: "Address of this node in the member list of etcd. Empty means etcd.listen.",
+        kind: Kind::Advertise(Etcd),
+        standard: Standard::Default("\"\""),
     },
     Key {
         path: "registry.enabled",

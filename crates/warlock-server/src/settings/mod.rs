@@ -36,7 +36,7 @@ pub use warlock_node::client::LogLevel;
 
 pub use self::suggestions::counterpart;
 pub use address::{Listen, Resolver};
-pub use gateway::{GatewaySettings, RegistrySettings};
+pub use gateway::{EtcdSettings, GatewaySettings, RegistrySettings};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
 pub use password::Password;
@@ -66,6 +66,8 @@ pub struct Settings {
     pub http: HttpSettings,
     /// The HTTP API.
     pub gateway: GatewaySettings,
+    /// The etcd API.
+    pub etcd: EtcdSettings,
     /// The domain registry.
     pub registry: RegistrySettings,
     /// How a new cluster is protected.
@@ -343,6 +345,7 @@ impl Settings {
             },
             http: HttpSettings { listen: values.socket("http.listen") },
             gateway: GatewaySettings::of(values),
+            etcd: EtcdSettings::of(values),
             registry: RegistrySettings::of(values),
             security: SecuritySettings::of(values),
             tls: TlsSettings::of(values),

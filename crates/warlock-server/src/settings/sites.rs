@@ -1,29 +1,27 @@
 //! Parses the addresses, host names and origins in the settings of the gateway.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use super::address::{self, Listen, Resolver, Service, is_host_name};
 use super::given::{Given, without_login};
 use super::value::switch;
 
-/// Supplies the host or the port that `gateway.listen` leaves out.
-const USUAL: Listen = Listen {
-    address: SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 8379)),
-    is_optional: false,
-};
-
-/// The address of `gateway.listen`, or none. A switch turns it on or off.
+/// The address of `gateway.listen` or `etcd.listen`, or none. A switch turns it on or off.
 pub(super) fn listen(
     given: &Given,
+    service: Service,
     below: &[Listen],
     resolver: Option<Resolver>,
 ) -> Result<Vec<Listen>, String> {
-    let below = if below.is_empty() { &[USUAL] } else { below };
+    // It supplies the host or the port that the setting leaves out.
+    let port = if service == Service::Etcd { 2379 } else { 8379 };
+    let usual = [Listen { address: (Ipv4Addr::LOCALHOST, port).into(), is_optional: false }];
+    let below = if below.is_empty() { &usual } else { below };
     let words = given.words().map(|words| words.join(",").to_lowercase());
     match words.as_deref().map(|word| (word, switch(word))) {
         Some(("" | "none", _) | (_, Some(false))) => Ok(Vec::new()),
         Some((_, Some(true))) => Ok(below.to_vec()),
-        Some((_, None)) | None => address::listen(given, Service::Gateway, below, resolver),
+        Some((_, None)) | None => address::listen(given, service, below, resolver),
     }
 }
 

@@ -10,6 +10,8 @@ pub fn counterpart(name: &str) -> Option<&'static str> {
         ("peer", "port" | "bind") => "peer.listen",
         ("http", "port" | "bind") => "http.listen",
         ("gateway", "port" | "bind" | "enabled") => "gateway.listen",
+        ("etcd", "port" | "bind" | "enabled") | (_, "listen_client_urls") => "etcd.listen",
+        (_, "advertise_client_urls") => "etcd.advertise",
         (_, "appendonly") => "durability.mode",
         (_, "password") => "security.password",
         (_, name) => setting_of(&name.replace('_', "-"))?,

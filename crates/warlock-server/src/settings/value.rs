@@ -40,7 +40,7 @@ pub(super) enum Value {
     Text(String),
     Number(u64),
     PerMille(u64),
-    /// Empty only for a gateway that is off.
+    /// Empty only for an API that is off.
     Listen(Vec<Listen>),
     Members(BTreeMap<NodeId, String>),
 }
@@ -79,8 +79,8 @@ impl Kind {
             Self::Switch => switch(&given.word().unwrap_or_default().to_lowercase())
                 .map(|is_on| Value::Text(is_on.to_string()))
                 .ok_or_else(|| "must be true or false".to_owned()),
-            Self::Listen(Service::Gateway) => {
-                sites::listen(given, below, resolver).map(Value::Listen)
+            Self::Listen(service @ (Service::Gateway | Service::Etcd)) => {
+                sites::listen(given, service, below, resolver).map(Value::Listen)
             }
             Self::Listen(service) => {
                 address::listen(given, service, below, resolver).map(Value::Listen)

@@ -27,6 +27,8 @@ pub(crate) struct Current {
     pub(crate) for_http: Arc<ServerConfig>,
     /// For the gateway. It asks for a certificate as the client port does, and offers HTTP/1.1.
     pub(crate) for_gateway: Arc<ServerConfig>,
+    /// For the etcd API. It also offers HTTP/2.
+    pub(crate) for_etcd: Arc<ServerConfig>,
     /// The node's certificate from the built-in authority, followed by that of the authority.
     pub(crate) built_in: Option<Arc<CertifiedKey>>,
     /// The chain in `tls.cert_file`.
@@ -64,11 +66,14 @@ impl Current {
         let for_clients = server(verifier, Arc::clone(&shown));
         let mut for_gateway = ServerConfig::clone(&for_clients);
         for_gateway.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        let mut for_etcd = for_gateway.clone();
+        for_etcd.alpn_protocols.insert(0, b"h2".to_vec());
         Self {
             expiries: expiries.collect(),
             dates: Dates::of(files, &authorities),
             for_clients,
             for_gateway: Arc::new(for_gateway),
+            for_etcd: Arc::new(for_etcd),
             for_http: server(WebPkiClientVerifier::no_client_auth(), shown),
             built_in,
             own: files.own.clone(),

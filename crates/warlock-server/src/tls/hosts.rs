@@ -25,13 +25,14 @@ impl Hosts {
     pub(super) fn of(settings: &Settings) -> Self {
         let listen =
             settings.client.addresses().chain([settings.peer.listen, settings.http.listen]);
-        let listen = listen.chain(settings.gateway.listen);
+        let listen = listen.chain(settings.gateway.listen).chain(settings.etcd.listen);
         let listen: Vec<IpAddr> = listen.map(|address| address.ip().to_canonical()).collect();
         let is_everywhere = listen.iter().any(IpAddr::is_unspecified);
         let is_on_loopback = is_everywhere || listen.iter().any(IpAddr::is_loopback);
         let loopback = ["localhost", "127.0.0.1", "::1"].into_iter().filter(|_| is_on_loopback);
         let given = listen.iter().map(IpAddr::to_string).chain(settings.advertised_hosts());
-        let given = given.chain(settings.gateway.hosts.clone());
+        let given =
+            given.chain(settings.gateway.hosts.clone()).chain(settings.etcd.advertised_host());
         let all = given.chain(loopback.map(str::to_owned)).chain(settings.tls.names.clone());
         Self { fixed: all.filter_map(|host| normal(&host)).collect(), is_everywhere }
     }

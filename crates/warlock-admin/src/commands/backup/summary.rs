@@ -21,6 +21,8 @@ struct Facts {
     date: String,
     /// Unknown with the `redis` backend.
     keys: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd_keys: Option<u64>,
     digest: String,
     bytes: u64,
     /// The node that it was copied from.
@@ -199,6 +201,7 @@ impl Facts {
             log_time_us: backup.meta.log_time.micros(),
             date: backup.date(),
             keys: backup.contents.keys,
+            etcd_keys: backup.contents.etcd_keys.filter(|keys| *keys > 0),
             digest: format!("{:016x}", backup.contents.checkpoint.digest),
             bytes: backup.length,
             node: backup.meta.node.number(),
@@ -210,6 +213,8 @@ impl Facts {
     fn text(&self) -> String {
         let Self { file, cluster, applied, date, keys, digest, bytes, node, .. } = self;
         let keys = keys.map_or_else(|| "an unknown number of keys".into(), |it| counted(it, "key"));
+        let keys =
+            self.etcd_keys.iter().fold(keys, |all, it| all + ", " + &counted(*it, "etcd key"));
         format!(
             "{file}: cluster {cluster} up to s{applied}, as of {date}\n{keys}, {bytes} bytes, \
              digest {digest}, from n{node}\n"

@@ -7,7 +7,7 @@
 /// closes the connection.
 const REFUSED: &str = "asking auth discard exec hello host: monitor multi post psubscribe psync \
     punsubscribe quit readonly readwrite replconf reset select ssubscribe subscribe sunsubscribe \
-    sync unsubscribe unwatch watch";
+    sync unsubscribe unwatch watch etcd.subscribe";
 
 /// The subcommands of `CLIENT` that set nothing on their own connection.
 const OF_CLIENT: &str = "help kill list pause unblock unpause";

@@ -116,6 +116,7 @@ fn categories(call: &mut Call<'_>) -> Outcome {
     let has_users = call.node.has_users();
     let mut names: Vec<&str> = CATEGORIES.into();
     names.retain(|name| has_users || *name != "lock");
+    names.retain(|name| call.node.shared.store.has_etcd() || *name != "etcd");
     if let Ok(word) = call.args.next() {
         let wanted = names.iter().find(|name| word.eq_ignore_ascii_case(name.as_bytes()));
         let wanted = *wanted.ok_or_else(|| format!("ERR Unknown category '{}'", shown(word)))?;

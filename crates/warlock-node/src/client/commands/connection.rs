@@ -104,6 +104,8 @@ fn hello(call: &mut Call<'_>) -> Outcome {
             library = Some(parse_name(call.args.next()?, "lib-name", length_max)?);
         } else if option == b"AGAIN" && is_gateway {
             is_repeated = true;
+        } else if option == b"STALE" && is_gateway {
+            call.connection.reads = ReadLevel::Any;
         } else if option == b"BEARER" && is_gateway {
             passes::log_in(call)?;
         } else if passes::is_option(option) && is_gateway {

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `BEARER bearer` | Logs in as the bearer that `FIND` has returned. |
 //! | `ISSUE key TOKEN\|TICKET milliseconds` | Makes a pass for the login of the connection. |
-//! | `FIND key` | Returns the user, its stamp, the bearer, its token and the life of that. |
+//! | `FIND key` | Returns user, stamp, the bearer with and without its token, token and its life. |
 //! | `END key` | Ends a pass, and returns whether it was there. |
 
 use warlock_paxos::LogTime;
@@ -80,8 +80,9 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     };
     let stamp = format!("{}.{}", bearer.user.0, bearer.times_off);
     let token = bearer.token.as_ref().map_or(&[][..], |key| key);
-    call.reply.array(5);
-    for word in [name.as_bytes(), stamp.as_bytes(), &bearer.encode(), token] {
+    let lasting = Bearer { token: None, ..bearer }.encode();
+    call.reply.array(6);
+    for word in [name.as_bytes(), stamp.as_bytes(), &bearer.encode(), &lasting, token] {
         call.reply.bulk(word);
     }
     call.reply.integer(integer(token_ms));

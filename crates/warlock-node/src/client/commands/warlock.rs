@@ -20,7 +20,7 @@ use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
-use crate::status::{MembershipFacts, MemoryStatus, Status};
+use crate::status::{EtcdStatus, MembershipFacts, MemoryStatus, Status};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
@@ -120,7 +120,8 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let memory = MemoryStatus::of(call.node.shared, call.connection.login.account());
     let (warnings, certificates) =
         (call.node.shared.warnings(), call.node.shared.certificate_notices(&status));
-    json(&StatusReply { status, memory, warnings, certificates }, call)
+    let etcd = call.node.shared.etcd_status();
+    json(&StatusReply { status, memory, etcd, warnings, certificates }, call)
 }
 
 /// The reply to `WARLOCK STATUS`.
@@ -129,6 +130,8 @@ struct StatusReply {
     #[serde(flatten)]
     status: Status,
     memory: MemoryStatus,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd: Option<EtcdStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -48,6 +48,9 @@ fn queue_for_log(
     if spec.is_subscription() && !store.has_stops() {
         return Err(NOT_UPGRADED);
     }
+    if spec.group == "etcd" {
+        return Err("ERR Command not allowed inside a transaction");
+    }
     if spec.name == CommandSpec::ONCE {
         return Err(CommandSpec::ONCE_QUEUED);
     }

@@ -1,6 +1,6 @@
 //! The processes of a development cluster.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -13,7 +13,8 @@ use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::Instant;
 use warlock_errors::DaemonExit;
 
-use super::{DevError, DevOptions, GATEWAY, OWN_SETTINGS, Ports, complain, directory, loopback};
+use super::apis::{APIS, Api};
+use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
 use crate::cli::child::NodeProcess;
 use crate::process::program;
 use crate::settings::Password;
@@ -34,8 +35,6 @@ pub(super) struct Child {
     pub(super) node: u16,
     pub(super) ports: Ports,
     pub(super) unix_socket: Option<String>,
-    /// Where it serves the HTTP API, if it does.
-    pub(super) gateway: Option<SocketAddr>,
     /// Of the latest process.
     pub(super) pid: u32,
     /// When to start it again, if at all.
@@ -76,18 +75,14 @@ impl fmt::Display for Exit {
 
 impl Child {
     pub(super) fn start(options: &DevOptions, node: u16, data: &Path) -> Result<Self, DevError> {
-        let (ports, is_wanted) = (Ports::of(options.base_port, node), wants_gateway(options));
-        if is_wanted && ports.gateway.is_none() {
-            complain(&format!("node {node} has no gateway: choose a lower --base-port for one"));
-        }
-        let mut gateway = ports.gateway.filter(|_| is_wanted).map(loopback);
+        let ports = Ports::of(options.base_port, node);
+        APIS.into_iter().for_each(|api| api.complain_without_room(options, node));
         let (mut arguments, log) =
             (arguments(options, node, data), data.join(format!("node-{node}.log")));
-        let process = launch(node, &mut gateway, &mut arguments, &log)?;
+        let process = launch(node, &mut arguments, &log)?;
         Ok(Self {
             node,
             ports,
-            gateway,
             unix_socket: unix_socket(options, node),
             pid: process.pid().unwrap_or_default(),
             due: None,
@@ -100,7 +95,7 @@ impl Child {
     }
 
     pub(super) fn start_again(&mut self) -> Result<(), DevError> {
-        self.process = launch(self.node, &mut self.gateway, &mut self.arguments, &self.log)?;
+        self.process = launch(self.node, &mut self.arguments, &self.log)?;
         self.pid = self.process.pid().unwrap_or_default();
         self.started = Instant::now();
         Ok(())
@@ -127,8 +122,13 @@ impl Child {
         Poll::Ready(Exit { node: self.node, pid: self.pid, status })
     }
 
-    pub(super) fn gateway_url(&self) -> String {
-        self.gateway.map_or_else(|| "off".to_owned(), |address| format!("http://{address}"))
+    /// Where it serves an API, if it does.
+    pub(super) fn address(&self, api: Api) -> Option<SocketAddr> {
+        api.find(&self.arguments).map(|(_, address)| address)
+    }
+
+    pub(super) fn url(&self, api: Api) -> String {
+        self.address(api).map_or_else(|| "off".to_owned(), |address| format!("http://{address}"))
     }
 
     /// What starts the node by hand.
@@ -138,26 +138,9 @@ impl Child {
     }
 }
 
-/// Starts a node. It goes without its gateway from now on if that port is taken.
-fn launch(
-    node: u16,
-    gateway: &mut Option<SocketAddr>,
-    arguments: &mut Vec<String>,
-    log: &Path,
-) -> Result<NodeProcess, DevError> {
-    if let Some(address) = *gateway
-        && let Err(error) = TcpListener::bind(address)
-    {
-        let (port, flag) = (address.port(), format!("--{GATEWAY}"));
-        complain(&format!(
-            "node {node} has no gateway, because port {port} cannot be used: {error}; stop what \
-             uses it or choose another --base-port"
-        ));
-        if let Some(at) = arguments.iter().position(|it| *it == flag) {
-            arguments.drain(at..at + 2);
-        }
-        *gateway = None;
-    }
+/// Starts a node. It goes without an API from now on if its port is taken.
+fn launch(node: u16, arguments: &mut Vec<String>, log: &Path) -> Result<NodeProcess, DevError> {
+    APIS.into_iter().for_each(|api| api.drop_if_taken(node, arguments));
     NodeProcess::start(arguments, log, |path| OWN_SETTINGS.contains(&path))
         .map_err(|error| DevError::System(format!("cannot start node {node}"), error))
 }
@@ -183,10 +166,11 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
         ("peer.listen", loopback(ports.peer).to_string()),
         ("http.listen", loopback(ports.http).to_string()),
     ];
-    let gateway = ports.gateway.filter(|_| wants_gateway(options));
-    let gateway = gateway.map(|port| (GATEWAY, loopback(port).to_string()));
-    let own = own.into_iter().chain(gateway).map(|(path, value)| (path.to_owned(), value));
-    let is_shared = |flag: &str| !gives(flag, UNIX_SOCKET) && flag != GATEWAY;
+    let apis = APIS
+        .into_iter()
+        .filter_map(|api| Some((api.setting, api.address(options, node)?.to_string())));
+    let own = own.into_iter().chain(apis).map(|(path, value)| (path.to_owned(), value));
+    let is_shared = |flag: &str| !gives(flag, UNIX_SOCKET) && !Api::is_set_by(flag);
     let shared = options.settings.iter().filter(|(flag, _)| is_shared(flag));
     // The command lines of the nodes are printed.
     let shared = shared.cloned().map(|(flag, value)| match gives(&flag, "security.password") {
@@ -195,10 +179,6 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     });
     let socket = unix_socket(options, node).map(|path| (UNIX_SOCKET.to_owned(), path));
     own.chain(shared).chain(socket).collect()
-}
-
-fn wants_gateway(options: &DevOptions) -> bool {
-    options.settings.iter().all(|(flag, _)| flag != GATEWAY)
 }
 
 /// Whether a flag gives the setting with this path.

@@ -2,6 +2,7 @@
 //!
 //! Children run the same program with settings as flags.
 
+mod apis;
 mod children;
 mod demo;
 mod watch;
@@ -24,10 +25,11 @@ use crate::first_release::is_first_release;
 use crate::process::shutdown::Shutdown;
 use crate::settings::redis::setting_of;
 use crate::settings::{GatewaySettings, Layers};
+use apis::{Api, ETCD, GATEWAY};
 use children::{Child, Exit};
 use watch::Watcher;
 
-/// Distance between the ports of clients, peers, HTTP and the gateway.
+/// Distance between the ports of clients, peers, HTTP, the gateway and the etcd API.
 const PORT_SPAN: u16 = 100;
 
 pub(crate) const NODES_MAX: u16 = 7;
@@ -61,18 +63,18 @@ pub(crate) const OWN_SETTINGS: &[&str] = &[
     "peer.listen",
     "peer.advertise",
     "http.listen",
-    GATEWAY,
+    GATEWAY.setting,
+    ETCD.setting,
+    "etcd.advertise",
 ];
-
-/// The only one of them that may be given, to turn it off.
-const GATEWAY: &str = "gateway.listen";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct DevOptions {
     /// Number of nodes, 1 to 7
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     nodes: u16,
-    /// Client port of node 1. Its peer port is 100 higher, its HTTP port 200, and its gateway 300
+    /// Client port of node 1. Its peer port is 100 higher, its HTTP port 200, its gateway 300, and
+    /// its etcd API 400
     #[arg(long, value_name = "PORT", default_value_t = 7001)]
     base_port: u16,
     /// Keep data and logs here [default: a temporary directory, removed at the end]
@@ -107,15 +109,12 @@ struct Ports {
     client: u16,
     peer: u16,
     http: u16,
-    /// The highest base ports leave no room for it.
-    gateway: Option<u16>,
 }
 
 impl Ports {
     fn of(base: u16, node: u16) -> Self {
         let client = base + node - 1;
-        let gateway = client.checked_add(3 * PORT_SPAN);
-        Self { client, peer: client + PORT_SPAN, http: client + 2 * PORT_SPAN, gateway }
+        Self { client, peer: client + PORT_SPAN, http: client + 2 * PORT_SPAN }
     }
 }
 
@@ -160,14 +159,15 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         return Err(DevError::Usage(text));
     }
     let is_own = |(flag, value): &&(String, String)| {
-        let turns_off = flag == GATEWAY && GatewaySettings::is_off(value);
+        let turns_off = Api::is_set_by(flag) && GatewaySettings::is_off(value);
         OWN_SETTINGS.contains(&setting_of(flag).unwrap_or(flag)) && !turns_off
     };
     if let Some((own, _)) = options.settings.iter().find(is_own) {
         let hint = match &**own {
             "data_dir" | "dir" => "write --data-dir after dev",
             "port" => "write --base-port after dev",
-            GATEWAY => "it is --base-port + 300. Leave it out, or write off",
+            "gateway.listen" => "it is --base-port + 300. Leave it out, or write off",
+            "etcd.listen" => "it is --base-port + 400. Leave it out, or write off",
             _ => "leave it out",
         };
         let text = format!("--{own}: dev gives every node its own; {hint}");
@@ -365,16 +365,21 @@ impl Cluster {
         for child @ Child { node, ports, pid, .. } in &self.children {
             let (node, client) = (format!("n{node}"), loopback(ports.client).to_string());
             let page = format!("http://{}/", loopback(ports.http));
-            text += &row([&node, &client, &child.gateway_url(), &page, &pid.to_string()]);
+            text += &row([&node, &client, &child.url(GATEWAY), &page, &pid.to_string()]);
         }
         for Child { node, unix_socket, .. } in &self.children {
             text.extend(unix_socket.as_ref().map(|path| format!("  n{node:<5}{path}\n")));
         }
         let Some(first) = self.children.first() else { return text };
         let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
-        let curl = first.gateway.map(|it| format!("curl http://{it}/v1/keys/lock:demo\n    "));
+        let curl =
+            first.address(GATEWAY).map(|it| format!("curl http://{it}/v1/keys/lock:demo\n    "));
         if let Some(console) = self.console() {
             let _ = writeln!(text, "\n  Open the console at {console}");
+        }
+        let etcd = self.children.iter().filter_map(|child| Some(child.address(ETCD)?.to_string()));
+        if let endpoints @ [_, ..] = &Vec::from_iter(etcd)[..] {
+            let _ = writeln!(text, "\n  The etcd API is at {}", endpoints.join(","));
         }
         if self.demo {
             text += DEMO;
@@ -396,24 +401,25 @@ impl Cluster {
 
     /// The address of the console on the last node, which is the least likely first master.
     fn console(&self) -> Option<String> {
-        let gateway = self.children.iter().rev().find_map(|child| child.gateway)?;
+        let gateway = self.children.iter().rev().find_map(|child| child.address(GATEWAY))?;
         Some(format!("http://{gateway}/ui/"))
     }
 
-    /// The same for programs: the `ready` line, one for the gateways, and one for the console.
+    /// The same for programs: the `ready` line, and one each for the gateways, the console and etcd.
     fn ready_line(&self) -> String {
         let list = |item: fn(&Child) -> String| {
             self.children.iter().map(item).collect::<Vec<_>>().join(",")
         };
         format!(
-            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}\nconsole {}",
+            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}\nconsole {}\netcd {}",
             self.children.len(),
             list(|child| loopback(child.ports.client).to_string()),
             list(|child| loopback(child.ports.http).to_string()),
             list(|child| child.pid.to_string()),
             self.data.display(),
-            list(Child::gateway_url),
-            self.console().as_deref().unwrap_or("off")
+            list(|child| child.url(GATEWAY)),
+            self.console().as_deref().unwrap_or("off"),
+            list(|child| child.url(ETCD))
         )
     }
 

@@ -35,7 +35,7 @@ pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc
         if shared.lease.held(clock::now).is_some() && is_due() {
             let store = &shared.store;
             if store.feature_version() >= access::FEATURE_VERSION {
-                match drafter.next_act(&store.access().trust) {
+                match drafter.next_act(&store.access().trust, store.has_etcd()) {
                     Ok(act) => act.into_iter().for_each(|act| shared.propose(act)),
                     Err(error) => {
                         let why = format!("cannot make the keys of the new cluster: {error}");
@@ -59,7 +59,7 @@ pub(super) struct Drafter {
 
 impl Drafter {
     /// The act that is due in a state with this `trust`, if any.
-    pub(super) fn next_act(&mut self, trust: &Trust) -> Made<Option<Act>> {
+    pub(super) fn next_act(&mut self, trust: &Trust, has_etcd: bool) -> Made<Option<Act>> {
         let (text, changes) = match &self.policy {
             // The members fetch the keys and put them into force, as after `secure init`.
             BootstrapPolicy::Found(_, founding)
@@ -79,6 +79,7 @@ impl Drafter {
             BootstrapPolicy::Inherit(id) => {
                 let mut changes = vec![Change::Found(*id), Change::Tokens(TokenChange::Clear)];
                 changes.extend(self.generator.replace_keys(trust)?.into_iter().map(Change::Trust));
+                changes.extend(has_etcd.then_some(Change::Restored));
                 ("the cluster is restored or recovered", changes)
             }
         };

@@ -12,7 +12,7 @@ use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::{JoinToken, Terms, TokenFile};
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::Directive;
-use warlock_store::access::{self, Access, Act, Change, Policy, UsersChange};
+use warlock_store::access::{Access, Act, Change, Policy, UsersChange};
 use warlock_store::entry::{Entries, User};
 use warlock_store::limits::USERS_LENGTH;
 use warlock_wal::Secret;
@@ -199,7 +199,7 @@ pub(super) fn try_out(changes: &[Change]) -> Result<Arc<Access>, String> {
     let entry = Entries::new(&batch).next(&mut spans).and_then(Result::ok);
     let (head, request) = entry.expect("the entry was just encoded");
     let (mut applier, reader) = warlock_store::new(1);
-    applier.request_feature_version(access::FEATURE_VERSION);
+
     applier.begin_batch(reader.next_slot(), 0, 1);
     applier.apply(head, &request, &mut ReplyWriter::new(&mut reply, Protocol::Resp2));
     applier.end_batch();

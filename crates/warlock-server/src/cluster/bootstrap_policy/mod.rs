@@ -34,7 +34,8 @@ use crate::settings::{ClusterStart, Settings};
 pub(super) enum BootstrapPolicy {
     /// The security settings of the founders of the cluster with this id.
     Found(u128, Founding),
-    /// New keys, and no join tokens, in a restored or recovered cluster. The id is random.
+    /// New keys, no join tokens and higher etcd revisions, in a restored or recovered cluster. The
+    /// id is random.
     Inherit(u128),
 }
 

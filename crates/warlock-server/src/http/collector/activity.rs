@@ -1,4 +1,4 @@
-//! The metrics of command latency, syncs, locks and sessions.
+//! The metrics of command latency, syncs, locks, sessions and the etcd API.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
+use warlock_node::status::EtcdStatus;
 use warlock_node::{Histogram, Shared};
 
 use super::Output;
@@ -53,7 +54,17 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     ])?;
     let help = "Time until the grant, of requests that had to wait";
     let waits = out.0.encode_descriptor("locks_wait_seconds", help, None, MetricType::Histogram)?;
-    buckets(waits, &locks.waits, WAITS)
+    buckets(waits, &locks.waits, WAITS)?;
+    etcd(out, shared.etcd_status().unwrap_or_default())
+}
+
+fn etcd(out: &mut Output<'_>, status: EtcdStatus) -> fmt::Result {
+    out.gauge("etcd_keys", "Keys of the etcd API", status.keys)?;
+    out.gauge("etcd_leases", "Leases of the etcd API", status.leases)?;
+    out.gauge("etcd_watches", "Open watches of the etcd API on this node", status.watches)?;
+    out.gauge("etcd_revision", "Newest revision, or 0 while the API is unused", status.revision)?;
+    out.gauge("etcd_compacted_revision", "Oldest revision that can be read", status.compacted)?;
+    out.gauge("etcd_history_bytes", "Memory of past versions of etcd keys", status.history_bytes)
 }
 
 fn buckets(

@@ -25,6 +25,7 @@ impl MemoryStatus {
             feeds_bytes: memory.feeds,
             object_history_bytes: memory.object_history,
             locks_bytes: memory.locks,
+            etcd_bytes: memory.etcd,
             other_bytes: memory.other,
             largest_feeds: largest.collect(),
         }

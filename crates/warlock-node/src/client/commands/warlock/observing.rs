@@ -13,7 +13,7 @@ use crate::health::remedies;
 use crate::statistics::history::STEPS;
 use crate::statistics::journal::Entry;
 use crate::statistics::report::Report;
-use crate::status::{NodeStatus, State, Status};
+use crate::status::{EtcdStatus, NodeStatus, State, Status};
 
 /// A wall clock that is off by so many milliseconds is a problem.
 const CLOCK_OFF_MS: u64 = 1000;
@@ -29,6 +29,8 @@ struct Overview<'a> {
     reports: BTreeMap<u16, Report>,
     /// Absent under feature version 1, which does not count all of it.
     locks: Option<Locks>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd: Option<EtcdStatus>,
     events: Vec<Entry>,
 }
 
@@ -68,6 +70,8 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
         reason: notice.message,
         remedy: remedies::CERTIFICATE,
     }));
+    let watches = reports.values().map(|it| it.etcd_watches).sum();
+    let etcd = shared.etcd_status().map(|own| EtcdStatus { watches, ..own });
     let events = activity.journal.lock().entries(now);
     json(
         &Overview {
@@ -77,6 +81,7 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
             problems,
             reports,
             locks,
+            etcd,
             events,
         },
         call,

@@ -222,6 +222,9 @@ fn is_held_by_pause(
         (Route::Here(Needs::Target), _) => true,
         (_, Class::Connection(_)) => return false,
         _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,
+        _ if spec.name == "etcd.lease" && request[1].eq_ignore_ascii_case(b"RENEW") => {
+            return false;
+        }
         _ => !turn.shared.store.only_reads(spec, &request),
     };
     writes || turn.orders.pauses(Class::Read)

@@ -1,0 +1,42 @@
+//! What the node tells of itself and its cluster. Keys and users are reached only by commands.
+
+use std::sync::atomic::AtomicU64;
+
+use warlock_gateway::Node;
+use warlock_gateway::server::Encryption;
+
+use crate::messages::{Member, ResponseHeader};
+
+/// The node that the API runs in.
+pub trait Host: Node + Encryption + Cluster {}
+
+/// A node's view of its cluster.
+pub trait Cluster: Send + Sync + 'static {
+    /// The header of a response at this revision.
+    fn header(&self, revision: i64) -> ResponseHeader;
+
+    /// The id of the master, while the node reaches one.
+    fn master(&self) -> Option<u64>;
+
+    /// The condition of the node.
+    fn facts(&self) -> Facts;
+
+    /// The members, whose addresses have no scheme yet, and whether all that are up have told theirs.
+    fn members(&self) -> (Vec<Member>, bool);
+
+    /// Counts the open watches.
+    fn watches(&self) -> &AtomicU64;
+}
+
+/// The condition of a node.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The last slot that it has applied.
+    pub applied: u64,
+    /// The memory of the etcd keys and their history, in bytes.
+    pub bytes: u64,
+    /// It has no vote.
+    pub is_learner: bool,
+    /// Why it cannot serve clients.
+    pub unready: Option<String>,
+}

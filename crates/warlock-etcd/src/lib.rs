@@ -1,0 +1,31 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
+//! The etcd v3 API, over gRPC and JSON. Like the gateway, whose links it uses, it is a RESP client
+//! of its own node (G1), and the node judges every command.
+//!
+//! A module imports only those below it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `server` | connections, routes, and the framing of gRPC and JSON |
+//! | `services` | the methods of the API |
+//! | `watches` | the readers of changes, and the positions of watches |
+//! | `commands` | requests as commands, and replies as responses |
+//! | `seats` | the open connections, and the memory that each holds |
+//! | `host` | what the node knows of its cluster |
+//! | `status` | errors, with the codes and texts of etcd |
+//! | `messages` | requests and responses, in protobuf and JSON |
+//! | `limits` | every limit |
+
+mod commands;
+mod host;
+pub mod limits;
+pub mod messages;
+mod seats;
+mod server;
+mod services;
+mod status;
+mod watches;
+
+pub use host::{Cluster, Facts, Host};
+pub use server::{Options, serve};

@@ -1,0 +1,83 @@
+//! Every limit of the etcd API. Those on transactions, leases and history belong to the store.
+
+use std::time::Duration;
+
+/// Bytes of a request, in protobuf.
+pub const REQUEST_BYTES_MAX: usize = 3 * MIB / 2;
+
+/// Bytes of a gRPC message that is read at all. As in etcd, a longer one gets another error.
+pub const MESSAGE_BYTES_MAX: usize = 2 * MIB;
+
+/// Bytes of a request in JSON.
+pub const JSON_BYTES_MAX: usize = 3 * MIB;
+
+/// Bytes of a reply.
+pub const REPLY_BYTES_MAX: usize = 256 * MIB;
+
+/// Bytes of the headers of a request.
+pub const HEAD_BYTES_MAX: u16 = 16 * 1024;
+
+/// Entries of each list of a transaction. The store also counts nested ones together.
+pub const OPERATIONS_MAX: usize = 1024;
+
+/// Open connections, if the limit on open files leaves room for them.
+pub const CONNECTIONS_MAX: usize = 10_000;
+
+/// Streams of one connection.
+pub const STREAMS_MAX: u32 = 4096;
+
+/// Running requests and open streams of a node.
+pub const CALLS_MAX: usize = 131_072;
+
+/// Watches of a node. One with long keys counts once more for each KiB of them.
+pub const WATCHES_MAX: usize = 100_000;
+
+/// For the first byte of a connection and its TLS handshake.
+pub const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// For the rest of a request that has begun.
+pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(20);
+
+/// For the next request on a connection of HTTP/1.
+pub const IDLE_TIME_MAX: Duration = Duration::from_secs(600);
+
+/// A silent client is probed at this interval.
+pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A connection that has freed no memory for so long is closed when others need it.
+pub const STALL_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Without a master for so long, a node ends the streams that have the header `hasleader` (E9).
+pub const LEADERLESS_TIME_MAX: Duration = Duration::from_secs(3);
+
+/// A starting node lets connections wait so long for it to become ready.
+pub(crate) const START_TIME_MAX: Duration = Duration::from_secs(5);
+
+/// For the other members to tell their addresses.
+pub(crate) const MEMBERS_TIME_MAX: Duration = Duration::from_millis(1500);
+
+/// Between two replies to `progress_notify` (E5).
+pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Requests for progress that a stream remembers until it can answer them.
+pub(crate) const PROGRESS_REQUESTS_MAX: usize = 1024;
+
+/// Renewals of one stream that run at a time.
+pub(crate) const RENEWALS_MAX: usize = 256;
+
+/// Bytes of a request or a reply that are not counted as memory of its connection.
+pub(crate) const UNCOUNTED_BYTES: usize = 4096;
+
+/// Bytes after which a page of a range ends.
+pub(crate) const RANGE_PAGE_BYTES: usize = MIB;
+
+/// Bytes after which a response to a watch begins no further revision.
+pub(crate) const EVENTS_BYTES: usize = MIB / 2;
+
+/// Bytes of recent events that the reader of one login keeps, besides its last page.
+pub(crate) const TAIL_BYTES: usize = 4 * MIB;
+
+/// Watches of a node that read pages of their own at a time.
+pub(crate) const CATCHING_UP_MAX: usize = 8;
+
+const MIB: usize = 1024 * 1024;

@@ -1,0 +1,126 @@
+//! Accepts connections. One port serves HTTP/1 and HTTP/2, plain and with TLS.
+
+mod condition;
+mod connection;
+mod input;
+mod output;
+mod routes;
+#[cfg(test)]
+mod tests;
+mod wire;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use warlock_gateway::server::Stage;
+use warlock_gateway::{Budget, Gateway};
+
+use self::condition::Conditions;
+use self::connection::Handshake;
+use crate::host::Host;
+use crate::limits::{REPLY_BYTES_MAX, START_TIME_MAX};
+use crate::seats::Seats;
+use crate::services::Api;
+use crate::watches::Readers;
+
+/// How often a starting or stopping server looks again, and how long it waits after a failed accept.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// The resources of the API.
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// Connections of clients.
+    pub connections: usize,
+    /// Connections to the node.
+    pub links: usize,
+    /// Bytes for large requests and replies.
+    pub memory: usize,
+}
+
+/// Serves the API. From [`Stage::Stopping`] on it ends its streams, and returns when no request is
+/// left. It needs a runtime with one thread.
+pub async fn serve<H: Host>(
+    listener: TcpListener,
+    host: Arc<H>,
+    options: Options,
+    stage: watch::Receiver<Stage>,
+) {
+    // A decoded reply takes more than its bytes.
+    let budget = Budget::for_replies(options.memory, 2 * REPLY_BYTES_MAX);
+    let gateway =
+        Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
+    let api = Api {
+        gateway,
+        cluster: Arc::<H>::clone(&host),
+        readers: Readers::new(Arc::<H>::clone(&host)),
+    };
+    let seats = Seats::new(options.connections, options.memory);
+    run(listener, Arc::new(api), host, seats, stage).await;
+}
+
+async fn run(
+    listener: TcpListener,
+    api: Arc<Api>,
+    tls: Arc<dyn Handshake>,
+    seats: Seats,
+    mut stage: watch::Receiver<Stage>,
+) {
+    let conditions = Conditions::new();
+    tokio::select! {
+        never = accept(listener, &api, &tls, &seats, &conditions) => match never {},
+        never = conditions.follow(&*api.cluster) => match never {},
+        _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
+    }
+    conditions.stop();
+    let mut had_calls = true;
+    while had_calls && *stage.borrow() != Stage::Stopped {
+        had_calls = seats.calls() > 0;
+        sleep(PAUSE).await;
+    }
+}
+
+async fn accept(
+    listener: TcpListener,
+    api: &Arc<Api>,
+    tls: &Arc<dyn Handshake>,
+    seats: &Seats,
+    conditions: &Conditions,
+) -> Infallible {
+    // Clients spread their requests over all nodes that answer, and do not repeat a refused write.
+    let readiness = async {
+        while api.cluster.facts().unready.is_some() {
+            sleep(PAUSE).await;
+        }
+    };
+    _ = timeout(START_TIME_MAX, readiness).await;
+    loop {
+        let accepted = listener.accept().await;
+        let accepted =
+            accepted.inspect_err(|error| tracing::debug!(%error, "cannot accept an etcd client"));
+        let Ok(socket) = accepted else {
+            sleep(PAUSE).await;
+            continue;
+        };
+        let Some((seat, eviction)) = seats.admit() else { continue };
+        let served = connection::run(
+            socket,
+            Arc::clone(api),
+            Arc::clone(tls),
+            seat.clone(),
+            conditions.clone(),
+        );
+        tokio::spawn(async move {
+            // Its own task spares the connection a look at the signal whenever it wakes.
+            let mut task = tokio::spawn(served);
+            tokio::select! {
+                _ = &mut task => seat.leave(),
+                () = eviction.notified() => task.abort(),
+            }
+        });
+        tokio::task::yield_now().await;
+    }
+}

@@ -1,0 +1,128 @@
+//! How gRPC and JSON delimit and encode messages.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use crate::limits::{JSON_BYTES_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
+use crate::messages::{Json, Message};
+use crate::status::{Code, Result, TOO_LARGE};
+
+/// A flag for compression, and the length.
+const PREFIX_LENGTH: usize = 5;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Wire {
+    Grpc,
+    Json,
+}
+
+/// Cuts the body of a request into messages. It looks at each byte once.
+#[derive(Default)]
+pub(super) struct Splitter {
+    pub(super) buffer: BytesMut,
+    /// The bytes of a JSON object that were looked at, and where in it they end.
+    scanned: usize,
+    depth: usize,
+    is_in_string: bool,
+}
+
+impl Wire {
+    pub(super) fn decode<M: Message + Json + Default>(self, bytes: Bytes) -> Result<M> {
+        if self == Self::Grpc {
+            let fault =
+                |it| Code::Internal.because(format!("grpc: error unmarshalling request: {it}"));
+            return if bytes.len() > REQUEST_BYTES_MAX {
+                Err(TOO_LARGE)
+            } else {
+                M::decode(bytes).map_err(fault)
+            };
+        }
+        let mut message = M::default();
+        read_json(&bytes, &mut message)?;
+        if message.encoded_len() > REQUEST_BYTES_MAX { Err(TOO_LARGE) } else { Ok(message) }
+    }
+
+    /// A response of a JSON stream is one line.
+    pub(super) fn encode(self, message: &(impl Message + Json), is_of_stream: bool) -> Vec<u8> {
+        if self == Self::Json {
+            let [before, after] = if is_of_stream { ["{\"result\":", "}\n"] } else { [""; 2] };
+            let mut text = before.to_owned();
+            message.write(&mut text, &[]);
+            return (text + after).into_bytes();
+        }
+        let length = message.encoded_len();
+        let mut bytes = Vec::with_capacity(PREFIX_LENGTH + length);
+        bytes.put_u8(0);
+        bytes.put_u32(u32::try_from(length).expect("the links limit the length of a reply"));
+        message.encode(&mut bytes).expect("a vector grows");
+        bytes
+    }
+}
+
+fn read_json(bytes: &[u8], message: &mut dyn Json) -> Result<()> {
+    let value = serde_json::from_slice(bytes).map_err(|error| format!("invalid JSON: {error}"));
+    value
+        .and_then(|value| message.read(&value, &[]))
+        .map_err(|it| Code::InvalidArgument.because(it))
+}
+
+impl Splitter {
+    /// Takes the next message out of the buffer, if it is complete.
+    pub(super) fn next(&mut self, wire: Wire) -> Result<Option<Bytes>> {
+        match wire {
+            Wire::Grpc => self.next_frame(),
+            Wire::Json => self.next_object(),
+        }
+    }
+
+    fn next_frame(&mut self) -> Result<Option<Bytes>> {
+        let Some(&[flag, ref length @ ..]) = self.buffer.first_chunk::<PREFIX_LENGTH>() else {
+            return Ok(None);
+        };
+        let length = u32::from_be_bytes(*length) as usize;
+        if flag != 0 {
+            return Err(Code::Unimplemented.saying("grpc: compressed messages are not supported"));
+        } else if length > MESSAGE_BYTES_MAX {
+            let text = format!(
+                "grpc: received message larger than max ({length} vs. {MESSAGE_BYTES_MAX})"
+            );
+            return Err(Code::ResourceExhausted.because(text));
+        } else if self.buffer.len() < PREFIX_LENGTH + length {
+            return Ok(None);
+        }
+        self.buffer.advance(PREFIX_LENGTH);
+        Ok(Some(self.take(length)))
+    }
+
+    fn next_object(&mut self) -> Result<Option<Bytes>> {
+        if self.scanned == 0 {
+            self.buffer.advance(self.buffer.len() - self.buffer.trim_ascii_start().len());
+        }
+        while let Some(byte) = self.buffer.get(self.scanned) {
+            self.scanned += 1;
+            match (byte, self.is_in_string) {
+                _ if self.scanned > JSON_BYTES_MAX => return Err(TOO_LARGE),
+                (b'{' | b'[', false) => self.depth += 1,
+                _ if self.depth == 0 => {
+                    return Err(Code::InvalidArgument.saying("a request is a JSON object"));
+                }
+                (b'}' | b']', false) => self.depth -= 1,
+                (b'"', _) => self.is_in_string = !self.is_in_string,
+                (b'\\', true) => self.scanned += 1,
+                _ => {}
+            }
+            if self.depth == 0 {
+                let length = std::mem::take(&mut self.scanned);
+                return Ok(Some(self.take(length)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A stream that waits for its next message keeps no buffer.
+    fn take(&mut self, length: usize) -> Bytes {
+        match length == self.buffer.len() {
+            true => std::mem::take(&mut self.buffer).freeze(),
+            false => self.buffer.split_to(length).freeze(),
+        }
+    }
+}
