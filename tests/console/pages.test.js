@@ -216,3 +216,13 @@ test('every page passes the accessibility checks, light and dark, and fits a pho
     await other.context().close();
   }
 });
+
+test('the keys and leases of the etcd API are counted, and a lease is a session', async () => {
+  await cluster.send(['ETCD.LEASE', 'GRANT', 255, 600]);
+  await cluster.send(['ETCD.TXN', 'PUT', '/a', 'v', 'LEASE', 255]);
+  await visit(page, 'cluster');
+  for (const text of ['Keys of etcd1', 'Leases1', 'Watches0'])
+    await page.locator('.tiles div', { hasText: text }).waitFor();
+  await visit(page, 'sessions');
+  await sees(page, 'etcd lease 00000000000000ff');
+});

@@ -33,7 +33,9 @@ async function isFree(port) {
 export async function freeBasePort() {
   for (;;) {
     const base = 10_000 + Math.floor(Math.random() * 20_000);
-    const ports = [0, 100, 200, 300].flatMap((span) => [0, 1, 2, 3].map((it) => base + span + it));
+    const ports = [0, 100, 200, 300, 400].flatMap((span) =>
+      [0, 1, 2, 3].map((it) => base + span + it),
+    );
     if ((await Promise.all(ports.map(isFree))).every(Boolean)) return base;
   }
 }

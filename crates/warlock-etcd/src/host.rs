@@ -21,7 +21,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// The condition of the node.
     fn facts(&self) -> Facts;
 
-    /// The members, whose addresses have no scheme yet, and whether all that are up have told theirs.
+    /// The members, whose addresses have no scheme yet, and whether all that are up have told
+    /// theirs.
     fn members(&self) -> (Vec<Member>, bool);
 
     /// Counts the open watches.

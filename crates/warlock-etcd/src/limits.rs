@@ -17,8 +17,11 @@ pub const REPLY_BYTES_MAX: usize = 256 * MIB;
 /// Bytes of the headers of a request.
 pub const HEAD_BYTES_MAX: u16 = 16 * 1024;
 
-/// Entries of each list of a transaction. The store also counts nested ones together.
-pub const OPERATIONS_MAX: usize = 1024;
+/// Comparisons and operations of a transaction that is decoded. The store allows at most 3,072.
+pub(crate) const TXN_ENTRIES_MAX: usize = 4096;
+
+/// Commas of a request in JSON, which bound its values.
+pub(crate) const JSON_COMMAS_MAX: usize = 16 * TXN_ENTRIES_MAX;
 
 /// Open connections, if the limit on open files leaves room for them.
 pub const CONNECTIONS_MAX: usize = 10_000;

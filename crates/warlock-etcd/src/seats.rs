@@ -4,6 +4,7 @@
 //! cannot starve them. Once half of all memory is held, connections that have stalled are closed.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,6 +47,7 @@ struct Table {
 }
 
 struct Use {
+    address: IpAddr,
     calls: usize,
     bytes: usize,
     has_called: bool,
@@ -59,21 +61,20 @@ impl Seats {
         Self(Arc::new(Mutex::new(Table { connections_max, bytes_max, ..Table::default() })))
     }
 
-    /// A place for a new connection, and the signal at which that has to close. At the limit an
-    /// idle connection gives way, and first one that has never sent a request.
-    pub(crate) fn admit(&self) -> Option<(Seat, Arc<Notify>)> {
+    /// A place for a new connection, and the signal at which that has to close.
+    pub(crate) fn admit(&self, address: IpAddr) -> Option<(Seat, Arc<Notify>)> {
         let mut table = self.0.lock();
         if table.uses.len() >= table.connections_max {
-            let idle = table.uses.iter().filter(|(_, it)| it.calls == 0);
-            let number = *idle.min_by_key(|(_, it)| (it.has_called, it.progressed))?.0;
+            let number = table.dispensable(address)?;
             table.remove(number);
         }
         table.last_number += 1;
         let (number, signal) = (table.last_number, Arc::new(Notify::new()));
         let (progressed, eviction) = (Instant::now(), Arc::clone(&signal));
-        table
-            .uses
-            .insert(number, Use { calls: 0, bytes: 0, has_called: false, progressed, eviction });
+        table.uses.insert(
+            number,
+            Use { address, calls: 0, bytes: 0, has_called: false, progressed, eviction },
+        );
         Some((Seat { seats: self.clone(), number }, signal))
     }
 
@@ -87,8 +88,17 @@ impl Seat {
         self.seats.0.lock().remove(self.number);
     }
 
+    /// At the limit, a connection with over twice the calls of this one is closed.
     pub(crate) fn begin_call(&self) -> Result<Held> {
-        if self.seats.calls() < CALLS_MAX { Ok(self.add(1, 0)) } else { Err(BUSY) }
+        let mut table = self.seats.0.lock();
+        if table.calls >= CALLS_MAX {
+            let own = table.uses.get(&self.number).map_or(CALLS_MAX, |it| it.calls);
+            let busiest = table.uses.iter().max_by_key(|(_, it)| it.calls);
+            let number = *busiest.filter(|(_, it)| it.calls > 2 * (own + 1)).ok_or(BUSY)?.0;
+            table.remove(number);
+        }
+        drop(table);
+        Ok(self.add(1, 0))
     }
 
     /// Counts memory, unless there is no room for it. A few bytes are not counted.
@@ -139,6 +149,26 @@ impl Drop for Held {
 }
 
 impl Table {
+    /// The connection that gives way to a new one: an idle one, and first one that has never sent a
+    /// request. Otherwise the newest of an address that has far more than the newcomer's.
+    fn dispensable(&self, newcomer: IpAddr) -> Option<u64> {
+        let idle = self.uses.iter().filter(|(_, it)| it.calls == 0);
+        if let Some((number, _)) = idle.min_by_key(|(_, it)| (it.has_called, it.progressed)) {
+            return Some(*number);
+        }
+        let mut counts = BTreeMap::<IpAddr, (usize, u64)>::new();
+        for (number, it) in &self.uses {
+            let (count, newest) = counts.entry(it.address).or_default();
+            (*count, *newest) = (*count + 1, *number);
+        }
+        let own = counts.get(&newcomer).map_or(0, |(count, _)| *count);
+        counts
+            .into_values()
+            .max()
+            .filter(|(count, _)| *count > 2 * (own + 1))
+            .map(|(_, newest)| newest)
+    }
+
     /// Returns whether a connection may hold `more` bytes.
     fn make_room(&mut self, number: u64, more: usize) -> bool {
         while let Some(own) = self.uses.get(&number).map(|it| it.bytes) {
@@ -174,24 +204,35 @@ mod tests {
     use super::*;
 
     const MIB: usize = 1 << 20;
+    const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     #[test]
-    fn a_new_connection_replaces_a_silent_one_and_never_a_busy_one() {
+    fn a_new_connection_replaces_a_silent_one_before_a_busy_one() {
         let seats = Seats::new(3, MIB);
-        let [busy, used, silent] = [(); 3].map(|()| seats.admit().unwrap());
+        let [busy, used, silent] = [(); 3].map(|()| seats.admit(HERE).unwrap());
         let mut calls = vec![busy.0.begin_call().unwrap()];
         drop(used.0.begin_call());
         for (_, eviction) in [silent, used] {
-            calls.push(seats.admit().unwrap().0.begin_call().unwrap());
+            calls.push(seats.admit(HERE).unwrap().0.begin_call().unwrap());
             assert!(eviction.notified().now_or_never().is_some());
         }
-        assert!(seats.admit().is_none() && busy.1.notified().now_or_never().is_none());
+        assert!(seats.admit(HERE).is_none() && busy.1.notified().now_or_never().is_none());
+        assert!(seats.admit([10, 0, 0, 1].into()).is_some(), "one address cannot keep out another");
+    }
+
+    #[test]
+    fn one_connection_cannot_take_all_calls() {
+        let seats = Seats::new(2, MIB);
+        let [(greedy, eviction), (modest, _)] = [(); 2].map(|()| seats.admit(HERE).unwrap());
+        let calls = Vec::from_iter(std::iter::from_fn(|| greedy.begin_call().ok()));
+        assert_eq!(calls.len(), CALLS_MAX);
+        assert!(modest.begin_call().is_ok() && eviction.notified().now_or_never().is_some());
     }
 
     #[test]
     fn a_connection_that_does_not_read_leaves_memory_for_others_and_then_loses_its_own() {
         let seats = Seats::new(3, 16 * MIB);
-        let [(greedy, eviction), (modest, _)] = [(); 2].map(|()| seats.admit().unwrap());
+        let [(greedy, eviction), (modest, _)] = [(); 2].map(|()| seats.admit(HERE).unwrap());
         let held = Vec::from_iter(std::iter::from_fn(|| greedy.hold(MIB).ok()));
         assert_eq!(held.len(), 8);
         assert!(modest.hold(8 * MIB).is_ok());

@@ -37,6 +37,8 @@ pub(crate) const STOPPED: Status = Code::Unavailable.saying("etcdserver: server 
 pub(crate) const BUSY: Status = Code::ResourceExhausted.saying("etcdserver: too many requests");
 pub(crate) const TOO_LARGE: Status =
     Code::InvalidArgument.saying("etcdserver: request is too large");
+pub(crate) const TOO_MANY_OPERATIONS: Status =
+    Code::InvalidArgument.saying("etcdserver: too many operations in txn request");
 pub(crate) const REPLY_TOO_LARGE: Status = Code::ResourceExhausted
     .saying("the reply exceeds 256 MiB, or what client.memory_max allows: ask for fewer keys");
 pub(crate) const COMPACTED: Status =

@@ -96,11 +96,11 @@ def frozen(*pids: int) -> Iterator[None]:
 @contextmanager
 def base_port() -> Iterator[int]:
     """Reserves the ports of a cluster, in the same way as the Rust tests."""
-    for base in range(10_000, 28_000, 400):
+    for base in range(10_000, 28_000, 500):
         with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as reservation:
             try:
                 reservation.bind(f"\0warlock-base-port-{base}")
-                for port in (base + 100 * lane + n for lane in range(4) for n in range(3)):
+                for port in (base + 100 * lane + n for lane in range(5) for n in range(3)):
                     socket.create_server(("127.0.0.1", port)).close()
             except OSError:
                 continue

@@ -2,7 +2,6 @@
 
 use warlock_gateway::Command;
 
-use crate::limits::OPERATIONS_MAX;
 use crate::messages::{
     COMPARE_TARGETS, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, SORT_ORDERS,
     SORT_TARGETS, TxnRequest, word,
@@ -111,9 +110,6 @@ fn range(command: Command, request: &RangeRequest) -> Result<Command> {
 }
 
 fn txn(command: Command, TxnRequest { compare, success, failure }: &TxnRequest) -> Result<Command> {
-    if compare.len().max(success.len()).max(failure.len()) > OPERATIONS_MAX {
-        return Err(invalid("etcdserver: too many operations in txn request"));
-    }
     let step = |command, step| Operation::of(step)?.append(command);
     let command = compare.iter().try_fold(command.arg("IF"), comparison)?;
     let command = success.iter().try_fold(command.arg("THEN"), step)?;

@@ -19,8 +19,8 @@ macro_rules! messages {
     )*};
 
     (@field $field:ident $kind:tt) => { messages!(@field $field $kind stringify!($field)) };
-    (@field $field:ident (enum $words:ident) $name:expr) => { Field { name: $name, words: $words } };
-    (@field $field:ident [enum $words:ident] $name:expr) => { Field { name: $name, words: $words } };
+    (@field $field:ident (enum $all:ident) $name:expr) => { Field { name: $name, words: $all } };
+    (@field $field:ident [enum $all:ident] $name:expr) => { Field { name: $name, words: $all } };
     (@field $field:ident $kind:tt $name:expr) => { Field { name: $name, words: &[] } };
 
     (@fields $name:ident [$(($tag:tt $field:ident [$($type:tt)*] $($prost:tt)*))*]) => {

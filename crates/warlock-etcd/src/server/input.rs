@@ -28,12 +28,12 @@ impl Input {
     }
 
     /// The one message of a request. In JSON, an empty body stands for `{}`.
-    pub(super) async fn only<M: Message + Json + Default>(&mut self) -> Result<M> {
+    pub(super) async fn only(&mut self) -> Result<Bytes> {
         let deadline = Some(Instant::now() + REQUEST_TIME_MAX);
         match (self.next(deadline).await, self.wire) {
-            (Ok(None), Wire::Json) => Ok(M::default()),
+            (Ok(None), Wire::Json) => Ok(Bytes::from_static(b"{}")),
             (Ok(None), Wire::Grpc) => Err(self.cut_off()),
-            (Ok(Some(bytes)), wire) => self.finish().await.and_then(|()| wire.decode(bytes)),
+            (Ok(Some(bytes)), _) => self.finish().await.map(|()| bytes),
             (Err(status), _) if status == TIMED_OUT => Err(status),
             (Err(status), _) => self.finish().await.and(Err(status)),
         }

@@ -27,7 +27,8 @@ use crate::seats::Seats;
 use crate::services::Api;
 use crate::watches::Readers;
 
-/// How often a starting or stopping server looks again, and how long it waits after a failed accept.
+/// How often a starting or stopping server looks again, and how long it waits after a failed
+/// accept.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The resources of the API.
@@ -105,7 +106,7 @@ async fn accept(
             sleep(PAUSE).await;
             continue;
         };
-        let Some((seat, eviction)) = seats.admit() else { continue };
+        let Some((seat, eviction)) = seats.admit(socket.1.ip()) else { continue };
         let served = connection::run(
             socket,
             Arc::clone(api),

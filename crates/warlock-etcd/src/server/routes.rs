@@ -31,9 +31,13 @@ type Handler = for<'a> fn(&'a Exchange, Input) -> BoxFuture<'a, Result<Output>>;
 /// A method with one request and one response.
 macro_rules! unary {
     ($method:path) => {
+        unary!($method, decode)
+    };
+    ($method:path, $decode:ident) => {
         |exchange, mut input| {
             Box::pin(async move {
-                let response = $method(&exchange.call, input.only().await?).await?;
+                let request = exchange.wire.$decode(input.only().await?)?;
+                let response = $method(&exchange.call, request).await?;
                 exchange.respond(exchange.wire.encode(&response, false))
             })
         }
@@ -63,7 +67,7 @@ macro_rules! streaming {
 const ROUTES: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.KV/Range", &["kv/range"], unary!(kv::range)),
     ("/etcdserverpb.KV/Put", &["kv/put"], unary!(kv::put)),
-    ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn)),
+    ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn, decode_txn)),
     ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], unary!(kv::delete)),
     ("/etcdserverpb.KV/Compact", &["kv/compaction"], unary!(kv::compact)),
     ("/etcdserverpb.Watch/Watch", &["watch"], streaming!(watch::watch)),
@@ -223,6 +227,5 @@ impl Exchange {
 
 const FROM_BROWSER: Status =
     Code::PermissionDenied.saying("the etcd API refuses requests that have the header Origin");
-const NO_PAGE: Status = Code::NotFound.saying(
-    "this port has the etcd v3 API under /v3/, and no v2 API. Metrics are on the port of http.listen",
-);
+const NO_PAGE: Status = Code::NotFound
+    .saying("this port has the etcd v3 API under /v3/, and no v2 API. Metrics are on http.listen");

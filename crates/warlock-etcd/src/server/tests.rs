@@ -10,9 +10,10 @@ use super::wire::{Splitter, Wire};
 use crate::commands::Operation;
 use crate::limits::{JSON_BYTES_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
 use crate::messages::{Message, PutRequest, RangeRequest, TxnRequest, WatchRequest};
-use crate::status::{Code, Result, TOO_LARGE};
+use crate::status::{Code, Result, TOO_LARGE, TOO_MANY_OPERATIONS};
 
-const TXN: &str = r#"{"compare":[{"key":"YQ==","target":"MOD","result":1,"modRevision":"7"}],"x":"}\"{",
+const TXN: &str = r#"{"compare":[{"key":"YQ==","target":"MOD","result":1,"modRevision":"7"}],
+    "x":"}\"{",
     "success":[{"request_put":{"key":"YQ","value":"_-8=","lease":-3}},{"requestTxn":{"failure":
     [{"request_range":{"key":"AA==","range_end":"AA==","sort_order":"DESCEND","limit":5.0}}]}}]}"#;
 
@@ -75,6 +76,13 @@ fn a_request_may_have_its_limit_and_no_byte_more() {
         [&[0][..], &u32::try_from(MESSAGE_BYTES_MAX + 1).unwrap().to_be_bytes()].concat();
     assert_eq!(split(Wire::Grpc, &announced, 5).unwrap_err().code, Code::ResourceExhausted);
     assert_eq!(split(Wire::Json, &vec![b'{'; JSON_BYTES_MAX + 1], 1 << 16), Err(TOO_LARGE));
+}
+
+#[test]
+fn a_flood_of_empty_entries_is_refused_before_it_is_decoded() {
+    assert_eq!(Wire::Grpc.decode_txn([10, 0].repeat(700_000).into()), Err(TOO_MANY_OPERATIONS));
+    let json = format!(r#"{{"compare":[{}{{}}]}}"#, "{},".repeat(700_000));
+    assert_eq!(split(Wire::Json, json.as_bytes(), 1 << 16), Err(TOO_MANY_OPERATIONS));
 }
 
 #[test]

@@ -2,9 +2,11 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::limits::{JSON_BYTES_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
-use crate::messages::{Json, Message};
-use crate::status::{Code, Result, TOO_LARGE};
+use crate::limits::{
+    JSON_BYTES_MAX, JSON_COMMAS_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX, TXN_ENTRIES_MAX,
+};
+use crate::messages::{Empty, Json, Message, TxnRequest};
+use crate::status::{Code, Result, Status, TOO_LARGE, TOO_MANY_OPERATIONS};
 
 /// A flag for compression, and the length.
 const PREFIX_LENGTH: usize = 5;
@@ -23,22 +25,55 @@ pub(super) struct Splitter {
     scanned: usize,
     depth: usize,
     is_in_string: bool,
+    commas: usize,
+}
+
+/// A transaction without the contents of its entries, which take 70 times their bytes if empty.
+#[derive(Message)]
+struct TxnOutline {
+    #[prost(message, repeated, tag = 1)]
+    compare: Vec<Empty>,
+    #[prost(message, repeated, tag = 2)]
+    success: Vec<StepOutline>,
+    #[prost(message, repeated, tag = 3)]
+    failure: Vec<StepOutline>,
+}
+
+#[derive(Message)]
+struct StepOutline {
+    #[prost(message, tag = 4)]
+    txn: Option<Box<TxnOutline>>,
+}
+
+impl TxnOutline {
+    fn entries(&self) -> usize {
+        let entries = |step: &StepOutline| 1 + step.txn.as_deref().map_or(0, Self::entries);
+        self.compare.len() + self.success.iter().chain(&self.failure).map(entries).sum::<usize>()
+    }
 }
 
 impl Wire {
     pub(super) fn decode<M: Message + Json + Default>(self, bytes: Bytes) -> Result<M> {
         if self == Self::Grpc {
-            let fault =
-                |it| Code::Internal.because(format!("grpc: error unmarshalling request: {it}"));
             return if bytes.len() > REQUEST_BYTES_MAX {
                 Err(TOO_LARGE)
             } else {
-                M::decode(bytes).map_err(fault)
+                M::decode(bytes).map_err(malformed)
             };
         }
         let mut message = M::default();
         read_json(&bytes, &mut message)?;
         if message.encoded_len() > REQUEST_BYTES_MAX { Err(TOO_LARGE) } else { Ok(message) }
+    }
+
+    pub(super) fn decode_txn(self, bytes: Bytes) -> Result<TxnRequest> {
+        let may_be_many = self == Self::Grpc && bytes.len() > 2 * TXN_ENTRIES_MAX;
+        if may_be_many
+            && TxnOutline::decode(&bytes[..]).map_err(malformed)?.entries() > TXN_ENTRIES_MAX
+        {
+            return Err(TOO_MANY_OPERATIONS);
+        }
+        self.decode(bytes)
     }
 
     /// A response of a JSON stream is one line.
@@ -56,6 +91,10 @@ impl Wire {
         message.encode(&mut bytes).expect("a vector grows");
         bytes
     }
+}
+
+fn malformed(error: prost::DecodeError) -> Status {
+    Code::Internal.because(format!("grpc: error unmarshalling request: {error}"))
 }
 
 fn read_json(bytes: &[u8], message: &mut dyn Json) -> Result<()> {
@@ -106,11 +145,14 @@ impl Splitter {
                     return Err(Code::InvalidArgument.saying("a request is a JSON object"));
                 }
                 (b'}' | b']', false) => self.depth -= 1,
+                (b',', false) if self.commas == JSON_COMMAS_MAX => return Err(TOO_MANY_OPERATIONS),
+                (b',', false) => self.commas += 1,
                 (b'"', _) => self.is_in_string = !self.is_in_string,
                 (b'\\', true) => self.scanned += 1,
                 _ => {}
             }
             if self.depth == 0 {
+                self.commas = 0;
                 let length = std::mem::take(&mut self.scanned);
                 return Ok(Some(self.take(length)));
             }

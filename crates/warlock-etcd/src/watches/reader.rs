@@ -143,7 +143,8 @@ impl Reader {
 
     fn distribute(&self, start: i64, page: Page) {
         let mut state = self.state.lock();
-        // A page omits what the user may not read. So each watch has to be judged again by new users.
+        // A page omits what the user may not read. So each watch has to be judged again by new
+        // users.
         let has_same_users = std::mem::replace(&mut state.users, page.users) == page.users;
         match page.events.filter(|_| has_same_users) {
             Some(events) => state.append(events),

@@ -86,6 +86,7 @@ function render(overview, waits) {
     waits.length > 0 &&
       card('Long waits for locks', link('#/locks', 'All locks'), contended(waits)),
     figures(overview),
+    etcdFigures(overview),
     h(
       'div.columns',
       null,
@@ -155,6 +156,17 @@ function figures({ node, reports, locks }) {
       locks && `${counted(locks.waiting, 'request')} waiting`,
     ],
     ['Sessions', locks ? link('#/sessions', count(locks.sessions)) : NONE],
+  ]);
+}
+
+/** @param {any} overview */
+function etcdFigures({ etcd }) {
+  if (!etcd || etcd.revision + etcd.leases + etcd.watches <= 1) return null;
+  return tiles([
+    ['Revision of etcd', count(etcd.revision), `${size(etcd.history_bytes)} of history`],
+    ['Keys of etcd', count(etcd.keys)],
+    ['Leases', link('#/sessions', count(etcd.leases))],
+    ['Watches', count(etcd.watches), 'on all nodes'],
   ]);
 }
 

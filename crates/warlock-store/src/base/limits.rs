@@ -490,7 +490,8 @@ pub const OBJECT_HISTORY_MS: u64 = 15 * 60 * 1000;
 /// Bytes of the words of an etcd transaction. The etcd API accepts 1.5 MiB in its own encoding.
 pub const ETCD_WORDS_BYTES: usize = 2 * 1024 * 1024;
 
-/// Comparisons of an etcd transaction, and operations of each of its branches, nested ones included.
+/// Comparisons of an etcd transaction, and operations of each of its branches, nested ones
+/// included.
 pub const ETCD_OPERATIONS_MAX: usize = 1024;
 
 /// Levels of etcd transactions.

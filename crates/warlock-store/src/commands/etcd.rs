@@ -122,7 +122,8 @@ fn describe_lease(step: &mut Step<'_, '_, '_>, space: &Space, id: i64, has_keys:
     [left, ttl, space.revision()].into_iter().try_for_each(|number| step.reply_integer(number))
 }
 
-/// Replies the ids and the revision. A user who may not read all keys sees only its own leases (A5).
+/// Replies the ids and the revision. A user who may not read all keys sees only its own leases
+/// (A5).
 fn list_leases(step: &mut Step<'_, '_, '_>, space: &Space) -> Outcome {
     step.scope.release()?;
     let (viewer, mut ids) =

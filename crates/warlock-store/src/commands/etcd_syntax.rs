@@ -60,12 +60,14 @@ pub(super) fn changes(request: Request<'_>) -> Outcome<ChangesQuery<'_>> {
     Ok(ChangesQuery { start, span, has_previous, changes_max: count.min(ETCD_PAGE_CHANGES) })
 }
 
-/// Whether a transaction is long or may have a range. A key that looks like the option does no harm.
+/// Whether a transaction is long or may have a range. A key that looks like the option does no
+/// harm.
 pub(super) fn is_heavy(request: Request<'_>) -> bool {
     request.len() > LIGHT_WORDS || request.args().any(|word| word.eq_ignore_ascii_case(b"TO"))
 }
 
-/// Whether a request for the command with this name needs no memory, so that it runs when none is left.
+/// Whether a request for the command with this name needs no memory, so that it runs when none is
+/// left.
 pub(super) fn frees_or_renews(name: &str, request: Request<'_>) -> bool {
     let is_verb = |verb| Args::new(request, 1).takes(verb);
     match name {

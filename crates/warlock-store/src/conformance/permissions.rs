@@ -57,6 +57,8 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         [] => std::slice::from_ref(spec),
         subcommands => subcommands,
     });
+    // The etcd commands have their own grammar of ranges, and their own tests.
+    let leaves = leaves.filter(|spec| spec.group != "etcd");
     for spec in leaves.filter(is_on_data).filter(|spec| spec.short_name() != "help") {
         let requests = requests(spec);
         let foreign: BTreeSet<_> =

@@ -53,7 +53,7 @@ fn random_commands_get_the_replies_of_redis() {
         .filter(|spec| !matches!(spec.class, Class::Connection(_)))
         .filter(|spec| !spec.name.ends_with("subscribe"))
         // Random words are no scripts, and Redis has no locks: both have tests of their own.
-        .filter(|spec| !["scripting", "lock"].contains(&spec.group))
+        .filter(|spec| !["etcd", "scripting", "lock"].contains(&spec.group))
         .filter(|spec| !UNCOMPARED.iter().any(|(name, _)| *name == spec.name))
         .filter(|spec| dialect.has_command(spec.name))
         .filter(|spec| {

@@ -5,6 +5,7 @@
 mod blocked;
 mod differential;
 mod dumps;
+mod etcd;
 mod eviction;
 mod expiry;
 mod feeds;

@@ -405,7 +405,8 @@ impl Cluster {
         Some(format!("http://{gateway}/ui/"))
     }
 
-    /// The same for programs: the `ready` line, and one each for the gateways, the console and etcd.
+    /// The same for programs: the `ready` line, and one each for the gateways, the console and
+    /// etcd.
     fn ready_line(&self) -> String {
         let list = |item: fn(&Child) -> String| {
             self.children.iter().map(item).collect::<Vec<_>>().join(",")

@@ -83,7 +83,8 @@ pub(crate) fn id_in(name: &[u8]) -> Option<i64> {
     u64::from_str_radix(digits, 16).ok().map(u64::cast_signed)
 }
 
-/// Ends the lease of a session, if it has one, and deletes its keys in one revision. Returns how many.
+/// Ends the lease of a session, if it has one, and deletes its keys in one revision. Returns how
+/// many.
 pub(crate) fn end(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<u64> {
     let Some(id) = of_session(scope, number, name)?.map(|(_, id)| id) else { return Ok(0) };
     Ok(Space::edit(scope, |space| {

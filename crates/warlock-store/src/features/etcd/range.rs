@@ -19,7 +19,8 @@ pub(super) struct Found<'a> {
 }
 
 impl Space {
-    /// Refuses a query for a revision that cannot be read. Returns about how many versions it visits.
+    /// Refuses a query for a revision that cannot be read. Returns about how many versions it
+    /// visits.
     pub(super) fn check_query(&self, query: &Query<'_>) -> Outcome<u64> {
         let revision = query.revision.unwrap_or(self.head.revision);
         if revision > self.head.revision {

@@ -271,7 +271,7 @@ const HEAD: &[u8] = b"H";
 const HEAD_LENGTH: usize = 72;
 
 const IMPORTING: CommandError = CommandError::refused(
-    "TRYAGAIN an import of etcd keys has not ended: wait for `warlock-admin import`, or run it again",
+    "TRYAGAIN an import of etcd keys has not ended: wait for `warlock-admin import`, or repeat it",
 );
 pub(super) const COMPACTED: CommandError =
     CommandError::refused("ERR etcdserver: mvcc: required revision has been compacted");

@@ -15,7 +15,9 @@ use crate::oracle::parsed;
 /// The commands on keys. Random words are no scripts and no tokens.
 fn specs() -> Vec<&'static CommandSpec> {
     let specs = COMMANDS.iter().filter(|it| !matches!(it.class, Class::Connection(_)));
-    specs.filter(|it| !["feed", "lock", "pubsub", "scripting"].contains(&it.group)).collect()
+    specs
+        .filter(|it| !["etcd", "feed", "lock", "pubsub", "scripting"].contains(&it.group))
+        .collect()
 }
 
 fn slices(words: &Words) -> Vec<&[u8]> {

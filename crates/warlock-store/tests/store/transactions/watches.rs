@@ -30,7 +30,7 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
     let (redis, mut draw) = (Redis::start(), Draw(5));
     let (mut watcher, mut writer, dialect) = (redis.connect(), redis.connect(), redis.dialect());
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write);
-    let specs = specs.filter(|it| !["scripting", "lock", "pubsub"].contains(&it.group));
+    let specs = specs.filter(|it| !["etcd", "scripting", "lock", "pubsub"].contains(&it.group));
     let specs = specs.filter(|it| dialect.has_command(it.name) && dialect.aborts_alike(it.name));
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.iter().any(|no| no.0 == it.name)).collect();
     let (mut different, mut aborted) = (BTreeMap::new(), 0);

@@ -30,6 +30,12 @@ const WRITES: &[&str] = &[
     "HSETEX hash# PX 2# FIELDS 1 a# #",
     "SORT list# ALPHA STORE list#",
     "COPY string# string# DB 0 REPLACE",
+    "ETCD.TXN PUT e# #",
+    "ETCD.TXN PUT e# # LEASE 1",
+    "ETCD.TXN DEL e# TO f",
+    "ETCD.LEASE GRANT 1 2",
+    "ETCD.LEASE RENEW 1",
+    "ETCD.LEASE REVOKE 1",
     "SESSION.OPEN 5#",
     "SESSION.OPEN 50#",
     "SESSION.RENEW @",
@@ -67,6 +73,7 @@ const READS: &[&str] = &[
     "SESSION.INFO @",
     "SORT_RO list# BY string* GET string*",
     "SHARED.READ set#",
+    "ETCD.TXN_RO GET e TO f",
     "DBSIZE",
 ];
 

@@ -1,0 +1,96 @@
+//! Who may use which keys and leases (E2, A5, A6).
+
+use warlock_store::Directive;
+use warlock_store::access::{Act, Change, UsersChange};
+
+use super::{counts, txn};
+use crate::trio::{NOTHING, Trio, Who};
+
+const APP: Who = 21;
+const OTHER: Who = 31;
+
+fn with_users(other: &str) -> Trio {
+    let mut trio = Trio::new();
+    trio.set_user("app on nopass ~/app/* %R~/read/* %W~/write/* +@etcd");
+    trio.set_user(&format!("other on nopass {other}"));
+    trio.log_in(APP, "app");
+    trio.log_in(OTHER, "other");
+    trio
+}
+
+#[test]
+fn one_pattern_must_cover_each_range_of_both_branches() {
+    let mut trio = with_users("~* +@read +@write +@fast +@slow +@keyspace +@lock");
+    for line in [
+        "TXN DEL /app/m TO /app0 PREV",
+        "TXN_RO GET /read/a",
+        "TXN PUT /write/a v",
+        "CHANGES 1 KEY /read/ TO /read0",
+    ] {
+        assert!(trio.ask(APP, &format!("ETCD.{line}")).starts_with('['), "{line}");
+        assert_eq!(trio.ask(OTHER, &format!("ETCD.{line}")), "-NOPERM", "{line}");
+    }
+    for line in [
+        "TXN_RO GET /app/ TO /app00",
+        "TXN_RO GET /app/ TO \0",
+        "TXN DEL /read/a",
+        "TXN PUT /write/a v PREV",
+        "TXN IF VALUE /write/a = v THEN ELSE END",
+        "TXN IF THEN ELSE IF THEN PUT /secret v ELSE END END",
+        "CHANGES 1 KEY /write/a",
+        "COMPACT 2",
+        "IMPORT BEGIN 1 1",
+    ] {
+        assert_eq!(trio.ask(APP, &format!("ETCD.{line}")), "-NOPERM", "{line}");
+    }
+    txn(&mut trio, "PUT /app/a v");
+    assert_eq!(trio.ask(APP, "ETCD.CHANGES 1"), "[[[/app/a v 3 3 1 0] nil] 3 3 0 2]");
+}
+
+#[test]
+fn a_lease_needs_its_owner_or_else_the_right_to_its_keys() {
+    let mut trio = with_users("~/other/* +@all");
+    trio.ask(11, "ETCD.LEASE GRANT 1 60");
+    let session = trio.ask(11, "SESSION.LIST").replace(['[', ']'], "");
+    trio.ask(APP, "ETCD.LEASE GRANT 2 60");
+    for lease in 1..=2 {
+        trio.ask(APP, &format!("ETCD.TXN PUT /app/{lease} v LEASE {lease}"));
+        for line in
+            ["LEASE RENEW #", "LEASE REVOKE #", "TXN PUT /other/a v LEASE #", "LEASE_RO TTL # KEYS"]
+        {
+            let line = format!("ETCD.{}", line.replace('#', &lease.to_string()));
+            assert_eq!(trio.ask(OTHER, &line), "-NOPERM", "{line}");
+        }
+    }
+    assert_eq!(trio.ask(OTHER, &format!("SESSION.CLOSE {session}")), "-NOPERM");
+    let impostor = r"EVAL return(redis.call('SESSION.OPEN',1,'NAME','etcd\32lease\0322')) 0";
+    assert!(trio.ask(OTHER, impostor).parse::<u64>().is_ok());
+    trio.pass(1000);
+    assert_eq!(counts(&trio).keys, 2, "a name makes no session a lease");
+    assert_eq!([APP, OTHER].map(|who| trio.ask(who, "ETCD.LEASE_RO LIST")), ["[[2] 3]", "[[] 3]"]);
+}
+
+#[test]
+fn the_subscription_lasts_as_long_as_the_category() {
+    let mut trio = with_users("+@all");
+    trio.ask(APP, "ETCD.SUBSCRIBE");
+    trio.set_user("other off");
+    assert_eq!(trio.told(), NOTHING);
+    trio.set_user("app -@etcd");
+    assert_eq!(trio.told(), ["21 dismissed"]);
+}
+
+#[test]
+fn feature_version_2_refuses_the_category_as_its_release_does() {
+    let mut trio = Trio::new();
+    trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(2));
+    for rule in ["+@etcd", "-@ETCD", "(~a +@etcd)", "(+@etcd ~a)"] {
+        let change =
+            Change::Users(UsersChange::Set { name: "app".into(), rules: vec![rule.into()] });
+        assert_eq!(
+            trio.direct(10, Directive::Admin(&Act::of_node("", vec![change]).encode())),
+            "-ERR"
+        );
+    }
+    assert_eq!(txn(&mut trio, "PUT a v"), "-ERR");
+}
