@@ -1,4 +1,4 @@
-//! Imports the files of a Redis, or a running Redis into a cluster.
+//! Imports the files of a Redis, or a running Redis into a cluster. `etcd` imports a running etcd.
 //!
 //! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into
 //! commands, and `writer` executes them exactly once. A running Redis sends its copy and later
@@ -10,6 +10,7 @@ mod cluster;
 pub(crate) mod connection;
 mod deadlines;
 pub(crate) mod endpoint;
+mod etcd;
 mod files;
 mod follow;
 mod job;
@@ -52,22 +53,52 @@ pub(crate) async fn import(
     options: &Import,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
+    let (addresses, timeout) = (arguments.addr.clone(), arguments.timeout());
+    let options = options.clone();
+    if etcd::is_source(&options.source) {
+        let job = move |it: &Progress| etcd::run(&options, (&addresses, login), timeout, it);
+        let result = supervise(output, |_| true, job).await;
+        return Ok(result.map_err(|_| etcd::unfinished("interrupted twice"))??.print(output));
+    }
+    let has_port_of_etcd = options.source.ends_with(":2379");
+    let job = move |progress: &Progress| {
+        let mut report = Report::default();
+        (job::run(&options, (&addresses, login), timeout, progress, &mut report), report)
+    };
+    let follows = |phase| matches!(phase, Phase::CatchingUp | Phase::Level);
+    let (result, report) = supervise(output, follows, job).await.map_err(interrupted)?;
+    // The report is useful after a failure too, but JSON output is a single object.
+    if result.is_ok() || (report.method.is_some() && !output.json) {
+        report.print(output, result.is_ok());
+    }
+    match result {
+        Err(failure) if has_port_of_etcd && report.method.is_none() => {
+            Err(failure.advise("If the source is an etcd, write it as etcd://HOST:PORT."))
+        }
+        result => result.map(|()| report.exit_code()),
+    }
+}
+
+/// Runs a job on a thread, and shows its progress. The first signal asks it to stop, in a phase in
+/// which it `can_stop`. Any other abandons it, and returns its phase.
+async fn supervise<T: Send + 'static>(
+    output: &Output,
+    can_stop: fn(Phase) -> bool,
+    job: impl FnOnce(&Progress) -> T + Send + 'static,
+) -> Result<T, Phase> {
     let listen = |kind| signal(kind).expect("the system lets a process listen for signals");
     let (mut interrupt, mut terminate) =
         (listen(SignalKind::interrupt()), listen(SignalKind::terminate()));
     let progress = Arc::new(Progress::new(*output));
     let (done_tx, mut done_rx) = oneshot::channel();
-    let (addresses, timeout) = (arguments.addr.clone(), arguments.timeout());
-    let (options, shared) = (options.clone(), Arc::clone(&progress));
+    let shared = Arc::clone(&progress);
     thread::spawn(move || {
-        let mut report = Report::default();
-        let result = job::run(&options, (&addresses, login), timeout, &shared, &mut report);
-        let _abandoned = done_tx.send((result, report));
+        let _abandoned = done_tx.send(job(&shared));
     });
     let mut ticks = interval(TICK);
-    let (result, report) = loop {
+    let result = loop {
         tokio::select! {
-            done = &mut done_rx => break done.expect("an import ends with a result"),
+            done = &mut done_rx => break Ok(done.expect("an import ends with a result")),
             _ = ticks.tick() => {
                 progress.show();
                 continue;
@@ -75,17 +106,12 @@ pub(crate) async fn import(
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        if !progress.ask_to_stop() {
-            output.progress_end();
-            return Err(interrupted(progress.phase()));
+        if !(can_stop(progress.phase()) && progress.ask_to_stop()) {
+            break Err(progress.phase());
         }
     };
     output.progress_end();
-    // The report is useful after a failure too, but JSON output is a single object.
-    if result.is_ok() || (report.method.is_some() && !output.json) {
-        report.print(output, result.is_ok());
-    }
-    result.map(|()| report.exit_code())
+    result
 }
 
 fn interrupted(phase: Phase) -> Failure {

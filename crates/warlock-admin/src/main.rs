@@ -5,7 +5,7 @@
 //! Each module imports only modules below it in this list:
 //!
 //! - `commands`: one function for each subcommand.
-//! - `import`: copies data from Redis.
+//! - `import`: copies data from Redis or etcd.
 //! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
 //! - `output`: results, progress and failures, as text or JSON.
 //! - `cli`: the command line, and the manual pages and completions that are generated from it.

@@ -51,14 +51,18 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "warlock-admin",
         &[
+            "bytes",
             "clap",
             "clap_complete",
             "clap_mangen",
             "comfy-table",
             "flate2",
             "getrandom",
+            "h2",
             "hex",
+            "http",
             "percent-encoding",
+            "prost",
             "ratatui",
             "rustix",
             "rustls",

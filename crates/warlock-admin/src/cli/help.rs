@@ -53,8 +53,9 @@ Examples:
   warlock-admin --addr new:6379 import redis://old:6379 --verify
   REDISCLI_AUTH=secret warlock-admin --addr new:6379 import redis://old:6379 --follow
   warlock-admin --credentials admin.credentials import rediss://old:6379 --source-ca ca.pem --users
+  warlock-admin --addr new:6379 import etcd://old:2379
 
-To move a running application:
+To move a running application from Redis:
   1. Import with --follow, and wait until the progress shows \"level\".
   2. Stop the clients that write to Redis.
   3. Press Ctrl-C or send SIGTERM. The import copies the last writes and exits.

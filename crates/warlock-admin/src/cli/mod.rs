@@ -287,11 +287,14 @@ pub(crate) enum Action {
         /// A file that `backup` wrote, or - for standard input. A pipe is copied into TMPDIR first.
         file: PathBuf,
     },
-    /// Import an RDB file, an AOF, or the data of a running Redis or Valkey.
+    /// Import an RDB file, an AOF, or the data of a running Redis, Valkey or etcd.
     ///
     /// The import copies all databases, with TTLs and values of any size, even if nodes fail
     /// meanwhile. From a server it takes a copy as a replica does, and stores it in TMPDIR. The
     /// server keeps serving. What cannot be imported is skipped, and listed at the end.
+    ///
+    /// From etcd it copies one revision with its leases, into a cluster without etcd keys, and
+    /// verifies it. The exit status is 10 if clients have changed keys in etcd meanwhile.
     #[command(after_help = with_exits(help::IMPORT, "import", "0    Everything was imported, apart \
         from expired keys."))]
     Import(Import),
@@ -439,7 +442,8 @@ pub(crate) struct Import {
     /// each may be compressed with gzip. Or a server, a Sentinel or a node of a Redis Cluster, as
     /// HOST:PORT, the path of a Unix socket, or redis://USER:PASSWORD@HOST:PORT, with rediss:// for
     /// TLS. Other users can read the command line, so prefer REDISCLI_AUTH for the password, with
-    /// redis://USER:@HOST:PORT.
+    /// redis://USER:@HOST:PORT. Or members of etcd, as etcd://USER@HOST:PORT,HOST:PORT, with
+    /// etcds:// for TLS, and the password in ETCDCTL_PASSWORD or REDISCLI_AUTH.
     pub(crate) source: String,
     /// Use TLS to the source, and trust the certificate authorities in this PEM file instead of the
     /// system's.

@@ -71,10 +71,9 @@ impl Progress {
         }
     }
 
-    /// Asks a follower to finish. Says whether there is one, and it was not asked before.
+    /// Asks the job to finish. Says whether it was not asked before.
     pub(super) fn ask_to_stop(&self) -> bool {
-        matches!(self.phase(), Phase::CatchingUp | Phase::Level)
-            && !self.is_asked_to_stop.swap(true, Ordering::Relaxed)
+        !self.is_asked_to_stop.swap(true, Ordering::Relaxed)
     }
 
     pub(super) fn is_asked_to_stop(&self) -> bool {

@@ -70,6 +70,20 @@ impl Tls {
         stream.map_err(Self::in_handshake)
     }
 
+    /// A stream to the server at `host:port`, on which HTTP/2 is offered.
+    ///
+    /// # Errors
+    /// If the handshake fails.
+    pub async fn connect_http2<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        server: &str,
+        socket: S,
+    ) -> io::Result<TlsStream<S>> {
+        let mut config = ClientConfig::clone(&self.0);
+        config.alpn_protocols = vec![b"h2".to_vec()];
+        Self(Arc::new(config)).connect(server, socket).await
+    }
+
     /// Explains an error of the socket that has ended a handshake.
     #[must_use]
     pub fn in_handshake(error: io::Error) -> io::Error {

@@ -15,6 +15,9 @@ const RDB_HEADS: [&[u8]; 2] = [b"REDIS", b"VALKE"];
 
 const GZIP: &[u8] = b"\x1f\x8b";
 
+/// The mark of etcd's database files, behind the 16 bytes of a page header.
+const BOLT: &[u8] = b"\xed\xda\x0c\xed";
+
 /// Bytes that tell every format.
 const HEAD_LENGTH: u64 = 512;
 
@@ -87,6 +90,13 @@ impl<'a> Content<'a> {
     fn refuse_foreign(&self) -> Result<(), Failure> {
         let has = |at: usize, mark: &[u8]| self.head.get(at..at + mark.len()) == Some(mark);
         let is_of_redis = is_rdb(&self.head) || is_commands(&self.head);
+        if has(16, BOLT) && !is_of_redis {
+            return Err(unfit(
+                format!("{} is a snapshot of etcd, which only etcd reads", self.name.display()),
+                "Restore it with `etcdutl snapshot restore`, start an etcd on the result, and \
+                 import etcd://HOST:PORT.",
+            ));
+        }
         let found = FOREIGN.iter().find(|(at, mark, ..)| has(*at, mark) && !is_of_redis);
         let Some((_, _, format, command)) = found else { return Ok(()) };
         let name = self.name.to_string_lossy();
