@@ -10,6 +10,7 @@
 
 mod actor;
 mod contender;
+pub(crate) mod etcd;
 mod feeds;
 mod journal;
 mod repeater;

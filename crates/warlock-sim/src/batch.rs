@@ -56,6 +56,7 @@ pub(crate) fn run(args: &RunArgs) -> ExitCode {
             changes: args.changes,
             backends: args.backends,
             read_leases: args.read_leases,
+            etcd: args.etcd,
             ..Options::default()
         },
         began: Instant::now(),
@@ -185,7 +186,7 @@ impl Batch<'_> {
     /// everything.
     fn idle(&self, totals: &Totals) -> Vec<&'static str> {
         let is_drawn = self.options.nodes.is_none() && self.options.changes.is_none();
-        match is_drawn && totals.seeds >= SEEDS_FOR_ALL {
+        match is_drawn && !self.options.etcd && totals.seeds >= SEEDS_FOR_ALL {
             true => totals.counters.idle(),
             false => Vec::new(),
         }

@@ -50,6 +50,7 @@ mod users;
 mod violation;
 
 pub use actors::judge_journal;
+pub(crate) use actors::{judge_etcd, no_oddity};
 pub use history::*;
 pub(crate) use progress::claimed_in_time;
 pub use protocol::*;

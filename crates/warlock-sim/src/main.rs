@@ -54,6 +54,9 @@ struct RunArgs {
     /// Give nodes read leases in every run, and not in about a third.
     #[arg(long)]
     read_leases: bool,
+    /// Have clients of etcd keys in every run, and not in one of twelve.
+    #[arg(long)]
+    etcd: bool,
     /// Threads, each with seeds of its own.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=256))]
     threads: u16,
@@ -88,6 +91,9 @@ struct ReplayArgs {
     /// If that was given to `run`.
     #[arg(long)]
     read_leases: bool,
+    /// If that was given to `run`.
+    #[arg(long)]
+    etcd: bool,
 }
 
 /// What `model` takes.
@@ -121,6 +127,7 @@ fn replay(args: &ReplayArgs) -> ExitCode {
         changes: args.changes,
         backends: args.backends,
         read_leases: args.read_leases,
+        etcd: args.etcd,
         trace_lines: args.lines,
     };
     let outcome = run_seed(args.seed, &options);

@@ -52,5 +52,6 @@ pub fn command(seed: u64, options: &Options) -> String {
     let changes = options.changes.map_or_else(String::new, |it| format!(" --changes {it}"));
     let backends = if options.backends { " --backends" } else { "" };
     let read_leases = if options.read_leases { " --read-leases" } else { "" };
-    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}")
+    let etcd = if options.etcd { " --etcd" } else { "" };
+    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}{etcd}")
 }

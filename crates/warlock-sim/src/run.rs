@@ -17,6 +17,8 @@ pub struct Options {
     pub backends: bool,
     /// Operators give nodes read leases; else that is drawn.
     pub read_leases: bool,
+    /// The actors are clients of etcd keys; else that is drawn.
+    pub etcd: bool,
     /// How many of the newest lines of the column log to keep; 0 keeps none, which is much faster
     /// and changes nothing else.
     pub trace_lines: usize,

@@ -8,6 +8,7 @@ mod actors;
 mod clients;
 mod clock;
 mod counters;
+mod etcd;
 mod faults;
 mod healing;
 mod local_limits;

@@ -102,6 +102,8 @@ pub(super) enum Expected {
     Once(Attempt),
     /// Something about a shared object.
     Shared(Question),
+    /// That to the call on etcd keys with this number.
+    Etcd(usize),
 }
 
 impl Actor {
@@ -155,8 +157,9 @@ impl Actor {
             self.role,
             Role::Consumer(_) | Role::Subscriber | Role::Tracker | Role::Contender | Role::Repeater
         );
-        let is_bound =
-            is_bound || matches!(self.role, Role::Editor | Role::Follower | Role::Sharer);
+        let is_bound = is_bound
+            || matches!(self.role, Role::Editor | Role::Follower | Role::Sharer)
+            || matches!(self.role, Role::EtcdWriter | Role::EtcdFollower);
         let stay_ns = if is_bound { self.random.around(self.pace.stay_ns) } else { u64::MAX };
         let (node, left_ns) = (Some(node), now_ns.saturating_add(stay_ns));
         self.connection = Connection { node, opened_ns: now_ns, left_ns, ..Connection::none() };
@@ -197,6 +200,14 @@ impl Actor {
             journal.hearings[place].is_open = false;
         }
         self.think(now_ns);
+    }
+
+    /// A new etcd revision was just revealed. Now is when a node that lags would answer wrongly.
+    pub(crate) fn prompt(&mut self, now_ns: u64) {
+        let is_idle = self.role == Role::EtcdFollower && self.connection.expected.is_empty();
+        if is_idle && self.random.chance(300) {
+            self.due_ns = now_ns;
+        }
     }
 
     /// When it wants its next [step](Self::step), unless something comes before.
@@ -304,6 +315,7 @@ impl Actor {
                     self.wonder(&format!("{reply:?} for {expected:?}"), journal);
                 }
             }
+            Expected::Etcd(call) => journal.etcd.end(call, reply.clone(), at_ns),
             Expected::Placed(id) => journal.place(id, at_ns),
             Expected::Clients => parked(reply).for_each(|id| journal.place(id, at_ns)),
             Expected::Found(id) => journal.end(id, Fate::Done(named(reply)), at_ns),
@@ -339,6 +351,8 @@ impl Actor {
         let is_refusal = REFUSALS.contains(&code) || REFUSING.iter().any(|it| text.contains(it));
         if let Some(id) = expected.deed() {
             journal.end(id, if is_refusal { Fate::Refused } else { Fate::Unknown }, now_ns);
+        } else if let (Expected::Etcd(call), true) = (expected, is_refusal) {
+            journal.etcd.end(call, Value::Error(text.to_owned()), now_ns);
         }
         if !is_refusal && code != "UNKNOWN" && !text.starts_with("ERR max number of clients") {
             return self.wonder(&format!("{text:?} for {expected:?}"), journal);
@@ -417,6 +431,7 @@ impl Expected {
             Self::Aside
             | Self::Once(_)
             | Self::Shared(_)
+            | Self::Etcd(_)
             | Self::Entries
             | Self::Bounds
             | Self::Subscribed
@@ -428,7 +443,14 @@ impl Expected {
 }
 
 /// How errors begin that say what a command has found.
-const VERDICTS: [&str; 4] = ["BUSYGROUP", "FENCED", "NOSESSION", "ERR the script"];
+const VERDICTS: [&str; 6] = [
+    "BUSYGROUP",
+    "FENCED",
+    "NOSESSION",
+    "ERR the script",
+    "ERR etcdserver: requested lease not found",
+    "ERR etcdserver: mvcc: required revision has been compacted",
+];
 
 /// How errors begin that say why a node has ended a wait.
 const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNOWN this node"];
@@ -437,12 +459,14 @@ const REASONS: [&str; 3] = ["UNBLOCKED the master", "UNBLOCKED the node", "UNKNO
 const REFUSALS: [&str; 6] = ["BUSY", "CLUSTERDOWN", "EXECABORT", "LOADING", "OOM", "UNBLOCKED"];
 
 /// Words of other such errors.
-const REFUSING: [&str; 5] = [
+const REFUSING: [&str; 7] = [
     "not executed",
     "too long: ask again",
     "newer feature version",
-    "'feed.create' needs feature version",
+    "' needs feature version",
     "unknown command 'FEED.CREATE'",
+    "unknown command 'ETCD.",
+    "CONFIG SET - 'etcd-history-bytes'",
 ];
 
 /// The pops of those clients that are parked, by the reply to `CLIENT LIST`.

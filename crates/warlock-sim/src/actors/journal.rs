@@ -28,6 +28,7 @@ pub struct Journal {
     /// What the followers of the feed were told.
     pub(crate) readings: Vec<Reading>,
     pub(crate) sharing: super::sharer::Sharing,
+    pub(crate) etcd: super::etcd::Calls,
     /// Deeds without a fate.
     pub(crate) open: BTreeSet<DeedId>,
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.

@@ -34,6 +34,10 @@ pub enum Role {
     Repeater,
     /// Changes and reads shared objects.
     Sharer,
+    /// Sends transactions on etcd keys, keeps leases, and compacts.
+    EtcdWriter,
+    /// Reads etcd keys, and follows their changes.
+    EtcdFollower,
     /// At the end feeds all who wait, empties the queues, and has the last word.
     Closer,
 }
@@ -115,6 +119,8 @@ impl Actor {
             | Role::Subscriber
             | Role::Contender
             | Role::Repeater
+            | Role::EtcdWriter
+            | Role::EtcdFollower
             | Role::Scripter => &[],
         };
         commands.iter().for_each(|command| self.ask(command, Expected::Aside));
@@ -152,6 +158,8 @@ impl Actor {
             Role::Scripter => self.run_script(now_ns, journal),
             Role::Repeater => self.repeat(now_ns),
             Role::Sharer => self.share(journal),
+            Role::EtcdWriter => several.for_each(|_| self.call_etcd(now_ns, &mut journal.etcd)),
+            Role::EtcdFollower => self.call_etcd(now_ns, &mut journal.etcd),
             Role::Closer => self.close(now_ns, journal),
         }
     }

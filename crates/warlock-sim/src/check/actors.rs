@@ -4,6 +4,7 @@ mod caches;
 mod duplicates;
 mod elements;
 mod endless;
+mod etcd;
 mod fairness;
 mod feeds;
 mod grants;
@@ -16,6 +17,7 @@ mod scripts;
 mod story;
 mod timeouts;
 
+pub(crate) use self::etcd::judge_etcd;
 use super::{TtlBound, Violation};
 use crate::actors::Journal;
 
@@ -41,9 +43,7 @@ use crate::actors::Journal;
 /// # Errors
 /// The first of them that does not hold.
 pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violation> {
-    if let Some(oddity) = journal.oddities.first() {
-        return Err(Violation::safety("replies", &[], oddity.clone()));
-    }
+    no_oddity(journal)?;
     elements::taken_once(journal)?;
     fairness::first_come_first_served(journal)?;
     timeouts::never_early(journal, bound)?;
@@ -60,4 +60,9 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
     once::one_execution_one_answer(journal, bound)?;
     endless::nobody_left(journal)?;
     elements::none_lost(journal)
+}
+
+/// No actor has had a reply that its request cannot have.
+pub(crate) fn no_oddity(journal: &Journal) -> Result<(), Violation> {
+    journal.oddities.first().map_or(Ok(()), |it| Err(Violation::safety("replies", &[], it.clone())))
 }

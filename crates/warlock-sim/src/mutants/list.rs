@@ -544,6 +544,13 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("L6", "PausedIsDead", "the watcher reports a paused process as dead"),
     simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
     simulated("L6", "AnyStartDies", "a death notice ends the lease of the next boot"),
+    simulated("E1", "RevisionPerKey", "each key of a request gets its own revision"),
+    simulated("E2", "OnlyFirstComparison", "only the first comparison of a transaction counts"),
+    simulated("E3", "OldReadSeesNewest", "a range at an old revision has the newest values"),
+    simulated("E4", "CompactedEventsSkipped", "a watch silently skips compacted events"),
+    simulated("E5", "ProgressOvertakesEvents", "a page covers a revision without its events"),
+    simulated("E6", "KeyOutlivesLease", "a key stays when its lease ends"),
+    simulated("E7", "HistoryUnbounded", "the history of etcd keys has no budget"),
 ];
 
 /// Leaves `count` of those `mutants` that the simulator finds, chosen by `seed`. The others need

@@ -9,6 +9,7 @@ use super::World;
 use super::players::Player;
 use super::profile::{FaultProfile, LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
+use crate::actors::etcd::Calls;
 use crate::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, Step};
 use crate::check::Violation;
 use crate::random::Random;
@@ -35,6 +36,9 @@ pub(super) struct Cast {
     has_feed: bool,
     pub(super) has_locks: bool,
     has_users: bool,
+    has_etcd: bool,
+    /// The history of the etcd keys outgrows its budget.
+    overflows: bool,
     pub(super) has_eviction: bool,
     /// A node that lags needs a snapshot, and has it before it gives its clients up.
     pub(super) has_short_log: bool,
@@ -85,7 +89,15 @@ impl Cast {
             think: random.pick(&[60, 150, 150, 400]) * MILLISECOND,
             stay: random.pick(&[1, 4, 60]) * SECOND,
             has_short_log: !(34..54).contains(&kind) && !random.chance(600),
+            ..Self::default()
         }
+    }
+
+    /// Clients of etcd keys in place of all others.
+    pub(super) fn of_etcd(self, overflows: bool) -> Self {
+        let Self { think, stay, has_short_log, .. } = self;
+        let (think, stay) = (think.max(150 * MILLISECOND), stay.min(3 * SECOND));
+        Self { has_etcd: true, overflows, think, stay, has_short_log, ..Self::default() }
     }
 
     pub(super) const fn memory_max(self) -> u64 {
@@ -109,6 +121,9 @@ impl Cast {
         }
         roles.extend(self.has_eviction.then_some(Role::Hoarder));
         roles.extend((!roles.is_empty()).then_some(Role::Closer));
+        if self.has_etcd {
+            roles.extend([[Role::EtcdWriter, Role::EtcdFollower]; 2].concat());
+        }
         roles
     }
 }
@@ -140,6 +155,7 @@ impl ClientActors {
             journal: Journal {
                 hides_places: profile.slow.long_command < LONG_COMMAND,
                 has_close_reasons: true,
+                etcd: Calls::new(profile.cast.overflows),
                 ..Journal::default()
             },
         }
@@ -272,22 +288,27 @@ impl World {
         if seats[actor].line == Some(connection) {
             self.trace.mix_bytes(bytes);
             self.trace.line(self.time, "actor", || format!("a{actor} gets {}", shown(bytes)));
-            let acknowledged = ledger.acknowledged;
+            let (acknowledged, revision) = (ledger.acknowledged, journal.etcd.newest);
             let step = seats[actor].actor.receive(bytes, self.time, journal, ledger);
             self.follow(actor, step);
             if self.actors.ledger.acknowledged > acknowledged {
-                self.prompt_people();
+                self.prompt_players();
+            } else if self.actors.journal.etcd.newest > revision {
+                self.check_etcd_history();
+                self.prompt_players();
             }
         }
     }
 
-    /// Has people act at once on a change of a user.
-    fn prompt_people(&mut self) {
+    /// Has clients act at once on a change of a user or of etcd keys.
+    fn prompt_players(&mut self) {
         for seat in 0..self.actors.seats.len() {
-            if let Player::Person(person) = &mut self.actors.seats[seat].actor {
-                person.prompt(self.time);
-                self.follow(seat, Step::Rest);
+            match &mut self.actors.seats[seat].actor {
+                Player::Person(person) => person.prompt(self.time),
+                Player::Actor(actor) => actor.prompt(self.time),
+                Player::Call(_) => continue,
             }
+            self.follow(seat, Step::Rest);
         }
     }
 
@@ -315,6 +336,8 @@ impl World {
     pub(super) fn close_actors(&mut self, healthy: u64) -> Result<(), Violation> {
         if self.actors.seats.is_empty() {
             return Ok(());
+        } else if self.profile.cast.has_etcd {
+            return self.close_etcd();
         }
         let settled = healthy + FORGOTTEN_AFTER + self.profile.applying;
         self.run_until(settled.max(self.time), |_| false)?;

@@ -335,6 +335,14 @@ counters! {
     user_waits_timed_out,
     /// Published messages that reached such clients.
     heard_by_users,
+    /// Revisions of etcd keys that clients saw.
+    etcd_revisions,
+    /// Those of them that the checker could replay.
+    etcd_revisions_replayed,
+    /// Reads and compactions of revisions that were compacted.
+    etcd_found_compacted,
+    /// Calls that were refused because their lease was over.
+    etcd_leases_over,
     /// Events of the simulation.
     events,
 }

@@ -32,6 +32,8 @@ const HOLDERS: u64 = 0x401d_e125;
 const REGIONS: u64 = 0x4e61_0a25;
 /// The same of priorities.
 const RANKS: u64 = 0x4a9c5;
+/// The same of clients of etcd keys.
+const ETCD: u64 = 0xe7cd;
 
 /// Clients that only read, in runs with read leases.
 pub(super) const READERS: usize = 2;
@@ -223,6 +225,7 @@ impl FaultProfile {
         profile.changes = Changes::drawn(seed, options);
         profile.slow = Slow::drawn(seed);
         profile.cast = Cast::drawn(seed);
+        profile.draw_etcd(seed, options);
         if profile.cast.has_queues && profile.slow.long_command > 200 {
             // Only then does it show who came first.
             profile.slow.long_command = LONG_COMMAND;
@@ -295,6 +298,20 @@ impl FaultProfile {
     /// The longest usual round trip between two nodes.
     pub(super) const fn round_trip(&self) -> u64 {
         2 * (self.latency + self.regions.one_way)
+    }
+
+    fn draw_etcd(&mut self, seed: u64, options: &Options) {
+        let mut random = Random::new(seed ^ ETCD);
+        if !(random.chance(83) || options.etcd) {
+            return;
+        }
+        // Long values would hardly get through slow links, or in many parts.
+        let has_room = self.slow.rate == 0 && self.slow.long_command >= 1_000;
+        self.cast = self.cast.of_etcd(has_room && random.chance(700));
+        if random.chance(600) {
+            // Else most of the run is over before the commands exist.
+            self.weights.upgrade = 0;
+        }
     }
 
     fn draw_holders(&mut self, seed: u64, options: &Options) {
