@@ -23,8 +23,9 @@ require_root() { # name of the script
 # Names the servers that scripts/setup has installed, unless others are named.
 use_newer_servers() {
     local pair variable program
-    for pair in REDIS7:redis7/bin/redis REDIS8:redis8/bin/redis VALKEY:valkey/bin/valkey; do
-        variable=${pair%:*}_SERVER program=$target/servers/${pair#*:}-server
+    for pair in {REDIS7:redis7,REDIS8:redis8}/bin/redis-server VALKEY:valkey/bin/valkey-server \
+        ETCD:etcd/bin/etcd; do
+        variable=${pair%:*}_SERVER program=$target/servers/${pair#*:}
         if [[ -z ${!variable:-} && -x $program ]]; then export "$variable=$program"; fi
     done
 }

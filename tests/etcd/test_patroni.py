@@ -1,0 +1,94 @@
+"""Follows docs/operating/patroni.md, with Patroni's default times."""
+
+import json
+import os
+import time
+from pathlib import Path
+
+from .servers import NEW, OLD, PROCESSES, Warlock, run, start, start_etcd, wait_for
+
+PATRONI, POSTGRES = Path(os.environ["PATRONI_BIN"]), Path(os.environ["POSTGRES_BIN"])
+TTL_S = 30
+
+
+def start_patroni(server: int, etcd3: dict[str, object]) -> None:
+    api, database = f"127.0.0.1:3160{server}", f"127.0.0.1:3170{server}"
+    settings = {
+        "scope": "shop",
+        "namespace": "/service/",
+        "name": f"pg{server}",
+        "etcd3": etcd3,
+        "restapi": {"listen": api, "connect_address": api},
+        "bootstrap": {"dcs": {"ttl": TTL_S}, "initdb": ["no-sync"]},
+        "postgresql": {
+            "listen": database,
+            "connect_address": database,
+            "bin_dir": str(POSTGRES),
+            "data_dir": os.path.abspath(f"pg{server}"),
+            "pgpass": os.path.abspath(f"pg{server}.pass"),
+            "parameters": {"unix_socket_directories": "", "fsync": "off"},
+            "authentication": {it: {"username": it} for it in ("superuser", "replication")},
+        },
+        "watchdog": {"mode": "off"},
+    }
+    file = Path(f"pg{server}.yml")
+    file.write_text(json.dumps(settings))
+    # PostgreSQL does not run as root.
+    start(f"pg{server}", "unshare", "--map-user=nobody", PATRONI / "patroni", file)
+
+
+def patronictl(arguments: str) -> str:
+    return run(PATRONI / "patronictl", f"-c pg1.yml {arguments}")
+
+
+def roles() -> list[str]:
+    members = json.loads(patronictl("list --format json"))
+    return [it["Role"] for it in members if it["State"] in ("running", "streaming")]
+
+
+def sql(server: int, query: str) -> str:
+    flags = f"-h 127.0.0.1 -p 3170{server} -U superuser -XAt -v ON_ERROR_STOP=1 postgres"
+    return run(POSTGRES / "psql", flags, query).strip()
+
+
+def stop_patroni() -> None:
+    for name in ("pg2", "pg1"):
+        PROCESSES[name].terminate()
+        PROCESSES[name].wait()
+
+
+def test_postgres_stays_primary_through_the_move_and_a_failover(warlock: Warlock) -> None:
+    start_etcd()
+    start_patroni(1, {"hosts": [OLD]})
+    wait_for(lambda: sql(1, "create table orders ()"))
+    start_patroni(2, {"hosts": [OLD]})
+    wait_for(lambda: sql(2, "select count(*) from orders") and roles() == ["Leader", "Replica"])
+    started = sql(1, "select pg_postmaster_start_time()")
+    warlock.secure()
+    warlock.admin("exec ACL SETUSER patroni on >PASSWORD ~/service/shop/* +@etcd")
+
+    patronictl("pause --wait")
+    stop_patroni()
+    warlock.admin(f"import etcd://{OLD}")
+    PROCESSES["etcd"].kill()
+    login = {"username": "patroni", "password": "PASSWORD", "protocol": "https", "cacert": "ca.pem"}
+    logs = [Path("pg1.log"), Path("pg2.log")]
+    for server, log in enumerate(logs, 1):
+        log.write_text("")
+        start_patroni(server, {"hosts": NEW, **login})
+    wait_for(lambda: all("PAUSE: no action" in log.read_text() for log in logs))
+    assert "Success" in patronictl("resume --wait")
+
+    # Every lease from before the failover runs out unless it is renewed.
+    warlock.kill_master()
+    orders = TTL_S + 5
+    for _ in range(orders):
+        sql(1, "insert into orders default values")
+        time.sleep(1)
+    assert sql(1, "select pg_postmaster_start_time()") == started
+    assert wait_for(roles) == ["Leader", "Replica"]
+    wait_for(lambda: sql(2, "select count(*) from orders") == str(orders))
+
+    PROCESSES["pg1"].terminate()
+    wait_for(lambda: sql(2, "insert into orders default values"))
+    stop_patroni()
