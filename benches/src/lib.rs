@@ -13,6 +13,7 @@ pub mod closed_loop;
 pub mod crowd;
 pub mod environment;
 pub mod etcd_load;
+mod grpc;
 pub mod http_load;
 pub mod link;
 pub mod machine;

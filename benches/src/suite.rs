@@ -15,8 +15,8 @@ use crate::cases::failover::Departure;
 use crate::cases::import::imported;
 use crate::cases::standard::{self, Standard};
 use crate::cases::{
-    applications, backends, counts, distance, eviction, failover, feeds, footprint, gateway, large,
-    listeners, locks, membership, python, security, snapshots,
+    applications, backends, counts, distance, etcd, eviction, failover, feeds, footprint, gateway,
+    large, listeners, locks, membership, python, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -90,7 +90,8 @@ impl Suite {
             Case::Applications => self.compare_applications(),
             Case::Counts => self.count_instructions(),
             Case::Sweep => self.compare_commands(),
-            Case::Etcd => self.contest_etcd(),
+            Case::EtcdNative => self.contest_etcd(),
+            Case::Etcd => self.measure_etcd_api(),
             Case::Locks => self.measure_clients(locks::measure),
             Case::Python => self.compare_python(),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
@@ -174,7 +175,7 @@ impl Suite {
     }
 
     fn contest_etcd(&mut self) -> Result<()> {
-        let (case, workload) = (Case::Etcd.name(), Workload::default());
+        let (case, workload) = (Case::EtcdNative.name(), Workload::default());
         let contest =
             Contest { case, name: "SET vs etcd put", workload, floor: Floor::AtLeast(8.0) };
         let plan = self.settings.plan;
@@ -184,6 +185,13 @@ impl Suite {
         let locks = locks::against_etcd(warlock, &etcd, plan)?;
         self.bars.extend(bars.into_iter().chain([locks]));
         self.runs.push(runs);
+        Ok(())
+    }
+
+    fn measure_etcd_api(&mut self) -> Result<()> {
+        self.stop_shared();
+        etcd::calls(&self.settings)?.into_iter().for_each(|result| self.record(result));
+        self.bars.extend(etcd::times(&self.settings)?);
         Ok(())
     }
 

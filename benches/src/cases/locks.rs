@@ -85,7 +85,7 @@ pub fn against_etcd(warlock: &mut Warlock, etcd: &Etcd, plan: Plan) -> Result<Ba
         in_turns(plan, ours, || etcd_load::locks_per_second(other, CLIENTS, name, plan.run))?;
     let figure = "locks taken and released, 1,000 names, 50 clients, vs etcd";
     let both = format!("{} / {}", warlock.description(), etcd.description());
-    Ok(ratio("etcd", figure, Floor::AtLeast(10.0), spreads, "a second").on(both))
+    Ok(ratio("etcd-native", figure, Floor::AtLeast(10.0), spreads, "a second").on(both))
 }
 
 /// What it costs to keep sessions alive, each of which is renewed at a moment of its own.

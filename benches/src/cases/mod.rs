@@ -5,6 +5,7 @@ pub mod backends;
 pub mod contests;
 pub mod counts;
 pub mod distance;
+pub mod etcd;
 pub mod eviction;
 pub mod failover;
 pub mod feeds;

@@ -34,6 +34,8 @@ pub enum Case {
     /// Processor time for 100,000 sessions.
     Sessions,
     /// SET and locks against an etcd cluster.
+    EtcdNative,
+    /// The etcd API against etcd: single keys, a list, watches and a failover.
     Etcd,
     /// Instructions, system calls, allocations, syncs and bytes per operation, against budgets.
     Counts,
@@ -121,6 +123,7 @@ impl Case {
             Self::Scripts => "scripts",
             Self::ReadScripts => "read-scripts",
             Self::Sessions => "sessions",
+            Self::EtcdNative => "etcd-native",
             Self::Etcd => "etcd",
             Self::Fsyncs => "fsyncs",
             Self::SystemCalls => "system-calls",

@@ -22,6 +22,7 @@ use warlock_support::wait::wait_for;
 
 use super::{System, data_directory};
 use crate::client::Client;
+use crate::etcd_load::EtcdLoad;
 use crate::link::Access;
 use crate::resp::RespLoad;
 use crate::workload::{Load, Workload};
@@ -64,6 +65,7 @@ pub struct Warlock {
     access: Access,
     /// The index of the node that takes the load instead of the master.
     follower: Option<usize>,
+    uses_etcd_api: bool,
     directory: TempDir,
     /// Those of the initial members, and of each node that has joined.
     ports: Vec<Reserved>,
@@ -89,6 +91,11 @@ impl Node {
     /// Where `warlockd dev` has put its gateway.
     pub fn gateway(&self) -> SocketAddr {
         SocketAddr::new(self.client.ip(), self.client.port() + 300)
+    }
+
+    /// Where `warlockd dev` has put its etcd API.
+    fn etcd(&self) -> SocketAddr {
+        SocketAddr::new(self.client.ip(), self.client.port() + 400)
     }
 
     /// Whether its process runs.
@@ -141,8 +148,16 @@ impl Warlock {
         let description = format!("Warlock {version}, {} nodes, fsync", nodes.len());
         let access = Access::default();
         let ports = vec![ports];
-        let cluster =
-            Self { supervisor, nodes, description, access, follower: None, directory, ports };
+        let cluster = Self {
+            supervisor,
+            nodes,
+            description,
+            access,
+            follower: None,
+            uses_etcd_api: false,
+            directory,
+            ports,
+        };
         cluster.wait_healthy(options.patience)?;
         Ok(cluster)
     }
@@ -157,6 +172,18 @@ impl Warlock {
     pub fn use_follower(&mut self) -> Result<usize> {
         let index = (self.master()? + 1) % self.nodes.len();
         Ok(*self.follower.insert(index))
+    }
+
+    /// Has all further load use gRPC.
+    pub const fn use_etcd_api(&mut self) {
+        self.uses_etcd_api = true;
+    }
+
+    /// The etcd API of each node, with that of the master first.
+    pub fn etcd_endpoints(&mut self) -> Result<Vec<SocketAddr>> {
+        let mut endpoints = Vec::from_iter(self.nodes.iter().map(Node::etcd));
+        endpoints.swap(0, self.master()?);
+        Ok(endpoints)
     }
 
     /// How load connects.
@@ -359,6 +386,9 @@ impl System for Warlock {
             Some(index) => &self.nodes[index],
             None => self.named_master()?,
         };
+        if self.uses_etcd_api {
+            return Ok(Box::new(EtcdLoad::connect(node.etcd(), workload)?));
+        }
         Ok(Box::new(RespLoad::connect_with(node.client, workload, &self.access)?))
     }
 }
