@@ -10,6 +10,7 @@
 mod bystanders;
 mod connection;
 mod dump;
+mod etcd;
 mod generator;
 mod reset;
 mod samples;
@@ -31,6 +32,7 @@ use warlock_wal::{FsFile, SnapshotReader};
 use self::bystanders::{BUSY_DB, Listeners, await_expiry, while_writing, write_expiring};
 use self::connection::Connection;
 use self::dump::Dump;
+use self::etcd::EtcdDump;
 use self::generator::Generator;
 use self::steps::{Deployment, HOME, Step};
 use self::token::Token;
@@ -101,7 +103,8 @@ impl Lifecycle {
         while !steps.is_empty() {
             let step = steps.swap_remove(self.draw.below(steps.len()));
             let kinds = self.take(step);
-            let missing: Vec<_> = lasting.difference(&kinds).collect();
+            let mut missing: Vec<_> = lasting.difference(&kinds).map(String::as_str).collect();
+            missing.retain(|it| !(step.founds_cluster() && EtcdDump::HISTORY_KINDS.contains(it)));
             assert!(missing.is_empty(), "absent after {step:?}: {missing:?}; see samples.rs");
             self.unseen.retain(|kind| !kinds.contains(kind));
         }
@@ -114,14 +117,17 @@ impl Lifecycle {
     fn take(&mut self, step: Step) -> BTreeSet<String> {
         println!("{:6.1?} {step:?}", self.started.elapsed());
         let home = self.deployment.cluster.node(HOME).client;
-        let expected = self.write_round();
+        let mut expected = self.write_round();
         let token = Token::issue(&self.deployment.cluster, self.generator.round - 1);
         let listeners = Listeners::start(home);
         write_expiring(&mut Connection::new(home), self.draw.one(&[300, 800, 1500]));
         let seed = self.draw.below(1 << 30) as u64;
         while_writing(home, seed, || self.deployment.run(step));
-        let is_new_cluster = matches!(step, Step::BackupAndRestore | Step::Recover);
-        self.generator.placement.take_if(|_| is_new_cluster);
+        let is_new_cluster = step.founds_cluster();
+        if is_new_cluster {
+            self.generator.placement = None;
+            expected.1.follow_restore(&mut Connection::new(home));
+        }
         self.verify(&expected, &format!("{step:?}"));
         for (id, _) in self.deployment.running() {
             let is_valid = token.is_valid_on(self.deployment.cluster.node(id));
@@ -144,19 +150,20 @@ impl Lifecycle {
     }
 
     /// Changes the state, and returns its dump.
-    fn write_round(&mut self) -> Dump {
+    fn write_round(&mut self) -> (Dump, EtcdDump) {
         let address = self.any_node();
         self.generator.write_round(address);
-        self.dump(address)
+        (self.dump(address), EtcdDump::read(&mut Connection::new(address)))
     }
 
     /// Checks that every node has the expected state, and the same of all the rest.
-    fn verify(&mut self, expected: &Dump, after: &str) {
+    fn verify(&mut self, (expected, etcd): &(Dump, EtcdDump), after: &str) {
         let nodes = self.deployment.running();
         for &(id, address) in &nodes {
             if let Err(differences) = expected.compare(&self.dump(address), self.tolerance()) {
                 panic!("the state of n{id} differs after {after}:\n{differences}");
             }
+            assert_eq!(EtcdDump::read(&mut Connection::new(address)), *etcd, "n{id} after {after}");
             self.generator.check_users(address);
             self.generator.check_placement(address);
         }

@@ -2,6 +2,7 @@
 
 mod access;
 mod clients;
+mod etcd;
 mod faults;
 mod gateway;
 mod lifecycle;

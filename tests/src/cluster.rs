@@ -34,6 +34,7 @@ pub struct Builder {
     settings: String,
     namespaces: bool,
     has_gateway: bool,
+    has_etcd: bool,
     delay: Option<std::time::Duration>,
     data: Vec<(u16, PathBuf)>,
     name: Option<String>,
@@ -74,6 +75,13 @@ impl Builder {
     #[must_use]
     pub const fn with_gateway(mut self) -> Self {
         self.has_gateway = true;
+        self
+    }
+
+    /// Has every node serve the etcd API at its [`Node::etcd_address`].
+    #[must_use]
+    pub const fn with_etcd(mut self) -> Self {
+        self.has_etcd = true;
         self
     }
 
@@ -166,6 +174,9 @@ impl Builder {
             if self.has_gateway {
                 listen += &format!("gateway.listen = \"{}\"\n", node.gateway_address());
             }
+            if self.has_etcd {
+                listen += &format!("etcd.listen = \"{}\"\n", node.etcd_address());
+            }
             let start = match node.id {
                 id if id <= founders => format!("[cluster.initial_members]\n{members}"),
                 1 => "start = \"bootstrap\"\n".to_owned(),
@@ -199,6 +210,7 @@ impl Cluster {
             settings: String::new(),
             namespaces: false,
             has_gateway: false,
+            has_etcd: false,
             delay: None,
             data: Vec::new(),
             name: None,

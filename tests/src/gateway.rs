@@ -84,6 +84,18 @@ impl Http {
     /// # Errors
     /// Nobody listens there, or a text is not as described.
     pub fn connect_tls(address: SocketAddr, ca: &str, identity: Option<&str>) -> io::Result<Self> {
+        let config = Self::tls_config(ca, identity)?;
+        let session = ClientConnection::new(Arc::new(config), ServerName::from(address.ip()));
+        let session = session.map_err(io::Error::other)?;
+        let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+        Self::over(stream, |stream| Box::new(StreamOwned::new(session, stream)))
+    }
+
+    /// The settings of [`Self::connect_tls`]. Like a browser, it offers HTTP/2 first.
+    ///
+    /// # Errors
+    /// A text is not as described there.
+    pub fn tls_config(ca: &str, identity: Option<&str>) -> io::Result<ClientConfig> {
         let chain =
             |pem: &str| Vec::from_iter(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
         let mut roots = RootCertStore::empty();
@@ -102,10 +114,7 @@ impl Http {
             }
         };
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        let session = ClientConnection::new(Arc::new(config), ServerName::from(address.ip()));
-        let session = session.map_err(io::Error::other)?;
-        let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-        Self::over(stream, |stream| Box::new(StreamOwned::new(session, stream)))
+        Ok(config)
     }
 
     fn over(

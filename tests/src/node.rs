@@ -28,6 +28,8 @@ const QUESTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How far the port of a gateway is above that of the metrics.
 const GATEWAY_DISTANCE: u16 = 10_000;
+/// The same for the etcd API.
+const ETCD_DISTANCE: u16 = 20_000;
 
 /// One node. Its process is killed when it is dropped.
 #[derive(Debug)]
@@ -424,6 +426,12 @@ impl Node {
     #[must_use]
     pub const fn gateway_address(&self) -> SocketAddr {
         SocketAddr::new(self.http.ip(), self.http.port() + GATEWAY_DISTANCE)
+    }
+
+    /// Where its etcd API is, in a cluster that was built [with one](crate::Builder::with_etcd).
+    #[must_use]
+    pub const fn etcd_address(&self) -> SocketAddr {
+        SocketAddr::new(self.http.ip(), self.http.port() + ETCD_DISTANCE)
     }
 
     /// A plain connection to its HTTP API, from inside its network.

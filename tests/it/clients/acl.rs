@@ -142,7 +142,7 @@ impl Oracle {
         let sign = draw.one(&["+", "+", "-"]);
         match draw.below(9) {
             0 | 1 => format!("{}~{}", draw.one(&["", "%R", "%w", "%RW"]), draw.one(PATTERNS)),
-            2 | 3 => format!("{sign}@{}", draw.one(&CATEGORIES[..CATEGORIES.len() - 1])),
+            2 | 3 => format!("{sign}@{}", draw.one(&CATEGORIES[..CATEGORIES.len() - 2])),
             4 => format!("{sign}{}", draw.one(&self.specs).name),
             5 => {
                 let names = ["config", "CONFIG|get", "client", "client|id", "xinfo|stream"];

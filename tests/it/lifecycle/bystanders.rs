@@ -21,7 +21,7 @@ const EXPIRING_DB: usize = DATABASES - 2;
 const BLOCKING_DB: usize = DATABASES - 1;
 
 /// What a client sends, what another one sends to wake it, and a part of what it then receives.
-const CLIENTS: [[&str; 3]; 9] = [
+const CLIENTS: [[&str; 3]; 10] = [
     ["BLPOP list 0", "RPUSH list woken", "woken"],
     ["BZPOPMIN sorted 0", "ZADD sorted 1 woken", "woken"],
     ["XREAD BLOCK 0 STREAMS stream $", "XADD stream * woken 1", "woken"],
@@ -34,6 +34,7 @@ const CLIENTS: [[&str; 3]; 9] = [
     ["SUBSCRIBE channel", "PUBLISH channel woken", "woken"],
     ["PSUBSCRIBE pattern*", "PUBLISH pattern1 woken", "woken"],
     ["SSUBSCRIBE shard", "SPUBLISH shard woken", "woken"],
+    ["ETCD.SUBSCRIBE", "ETCD.TXN PUT woken 1", "__etcd__"],
     ["CLIENT TRACKING ON BCAST PREFIX tracked", "SET tracked 1", "invalidate"],
 ];
 /// So many of them, from the first, get no reply until they are woken.

@@ -69,6 +69,7 @@ impl Generator {
         self.write_values();
         self.write_scripts();
         self.write_locks();
+        self.write_etcd();
         self.write_settings();
         self.write_users();
         self.write_placement();
@@ -152,7 +153,7 @@ impl Generator {
 pub(super) fn drawable(filter: impl Fn(&CommandSpec) -> bool) -> Vec<&'static CommandSpec> {
     let specs = COMMANDS.iter().filter(|spec| {
         let has_writes = spec.subcommands.iter().chain([*spec]).any(|it| it.class == Class::Write);
-        has_writes && !["feed", "scripting", "lock", "shared"].contains(&spec.group)
+        has_writes && !["etcd", "feed", "scripting", "lock", "shared"].contains(&spec.group)
     });
     specs.filter(|spec| !spec.name.ends_with("subscribe") && filter(spec)).collect()
 }

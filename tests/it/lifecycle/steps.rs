@@ -48,6 +48,10 @@ impl Step {
         Self::Recover,
     ];
 
+    pub(super) const fn founds_cluster(self) -> bool {
+        matches!(self, Self::BackupAndRestore | Self::Recover)
+    }
+
     /// Whether [`HOME`] keeps its connections.
     pub(super) const fn keeps_clients(self) -> bool {
         matches!(self, Self::KillOne | Self::Reset | Self::Join | Self::ChangeBackend)

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use tempfile::TempDir;
+use warlock_support::http::http_get;
 use warlock_tests::{Client, DevCluster, Process, admin, eventually, warlockd};
 
 /// Writes through a node until that works: an election may be under way.
@@ -37,6 +38,11 @@ fn the_ready_line_says_where_everything_is() {
     let mut client = Client::connect(clients[1]).unwrap();
     assert_eq!(client.text(&["SET", "k", "v"]), "OK");
     assert_eq!(get(clients[2], "k"), "v");
+    let urls = [400, 401, 402].map(|offset| format!("http://127.0.0.1:{}", base + offset));
+    let line = format!("\netcd {}\n", urls.join(","));
+    eventually("the etcd line", || dev.output().contains(&line).then_some(()).ok_or(dev.output()));
+    let version = http_get(SocketAddr::new(clients[0].ip(), base + 400), "/version").unwrap();
+    assert!(version.contains("etcdserver"), "{version}");
     let data = dev.ready.data.clone();
     assert!(data.is_dir());
     let finished = dev.interrupt();

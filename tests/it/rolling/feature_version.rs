@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use serde_json::json;
 use warlock_tests::releases::state;
-use warlock_tests::{Cluster, Node, eventually};
+use warlock_tests::{Cluster, Node, eventually, text};
 
 use super::Version::{Manual, New, Old};
 use super::upgrade::{assert_same_state, fillable};
@@ -13,6 +14,7 @@ use super::{
     NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, restart_as,
     start_as,
 };
+use crate::etcd::client::Etcd;
 
 /// Runs `upgrade finish`, which must refuse and name the node that is in the way.
 #[track_caller]
@@ -21,6 +23,22 @@ fn assert_finish_refused(node: &Node, culprit: &str) {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(!output.status.success() && said.contains(culprit), "{output:?}");
     assert_eq!(feature_version(node), old_feature_version());
+}
+
+/// Checks that the etcd API, its ACL category and its setting all name the feature version.
+fn assert_etcd_refused(node: &Node) {
+    let names_version = |said: String| said.contains("feature version").then_some(()).ok_or(said);
+    for method in ["Put", "Range", "LeaseGrant", "Watch"] {
+        eventually(method, || {
+            names_version(Etcd::of(node).call(method, json!({"key": "key"})).expect_err(method))
+        });
+    }
+    for line in ["ACL SETUSER app +@etcd", "CONFIG SET etcd-history-bytes 1mb", "ETCD.TXN DEL k"] {
+        eventually(line, || {
+            let reply = node.connect().call(&Vec::from_iter(line.split(' ')));
+            names_version(text(&reply.map_err(|lost| lost.to_string())?))
+        });
+    }
 }
 
 /// Every file below `directory` with its bytes.
@@ -81,7 +99,12 @@ fn a_manual_upgrade_can_be_undone_after_the_last_node() {
 #[test]
 fn finish_waits_for_every_member() {
     let mut cluster = old_cluster("memory").start();
-    restart_as(&mut cluster, 1, Manual);
+    let node = cluster.node_mut(1);
+    node.terminate();
+    Manual.install(node);
+    node.start_with(&["--etcd.listen", &node.etcd_address().to_string()]);
+    cluster.await_ready();
+    cluster.await_company();
     restart_as(&mut cluster, 2, Manual);
     cluster.make_master(1);
     let status = New.json(cluster.node(1), &["upgrade", "status"]);
@@ -93,6 +116,7 @@ fn finish_waits_for_every_member() {
     let released = Old.done(cluster.node(3), &["--version"]);
     assert_eq!(released.split_whitespace().nth(1), Some(version), "{status}");
     assert_finish_refused(cluster.node(1), "n3");
+    assert_etcd_refused(cluster.node(1));
 
     // A silent member may have gone back to the old release.
     restart_as(&mut cluster, 3, Manual);
@@ -104,6 +128,7 @@ fn finish_waits_for_every_member() {
     New.done(cluster.node(2), &["upgrade", "finish"]);
     assert_eq!(feature_version(cluster.node(2)), NEWEST);
     await_feature_version(&cluster, &[1, 3], NEWEST);
+    Etcd::of(cluster.node(1)).ok("Put", json!({"key": "key"}));
     cluster.await_agreement();
 }
 

@@ -1,0 +1,71 @@
+//! The memory of etcd keys (E7), and where an operator sees them.
+
+use serde_json::json;
+use warlock_tests::{eventually, operate};
+
+use super::client::Etcd;
+use super::{await_metric, builder, command};
+
+const NO_SPACE: &str = "8 etcdserver: mvcc: database space exceeded";
+
+#[test]
+fn memory_is_freed_without_an_operator_and_no_key_is_evicted() {
+    let mut cluster = builder().set("backend.memory_max", "2000000").start();
+    let (node, value) = (cluster.node(1), "x".repeat(40_000));
+    let client = Etcd::of(node);
+    let (lease, first) = (client.grant(), client.put("kept", ""));
+    // All versions together would take twice the limit.
+    (0..100).for_each(|_| _ = client.put("kept", &value));
+    let error = client.call("Range", json!({"key": "kept", "revision": first})).unwrap_err();
+    assert_eq!(error, "11 etcdserver: mvcc: required revision has been compacted");
+
+    let fill = |it: usize| client.call("Put", json!({"key": format!("fill/{it}"), "value": value}));
+    let refusals = Vec::from_iter((0..70).filter_map(|it| fill(it).err()));
+    assert!(refusals.len() >= 15 && refusals.iter().all(|it| it == NO_SPACE), "{refusals:?}");
+    assert_eq!(client.ok("LeaseKeepAlive", json!({"ID": lease}))["TTL"], 3600);
+    let deletion = client.ok("DeleteRange", json!({"key": "fill/", "range_end": "fill0"}));
+    assert_eq!(deletion["deleted"], 70 - refusals.len());
+    (0..20).for_each(|it| drop(eventually("writes resume", || fill(it))));
+
+    command(node, "CONFIG SET maxmemory-policy allkeys-lru");
+    (0..70).for_each(|it| drop(command(node, &format!("SET page:{it} {value}"))));
+    (20..30).for_each(|it| drop(eventually("the cache makes room", || fill(it))));
+    assert!(command(node, "DBSIZE").parse::<u32>().unwrap() < 50);
+    command(node, "FLUSHALL");
+    let all = json!({"key": "\0", "range_end": "\0", "count_only": true});
+    assert_eq!(client.ok("Range", all)["count"], 31);
+    cluster.await_agreement();
+}
+
+#[test]
+fn status_metrics_verify_and_export_count_the_keys() {
+    let cluster = builder().start();
+    let (node, client) = (cluster.node(1), Etcd::of(cluster.node(2)));
+    ["a", "b", "b"].into_iter().for_each(|key| _ = client.put(key, ""));
+    client.ok("Put", json!({"key": "c", "lease": client.grant()}));
+    client.ok("Compact", json!({"revision": 2}));
+    let mut watch = client.watch(json!({"key": "c"}));
+    for (name, value) in
+        [("keys", 3), ("leases", 1), ("watches", 1), ("revision", 5), ("compacted_revision", 2)]
+    {
+        await_metric(cluster.node(2), &format!("warlock_etcd_{name}"), value);
+    }
+    let await_output = |arguments: &[&str], part: &str| {
+        eventually(part, || {
+            let output = operate(node, arguments);
+            let said = format!("{output:?}");
+            (output.status.success() && said.contains(part)).then_some(()).ok_or(said)
+        });
+    };
+    let [backup, export] =
+        ["backup", "export.rdb"].map(|it| cluster.directory().join(it).display().to_string());
+    await_output(&["status"], "etcd revision 5: 3 keys, 1 lease, 1 watch,");
+    await_output(&["backup", &backup, "--overwrite"], "3 etcd keys");
+    await_output(&["verify", &backup], "3 etcd keys");
+    await_output(&["export", &export, "--overwrite"], "3 etcd keys");
+
+    let session = command(node, "SESSION.LIST");
+    command(node, &format!("SESSION.CLOSE {}", session.trim_matches(['[', ']'])));
+    assert_eq!(watch.events_until(6)[0]["type"], "DELETE");
+    await_metric(node, "warlock_etcd_leases", 0);
+}
