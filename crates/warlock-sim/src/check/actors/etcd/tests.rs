@@ -18,7 +18,7 @@ fn broken(outcome: Option<Value>, ms: u64, events: &[(&str, [i64; 4])]) -> Optio
     outcome.into_iter().for_each(|reply| calls.end(put, reply, 3));
     let (mut page, mut previous, mut newest) = (Vec::new(), Value::Null, 1);
     for (value, numbers) in events {
-        let pair = array(&["a", value].map(|it| Value::Bulk(it.into())), numbers);
+        let pair = array(&["a", *value].map(|it| Value::Bulk(it.into())), numbers);
         page.extend([pair.clone(), previous]);
         (previous, newest) = (pair, newest + 1);
     }
