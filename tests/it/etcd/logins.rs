@@ -28,7 +28,7 @@ fn a_login_works_on_every_node_and_only_while_its_rights_last() {
     for (client, expected) in [
         (stranger.clone(), "3 etcdserver: user name is empty"),
         (stranger.with("token", "invented"), INVALID_TOKEN),
-        (Etcd::of(secured.cluster.node(1)), "TLS"),
+        (Etcd::of(secured.cluster.node(1)), "7 tls-clients is required"),
     ] {
         let refusal = client.call("Range", key.clone()).unwrap_err();
         assert!(refusal.contains(expected), "{refusal}");
