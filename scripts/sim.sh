@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs seeds of the simulator on all cores, optimised and with every assertion on.
 #   scripts/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice] [--json]
-#                  [--read-leases]
+#                  [--read-leases] [--etcd]
 #   scripts/sim.sh replay SEED [--lines K] [--nodes N]
 #   scripts/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
 set -o errexit -o nounset -o pipefail

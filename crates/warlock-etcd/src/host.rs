@@ -38,6 +38,8 @@ pub struct Facts {
     pub bytes: u64,
     /// It has no vote.
     pub is_learner: bool,
-    /// Why it cannot serve clients.
-    pub unready: Option<String>,
+    /// It can serve clients.
+    pub is_ready: bool,
+    /// The memory or the disks have no room for more keys.
+    pub is_full: bool,
 }

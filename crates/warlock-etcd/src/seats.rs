@@ -181,7 +181,7 @@ impl Table {
             let stalled = self.uses.iter().filter(|(_, it)| has_stalled(it));
             match stalled.max_by_key(|(_, it)| it.bytes) {
                 Some((&largest, _)) if self.bytes + more > self.bytes_max / 2 => {
-                    self.remove(largest)
+                    self.remove(largest);
                 }
                 Some(_) | None => break,
             }

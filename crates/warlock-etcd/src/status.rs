@@ -49,7 +49,7 @@ const NO_USER: Status = Code::InvalidArgument.saying("etcdserver: user name is e
 const INVALID_TOKEN: Status = Code::Unauthenticated.saying("etcdserver: invalid auth token");
 const WRONG_PASSWORD: Status =
     Code::InvalidArgument.saying("etcdserver: authentication failed, invalid user ID or password");
-const NO_SPACE: Status =
+pub(crate) const NO_SPACE: Status =
     Code::ResourceExhausted.saying("etcdserver: mvcc: database space exceeded");
 
 /// The store refuses in the words of etcd. All texts but these are about an invalid argument.

@@ -190,6 +190,13 @@ fn memory_summary(memory: &MemoryStatus) -> String {
 
 /// A line about the etcd API, once it is used.
 fn etcd_summary(etcd: EtcdStatus) -> Option<String> {
+    if etcd.importing {
+        return Some(format!(
+            "\nwarning: {}. {}\n",
+            EtcdStatus::IMPORTING,
+            EtcdStatus::IMPORT_REMEDY
+        ));
+    }
     let EtcdStatus { revision, keys, leases, watches, history_bytes, .. } = etcd;
     (revision + leases + watches > 1).then(|| {
         let (keys, leases) = (counted(keys, "key"), counted(leases, "lease"));

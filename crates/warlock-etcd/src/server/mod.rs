@@ -25,6 +25,7 @@ use crate::host::Host;
 use crate::limits::{REPLY_BYTES_MAX, START_TIME_MAX};
 use crate::seats::Seats;
 use crate::services::Api;
+use crate::services::cluster::learn_members;
 use crate::watches::Readers;
 
 /// How often a starting or stopping server looks again, and how long it waits after a failed
@@ -74,6 +75,7 @@ async fn run(
     tokio::select! {
         never = accept(listener, &api, &tls, &seats, &conditions) => match never {},
         never = conditions.follow(&*api.cluster) => match never {},
+        never = learn_members(&*api.cluster) => match never {},
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
     }
     conditions.stop();
@@ -93,7 +95,7 @@ async fn accept(
 ) -> Infallible {
     // Clients spread their requests over all nodes that answer, and do not repeat a refused write.
     let readiness = async {
-        while api.cluster.facts().unready.is_some() {
+        while !api.cluster.facts().is_ready {
             sleep(PAUSE).await;
         }
     };

@@ -8,7 +8,7 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use serde_json::json;
 
 use super::condition::Conditions;
@@ -125,7 +125,7 @@ pub(super) async fn answer(
     let found = match route {
         Some(route) => ROUTES.iter().find(|(_, routes, _)| routes.contains(&route)),
         None if is_grpc => ROUTES.iter().find(|(method, ..)| *method == path),
-        None => return describe(path, &client),
+        None => return describe(&parts.uri, &client),
     };
     let Some((.., handler)) = found else { return refusal(wire, &unimplemented(path)) };
     if parts.method != Method::POST {
@@ -140,9 +140,11 @@ pub(super) async fn answer(
 }
 
 /// The pages beside the API.
-fn describe(path: &str, client: &Client) -> Response<Output> {
-    let is_ready = || client.api.cluster.facts().unready.is_none();
-    match path {
+fn describe(uri: &Uri, client: &Client) -> Response<Output> {
+    // A liveness probe asks so, and must not restart a node for lack of a majority.
+    let is_local = uri.query().is_some_and(|it| it.contains("serializable=true"));
+    let is_ready = || is_local || client.api.cluster.facts().is_ready;
+    match uri.path() {
         "/version" => {
             page(StatusCode::OK, &json!({ "etcdserver": cluster::VERSION, "etcdcluster": "3.5.0" }))
         }

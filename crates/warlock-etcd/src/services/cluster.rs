@@ -3,18 +3,19 @@
 //! As in etcd they need no login, because clients ask for the members before they log in. A client
 //! without one learns only what it needs to find a node.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
 use super::Call;
-use crate::host::Facts;
+use crate::host::{Cluster, Facts};
 use crate::limits::MEMBERS_TIME_MAX;
 use crate::messages::{
     ALARM_ACTIONS, AlarmRequest, Empty, HeaderResponse, MemberListRequest, MemberListResponse,
     StatusResponse, word,
 };
-use crate::status::{Code, NO_LEADER, Result};
+use crate::status::{Code, NO_LEADER, NO_SPACE, Result};
 use crate::watches::probe;
 
 /// Kubernetes serves consistent lists from its cache only with 3.5.13 or later.
@@ -28,7 +29,7 @@ pub(crate) async fn members(call: &Call, request: MemberListRequest) -> Result<M
     let mut members = loop {
         match call.cluster().members() {
             (_, false) if began.elapsed() < MEMBERS_TIME_MAX => {
-                sleep(Duration::from_millis(10)).await
+                sleep(Duration::from_millis(10)).await;
             }
             (members, _) => break members,
         }
@@ -42,11 +43,23 @@ pub(crate) async fn members(call: &Call, request: MemberListRequest) -> Result<M
     Ok(MemberListResponse { header: call.header(0), members })
 }
 
+/// Asks for the addresses of the members now and then, because one that is down cannot tell its
+/// own.
+pub(crate) async fn learn_members(cluster: &dyn Cluster) -> Infallible {
+    loop {
+        let is_known = cluster.members().0.iter().all(|it| !it.client_urls.is_empty());
+        sleep(Duration::from_secs(if is_known && cluster.master().is_some() { 60 } else { 3 }))
+            .await;
+    }
+}
+
 pub(crate) async fn status(call: &Call, _: Empty) -> Result<StatusResponse> {
     let (revision, cluster) = (admit(call, false).await?, call.cluster());
-    let Facts { applied, bytes, is_learner, .. } =
+    let Facts { applied, bytes, is_learner, is_full, .. } =
         revision.map(|_| cluster.facts()).unwrap_or_default();
     let (header, master) = (cluster.header(revision.unwrap_or(0)), cluster.master());
+    let errors =
+        master.is_none().then_some(NO_LEADER).into_iter().chain(is_full.then_some(NO_SPACE));
     let size = bytes.max(SIZE_MIN).cast_signed();
     Ok(StatusResponse {
         raft_term: header.raft_term,
@@ -57,7 +70,7 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<StatusResponse> {
         leader: master.unwrap_or(0),
         raft_index: applied,
         raft_applied_index: applied,
-        errors: Vec::from_iter(master.is_none().then(|| NO_LEADER.text.into_owned())),
+        errors: errors.map(|it| it.text.into_owned()).collect(),
         is_learner,
     })
 }

@@ -342,12 +342,14 @@ impl Shared {
         peers.map(|(node, report)| (node, report.gateway)).chain([own]).collect()
     }
 
-    /// The recent reports of the members, with that of this node. The next ones are asked for.
-    pub fn reports(&self, now: Instant) -> BTreeMap<u16, Report> {
-        let mut reports = self.counters.activity.peers.lock().want(now);
-        let local = self.status.lock().local;
-        reports.insert(local, Report::of(self));
-        reports
+    /// The address of each member's etcd API, as far as it is known, and the peers that have just
+    /// confirmed theirs. The peers are asked again.
+    pub fn etcd_addresses(&self, now: Instant) -> (BTreeMap<u16, String>, Vec<u16>) {
+        let (activity, local) = (&self.counters.activity, self.status.lock().local);
+        let mut peers = activity.peers.lock();
+        let mut addresses = peers.etcd_addresses.clone();
+        addresses.extend(activity.etcd.address.get().map(|own| (local, own.clone())));
+        (addresses, peers.want(now).into_keys().collect())
     }
 
     /// The figures of the etcd API, if it is on or has been used.
@@ -362,6 +364,7 @@ impl Shared {
             leases: counts.leases,
             watches: own.watches.load(Ordering::Relaxed),
             history_bytes: counts.history_bytes,
+            importing: counts.is_importing,
         })
     }
 
@@ -454,6 +457,9 @@ impl Report {
     /// That of this node.
     pub(crate) fn of(shared: &Shared) -> Self {
         let (status, activity) = (shared.status.lock().clone(), &shared.counters.activity);
+        let mut etcd_peers = activity.peers.lock().etcd_addresses.clone();
+        etcd_peers
+            .retain(|id, _| *id != status.local && status.nodes.iter().any(|it| it.id == *id));
         let round_trips = status.nodes.iter().filter_map(|it| Some((it.id, it.round_trip_ms?)));
         Self {
             survives: status.survives(),
@@ -464,6 +470,7 @@ impl Report {
             memory_max: shared.memory_max(),
             gateway: activity.gateway.get().copied(),
             etcd: activity.etcd.address.get().cloned(),
+            etcd_peers,
             etcd_watches: activity.etcd.watches.load(Ordering::Relaxed),
             rates: activity.history.lock().newest(),
         }

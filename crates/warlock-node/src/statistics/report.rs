@@ -36,6 +36,9 @@ pub struct Report {
     pub gateway: Option<SocketAddr>,
     /// The address of its etcd API.
     pub etcd: Option<String>,
+    /// Those of its peers, from which a restarted node learns that of a member that is down.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub etcd_peers: BTreeMap<u16, String>,
     /// The open watches of that API.
     pub etcd_watches: u64,
     /// Those of its last second.
@@ -48,6 +51,8 @@ pub(crate) struct PeerReports {
     wanted: Option<Instant>,
     asked: Option<Instant>,
     reports: BTreeMap<u16, (Instant, Report)>,
+    /// They outlast the reports, because etcd lists the members that are down too.
+    pub(crate) etcd_addresses: BTreeMap<u16, String>,
 }
 
 impl PeerReports {
@@ -69,6 +74,13 @@ impl PeerReports {
     }
 
     pub(crate) fn note(&mut self, now: Instant, node: u16, report: Report) {
+        for (peer, address) in
+            report.etcd_peers.iter().filter(|(it, _)| !self.reports.contains_key(it))
+        {
+            self.etcd_addresses.entry(*peer).or_insert_with(|| address.clone());
+        }
+        self.etcd_addresses.remove(&node);
+        self.etcd_addresses.extend(report.etcd.clone().map(|address| (node, address)));
         self.reports.insert(node, (now, report));
     }
 }

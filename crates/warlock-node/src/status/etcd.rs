@@ -17,4 +17,14 @@ pub struct EtcdStatus {
     pub watches: u64,
     /// The memory of replaced and deleted versions.
     pub history_bytes: u64,
+    /// An import has not ended, so the API refuses its clients.
+    pub importing: bool,
+}
+
+impl EtcdStatus {
+    /// What an operator is told while it is [importing](Self::importing).
+    pub const IMPORTING: &str = "the etcd API refuses its clients, because an import has not ended";
+    /// What to do about that.
+    pub const IMPORT_REMEDY: &str = "If `warlock-admin import` no longer runs, run it again, or \
+                                     drop its keys with `warlock-admin exec ETCD.IMPORT ABORT 0`.";
 }

@@ -1,13 +1,11 @@
 //! Runs `warlock-etcd` on a thread of its own, and tells it what the node knows of its cluster.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 use warlock_etcd::limits::CONNECTIONS_MAX;
@@ -39,8 +37,6 @@ struct Host {
     shared: Arc<Shared>,
     relay: Relay,
     certificates: Arc<Certificates>,
-    /// The address that each member has last reported. Clients keep that of a member that is down.
-    addresses: Mutex<BTreeMap<u16, Option<String>>>,
 }
 
 impl EtcdPort {
@@ -70,8 +66,7 @@ impl EtcdPort {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = adopt(self.listener, &runtime)?;
         let (node, relay) = (settings.node_id.number(), front.relay(address));
-        let host =
-            Arc::new(Host { node, shared, relay, certificates, addresses: Mutex::default() });
+        let host = Arc::new(Host { node, shared, relay, certificates });
         let options = Options { connections, links, memory: settings.client.memory_max };
         ApiThread::start("etcd", runtime, |stages| {
             warlock_etcd::serve(listener, host, options, stages)
@@ -135,21 +130,22 @@ impl Cluster for Host {
             applied: store.next_slot() - 1,
             bytes: counts.keys_bytes + counts.history_bytes,
             is_learner: status.voters().all(|it| it.id != self.node),
-            unready: unready(&self.shared, clock::now()),
+            is_ready: unready(&self.shared, clock::now()).is_none() && !counts.is_importing,
+            is_full: self.shared.lacks_room.load(Ordering::Relaxed),
         }
     }
 
     fn members(&self) -> (Vec<Member>, bool) {
-        let reports = self.shared.reports(clock::now());
-        let (status, mut addresses) = (self.shared.status.lock().clone(), self.addresses.lock());
-        let is_complete =
-            status.nodes.iter().all(|it| it.state == State::Down || reports.contains_key(&it.id));
-        addresses.extend(reports.into_iter().map(|(id, report)| (id, report.etcd)));
+        let (mut addresses, confirmed) = self.shared.etcd_addresses(clock::now());
+        let status = self.shared.status.lock().clone();
+        let mut peers =
+            status.nodes.iter().filter(|it| it.id != self.node && it.state != State::Down);
+        let is_complete = peers.all(|it| confirmed.contains(&it.id));
         let members = status.nodes.iter().map(|node| Member {
             id: node.id.into(),
             name: format!("n{}", node.id),
             peer_urls: vec![node.peer.clone()],
-            client_urls: Vec::from_iter(addresses.get(&node.id).cloned().flatten()),
+            client_urls: Vec::from_iter(addresses.remove(&node.id)),
             is_learner: node.role == Role::Observer,
         });
         (members.collect(), is_complete)

@@ -232,6 +232,12 @@ pub(super) fn doubts(settings: &Settings) -> Vec<String> {
     }
     doubts.extend(settings.gateway.doubt().map(str::to_owned));
     doubts.extend(settings.etcd.doubt().map(str::to_owned));
+    doubts.extend(doubts_about_addresses(settings));
+    doubts
+}
+
+fn doubts_about_addresses(settings: &Settings) -> Vec<String> {
+    let (mut doubts, members) = (Vec::new(), &settings.cluster.initial_members);
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         members.iter().partition(|(_, address)| is_loopback(address));
     if !elsewhere.is_empty() && settings.peer.listen.ip().is_loopback() {

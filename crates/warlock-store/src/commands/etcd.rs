@@ -1,8 +1,10 @@
 //! The commands through which the etcd API reaches its key space.
 
+use super::judge::judge_words;
 use super::spec::cost::nothing;
 use super::spec::{CommandSpec, read, write};
 use super::{Args, SYNTAX, Step, etcd_syntax, pubsub, refuse};
+use crate::access::Account;
 use crate::base::error::Outcome;
 use crate::features::etcd::request::Operation;
 use crate::features::etcd::{self, Space, Version, import, leases, transaction};
@@ -85,12 +87,22 @@ fn lease(step: &mut Step<'_, '_, '_>) -> Outcome {
             let space = Space::of(step.scope)?;
             [id, leases::renew(step.scope, &space, id)?]
         }
-        3 if args.takes("REVOKE") => leases::revoke(step.scope, id).map(|()| [id, 0])?,
+        3 if args.takes("REVOKE") => {
+            let may_force = may_force(step);
+            leases::revoke(step.scope, id, may_force).map(|()| [id, 0])?
+        }
         _ => return Err(SYNTAX),
     };
     let revision = Space::of(step.scope)?.revision();
     step.reply.array(3);
     [id, ttl, revision].into_iter().try_for_each(|number| step.reply_integer(number))
+}
+
+/// Whether the user could force every lock and delete every key that a lease may hold.
+fn may_force(step: &Step<'_, '_, '_>) -> bool {
+    let (access, user) = step.scope.asker();
+    access.users.acting(user).is_ok_and(Account::has_all_keys)
+        && judge_words(&access, (user, 0), &[b"lock.force", b"", b""]).is_ok()
 }
 
 fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -203,6 +203,8 @@ pub struct EtcdCounts {
     pub keys_bytes: u64,
     /// The memory of the history.
     pub history_bytes: u64,
+    /// An import has not ended, so clients are refused.
+    pub is_importing: bool,
 }
 
 /// What the applier knows of that key space, as of the end of the last batch.

@@ -154,7 +154,7 @@ impl<'t> Probe<'t> {
     /// Reads the tags of the first buckets. Nothing waits for what they are.
     #[inline(always)]
     pub(crate) fn prefetch_tags(self) {
-        drop(black_box(self.items.iter_hash(self.spread)));
+        let _ = black_box(self.items.iter_hash(self.spread));
     }
 
     #[inline(always)]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use warlock_errors::ErrorCode;
 use warlock_resp::Value;
 
 use super::messages::Pair;
@@ -116,11 +117,11 @@ impl Target {
 
 fn accepted(reply: Value) -> Result<Value, Failure> {
     let Value::Error(text) = reply else { return Ok(reply) };
-    Err(unfit(
-        format!("the cluster refuses: {}", text.trim_start_matches("ERR ")),
-        "It needs feature version 3, enough memory, and no etcd keys or leases of its own. \
-         `warlock-admin status` shows them.",
-    ))
+    let next = match ErrorCode::of_reply(&text) {
+        Some(code) => code.remedy(),
+        None => "`warlock-admin status` shows the cluster's etcd keys and leases.",
+    };
+    Err(unfit(format!("the cluster refuses: {}", text.trim_start_matches("ERR ")), next))
 }
 
 const fn integer(value: &Value) -> Option<i64> {

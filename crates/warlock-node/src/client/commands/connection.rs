@@ -133,6 +133,13 @@ fn hello(call: &mut Call<'_>) -> Outcome {
         call.connection.client.rename(|names| names.name = name);
     }
     call.connection.protocol = protocol;
+    greet(call, library)
+}
+
+/// The reply of `HELLO`.
+fn greet(call: &mut Call<'_>, library: Option<String>) -> Outcome {
+    let (protocol, is_gateway) =
+        (call.connection.protocol, call.connection.login.origin().is_gateway);
     call.reply.set_protocol(protocol);
     call.reply.map(if library.is_some() { 12 } else { 7 } + usize::from(is_gateway));
     if is_gateway {

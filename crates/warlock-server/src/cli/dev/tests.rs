@@ -61,12 +61,14 @@ fn each_node_gets_its_own_unix_socket() {
 fn a_node_has_a_gateway_unless_it_is_turned_off_or_has_no_port() {
     let gateway = |options: &DevOptions| {
         let settings = children::settings(options, 2, Path::new("data"));
-        settings.into_iter().find(|it| it.0 == GATEWAY).map(|it| it.1)
+        settings.into_iter().find(|it| it.0 == GATEWAY.setting).map(|it| it.1)
     };
     assert_eq!(gateway(&options()).as_deref(), Some("127.0.0.1:7302"));
     assert_eq!(gateway(&DevOptions { base_port: 65_235, ..options() }), None);
-    let with =
-        |value: &str| DevOptions { settings: vec![(GATEWAY.into(), value.into())], ..options() };
+    let with = |value: &str| DevOptions {
+        settings: vec![(GATEWAY.setting.into(), value.into())],
+        ..options()
+    };
     assert_eq!(gateway(&with("off")), None);
     assert!(refusal(&with("8080")).ends_with("Leave it out, or write off"));
 }

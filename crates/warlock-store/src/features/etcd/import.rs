@@ -21,9 +21,10 @@ pub(crate) fn begin(scope: &mut Scope<'_>, run: i64, source: i64) -> Outcome<i64
     } else if head.import.is_none() && counts.keys + counts.leases > 0 {
         let (keys, leases) = (counts.keys, counts.leases);
         let advice = "import into a cluster that has none, or delete them first";
-        return Err(
-            format!("ERR the cluster has {keys} etcd keys and {leases} leases: {advice}").into()
-        );
+        return Err(format!(
+            "ERR the cluster has etcd keys ({keys}) or leases ({leases}): {advice}"
+        )
+        .into());
     }
     let revision =
         source.max(head.revision + i64::from(head.import.is_none() && head.revision > 1));
@@ -73,9 +74,11 @@ pub(crate) fn end(scope: &mut Scope<'_>, run: i64) -> Outcome {
     Ok(())
 }
 
-/// Drops what was imported.
+/// Drops what was imported. The run 0 stands for any, so that an operator can end one that has
+/// died.
 pub(crate) fn abort(scope: &mut Scope<'_>, run: i64) -> Outcome {
-    let revision = running(scope, run)?.revision();
+    let any = Space::stored(scope)?.and_then(|it| it.head.import).filter(|_| run == 0);
+    let revision = running(scope, any.unwrap_or(run))?.revision();
     reset(scope, revision, None);
     Ok(())
 }

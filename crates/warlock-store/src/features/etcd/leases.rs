@@ -59,10 +59,14 @@ pub(crate) fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i6
     Locks::with(scope, |locks| locks.renew(number, session)).map(|()| ttl)
 }
 
-pub(crate) fn revoke(scope: &mut Scope<'_>, id: i64) -> Outcome {
-    let (number, _) = Space::of(scope).and_then(|it| owned(scope, &it, id))?.ok_or(NOT_FOUND)?;
-    Locks::with(scope, |locks| locks.dissolve(number, RELEASED, &mut { DISSOLVED_AT_ONCE }))
-        .map(drop)
+/// Ends a lease. With `may_force`, it may be that of another user.
+pub(crate) fn revoke(scope: &mut Scope<'_>, id: i64, may_force: bool) -> Outcome {
+    let number = Space::of(scope)?.session_of(id).ok_or(NOT_FOUND)?;
+    Locks::with(scope, |locks| {
+        let session = if may_force { locks.session(number) } else { locks.own_session(number) };
+        session?.ok_or(NOT_FOUND)?;
+        locks.dissolve(number, RELEASED, &mut { DISSOLVED_AT_ONCE }).map(drop)
+    })
 }
 
 /// The session of a lease that is not over.

@@ -187,6 +187,7 @@ impl Space {
             changes: self.changes.summary().count,
             keys_bytes: bytes(&self.current) + bytes(&self.leased) + bytes(&self.leases),
             history_bytes: self.history_bytes(),
+            is_importing: self.head.import.is_some(),
         }
     }
 }

@@ -148,7 +148,7 @@ fn hidden(
             exported.note_settings(&value);
         }
         (PARTS, Some(records::ETCD_KEYS), Content::Large(runs)) => {
-            exported.etcd_keys = runs[0].count
+            exported.etcd_keys = runs[0].count;
         }
         (PARTS, ..) if item.key() == ACCESS => exported.has_access = true,
         (LOCKS, Some(LOCK_CLAIM), _) => exported.claims += 1,

@@ -61,10 +61,10 @@ impl Locks<'_, '_> {
         if is_shared && self.scope.shared.version() >= HOLDINGS_JUDGED_SINCE {
             let access = Arc::clone(&self.scope.state().access);
             let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
-            if !account.has_all_keys()
-                && !(self.may_write_holdings(account, id)?
-                    && leases::may_end(self.scope, (id, &session.name), account)?)
-            {
+            let may_end = account.has_all_keys()
+                || (self.may_write_holdings(account, id)?
+                    && leases::may_end(self.scope, (id, &session.name), account)?);
+            if !may_end {
                 return Err(FOREIGN_HOLDINGS);
             }
         }

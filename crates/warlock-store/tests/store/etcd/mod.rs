@@ -123,7 +123,9 @@ fn an_import_is_hidden_until_it_is_whole() {
         ("IMPORT BEGIN 3 50", "-ERR"),
         ("LEASE REVOKE 7", "[7 0 51]"),
         ("IMPORT BEGIN 3 50", "52"),
-        ("IMPORT ABORT 3", "OK"),
+        ("IMPORT ABORT 2", "-ERR"),
+        ("IMPORT ABORT 0", "OK"),
+        ("IMPORT ABORT 0", "-ERR"),
         ("TXN PUT b v", "[[] 1 0 53]"),
     ] {
         assert_eq!(trio.ask(11, &format!("ETCD.{line}")), reply, "{line}");

@@ -68,6 +68,10 @@ fn a_lease_needs_its_owner_or_else_the_right_to_its_keys() {
     trio.pass(1000);
     assert_eq!(counts(&trio).keys, 2, "a name makes no session a lease");
     assert_eq!([APP, OTHER].map(|who| trio.ask(who, "ETCD.LEASE_RO LIST")), ["[[2] 3]", "[[] 3]"]);
+    for (rules, reply) in [("allkeys -lock.force", "-NOPERM"), ("+lock.force", "[2 0 4]")] {
+        trio.set_user(&format!("other {rules}"));
+        assert_eq!(trio.ask(OTHER, "ETCD.LEASE REVOKE 2"), reply);
+    }
 }
 
 #[test]

@@ -72,6 +72,10 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
     }));
     let watches = reports.values().map(|it| it.etcd_watches).sum();
     let etcd = shared.etcd_status().map(|own| EtcdStatus { watches, ..own });
+    if etcd.is_some_and(|it| it.importing) {
+        let (reason, remedy) = (EtcdStatus::IMPORTING.to_owned(), EtcdStatus::IMPORT_REMEDY);
+        problems.push(Problem { node: None, reason, remedy });
+    }
     let events = activity.journal.lock().entries(now);
     json(
         &Overview {
