@@ -323,6 +323,14 @@ impl Shared {
         self.store.memory_max().unwrap_or_else(own)
     }
 
+    /// The cluster's date in microseconds, for reports. A node that has not heard the log clock
+    /// yet gives the date of its newest batch.
+    pub(crate) fn date_us(&self, now: Instant) -> u64 {
+        let of_batch =
+            || self.store.log_time_us().saturating_add_signed(self.store.date_ahead_us());
+        self.log_clock.at(now).map_or_else(of_batch, LogTime::date_micros)
+    }
+
     /// How long the oldest request for a lock has waited at `now`; zero if none does.
     #[must_use]
     pub fn longest_lock_wait(&self, now: Instant) -> Span {

@@ -724,3 +724,11 @@ fn at_version_1_keys_are_watched_as_a_read_would_see_them() {
     desk.connection.pipeline.on_indexed(2, false, &mut desk.turn);
     assert_eq!(desk.replies(), "+OK\r\n+OK\r\n", "whoever does not look would miss a conflict");
 }
+
+#[test]
+fn reports_have_a_date_before_the_log_clock_is_heard() {
+    let (mut applier, reader) = warlock_store::new(1);
+    applier.begin_batch(1, 7_000_000, 1);
+    applier.end_batch();
+    assert_eq!(Shared::new(reader, status()).date_us(Instant::from_nanos(0)), 7_000_000);
+}

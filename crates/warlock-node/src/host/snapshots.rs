@@ -290,13 +290,8 @@ impl Saving<'_> {
                 if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk, holds)
                 {
                     if outcome.is_ok() && close.is_some() {
-                        let date_us =
-                            self.shared.log_clock.at(now).map_or(0, |it| it.date_micros());
-                        self.shared
-                            .counters
-                            .activity
-                            .last_backup_us
-                            .fetch_max(date_us, Ordering::Relaxed);
+                        let last = &self.shared.counters.activity.last_backup_us;
+                        last.fetch_max(self.shared.date_us(now), Ordering::Relaxed);
                     }
                     answer(client, outcome, out);
                     out.extend(close.map(Effect::Snapshot));

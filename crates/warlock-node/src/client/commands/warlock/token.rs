@@ -62,7 +62,7 @@ fn create(call: &Call<'_>, options: &[&[u8]]) -> Outcome {
 
 fn list(call: &mut Call<'_>) -> Outcome {
     let shared = call.node.shared;
-    let date_us = shared.log_clock.at(call.node.now).map_or(0, |time| time.date_micros());
+    let date_us = shared.date_us(call.node.now);
     let (access, membership) = (shared.store.access(), shared.membership.lock().clone());
     let describe = |token: &Token| {
         let mut members = membership.members().iter();
