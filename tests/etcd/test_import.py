@@ -106,7 +106,7 @@ def test_only_a_whole_copy_stays_and_later_writes_are_reported(warlock: Warlock)
 
     etcdctl(OLD, "snapshot save etcd.db")
     for arguments, reason in (
-        (f"http://{OLD}", "has 6 etcd keys"),
+        (f"http://{OLD}", r"has etcd keys \(6\)"),
         (f"etcd://{OLD} --follow", "--follow does not apply"),
         (f"etcd://{OLD}/prefix", "not understood"),
         ("etcd.db", "snapshot of etcd"),
