@@ -89,11 +89,21 @@ impl Desk {
     }
 
     fn of_node(node: u16, pose: Pose, limits: Limits, version: u32) -> Self {
+        let mut desk = Self::without_batch(node, pose, limits);
+        desk.apply_first_batch(version);
+        desk
+    }
+
+    fn apply_first_batch(&mut self, version: u32) {
+        self.applier.request_feature_version(version);
+        self.applier.begin_batch(1, 0, 1);
+        self.applier.end_batch();
+        self.turn.begin();
+    }
+
+    fn without_batch(node: u16, pose: Pose, limits: Limits) -> Self {
         let clock = Clock::default();
-        let (mut applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
-        applier.request_feature_version(version);
-        applier.begin_batch(1, 0, 1);
-        applier.end_batch();
+        let (applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
         let shared = Arc::new(Shared::new(reader, status()));
         shared.recovered.store(true, Ordering::Relaxed);
         let identity = Identity {
@@ -731,4 +741,18 @@ fn reports_have_a_date_before_the_log_clock_is_heard() {
     applier.begin_batch(1, 7_000_000, 1);
     applier.end_batch();
     assert_eq!(Shared::new(reader, status()).date_us(Instant::from_nanos(0)), 7_000_000);
+}
+
+#[test]
+fn a_lock_request_before_the_first_batch_waits_and_carries_its_arrival() {
+    let mut desk = Desk::without_batch(1, Pose::Own, Limits::DEFAULT);
+    desk.receive("LOCK.ACQUIRE report a PX 600\r\n");
+    assert!(matches!(desk.finish(), [WorkerRequest::Index { ticket: 1, .. }]));
+    desk.apply_first_batch(2);
+    desk.answer(Answer::Indexed { ticket: 1, allowed: true });
+    let [WorkerRequest::Write(chunk)] = desk.finish() else { panic!("nothing is proposed") };
+    let mut spans = RequestSpans::default();
+    let (head, request) = Entries::new(&chunk.entries).next(&mut spans).unwrap().unwrap();
+    assert_eq!(request.name(), b"LOCK.ACQUIRE");
+    assert!(head.arrival.is_some());
 }
