@@ -379,7 +379,7 @@ impl CommandSpec {
         has_word(self.flags, flag)
     }
 
-    /// Its place among [`COMMANDS`], or among the connection commands of a node.
+    /// Its place among `COMMANDS`, or among the connection commands of a node.
     #[must_use]
     pub const fn place(&self) -> usize {
         self.place

@@ -1,4 +1,4 @@
-//! How much of a stream its heavy commands [visit](super::table::cost).
+//! How much of a stream its heavy commands [visit](crate::commands::spec::cost).
 
 use warlock_resp::Request;
 
