@@ -287,7 +287,7 @@ impl Inner {
     fn child_among_tied(&self, sought: &Sought<'_>, last: usize) -> usize {
         let is_before = |guide: &Guide| guide.word < sought.words.0;
         let first = self.guides[..last].iter().rposition(is_before).unwrap_or(0);
-        first + self.children[first + 1..=last].partition_point(|child| sought.is_from(child))
+        first + sought.count_reached(&self.children[first + 1..=last])
     }
 
     /// The last child that does not begin with a greater word, or else the first.

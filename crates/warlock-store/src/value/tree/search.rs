@@ -1,5 +1,6 @@
 //! How an element is found among sorted ones, with few looks at their bytes.
 
+use std::array::from_fn;
 use std::cmp::Ordering;
 use std::ops::Range;
 
@@ -23,17 +24,20 @@ impl<'k> Sought<'k> {
         Self { words: (lowest, lowest | !sought.mask(0)), ..sought }
     }
 
-    /// Whether it can be below `child`, or behind that.
-    pub(super) fn is_from(&self, child: &Child) -> bool {
-        let known = (0..).zip(child.mark.0).map(|(index, word)| word & self.mask(index));
-        match known.cmp(Mark::of(self.key).0) {
-            Ordering::Less => true,
-            Ordering::Equal => {
-                let first = child.first();
-                first < self.key || self.is(first)
+    /// How many of these children begin with it, or with a smaller element.
+    pub(super) fn count_reached(&self, children: &[Child]) -> usize {
+        children.iter().for_each(|child| prefetch::one(&child.mark.0[1]));
+        let (own, masks) = (Mark::of(self.key), Mark(from_fn(|index| self.mask(index))));
+        children.partition_point(|child| {
+            match from_fn(|index| child.mark.0[index] & masks.0[index]).cmp(&own.0) {
+                Ordering::Less => true,
+                Ordering::Equal => {
+                    let first = child.first();
+                    first < self.key || self.is(first)
+                }
+                Ordering::Greater => false,
             }
-            Ordering::Greater => false,
-        }
+        })
     }
 
     /// How many elements of a leaf are smaller, and the bytes behind these.
@@ -81,7 +85,7 @@ pub(super) struct Mark(pub(super) [u64; 3]);
 
 impl Mark {
     fn of(element: &[u8]) -> Self {
-        Self(std::array::from_fn(|index| word(element.get(index * WORD..).unwrap_or_default())))
+        Self(from_fn(|index| word(element.get(index * WORD..).unwrap_or_default())))
     }
 
     pub(super) fn of_leaf(packed: &[u8]) -> Self {
