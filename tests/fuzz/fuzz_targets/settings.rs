@@ -12,7 +12,7 @@ use libfuzzer_sys::fuzz_target;
 use settings::redis::{Includes, translate};
 use settings::{ClusterStart, Layers, Problem, keys};
 
-// The sources and not the crate, so that no executor and no web framework is built for them.
+// The sources and not the crate, so that no web framework is built for them.
 #[path = "../../../crates/warlock-server/src/settings/mod.rs"]
 #[expect(dead_code, unused_imports, reason = "the server uses more of them")]
 mod settings;
