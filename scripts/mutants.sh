@@ -21,5 +21,5 @@ if refusal=$(cargo check --quiet --release --package warlock-resp 2>&1) ||
     exit 1
 fi
 
-cargo build --quiet --profile sim --package warlock-sim --bin warlock-mutants
-exec "$CARGO_TARGET_DIR/sim/warlock-mutants" "$@"
+# Through cargo, so that the tests that it builds use this toolchain and not a dependency's.
+exec cargo run --quiet --profile sim --package warlock-sim --bin warlock-mutants -- "$@"
