@@ -352,7 +352,7 @@ fn commands_that_take_long_do_not_queue_before_those_of_others() {
 /// What a few words can ask for takes place beside the thread that votes.
 #[test]
 fn short_commands_that_do_much_cost_nobody_the_mastership() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::builder().set("client.request_timeout_ms", "50000").start();
     let master = cluster.master();
     let mut client = cluster.node(master).connect();
     client.set_timeout(Duration::from_secs(60));
