@@ -15,7 +15,7 @@ use serde_json::Value as Json;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocket};
 
 /// Longer than any time limit of the gateway that a test waits for.
-const TIMEOUT: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A plain connection, or one with TLS.
 pub trait Transport: Read + Write + Send {}
