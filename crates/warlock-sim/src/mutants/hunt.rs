@@ -1,6 +1,6 @@
 //! Outside of the processes that make mistakes: starts them, waits, and gathers what they found.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::io;
 use std::path::PathBuf;
@@ -151,7 +151,12 @@ impl Hunt {
                 let from = range as u64 * RANGE_DISTANCE;
                 self.run_seeds(Some(mutant.name), from, from + self.seeds_max)
             }
-            Hunter::Tests { package, arguments } => run_tests(mutant.name, package, arguments),
+            Hunter::Tests { package, arguments } => {
+                Ok(match run_tests(Some(mutant.name), package, arguments)?.status.success() {
+                    false => Catch::Caught { seed: 0, seeds: 0, by: format!("tests of {package}") },
+                    true => Catch::Survived { reached: 0 },
+                })
+            }
         }
     }
 
@@ -167,11 +172,12 @@ impl Hunt {
         })
     }
 
-    /// Runs, without any mistake, each seed that caught one; returns how many.
+    /// Runs, without any mistake, the tests and each seed that caught one; returns how many seeds.
     ///
     /// # Errors
-    /// [`HuntError::Control`] with the seed that fails.
+    /// [`HuntError::Control`] with the test or seed that fails.
     pub fn control(&self, rows: &[Row]) -> Result<usize, HuntError> {
+        control_tests(rows)?;
         let simulated = rows.iter().filter(|row| row.mutant.hunter == Hunter::Simulator);
         let catches = simulated.flat_map(|row| &row.catches);
         let mut seeds: Vec<u64> = catches
@@ -191,24 +197,27 @@ impl Hunt {
     }
 }
 
-/// Runs tests under the mistake and without.
-fn run_tests(mutant: &str, package: &str, arguments: &[&str]) -> Result<Catch, HuntError> {
-    let command = || {
-        let mut command = Command::new(env!("CARGO"));
-        // The profile `sim` would take far longer to compile the tests than they take to run.
-        command.args(["test", "--quiet", "--package", package]).args(arguments);
-        command
-    };
-    let what = format!("tests of {package}");
-    let Output { status, stdout, stderr } = run(command(), None)?;
-    if !status.success() {
-        let said = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
-        return Err(HuntError::Control(format!("{what}\n{said}")));
+/// Requires that the tests of these mutants pass without a mistake. Shared tests run once.
+fn control_tests(rows: &[Row]) -> Result<(), HuntError> {
+    let tests = rows.iter().filter_map(|row| match row.mutant.hunter {
+        Hunter::Simulator => None,
+        Hunter::Tests { package, arguments } => Some((package, arguments)),
+    });
+    for (package, arguments) in tests.collect::<BTreeSet<_>>() {
+        let Output { status, stdout, stderr } = run_tests(None, package, arguments)?;
+        if !status.success() {
+            let said = String::from_utf8_lossy(&[stdout, stderr].concat()).into_owned();
+            return Err(HuntError::Control(format!("tests of {package}\n{said}")));
+        }
     }
-    Ok(match run(command(), Some(mutant))?.status.success() {
-        false => Catch::Caught { seed: 0, seeds: 0, by: what },
-        true => Catch::Survived { reached: 0 },
-    })
+    Ok(())
+}
+
+fn run_tests(mutant: Option<&str>, package: &str, arguments: &[&str]) -> Result<Output, HuntError> {
+    let mut command = Command::new(env!("CARGO"));
+    // The profile `sim` would take far longer to compile the tests than they take to run.
+    command.args(["test", "--quiet", "--package", package]).args(arguments);
+    run(command, mutant)
 }
 
 fn run(mut command: Command, mutant: Option<&str>) -> Result<Output, HuntError> {

@@ -102,6 +102,7 @@ fn run(arguments: &Arguments) -> Result<bool, Box<dyn Error>> {
         let number = done.fetch_add(1, Ordering::Relaxed) + 1;
         tell(&format!("{number:>3}/{}", mutants.len()), row);
     })?;
+    println!("running the same tests and seeds without mutants");
     let controls = hunt.control(&rows)?;
     // One range alone says little about the median.
     let is_soon = |median| hunt.ranges == 1 || median <= MEDIAN_MAX;
