@@ -28,7 +28,8 @@ fn a_long_value_disturbs_nobody(slow: &[u16], rate: &str, through_master: bool) 
     client.set_timeout(std::time::Duration::from_secs(60));
     match client.fate(&["SET", "film", &value]) {
         Fate::Done(_) => assert_eq!(client.text(&["STRLEN", "film"]), LONG.to_string()),
-        Fate::NotExecuted(text) => assert!(text.contains("too slow for this command"), "{text}"),
+        // On a busy machine, the node may blame the batches of the other clients.
+        Fate::NotExecuted(text) => assert!(text.contains(" bytes would take "), "{text}"),
         Fate::Unknown(text) => panic!("nobody knows what became of it: {text}"),
     }
     traffic.await_acknowledged(50);

@@ -78,7 +78,8 @@ impl Hopeless {
     /// The error for the client, who was prepared to wait for `patience`.
     pub(crate) fn reply(&self, patience: Span) -> String {
         let (length, seconds) = (self.chunk.entries.len(), self.takes.millis().div_ceil(1000));
-        let why = match self.alone > patience {
+        // The rate is an estimate, so a retry is advised only if the command fits with a margin.
+        let why = match self.alone > patience.per_mille(750) {
             true => "the links between the nodes are too slow for this command",
             false => "too much is to be done before this command",
         };
@@ -575,6 +576,22 @@ mod tests {
             }
         }
         assert_eq!(refused, [(1000, 6)]);
+    }
+
+    #[test]
+    fn a_refusal_blames_other_commands_only_if_a_retry_would_fit() {
+        // The links carry one part a second, and a batch of others stops the log at first.
+        let refusal = |parts: usize, standstill: u64| {
+            let (mut log, patience) = (Log::new(), Span::from_millis(9_000));
+            log.0.begin(at(0), chunk(5, parts * LENGTH));
+            log.go_on(0);
+            let now = at(standstill + 1000);
+            log.0.note_standstill(at(standstill), at(0));
+            log.0.applied(now, Slot::FIRST, 1, origin(41));
+            log.0.hopeless(now, patience).expect("it takes over 9 s").reply(patience)
+        };
+        assert!(refusal(9, 5).starts_with("ERR the links between the nodes are too slow"));
+        assert!(refusal(4, 6000).starts_with("ERR too much is to be done before"));
     }
 
     #[test]
