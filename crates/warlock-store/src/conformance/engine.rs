@@ -15,12 +15,12 @@ use crate::storage::disk::DiskOptions;
 use crate::storage::engine::{Change, Edition, Engine};
 use crate::storage::saved::RestoreError;
 
-/// An engine in memory that copies its whole map for each write: for tests.
+/// An engine in memory that copies its whole map if an edition is in use: for tests.
 #[derive(Debug, Default)]
 pub struct MapEngine(Mutex<Arc<Contents>>);
 
 /// An edition that is a map.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Contents(pub BTreeMap<u128, Arc<[u8]>>);
 
 impl MapEngine {
@@ -37,8 +37,7 @@ impl Engine for MapEngine {
     }
 
     fn write(&self, changes: &mut dyn Iterator<Item = Change>) -> io::Result<()> {
-        let mut contents = self.0.lock();
-        *contents = Arc::new(contents.changed(changes));
+        Arc::make_mut(&mut self.0.lock()).change(changes);
         Ok(())
     }
 }
@@ -50,7 +49,13 @@ impl Contents {
     /// If their keys do not ascend.
     #[must_use]
     pub fn changed(&self, changes: &mut dyn Iterator<Item = Change>) -> Self {
-        let (mut map, mut last) = (self.0.clone(), None);
+        let mut copy = self.clone();
+        copy.change(changes);
+        copy
+    }
+
+    fn change(&mut self, changes: &mut dyn Iterator<Item = Change>) {
+        let (Self(map), mut last) = (self, None);
         for (key, value) in changes {
             assert!(last.replace(key) < Some(key), "the keys of a write ascend");
             match value {
@@ -58,7 +63,6 @@ impl Contents {
                 None => map.remove(&key),
             };
         }
-        Self(map)
     }
 }
 

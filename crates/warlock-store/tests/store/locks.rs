@@ -238,7 +238,7 @@ fn a_large_session_that_ends_holds_up_no_other_expiry() {
 #[test]
 fn a_line_has_an_end_and_leaves_nothing_behind() {
     let mut trio = Trio::new();
-    // That engine copies all that it has for each write.
+    // That engine copies all that it has for most writes.
     let seldom = MapEngine::backend(200_000);
     trio.replicas[2] = Replica::new(warlock_store::with_backend(crate::SHARDS, seldom));
     trio.ask(11, "LOCK.ACQUIRE a first PX 1");
