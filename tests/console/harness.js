@@ -1,13 +1,13 @@
 // A browser on the console, for the tests, the screenshots and the benchmark.
 
 import { chromium } from 'playwright-core';
-import { chromiumPath, PATIENCE_MS } from '../src/cluster.mjs';
+import { PATIENCE_MS, windowlessChromiumPath } from '../src/cluster.mjs';
 
 export { Cluster, eventually, PATIENCE_MS } from '../src/cluster.mjs';
 
 export function launch() {
   const args = ['--disable-gpu', '--disable-quic'];
-  return chromium.launch({ executablePath: chromiumPath(), args });
+  return chromium.launch({ executablePath: windowlessChromiumPath(), args });
 }
 
 /**

@@ -123,3 +123,12 @@ export class Cluster {
 export function chromiumPath() {
   return process.env.CHROMIUM ?? execFileSync('which', ['chromium'], { encoding: 'utf8' }).trim();
 }
+
+/**
+ * The path of the browser for tests that hide no tab. Chromium's headless shell has no windows, and
+ * opens a page in a quarter of the processor time.
+ * @returns {string}
+ */
+export function windowlessChromiumPath() {
+  return process.env.CHROMIUM_SHELL || chromiumPath();
+}

@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
 import { build } from 'vite';
-import { chromiumPath, Cluster, PATIENCE_MS, Relay, urlsOf } from './harness.js';
+import { Cluster, PATIENCE_MS, Relay, urlsOf, windowlessChromiumPath } from './harness.js';
 
-export function launch(executablePath = chromiumPath()) {
+export function launch(executablePath = windowlessChromiumPath()) {
   return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
 }
 

@@ -7,7 +7,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { launch } from './browser.js';
-import { chromiumPath, eventually, run } from './harness.js';
+import { eventually, run, windowlessChromiumPath } from './harness.js';
 
 const AVAHI = '[server]\nuse-ipv6=no\nenable-dbus=no\n[publish]\ndisable-publishing=yes\n';
 
@@ -57,7 +57,8 @@ export class Network {
       settings,
     );
     await avahi.said(/startup complete/);
-    const script = `#!/bin/sh\nexec nsenter ${machine.inside.join(' ')} ${chromiumPath()} "$@"\n`;
+    const command = [...machine.inside, windowlessChromiumPath()].join(' ');
+    const script = `#!/bin/sh\nexec nsenter ${command} "$@"\n`;
     writeFileSync(program, script, { mode: 0o755 });
     this.#browsers.push(Object.assign(await launch(program), { machine }));
     return this.#browsers.at(-1);
