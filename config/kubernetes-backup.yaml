@@ -28,7 +28,7 @@ spec:
           securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
           containers:
             - name: backup
-              image: warlock:0.3.0
+              image: warlock:0.4.0
               command:
                 - warlock-admin
                 - --addr=warlock:6379

@@ -60,7 +60,7 @@ spec:
                 matchLabels: { app: warlock }
       containers:
         - name: warlockd
-          image: warlock:0.3.0
+          image: warlock:0.4.0
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }

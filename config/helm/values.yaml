@@ -1,6 +1,6 @@
 # docs/operating/kubernetes.md explains these values. The objects are named after the release.
 
-image: warlock:0.3.0
+image: warlock:0.4.0
 clusterDomain: cluster.local
 
 # The number of pods. Set join to true before you change it in a running cluster.
