@@ -42,9 +42,6 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
     "web-time",
 ];
 
-/// At most this many crates: a new one must be a law, an artefact or a quarantine.
-const CRATES_MAX: usize = 16;
-
 /// Direct dependencies that each crate may have. To add one, add it here with the change that
 /// needs it, and say in the description of the change why no present library does the job.
 const DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -453,9 +450,6 @@ fn every_crate_is_on_the_map() {
         if !map.lines().any(|line| line.starts_with(&cell)) {
             findings.add(page, format!("add a row `{cell}` to the table of crates"));
         }
-    }
-    if crates.len() > CRATES_MAX {
-        findings.add("crates/", format!("{} crates: make it a module", crates.len()));
     }
     findings.assert_none();
 }

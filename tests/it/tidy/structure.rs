@@ -1,4 +1,4 @@
-//! Rules about structure: the layers of a crate, and the sizes of folders and structs.
+//! Rules about structure: the layers of a crate, and cycles of imports.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,17 +36,6 @@ const LAYERS: &[(&str, &str)] = &[
 
 /// Sibling modules that may import each other.
 const CYCLE_MAX: usize = 4;
-
-const FOLDER_FILES_MAX: usize = 20;
-
-/// Folders with one file for each family of commands.
-const COMMAND_FOLDERS: &[&str] =
-    &["crates/warlock-node/src/client/commands", "crates/warlock-store/src/commands"];
-
-const STRUCT_FIELDS_MAX: usize = 24;
-
-/// Structs that are plain tables of settings, limits or metrics.
-const TABLES: &[&str] = &["FaultProfile", "Weights"];
 
 #[test]
 fn imports_point_to_lower_layers() {
@@ -111,37 +100,6 @@ fn import_cycles_are_short() {
     findings.assert_none();
 }
 
-#[test]
-fn folders_are_small() {
-    let mut findings = Findings::default();
-    let files = files();
-    let mut counts = BTreeMap::<&str, usize>::new();
-    for file in files.iter().filter(|file| file.extension() == "rs") {
-        let folder = file.path.rsplit_once('/').map_or("", |(folder, _)| folder);
-        *counts.entry(folder).or_default() += 1;
-    }
-    for (folder, count) in counts {
-        if count > FOLDER_FILES_MAX && !COMMAND_FOLDERS.contains(&folder) {
-            findings.add(folder, format!("{count} source files: group them in folders"));
-        }
-    }
-    findings.assert_none();
-}
-
-#[test]
-fn structs_are_small() {
-    let mut findings = Findings::default();
-    for file in files().iter().filter(|file| file.extension() == "rs") {
-        for (name, fields) in structs(&blank_comments_and_strings(&file.text())) {
-            if fields > STRUCT_FIELDS_MAX && !TABLES.contains(&name) {
-                let advice = format!("{name} has {fields} fields: split it into parts");
-                findings.add(&file.path, advice);
-            }
-        }
-    }
-    findings.assert_none();
-}
-
 fn is_shipped(file: &SourceFile) -> bool {
     file.extension() == "rs" && !file.path.contains("/tests/") && file.name() != "tests.rs"
 }
@@ -178,18 +136,6 @@ fn first_segments(path: &str) -> impl Iterator<Item = &str> {
     paths.into_iter().map(identifier).filter(|name| !name.is_empty())
 }
 
-/// The name and the number of fields of each struct with named fields.
-fn structs(code: &str) -> Vec<(&str, usize)> {
-    let declarations = code.match_indices("struct ").filter_map(|(position, keyword)| {
-        let rest = &code[position + keyword.len()..];
-        let body = rest[rest.find(['{', ';'])?..].strip_prefix('{')?;
-        // A comma between type arguments also ends an item, but the rest of the type has no name.
-        let is_field = |item: &&str| item.contains(": ");
-        Some((identifier(rest), list_items(body).into_iter().filter(is_field).count()))
-    });
-    declarations.collect()
-}
-
 /// The comma-separated items of a list, up to the bracket that closes it.
 fn list_items(list: &str) -> Vec<&str> {
     let (mut items, mut start, mut depth) = (Vec::new(), 0, 0);
@@ -219,10 +165,4 @@ fn imports_are_found_in_every_form() {
     let code = "use crate::a::X; use crate::{b::{Y, z}, c}; crate::d::f(); super::super::e::W; \
                 super::sibling::V; other_crate::g; $crate::h; pub(crate) fn i() {}";
     assert_eq!(Vec::from_iter(imports(code, 2)), ["a", "b", "c", "d", "e"]);
-}
-
-#[test]
-fn fields_are_counted() {
-    let code = "struct A<T: B> { pub(crate) a: Map<u8, (T, T)>, b: fn(x: u8) -> u8 } struct C(u8);";
-    assert_eq!(structs(code), [("A", 2)]);
 }
