@@ -4,6 +4,7 @@
 //! A recording is never rewritten. A release with a new feature version adds one, with
 //! `RECORD_VERSION=N cargo test --package warlock-store --test store replay`.
 
+mod batches;
 mod clients;
 
 use std::fmt::Write as _;
