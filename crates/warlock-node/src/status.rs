@@ -11,6 +11,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Member, Span};
 use warlock_store::access::Placed;
+use warlock_store::{Feature, Version};
 
 pub use self::etcd::EtcdStatus;
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
@@ -156,6 +157,11 @@ pub struct NodeStatus {
 }
 
 impl NodeStatus {
+    /// Whether its program has the feature, if that is known.
+    pub(crate) fn supports(&self, feature: Feature) -> Option<bool> {
+        self.feature_version_max.map(|newest| Version::new(newest).has(feature))
+    }
+
     /// Whether it is up, and nothing is wrong with it.
     #[must_use]
     pub fn is_well(&self) -> bool {

@@ -27,7 +27,7 @@
 //! | `access` | users, security policy, certificate authorities, join tokens |
 //! | `log` | the encoding of log entries |
 //! | `value` | items, the values of each type, and their `DUMP` payloads |
-//! | `base` | limits, errors, deadlines, hashing, numbers, patterns |
+//! | `base` | limits, feature versions, errors, deadlines, hashing, numbers, patterns |
 
 pub mod access;
 mod apply;
@@ -53,7 +53,8 @@ pub use base::error::CommandError;
 pub use base::limits;
 pub use base::number::{first_release_float_sum, human};
 pub use base::pattern::Pattern;
-pub use commands::legacy::{FEATURE_VERSION, REDIS_VERSION};
+pub use base::version::{FEATURE_VERSION, Feature, Version};
+pub use commands::legacy::REDIS_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
 pub use commands::proxy::catalog::RedisBackend;

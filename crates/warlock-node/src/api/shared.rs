@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, Timing, mutant};
-use warlock_store::Reader;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
 use warlock_store::limits::DATABASES;
+use warlock_store::{Feature, Reader};
 use warlock_wal::ClusterId;
 
 use crate::access::logins::Logins;
@@ -451,7 +451,7 @@ impl Shared {
         since: Instant,
         connection: ConnectionId,
     ) -> Option<Arrival> {
-        if self.store.feature_version() < Arrival::FEATURE_VERSION {
+        if !self.store.has(Feature::LockEndings) {
             return None;
         }
         let estimate = self.log_clock.at(now).map(LogTime::micros);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Fate, Instant, NodeId};
-use warlock_store::{Directive, access};
+use warlock_store::{Directive, Feature};
 
 use super::{Effect, HostOptions, answer_all, count};
 use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
@@ -74,7 +74,7 @@ impl Proposing {
         out: &mut Vec<Effect>,
     ) {
         let acts = std::mem::take(&mut *self.shared.acts.lock());
-        let has_users = self.shared.store.feature_version() >= access::FEATURE_VERSION;
+        let has_users = self.shared.store.has(Feature::Users);
         if has_users && overview.master().is_some() {
             for act in acts {
                 self.submit(now, Chunk::of(Directive::Admin(&act.encode())), out);

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use warlock_errors::ErrorCode;
 use warlock_paxos::{Instant, Membership, NodeId, Refusal, Slot};
-use warlock_store::Directive;
+use warlock_store::{Directive, Feature};
 use warlock_wal::ClusterId;
 
 use super::operating::{answer, deliver, transfer};
@@ -15,7 +15,7 @@ use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::Chunk;
 use crate::cluster::operator::admission::{judge_token, needs_no_token};
 use crate::cluster::operator::changes::{JoinReply, JoinRequest};
-use crate::cluster::operator::relay::{self, Asker};
+use crate::cluster::operator::relay::Asker;
 
 impl Host {
     /// Handles an operator command. `client` gets its reply now or later.
@@ -142,7 +142,7 @@ impl Host {
         match operation {
             Operation::Transfer(to) => return transfer(&checks, to, out).map(Some),
             Operation::Relayed(words) => {
-                let can_relay = self.shared.store.feature_version() >= relay::FEATURE_VERSION;
+                let can_relay = self.shared.store.has(Feature::OperatorRelay);
                 let Some(master) =
                     self.health.overview.master().filter(|it| it.node != self.node && can_relay)
                 else {

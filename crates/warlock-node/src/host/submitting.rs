@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::Instant;
-use warlock_store::Directive;
+use warlock_store::{Directive, Feature};
 
 use super::{Effect, Host, TICK, count};
 use crate::api::roles::{ToLeader, ToReplica};
@@ -62,7 +62,7 @@ impl Host {
         let Some(master) = self.health.overview.master() else { return };
         if master.node == self.node && self.shared.lease.held(|| now).is_some() {
             let mut reports = self.proposing.liveness.report_absent(now, &self.health.overview);
-            if self.shared.store.feature_version() >= Directive::AWAITED_FEATURE_VERSION {
+            if self.shared.store.has(Feature::AwaitedEntries) {
                 reports.extend(self.proposing.liveness.report_awaited(now, &self.health.overview));
             }
             reports.into_iter().for_each(|chunk| self.proposing.submit(now, chunk, out));

@@ -4,6 +4,7 @@
 //! To a node they are ordinary clients, numbered after the others.
 
 use bytes::Bytes;
+use warlock_store::Feature;
 
 use super::World;
 use super::players::Player;
@@ -324,10 +325,8 @@ impl World {
 
     /// Tells the journal that the process of a node is about to end.
     pub(super) fn end_for_actors(&mut self, index: NodeIndex) {
-        /// The first feature version in which a node has to answer an offer.
-        const OFFERS: u32 = 2;
         let node = &self.nodes[index];
-        if node.process.as_ref().is_some_and(|it| it.shared.store.feature_version() >= OFFERS) {
+        if node.process.as_ref().is_some_and(|it| it.shared.store.has(Feature::Offers)) {
             self.actors.journal.note_node_ended(node.id.number(), self.time);
         }
     }

@@ -5,6 +5,7 @@
 //! in force is part of the state, so nodes that disagree about it have different digests.
 
 use warlock_paxos::{FeatureVersion, MESSAGE_VERSION, MESSAGE_VERSION_MIN, Slot, Support};
+use warlock_store::{Feature, Version};
 
 use super::World;
 use super::node::SimNode;
@@ -66,7 +67,8 @@ impl World {
 
     /// The message version that two machines negotiate.
     pub(super) fn message_version(&self, ends: [NodeIndex; 2]) -> u8 {
-        match ends.iter().all(|end| self.nodes[*end].feature_version > FeatureVersion::FIRST) {
+        let versions = ends.map(|end| Version::new(self.nodes[end].feature_version.number()));
+        match versions.iter().all(|it| it.has(Feature::Notes)) {
             true => MESSAGE_VERSION,
             false => MESSAGE_VERSION_MIN,
         }

@@ -36,9 +36,6 @@ pub use users::{
     without_secrets,
 };
 
-/// The first feature version that has users.
-pub const FEATURE_VERSION: u32 = 2;
-
 /// The key of the [`Access`] value in its hidden database.
 pub(crate) const ACCESS: &[u8] = b"ACCESS";
 

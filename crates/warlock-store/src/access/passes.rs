@@ -61,9 +61,6 @@ pub enum PassChange {
 }
 
 impl Pass {
-    /// The first feature version that has passes.
-    pub const FEATURE_VERSION: u32 = 3;
-
     pub(crate) fn is_token(&self, key: &PassKey) -> bool {
         self.bearer.token.as_ref() == Some(key)
     }

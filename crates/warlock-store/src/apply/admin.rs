@@ -5,10 +5,10 @@ use std::sync::Arc;
 use warlock_resp::ReplyWriter;
 
 use crate::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, Pass, PassChange, PlacementChange,
+    ACCESS, Access, Account, Act, CertificateField, Change, PassChange, PlacementChange,
     TokenChange,
 };
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::table::authorize_name;
 use crate::features::settings::{self, Exists, get, put};
 use crate::features::{audit, etcd, passes, placement};
@@ -69,7 +69,7 @@ fn try_apply(
         }
     }
     if let [Change::Pass(change)] = changes[..]
-        && keyspace.shared.version() >= Pass::FEATURE_VERSION
+        && keyspace.shared.has(Feature::Passes)
     {
         return change_pass(keyspace, change);
     }
@@ -138,7 +138,7 @@ impl Draft {
     ) -> Result<(), String> {
         let access = &mut self.access;
         match change {
-            Change::Users(mut change) if Version(keyspace.shared.version()).knows_apps() => {
+            Change::Users(mut change) if keyspace.shared.has(Feature::Apps) => {
                 access.users.keep_revocations(&mut change);
                 self.count = access.users.apply_keeping_hosts(change)?;
             }
@@ -157,7 +157,7 @@ impl Draft {
             Change::Found(id) if access.founded == Some(id) => return Err(FOUNDED.to_owned()),
             Change::Found(id) => access.founded = Some(id),
             Change::Placement(change) => self.placed.push(change),
-            Change::Restored if Version(keyspace.shared.version()).has_etcd() => {}
+            Change::Restored if keyspace.shared.has(Feature::Etcd) => {}
             Change::Restored | Change::Pass(_) => return Err(DAMAGED.to_owned()),
         }
         Ok(())

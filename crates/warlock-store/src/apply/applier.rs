@@ -19,8 +19,8 @@ use crate::base::limits::{
     CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, TABLES,
 };
 use crate::base::placement::ODD;
+use crate::base::version::{FEATURE_VERSION, Feature};
 use crate::commands::executor::{CommandSet, Executor};
-use crate::commands::legacy::{FEATURE_VERSION, Version};
 use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
 use crate::features::clients::{self, queues, subscriptions};
@@ -177,7 +177,7 @@ impl Applier {
         }
         self.keyspace.shared.publish_clock(clock);
         self.raise_version(slot);
-        self.executor.scripts.begin_batch(Version(self.keyspace.shared.version()));
+        self.executor.scripts.begin_batch(self.keyspace.shared.version());
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
         feeds::trim(&mut self.keyspace);
@@ -330,7 +330,7 @@ impl Applier {
     #[inline]
     fn serve_blocked(&mut self, living: Living) {
         if self.keyspace.state.clients.blocked.has_news() {
-            let has_offers = Version(self.keyspace.shared.version()).has_offers();
+            let has_offers = self.keyspace.shared.has(Feature::Offers);
             let living = if has_offers { living } else { Living::All };
             queues::serve(&mut self.keyspace, &mut self.executor, living);
         }
@@ -339,7 +339,7 @@ impl Applier {
     /// Parses a directive. One that the feature version in force lacks is [`Directive::Nothing`].
     #[must_use]
     pub fn directive<'a>(&self, request: &Request<'a>) -> Directive<'a> {
-        match Version(self.keyspace.shared.version()).has_directive(request.name()) {
+        match self.keyspace.shared.version().has_directive(request.name()) {
             true => Directive::parse(request),
             false => Directive::Nothing,
         }
@@ -482,15 +482,15 @@ impl Applier {
 
     /// Puts the requested feature version into force, in the batch of `slot`.
     fn raise_version(&mut self, slot: u64) {
-        let before = Version(self.keyspace.shared.version());
+        let before = self.keyspace.shared.version();
         settings::raise_version(&mut self.keyspace, self.requested_version);
-        if before == Version::FIRST && Version(self.keyspace.shared.version()) > before {
+        if !before.has(Feature::LockIndexes) && self.keyspace.shared.has(Feature::LockIndexes) {
             locks::build_indexes(&mut self.keyspace);
         }
         if slot == FIRST_SLOT {
             let exists = self.setting_exists();
             settings::found(&mut self.keyspace, &exists);
-        } else if !before.admits_only_known_to_redis() {
+        } else if !before.has(Feature::RedisAllowList) {
             let exists = self.setting_exists();
             settings::inherit_module_commands(&mut self.keyspace, &exists);
         }
@@ -498,7 +498,7 @@ impl Applier {
 
     /// Tells which settings the feature version in force has.
     fn setting_exists(&self) -> impl Fn(&str) -> bool + use<> {
-        let version = Version(self.keyspace.shared.version());
+        let version = self.keyspace.shared.version();
         move |name| version.has_setting(name)
     }
 

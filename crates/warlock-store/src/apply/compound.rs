@@ -15,9 +15,9 @@ use crate::base::limits::{
     COMPOUND_FUEL, COMPOUND_REPLY_LENGTH, DATABASES, ELEMENT_BYTES, SHORT_READ,
 };
 use crate::base::placement::ODD;
+use crate::base::version::Version;
 use crate::commands::Step;
 use crate::commands::executor::{Executor, answer_here};
-use crate::commands::legacy::Version;
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
 use crate::commands::spec::{Class, CommandSpec};
@@ -135,7 +135,7 @@ impl CompoundReader {
             return ReadOutcome::NeedsLog;
         }
         let (start, version) = (reply.position(), self.shared.version());
-        self.runner.prepare(asking, Version(version));
+        self.runner.prepare(asking, version);
         reply.bound(asking.reply_max.min(self.shared.reply_max()).min(COMPOUND_REPLY_LENGTH));
         // All attempts share the budget, and the fuel.
         let (mut first, mut budget) = (None, Budget::of(SHORT_READ));

@@ -8,8 +8,8 @@ use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
 use crate::access::{Access, AuditRecord, Pass, PassKey, Placement};
 use crate::base::limits::DATABASES;
+use crate::base::version::Feature;
 use crate::commands::executor::CommandSet;
-use crate::commands::legacy::Version;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
@@ -400,29 +400,17 @@ impl Reader {
         self.shared.has_engine
     }
 
-    /// Whether the feature version in force has [`Directive::Watch`](crate::Directive::Watch).
+    /// Whether the feature is in force.
     #[must_use]
-    pub fn registers_watches(&self) -> bool {
-        Version(self.shared.version()).has_directive(b"WATCH")
+    #[inline]
+    pub fn has(&self, feature: Feature) -> bool {
+        self.shared.has(feature)
     }
 
-    /// Whether the feature version in force lets a transaction subscribe, and have
-    /// [stops](crate::Stop).
-    #[must_use]
-    pub fn has_stops(&self) -> bool {
-        Version(self.shared.version()).has_stops()
-    }
-
-    /// Whether the feature version in force has the key space of the etcd API.
-    #[must_use]
-    pub fn has_etcd(&self) -> bool {
-        Version(self.shared.version()).has_etcd()
-    }
-
-    /// The feature version in force.
+    /// The number of the feature version in force. To choose a behaviour, ask [`Self::has`].
     #[must_use]
     pub fn feature_version(&self) -> u32 {
-        self.shared.version()
+        self.shared.version().number()
     }
 
     /// The first slot that is not applied: 1 on an empty state.
@@ -570,7 +558,7 @@ impl Reader {
     /// Whether the feature version in force has the setting or the eviction policy with this name.
     #[must_use]
     pub fn has_setting(&self, name: &str) -> bool {
-        Version(self.shared.version()).has_setting(name)
+        self.shared.version().has_setting(name)
     }
 
     /// While `module-commands` is `*`: the names that it stands for on this replica, for the master

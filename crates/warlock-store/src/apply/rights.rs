@@ -10,9 +10,9 @@ use warlock_resp::{RequestSpans, mutant};
 use crate::access::{Access, Account, Act, Denial};
 use crate::base::error::FEED_DENIED;
 use crate::base::limits::CLIENTS;
+use crate::base::version::Feature;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::{judge_migration, judge_words};
-use crate::commands::legacy::Version;
 use crate::commands::table::authorize_name;
 use crate::features::clients::blocked::end_wait;
 use crate::features::clients::subscriptions;
@@ -192,7 +192,7 @@ fn judge_claim(access: &Access, user: User, claim: &Claim) -> Result<(), Denial>
 
 /// As in Redis, a client that loses one subscription loses its connection.
 fn end_subscriptions(keyspace: &mut Keyspace, access: &Access) {
-    let has_etcd = Version(keyspace.shared.version()).has_etcd();
+    let has_etcd = keyspace.shared.has(Feature::Etcd);
     let is_allowed = |user, topic, name: &[u8]| {
         let is_of_etcd = has_etcd && (topic, name) == (Topic::Channel, etcd::CHANNEL);
         let words = match topic {

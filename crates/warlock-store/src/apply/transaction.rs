@@ -9,10 +9,10 @@ use crate::access::{Act, Change};
 use crate::base::error::{OVERFULL, Outcome};
 use crate::base::limits::TRANSACTION_WORK_MAX;
 use crate::base::placement::ODD;
+use crate::base::version::Feature;
 use crate::commands::Step;
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
-use crate::commands::legacy::Version;
 use crate::commands::once::{self, Call};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::table::lookup;
@@ -59,7 +59,7 @@ fn execute_all(
     reply: &mut ReplyWriter<'_>,
 ) -> Vec<Passed> {
     let (bytes, scope) = (request.arg(1).unwrap_or_default(), &mut keyspace.scope(0));
-    let has_stops = Version(scope.shared.version()).has_stops();
+    let has_stops = scope.shared.has(Feature::Stops);
     let Some(parts) = transaction::parts(bytes, has_stops) else {
         reply.error(DAMAGED);
         return Vec::new();
@@ -129,7 +129,7 @@ fn perform(
     (request, parts): (&Request<'_>, &[Part<'_>]),
     reply: &mut ReplyWriter<'_>,
 ) -> Vec<Passed> {
-    let has_stops = Version(scope.shared.version()).has_stops();
+    let has_stops = scope.shared.has(Feature::Stops);
     // The writes of a first try would count as changes, on this replica only.
     let has_passed = mem::take(&mut executor.is_resuming);
     if !has_passed && watches::conclude(scope, request.args().skip(2)) && !mutant!(ConflictMissed) {

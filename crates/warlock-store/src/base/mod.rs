@@ -1,4 +1,4 @@
-//! Limits, deadlines, key hashing, numbers and patterns: types that depend on nothing else.
+//! Limits, versions, deadlines, hashing, numbers and patterns: types that depend on nothing else.
 
 pub(crate) mod deadline;
 pub(crate) mod error;
@@ -7,3 +7,4 @@ pub(crate) mod number;
 pub(crate) mod pattern;
 pub(crate) mod placement;
 pub(crate) mod prefetch;
+pub(crate) mod version;

@@ -9,6 +9,7 @@ use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::limits::BIT_OFFSET_MAX;
 use crate::base::placement::Key;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Stored, read, write};
 use crate::keyspace::notification::Notification;
 use crate::value::Encoding;
@@ -154,7 +155,7 @@ fn bitcount(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.release()?;
     let bits = match args.len() {
         0 => 0..string.len() * BYTE,
-        1 if step.version().has_newer_options() => {
+        1 if step.version().has(Feature::NewerOptions) => {
             bits(part, (args.next_integer()?, -1), string.len(), false)
         }
         1 => return Err(SYNTAX),
@@ -283,7 +284,8 @@ impl Operator {
             ("ANDOR", Self::AndOr),
             ("ONE", Self::One),
         ];
-        let newer = args.clone().choice(&newer).filter(|_| step.version().has_newer_options());
+        let newer =
+            args.clone().choice(&newer).filter(|_| step.version().has(Feature::NewerOptions));
         let operator = newer.or_else(|| args.choice(&first)).ok_or(SYNTAX)?;
         // The destination comes first.
         match step.request.len() - 3 {

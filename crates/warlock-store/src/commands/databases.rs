@@ -2,7 +2,7 @@
 
 use super::{CommandError, Outcome, Step, parse_integer};
 use crate::base::limits::DATABASES;
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::watches::note_replacement;
 use crate::keyspace::events::{Event, KeyCounts};
@@ -73,7 +73,7 @@ fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
 }
 
 fn audit(scope: &mut Scope<'_>, command: &'static str, line: String) {
-    if Version(scope.shared.version()).audits_flushes() {
+    if scope.shared.has(Feature::FlushAudit) {
         scope.state_mut().events.push(Event::Audited(command, line));
     }
 }

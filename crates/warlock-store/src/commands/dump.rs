@@ -4,7 +4,7 @@ use warlock_rdb::{Budget, Error};
 
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::{Ranking, Use};
@@ -109,8 +109,8 @@ fn unpack(step: &mut Step<'_, '_, '_>) -> Outcome<(Encoding, Value<'static>)> {
     let elements = elements.min(bytes.len().saturating_mul(ELEMENTS_PER_BYTE));
     let granted = elements * Budget::ELEMENT_OVERHEAD;
     let budget = Budget::new(granted);
-    let version = Version(scope.shared.version());
-    let converter = (!version.keeps_field_dates()).then_some(scope.moment.log);
+    let version = scope.shared.version();
+    let converter = (!version.has(Feature::FieldDates)).then_some(scope.moment.log);
     let layout = (scope.hasher, scope.packing());
     let value = decode(bytes, version.dump_formats(), &budget, layout, converter);
     scope.work(((granted - budget.remaining()) / Budget::ELEMENT_OVERHEAD) as u64)?;

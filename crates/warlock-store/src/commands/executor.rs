@@ -6,7 +6,6 @@ use warlock_resp::{ReplyWriter, Request};
 
 use super::Step;
 use super::args::parse_database;
-use super::legacy::Version;
 use super::observer::Observation;
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
@@ -45,8 +44,8 @@ impl CommandSet {
     /// The same with the commands of the feature version in force.
     #[inline(always)]
     pub(crate) fn check(&self, shared: &Shared, request: &Request<'_>) -> Checked {
-        let version = Version(shared.version());
-        if version >= Version::NEWEST {
+        let version = shared.version();
+        if version.is_newest() {
             return self.check_newest(request);
         }
         check_version(version, request)?;
@@ -104,7 +103,7 @@ impl Executor {
     /// Like [`CommandSet::check_decided`], but reuses the row of the previous entry.
     #[inline(always)]
     pub(crate) fn check_entry(&mut self, shared: &Shared, request: &Request<'_>) -> Checked {
-        let is_plain = Version(shared.version()) >= Version::NEWEST && self.commands.0.is_none();
+        let is_plain = shared.version().is_newest() && self.commands.0.is_none();
         let Some(shape) = RequestShape::of(request).filter(|_| is_plain) else {
             return self.commands.check_decided(shared, request);
         };
@@ -185,12 +184,13 @@ pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionComman
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::version::Version;
     use crate::conformance::with_request;
 
     #[test]
     fn the_previous_entry_never_changes_the_verdict_on_the_next() {
         let (shared, mut executor) = (crate::new(1).1.shared, Executor::default());
-        shared.publish_version(Version::NEWEST.0);
+        shared.publish_version(Version::NEWEST.number());
         let lines = "SET k v,set k v,SET k,GET k,SETT k v,HSET k f v,HSETHSET k f v,\
                      OBJECT FREQ k,OBJECT NONE k,ZREVRANGE k 0 1,ZREVRANGX k 0 1";
         for pair in lines.split(',').flat_map(|one| lines.split(',').map(move |two| [one, two])) {

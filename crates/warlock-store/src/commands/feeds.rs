@@ -11,8 +11,8 @@ use crate::base::limits::{
     FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
     FEEDS_PER_KEY,
 };
+use crate::base::version::Feature;
 use crate::commands::args::parse_database;
-use crate::commands::legacy::Version;
 use crate::features::feeds;
 use crate::keyspace::feeds::{Feed, FeedIndex};
 use crate::value::stream::Stream;
@@ -70,7 +70,7 @@ fn create(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Anybody can be the user of an app, who therefore must not take the room of other feeds.
 fn limit_app(step: &mut Step<'_, '_, '_>, db: u8, name: &[u8]) -> Outcome {
     let (access, user) = step.scope.asker();
-    let knows_apps = Version(step.scope.shared.version()).knows_apps();
+    let knows_apps = step.scope.shared.has(Feature::Apps);
     let app = access.users.acting(user).ok().filter(|it| knows_apps && !it.app_hosts().is_empty());
     let Some(app) = app else { return Ok(()) };
     let mut others = feeds::listed(step.scope)?;

@@ -11,11 +11,11 @@ use std::ops::RangeInclusive;
 
 use self::polygon::Polygon;
 use super::args::Args;
-use super::legacy::Version;
 use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, refuse};
 use crate::base::number::{LongDouble, parse_double};
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::{SortedSet, collected};
@@ -539,7 +539,10 @@ fn parse_search<'a>(
                 search.rectangle(&mut args)?;
             }
             () if has_middle || search.shape.is_some() => return Err(SYNTAX),
-            () if version.has_newer_options() && args.len() > 2 && args.takes("BYPOLYGON") => {
+            () if version.has(Feature::NewerOptions)
+                && args.len() > 2
+                && args.takes("BYPOLYGON") =>
+            {
                 let polygon = Polygon::parse(&mut args)?;
                 (search.middle, has_middle) = (Some(polygon.middle()), true);
                 search.shape = Some(Shape::Polygon(polygon));

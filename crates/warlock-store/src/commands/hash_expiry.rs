@@ -5,9 +5,9 @@
 
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
-use super::legacy::Version;
 use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
@@ -207,7 +207,7 @@ fn hsetex(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut key_wanted, mut wanted, mut life) = (None, None, None);
     let version = step.version();
     let words = fields_among(step.args(2), (2, NOT_POSITIVE), version, |args| {
-        if version.has_newer_options() {
+        if version.has(Feature::NewerOptions) {
             key_wanted = key_wanted.or_else(|| args.choice(&[("NX", false), ("XX", true)]));
         }
         wanted = wanted.or_else(|| args.choice(&[("FNX", false), ("FXX", true)]));
@@ -296,8 +296,7 @@ impl Life {
             return Err(CommandError::ExpireTime);
         }
         let ms = ms.unsigned_abs();
-        let deadline = match expiry.is_date && !Version(scope.shared.version()).keeps_field_dates()
-        {
+        let deadline = match expiry.is_date && !scope.shared.has(Feature::FieldDates) {
             true => Deadline::new(clock.log_ms(ms), false),
             false => Deadline::new(ms, expiry.is_date),
         };
@@ -335,7 +334,7 @@ fn fields_among<'a>(
     version: Version,
     mut options: impl FnMut(&mut Args<'a>) -> Outcome,
 ) -> Outcome<Vec<&'a [u8]>> {
-    let is_free = version.has_newer_options();
+    let is_free = version.has(Feature::NewerOptions);
     let mut take_options = |args: &mut Args<'a>| -> Outcome {
         loop {
             let before = args.len();

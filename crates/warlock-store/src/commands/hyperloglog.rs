@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use super::{CommandError, Outcome, Step};
 use crate::base::placement::Key;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::Encoding;
 use crate::value::string::value_of;
@@ -179,7 +180,8 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// Adds the elements without unpacking the registers, if that is possible. Returns whether they
 /// have changed anything.
 fn add_in_place(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<bool>> {
-    let (edits, places) = (step.version().edits_registers(), step.args(2).rest().map(place_of));
+    let (edits, places) =
+        (step.version().has(Feature::RegisterEdits), step.args(2).rest().map(place_of));
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     let Some((bytes, encoded)) = string.whole().and_then(|it| Some((it, Encoded::parse(it)?)))
     else {
@@ -210,7 +212,7 @@ fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn count_one(step: &mut Step<'_, '_, '_>) -> Outcome<u64> {
-    let (key, trusts_cache) = (step.key(1), step.version().reads_hyperloglogs_as_redis());
+    let (key, trusts_cache) = (step.key(1), step.version().has(Feature::HyperLogLogHeaders));
     let count = inspect(step, key, |bytes, encoded| {
         let cached = *bytes[..HEADER].last_chunk()?;
         match trusts_cache && bytes[HEADER - 1] & COUNT_IS_OLD == 0 {
@@ -254,7 +256,7 @@ fn inspect<T>(
     const FOREIGN: CommandError =
         CommandError::refused("WRONGTYPE Key is not a valid HyperLogLog string value.");
     const DAMAGED: CommandError = CommandError::refused("INVALIDOBJ Corrupted HLL object detected");
-    let damaged = if step.version().reads_hyperloglogs_as_redis() { DAMAGED } else { FOREIGN };
+    let damaged = if step.version().has(Feature::HyperLogLogHeaders) { DAMAGED } else { FOREIGN };
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     // No register takes more than two bytes, however it is written.
     let bytes = string.bytes_within(HEADER + 2 * REGISTERS).ok_or(FOREIGN)?;

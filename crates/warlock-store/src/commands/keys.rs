@@ -4,7 +4,7 @@ use warlock_resp::decimal;
 
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::Ranking;
@@ -206,7 +206,7 @@ fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
                  to adjust.",
             );
         }
-        b"idletime" if !Version(step.scope.shared.version()).tells_idle_time() => {
+        b"idletime" if !step.scope.shared.has(Feature::IdleTime) => {
             step.reply.integer(0);
         }
         b"idletime" => {

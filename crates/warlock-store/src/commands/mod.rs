@@ -63,11 +63,11 @@ use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 pub use self::args::{Args, parse_database};
 use self::executor::Executor;
-use self::legacy::Version;
 use self::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
 use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
+use crate::base::version::Version;
 use crate::commands::table::{help_in, lookup};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::keyspace::counts::Lookups;
@@ -198,7 +198,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
             outlook.check()?;
         }
         self.scope.judges_feeds = spec.may_name_keys();
-        let function = Version(self.scope.shared.version()).function(spec);
+        let function = self.scope.shared.version().function(spec);
         self.scope.tally(|tally| spec.count_before(&self.request, tally));
         self.scope.begin_uses(self.is_read);
         let outcome = function.expect("the log has commands on data")(self);
@@ -225,7 +225,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     /// Replies the subcommands that the command called `name` has in the feature version in force.
     fn help(&mut self, name: &str) -> Outcome {
         let spec = lookup(name.as_bytes()).expect("it is this command");
-        help_in(Version(self.scope.shared.version()), spec, self.reply);
+        help_in(self.scope.shared.version(), spec, self.reply);
         Ok(())
     }
 
@@ -246,7 +246,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
     /// The feature version in force.
     #[inline]
     fn version(&self) -> Version {
-        Version(self.scope.shared.version())
+        self.scope.shared.version()
     }
 
     /// The client that sent the command, unless that is part of a transaction.

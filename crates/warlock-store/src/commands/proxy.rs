@@ -22,7 +22,6 @@ use self::pipeline::Run;
 use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
-use super::legacy::Version;
 use super::scan::parse_cursor;
 use super::streams::reading::Reading;
 use super::{
@@ -31,6 +30,7 @@ use super::{
 use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{Class, CommandSpec};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
@@ -57,7 +57,7 @@ pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Versi
 fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
     matches!(spec.name, "expire" | "expireat" | "pexpire" | "pexpireat")
         && request.args().skip(3).any(|word| is_option(word, "GT") || is_option(word, "LT"))
-        && version.keeps_dates_in_redis()
+        && version.has(Feature::RedisDates)
 }
 
 /// The sorted set in which a command looks for a range of names, if it does.
@@ -130,9 +130,7 @@ pub(crate) fn show(
             };
             let deadline = match expiry::of_session(deadline, scope).ok().flatten() {
                 Some(of_session) => of_session,
-                None if Version(scope.shared.version()).keeps_dates_in_redis() => {
-                    shadows::shown(deadline)
-                }
+                None if scope.shared.has(Feature::RedisDates) => shadows::shown(deadline),
                 None => deadline,
             };
             let is_left = spec.name.ends_with("ttl");
@@ -249,7 +247,7 @@ impl Step<'_, '_, '_> {
             let refusal = || Catalog::refused(spec, Catalog::FIELDS_EXPIRE);
             rewritten.put(3, dump::rewritten(self)?.ok_or_else(refusal)?);
         }
-        if compares_deadlines(spec, &request, Version(self.scope.shared.version())) {
+        if compares_deadlines(spec, &request, self.scope.shared.version()) {
             self.compare_deadlines(spec, &mut rewritten)?;
         }
         if spec.class == Class::Write || self.scope.is_reply_shared() {

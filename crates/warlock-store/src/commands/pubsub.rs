@@ -2,7 +2,7 @@
 
 use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::pattern::Pattern;
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
@@ -226,5 +226,5 @@ fn may_list(scope: &Scope<'_>, channel: &[u8]) -> bool {
         access.users.acting(*user).is_ok_and(|account| account.may_use_channel(channel, false))
             && Named::by_channel(channel).is_none_or(|named| named.is_shown(access, *user))
     };
-    !Version(scope.shared.version()).hides_sessions_and_channels() || is_shown()
+    !scope.shared.has(Feature::PrivateListings) || is_shown()
 }

@@ -12,12 +12,12 @@ use std::sync::atomic::Ordering;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::args::Args;
-use super::legacy::Version;
 use super::listing::query::{Form, Query};
 use super::ranges::{Span, present};
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes, to_usize};
 use crate::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
@@ -192,7 +192,7 @@ fn scan(step: &mut Step<'_, '_, '_>) -> Outcome {
     reply_cursor(page.end.cursor(), step.reply);
     step.reply_array(&page.keys)?;
     step.scope.budget.charge(page.work());
-    if Version(step.scope.shared.version()).charges_searches() {
+    if step.scope.shared.has(Feature::SearchCharges) {
         step.scope.budget.charge(shards / SHARDS_PER_WORK);
     }
     Ok(())
@@ -208,7 +208,7 @@ fn randomkey(step: &mut Step<'_, '_, '_>) -> Outcome {
         index %= keys;
         found = key_behind(step.scope, place, index, &mut passed)?;
     }
-    step.scope.budget.charge(match Version(step.scope.shared.version()).charges_searches() {
+    step.scope.budget.charge(match step.scope.shared.has(Feature::SearchCharges) {
         true => NEAR + passed / SHARDS_PER_WORK,
         false => step.scope.shared.shards() as u64,
     });
@@ -338,7 +338,11 @@ impl ScanOptions {
     /// Those of `HSCAN`, `SSCAN` or `ZSCAN`.
     pub(super) fn of_value(cursor: u64, request: Request<'_>, version: Version) -> Outcome<Self> {
         let has_scores = request.name().eq_ignore_ascii_case(b"ZSCAN");
-        Self::parse_any(cursor, Args::new(request, 3), has_scores && version.has_newer_options())
+        Self::parse_any(
+            cursor,
+            Args::new(request, 3),
+            has_scores && version.has(Feature::NewerOptions),
+        )
     }
 
     fn parse_any(cursor: u64, mut args: Args<'_>, may_omit_scores: bool) -> Outcome<Self> {

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use warlock_lua::Chunk;
 use warlock_resp::{Request, mutant};
 
-use super::legacy::Version;
 use super::script_call::Sha;
 use super::script_host::compile_source;
 use super::spec::CommandSpec;
@@ -96,7 +95,7 @@ impl Catalog {
             "fcall_ro" => (Naming::Function, true),
             _ => return None,
         };
-        let dialect = Some(Version(shared.version()).dialect());
+        let dialect = Some(shared.version().dialect());
         if self.dialect != dialect || self.bytes > CATALOG_BYTES {
             *self = Self { dialect, ..Self::default() };
         }

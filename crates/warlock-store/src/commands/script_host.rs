@@ -19,7 +19,6 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
-use super::legacy::Version;
 use super::script_call::{Call, Known, Sha};
 use super::{
     CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, script_server, to_usize,
@@ -30,6 +29,7 @@ use crate::base::limits::{
     MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::ODD;
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::table::{check, check_version};
 use crate::features::scripts::{Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered};
@@ -196,7 +196,7 @@ impl Step<'_, '_, '_> {
     /// Charges later scripts of the transaction for what this one leaves in memory: its reply, and
     /// the growth of the data since `used_bytes`, as far as the client did not send those bytes.
     fn note_left(&mut self, result: &Result<usize, Failure>, used_bytes: u64) {
-        if !Version(self.scope.shared.version()).shares_script_memory() {
+        if !self.scope.shared.has(Feature::SharedScriptMemory) {
             return;
         }
         let reply = match result {
@@ -236,7 +236,7 @@ impl Step<'_, '_, '_> {
         ) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let (db, budget, seed) = (self.scope.db, self.scope.budget, self.scope.seed);
-        let version = Version(self.scope.shared.version());
+        let version = self.scope.shared.version();
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
         let memory = memory.saturating_sub(self.scope.script_bytes);
         let executor = self.executor.as_deref_mut().expect(IN_LOG);
@@ -255,7 +255,7 @@ impl Step<'_, '_, '_> {
         let mut host =
             Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
         let mut result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
-        if version.shares_script_memory() {
+        if version.has(Feature::SharedScriptMemory) {
             result = result.map_err(|failure| pay_for_error(failure, &mut allowance));
         }
         let (scripts, used) = (&mut self.executor().scripts, fuel - allowance.fuel);
@@ -325,7 +325,7 @@ struct Commands<'s, 'a> {
 impl Commands<'_, '_> {
     /// The command of a request that is valid.
     fn find(&self, request: Request<'_>) -> Result<&'static CommandSpec, &'static str> {
-        let version = Version(self.scope.shared.version());
+        let version = self.scope.shared.version();
         check_version(version, &request).map_err(|_| UNKNOWN)?;
         let spec = self.executor.commands.lookup(request.name()).ok_or(UNKNOWN)?;
         let specific = spec.specific(&request).unwrap_or(spec);
@@ -350,7 +350,7 @@ impl Commands<'_, '_> {
         let class = spec.class_of(&request);
         let is_allowed = match class {
             Class::Connection(Other) => {
-                Version(self.scope.shared.version()).describes_server()
+                self.scope.shared.has(Feature::ServerInScripts)
                     && script_server::function(spec, &request).is_some()
             }
             Class::Connection(command) => matches!(command, Echo | Ping | Select),

@@ -11,7 +11,6 @@ use warlock_resp::{Request, decimal, mutant};
 
 use super::blocking::parse_milliseconds;
 use super::databases::key_counts;
-use super::legacy::Version;
 use super::spec::CommandSpec;
 use super::table::{COMMANDS, command_reply_in, key_slot, lookup};
 use super::{Function, Outcome, Step, refuse, reply_entry_number};
@@ -87,9 +86,9 @@ fn line(page: &mut String, name: &str, value: impl Display) {
 }
 
 fn server(scope: &mut Scope<'_>, page: &mut String) {
-    let version = Version(scope.shared.version());
+    let version = scope.shared.version();
     line(page, "redis_version", version.dialect().redis_version);
-    line(page, "warlock_feature_version", version.0);
+    line(page, "warlock_feature_version", version.number());
     line(page, "redis_mode", "standalone");
     line(page, "arch_bits", 64);
     line(page, "server_time_usec", scope.state().clock.date_us());
@@ -144,7 +143,7 @@ fn command(step: &mut Step<'_, '_, '_>) -> Outcome {
     if step.request.arg(1).is_some_and(|word| word.eq_ignore_ascii_case(b"DOCS")) {
         return refuse(OF_ONE_NODE);
     }
-    let version = Version(step.scope.shared.version());
+    let version = step.scope.shared.version();
     let mut table: Vec<CommandSpec> =
         COMMANDS.iter().filter(|spec| version.has_command(spec)).copied().collect();
     table.sort_unstable_by_key(|spec| spec.name);
@@ -157,7 +156,7 @@ fn command(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The state machine knows only the names of the subcommands.
 fn help(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (version, family) = (Version(step.scope.shared.version()), lookup(step.arg(0)));
+    let (version, family) = (step.scope.shared.version(), lookup(step.arg(0)));
     let family = family.expect("it is this command");
     let known = family.subcommands.iter().filter(|it| version.has_command(it));
     let mut names: Vec<String> = known.map(|it| it.short_name().to_ascii_uppercase()).collect();
@@ -198,6 +197,6 @@ fn last_save(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn lolwut(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let version = Version(step.scope.shared.version()).dialect().redis_version;
+    let version = step.scope.shared.version().dialect().redis_version;
     step.reply_bulk(format!("Redis ver. {version}\n").as_bytes())
 }

@@ -7,7 +7,7 @@ use super::locks::{
 };
 use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
 use crate::keyspace::visibility::KeyVisibility;
@@ -63,7 +63,7 @@ fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
         let was_open = locks.own_session(id)?.is_some();
         let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
-        Ok((was_open, is_done || locks.is_first_version()))
+        Ok((was_open, is_done || !locks.has(Feature::LockSweeps)))
     })?;
     count_after(step, (!is_done).then_some(id), was_open.into())
 }
@@ -120,9 +120,9 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The user who asks, if it is shown only its own sessions, as by `SESSION.SCAN` (A5).
 fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
-    let (asker, version) = (step.scope.asker(), Version(step.scope.shared.version()));
+    let (asker, version) = (step.scope.asker(), step.scope.shared.version());
     let user = asker.1;
-    (version.hides_sessions_and_channels() && KeyVisibility::of_locks(asker).is_restricted())
+    (version.has(Feature::PrivateListings) && KeyVisibility::of_locks(asker).is_restricted())
         .then_some(user)
 }
 

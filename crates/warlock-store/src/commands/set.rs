@@ -4,10 +4,10 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
-use super::legacy::Version;
 use super::strings::Comparison;
 use super::{Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::base::deadline::Deadline;
+use crate::base::version::Version;
 use crate::commands::spec::{CommandSpec, write};
 use crate::keyspace::notification::Notification;
 

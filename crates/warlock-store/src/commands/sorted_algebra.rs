@@ -8,6 +8,7 @@ use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::value::Kind;
 use crate::value::set::Set;
@@ -189,8 +190,9 @@ impl Work {
                     }
                 }
                 () if is_weighted && args.takes_option("AGGREGATE") => {
-                    let is_known =
-                        |it: &_| *it != Aggregate::Count || step.version().has_newer_options();
+                    let is_known = |it: &_| {
+                        *it != Aggregate::Count || step.version().has(Feature::NewerOptions)
+                    };
                     work.aggregate =
                         args.choice(&Aggregate::NAMED).filter(is_known).ok_or(SYNTAX)?;
                 }

@@ -19,6 +19,7 @@ use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, refuse, reply_entry_number, to_usize,
 };
 use crate::base::deadline::MICROSECONDS;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, read, write};
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::notification::Notification;
@@ -138,7 +139,9 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
         match () {
             () if trim.take(&mut args)? => {}
             () if args.takes("NOMKSTREAM") => creates = false,
-            () if version.has_newer_options() && (args.takes("IDMP") || args.takes("IDMPAUTO")) => {
+            () if version.has(Feature::NewerOptions)
+                && (args.takes("IDMP") || args.takes("IDMPAUTO")) =>
+            {
                 return refuse(
                     "ERR Warlock does not have IDMP and IDMPAUTO: to add an entry only once, give \
                      it an explicit ID",
@@ -237,7 +240,7 @@ fn xread(step: &mut Step<'_, '_, '_>) -> Outcome {
         let last = stream.as_ref().map_or(Id::MIN, |stream| stream.head().last);
         let id = match *text {
             b"$" => last,
-            b"+" if step.version().has_newer_options() => {
+            b"+" if step.version().has(Feature::NewerOptions) => {
                 stream.as_ref().and_then(|stream| stream.last()?.previous()).unwrap_or(last)
             }
             b">" => {

@@ -6,10 +6,10 @@ use warlock_resp::Request;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::args::Args;
-use super::legacy::Version;
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
+use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, Stored, read, write};
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
@@ -240,7 +240,8 @@ impl<'a> Comparison<'a> {
     /// Takes one that `version` has, with its operand.
     pub(super) fn take(args: &mut Args<'a>, version: Version) -> Option<Self> {
         let (is_digest, wants_same) = args.choice(&Self::NAMED)?;
-        let operand = args.next().ok().filter(|_| !is_digest || version.has_newer_options())?;
+        let operand =
+            args.next().ok().filter(|_| !is_digest || version.has(Feature::NewerOptions))?;
         Some(Self { operand, is_digest, wants_same })
     }
 

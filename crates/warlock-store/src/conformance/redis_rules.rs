@@ -5,7 +5,7 @@ use super::{Replica, SHARDS, with_request};
 use crate::apply::applier::Applier;
 use crate::apply::backend::new;
 use crate::apply::reader::Reader;
-use crate::commands::legacy::FEATURE_VERSION;
+use crate::base::version::FEATURE_VERSION;
 use crate::log::directive::Directive;
 use crate::log::entry::{Head, Kind};
 use crate::log::transaction::Transaction;

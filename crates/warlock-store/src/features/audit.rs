@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 
 use super::settings::{get, put};
-use crate::access::{Account, AuditRecord, FEATURE_VERSION};
+use crate::access::{Account, AuditRecord};
 use crate::base::limits::{AUDIT_RECORDS, AUDIT_TEXT_LENGTH};
+use crate::base::version::Feature;
 use crate::keyspace::Keyspace;
 
 /// Records an act of the current entry. The oldest record makes room for it.
@@ -31,7 +32,7 @@ pub(crate) fn append(keyspace: &mut Keyspace, user: &str, address: &str, text: &
 /// Records the forced locks and flushes of the current entry. They are among its events, which
 /// follow the first `events`, because a script or a transaction that is undone leaves none.
 pub(crate) fn note_commands(keyspace: &mut Keyspace, events: usize, address: &[u8]) {
-    if keyspace.shared.version() < FEATURE_VERSION {
+    if !keyspace.shared.has(Feature::Users) {
         return;
     }
     for line in keyspace.state.events.audited_after(events) {

@@ -60,13 +60,13 @@ use crate::base::limits::{
     ADMISSION_WORK_MAX, CLAIMS_PER_NAME, DISSOLVED_AT_ONCE, LOCK_WORK_ALWAYS, LOCK_WORK_PER_BATCH,
     LOCKS,
 };
+use crate::base::version::Feature;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::counts::{LockChange, LockCounts};
 use crate::keyspace::events::live::Subject;
 use crate::keyspace::pending::Name;
 use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::FIRST_VERSION;
 use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
 use crate::log::entry::User;
 use crate::value::sorted::SortedSet;
@@ -179,9 +179,9 @@ impl<'a> Locks<'_, 'a> {
         })
     }
 
-    /// Whether feature version 1 is in force, which has no endings, reprieves or sweeps.
-    pub(crate) fn is_first_version(&self) -> bool {
-        self.scope.shared.version() <= FIRST_VERSION
+    /// Whether the feature is in force.
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.scope.shared.has(feature)
     }
 
     /// Whether a new claim has to wait for nobody.
@@ -367,7 +367,7 @@ impl<'a> Locks<'_, 'a> {
             (missing, client) => {
                 // It is granted behind this step, if that is not taken back.
                 let client = client.filter(|_| missing == Some(0));
-                if client.is_some() && !self.is_first_version() {
+                if client.is_some() && self.has(Feature::LockSweeps) {
                     self.work += GRANT_WORK * (1 + claim.names.len() as u64);
                 }
                 self.call(client);
@@ -529,7 +529,7 @@ impl<'a> Locks<'_, 'a> {
                 Some(claim) => self.end(number, &claim, EXPIRED)?,
                 None if key == numbered(SESSION, number) => {
                     let mut own = DISSOLVED_AT_ONCE;
-                    let most = if self.is_first_version() { &mut most } else { &mut own };
+                    let most = if self.has(Feature::LockSweeps) { &mut own } else { &mut most };
                     self.dissolve(number, EXPIRED, most)?;
                 }
                 None => self.schedule(&key, None)?,

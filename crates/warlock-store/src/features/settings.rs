@@ -5,10 +5,10 @@ use warlock_resp::ReplyWriter;
 use super::parts::STRINGS;
 use super::pins;
 use crate::base::limits::{self, PARTS};
+use crate::base::version::Version;
 use crate::keyspace::Keyspace;
 use crate::keyspace::room::Shortage;
 use crate::keyspace::settings::{LOCK_BYTES, MODULE_COMMANDS, ModuleCommands, Policy, Settings};
-use crate::keyspace::shared::FIRST_VERSION;
 use crate::keyspace::state::State;
 
 /// Tells whether the feature version in force has the setting with this name.
@@ -123,7 +123,7 @@ fn number(bytes: &[u8], offset: usize) -> Option<u64> {
 /// Puts a higher feature version into force. It is recorded in the state, so that it is part of
 /// every snapshot and backup, and replicas that disagree about it have different digests.
 pub(crate) fn raise_version(keyspace: &mut Keyspace, version: u32) {
-    if version > keyspace.shared.version() {
+    if version > keyspace.shared.version().number() {
         keyspace.shared.publish_version(version);
         put(keyspace, VERSION, &version.to_le_bytes());
     }
@@ -132,7 +132,7 @@ pub(crate) fn raise_version(keyspace: &mut Keyspace, version: u32) {
 /// Puts the stored feature version into force.
 pub(crate) fn load_version(keyspace: &Keyspace) {
     let stored = get(keyspace, VERSION).first_chunk().copied();
-    keyspace.shared.publish_version(stored.map_or(FIRST_VERSION, u32::from_le_bytes));
+    keyspace.shared.publish_version(stored.map_or(Version::FIRST.number(), u32::from_le_bytes));
 }
 
 pub(crate) fn get(keyspace: &Keyspace, name: &[u8]) -> Vec<u8> {

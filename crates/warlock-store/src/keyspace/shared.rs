@@ -21,6 +21,7 @@ use crate::base::limits::{
     TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::{Hasher, Order};
+use crate::base::version::{Feature, Version};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{EtcdCounts, LockCounts, RemovalCounters};
 use crate::keyspace::pending::Marks;
@@ -30,9 +31,6 @@ use crate::keyspace::shared::passes::Passes;
 use crate::keyspace::state::{Checkpoint, State};
 use crate::storage::redis::BackingRedis;
 use crate::storage::{Shard, Storage};
-
-/// The feature version of a state that has no record of its version.
-pub(crate) const FIRST_VERSION: u32 = 1;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -176,7 +174,7 @@ impl Shared {
             used_bytes: AtomicU64::new(0),
             order: AtomicU64::new(Order::default().0),
             work_max: AtomicU64::new(STEP_WORK_MAX),
-            version: AtomicU32::new(FIRST_VERSION),
+            version: AtomicU32::new(Version::FIRST.number()),
             settings: RwLock::default(),
             security: Security::default(),
             counts: RwLock::default(),
@@ -238,8 +236,14 @@ impl Shared {
     }
 
     #[inline]
-    pub(crate) fn version(&self) -> u32 {
-        self.version.load(Ordering::Acquire)
+    pub(crate) fn version(&self) -> Version {
+        Version::new(self.version.load(Ordering::Acquire))
+    }
+
+    /// Whether the feature is in force.
+    #[inline(always)]
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.version().has(feature)
     }
 
     pub(crate) fn publish_version(&self, version: u32) {

@@ -53,9 +53,6 @@ pub enum Directive<'a> {
 }
 
 impl<'a> Directive<'a> {
-    /// The feature version that has [`Self::Awaited`].
-    pub const AWAITED_FEATURE_VERSION: u32 = 2;
-
     /// The directive that has these words.
     #[must_use]
     pub fn parse(request: &Request<'a>) -> Self {

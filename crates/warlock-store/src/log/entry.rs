@@ -45,9 +45,6 @@ pub struct Arrival {
 }
 
 impl Arrival {
-    /// The first feature version whose entries may have one.
-    pub const FEATURE_VERSION: u32 = 2;
-
     /// The log time, if the node knew it.
     pub(crate) fn known_us(self) -> Option<u64> {
         Some(self.log_time_us).filter(|_| !self.is_guess)

@@ -307,6 +307,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::version::Version;
 
     const HASHER: Hasher = Hasher { seed: 7, shard_bits: 2 };
 
@@ -340,7 +341,7 @@ mod tests {
             has_values: bool,
             version in 2..=3_u32,
         ) {
-            let packing = Packing::at(version);
+            let packing = Packing::at(Version::new(version));
             let mut fields = Fields::of(Value::EMPTY, HASHER, has_values).packed(packing);
             let mut model = BTreeMap::new();
             for (number, (name, length, kind)) in (0..).zip(steps) {

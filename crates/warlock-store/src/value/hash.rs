@@ -301,6 +301,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::version::Version;
     use crate::value::item::Item;
 
     const HASHER: Hasher = Hasher { seed: 7, shard_bits: 2 };
@@ -333,7 +334,7 @@ mod tests {
             let mut model = Model::new();
             let mut now_ms = 0;
             for (kind, name, ms) in steps {
-                hash = hash.packed(Packing::at(version));
+                hash = hash.packed(Packing::at(Version::new(version)));
                 let field = vec![name; name_length];
                 let known = model.get_mut(&field);
                 match (kind, known) {

@@ -149,7 +149,7 @@ impl Item {
     }
 
     /// Whether its [footprint](Self::footprint) includes the nodes of its trees. Items that were
-    /// made before [`COMPACT_VERSION`](super::COMPACT_VERSION) count little more than elements.
+    /// made before [`crate::Feature::CompactValues`] count little more than elements.
     pub(crate) fn counts_nodes(&self) -> bool {
         flags(self.head()) & COUNTS_NODES != 0
     }

@@ -25,6 +25,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use self::tree::{Sequence, Tree};
 use crate::base::deadline::Clock;
 use crate::base::placement::Hasher;
+use crate::base::version::{Feature, Version};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Kind {
@@ -125,9 +126,6 @@ impl Encoding {
     }
 }
 
-/// From this feature version on, values have [`Packing::Many`], and new items count their nodes.
-pub(crate) const COMPACT_VERSION: u32 = 3;
-
 /// How small values are stored. The digest depends on that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Packing {
@@ -140,8 +138,8 @@ pub(crate) enum Packing {
 }
 
 impl Packing {
-    pub(crate) const fn at(feature_version: u32) -> Self {
-        if feature_version >= COMPACT_VERSION { Self::Many } else { Self::Few }
+    pub(crate) const fn at(version: Version) -> Self {
+        if version.has(Feature::CompactValues) { Self::Many } else { Self::Few }
     }
 
     /// Whether so many bytes and members are packed.

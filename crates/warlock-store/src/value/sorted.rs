@@ -295,6 +295,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::base::version::Version;
 
     const HASHER: Hasher = Hasher { seed: 7, shard_bits: 2 };
 
@@ -334,7 +335,7 @@ mod tests {
             steps in prop::collection::vec((0..200_u32, -20..20_i32, 0..5_u8), 0..500),
             version in 2..=3_u32,
         ) {
-            let packing = Packing::at(version);
+            let packing = Packing::at(Version::new(version));
             let mut set = SortedSet::of(SortedSet::NEW, Value::EMPTY, HASHER).packed(packing);
             let mut model = BTreeMap::new();
             for (name, score, kind) in steps {

@@ -18,9 +18,6 @@ use crate::log::prepared::Prepared;
 use crate::log::recovered::{Recovered, before};
 use crate::log::segment::{self, Closed, SegmentHeader};
 
-/// From this feature version on, `log-end` stands in for the seal while frames keep coming.
-const LATE_SEALS_VERSION: u32 = 3;
-
 /// How to keep the log.
 #[derive(Clone, Copy, Debug)]
 pub struct WalOptions {
@@ -165,9 +162,10 @@ impl<D: Disk> Wal<D> {
         Ok(wal)
     }
 
-    /// Sets the feature version in force. Until then the log writes what every release writes.
-    pub const fn set_feature_version(&mut self, version: u32) {
-        self.seals_late = version >= LATE_SEALS_VERSION;
+    /// Lets `log-end` stand in for the seal, if the feature version in force allows that.
+    /// Otherwise the log writes what every release writes.
+    pub const fn set_late_seals(&mut self, are_allowed: bool) {
+        self.seals_late = are_allowed;
     }
 
     /// Gathers a record for the next [`sync`](Self::sync); does no I/O, and shares the batch.

@@ -11,10 +11,10 @@ const PAGE: u64 = 4096;
 const LAST: u64 = 3 * PAGE;
 
 /// Three frames with rising ballots, of which the last has a batch of this `length`.
-fn written(version: u32, length: usize) -> (FaultyDisk, Wal<FaultyDisk>) {
+fn written(seals_late: bool, length: usize) -> (FaultyDisk, Wal<FaultyDisk>) {
     let disk = FaultyDisk::new(1);
     let (mut wal, _) = open(&disk).unwrap();
-    wal.set_feature_version(version);
+    wal.set_late_seals(seals_late);
     for (slot, length) in [(1, 50), (2, 50), (3, length)] {
         wal.append(&accept(slot, slot, length));
         wal.sync().unwrap();
@@ -22,8 +22,8 @@ fn written(version: u32, length: usize) -> (FaultyDisk, Wal<FaultyDisk>) {
     (disk, wal)
 }
 
-fn killed(version: u32, length: usize) -> FaultyDisk {
-    written(version, length).0.restart(Outcome::Kept)
+fn killed(seals_late: bool, length: usize) -> FaultyDisk {
+    written(seals_late, length).0.restart(Outcome::Kept)
 }
 
 fn assert_last_frame_is_damaged(disk: &FaultyDisk, story: &str) {
@@ -35,14 +35,14 @@ fn assert_last_frame_is_damaged(disk: &FaultyDisk, story: &str) {
 
 #[test]
 fn a_sync_writes_its_seal_only_under_older_feature_versions() {
-    for (version, steps, note_version) in [(2, 4, 1), (3, 3, 2)] {
-        let (disk, mut wal) = written(version, 50);
+    for (seals_late, steps, note_version) in [(false, 4, 1), (true, 3, 2)] {
+        let (disk, mut wal) = written(seals_late, 50);
         let before = disk.steps();
         wal.append(&accept(4, 4, 50));
         wal.sync().unwrap();
         assert_eq!(disk.steps() - before, steps);
         let behind = &disk.content(FIRST_SEGMENT).unwrap()[5 * PAGE as usize..];
-        assert_eq!(behind.starts_with(b"WLKseal"), version == 2);
+        assert_eq!(behind.starts_with(b"WLKseal"), !seals_late);
         assert_eq!(disk.content("log-end").unwrap()[4 * PAGE as usize + 12], note_version);
     }
 }
@@ -59,8 +59,8 @@ fn every_single_fault_after_a_kill_has_the_same_result_as_with_a_seal() {
     for length in [50, 5000] {
         for (kind, fault) in faults.iter().enumerate() {
             for at in (0..8 * PAGE).step_by(64) {
-                let [sealed, noted] = [2, 3].map(|version| {
-                    let disk = killed(version, length);
+                let [sealed, noted] = [false, true].map(|seals_late| {
+                    let disk = killed(seals_late, length);
                     fault(&disk, at);
                     let Recovered { state_lost, tail, ballot, unknown, pvalues, .. } =
                         open(&disk).unwrap().1;
@@ -77,7 +77,7 @@ fn a_lost_last_frame_stays_damaged_wherever_the_next_start_crashes() {
     for step in 1.. {
         let mut is_open = false;
         for outcome in Outcome::ALL {
-            let disk = FaultyDisk::from_image(&killed(3, 50).image(), step);
+            let disk = FaultyDisk::from_image(&killed(true, 50).image(), step);
             // The system has written its cache back since the kill.
             disk.sync_all().unwrap();
             disk.zero(FIRST_SEGMENT, LAST, PAGE);
@@ -93,7 +93,7 @@ fn a_lost_last_frame_stays_damaged_wherever_the_next_start_crashes() {
 
 #[test]
 fn a_probe_makes_the_seal_durable() {
-    let (disk, mut wal) = written(3, 50);
+    let (disk, mut wal) = written(true, 50);
     wal.append(&Record::Probe);
     wal.sync().unwrap();
     let disk = disk.restart(Outcome::Lost);
@@ -103,7 +103,7 @@ fn a_probe_makes_the_seal_durable() {
 
 #[test]
 fn the_loss_of_more_than_the_last_frame_is_a_lost_end() {
-    let disk = killed(3, 50);
+    let disk = killed(true, 50);
     disk.zero(FIRST_SEGMENT, LAST - PAGE, 2 * PAGE);
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!((recovered.state_lost, recovered.tail), (true, Tail::Lost { sequence: 2 }));
@@ -112,7 +112,7 @@ fn the_loss_of_more_than_the_last_frame_is_a_lost_end() {
 #[test]
 fn damage_to_the_copy_of_the_header_loses_nothing() {
     for byte in 4 * PAGE..4 * PAGE + 200 {
-        let disk = killed(3, 50);
+        let disk = killed(true, 50);
         disk.flip_bit("log-end", byte * 8);
         let (_, recovered) = open(&disk).unwrap();
         assert_eq!((recovered.tail, recovered.pvalues.len()), (Tail::Clean, 3), "{byte}");

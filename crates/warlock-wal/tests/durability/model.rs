@@ -113,8 +113,8 @@ pub(crate) enum Op {
     /// Writes a snapshot of the slots below, and truncates the log to it.
     Snapshot(u64),
     CountStart,
-    /// This feature version is in force from now on.
-    Version(u32),
+    /// Late seals are allowed from now on.
+    SealLate,
 }
 
 /// Everything that a node does: promises, accepts, re-accepts, learns, watermarks, snapshots.
@@ -129,7 +129,7 @@ pub(crate) fn workload(rounds: u64) -> Vec<Op> {
             ops.push(Op::Sync);
         }
         if round == 2 {
-            ops.push(Op::Version(3));
+            ops.push(Op::SealLate);
         }
         ops.extend([Op::Append(Record::Probe), Op::Sync]);
         for length in [20, 3000, 9000] {
@@ -292,7 +292,7 @@ impl Run {
                 wal.truncate_below(Slot::new(*slot)).ok()?;
                 self.acknowledge();
             }
-            Op::Version(version) => wal.set_feature_version(*version),
+            Op::SealLate => wal.set_late_seals(true),
             // A node counts one start each time that it opens its log.
             Op::CountStart if self.has_counted => {}
             Op::CountStart => {

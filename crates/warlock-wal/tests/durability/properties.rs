@@ -73,7 +73,7 @@ fn ops(plans: &[Plan], slot: &mut u64, round: &mut u64, snapshot: &mut u64) -> V
                 }
             }
             Plan::CountStart => ops.push(Op::CountStart),
-            Plan::Upgrade => ops.push(Op::Version(3)),
+            Plan::Upgrade => ops.push(Op::SealLate),
             Plan::Probe => ops.push(Op::Append(Record::Probe)),
         }
     }

@@ -9,7 +9,7 @@ use warlock_store::access::{
     Access, Account, CATEGORIES, Change, Selector, UsersChange, without_secrets,
 };
 use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
-use warlock_store::{CommandError, CommandSpec, Reader, acl_categories, authorize};
+use warlock_store::{CommandError, CommandSpec, Feature, Reader, acl_categories, authorize};
 
 use super::call::{Call, DONE, Outcome, shown};
 use super::row::{Needs, Row, family, help, subcommand};
@@ -116,7 +116,7 @@ fn categories(call: &mut Call<'_>) -> Outcome {
     let has_users = call.node.has_users();
     let mut names: Vec<&str> = CATEGORIES.into();
     names.retain(|name| has_users || *name != "lock");
-    names.retain(|name| call.node.shared.store.has_etcd() || *name != "etcd");
+    names.retain(|name| call.node.shared.store.has(Feature::Etcd) || *name != "etcd");
     if let Ok(word) = call.args.next() {
         let wanted = names.iter().find(|name| word.eq_ignore_ascii_case(name.as_bytes()));
         let wanted = *wanted.ok_or_else(|| format!("ERR Unknown category '{}'", shown(word)))?;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{ReplyWriter, Request, decimal};
-use warlock_store::access::{self, Access, Account, Act, Change};
+use warlock_store::access::{Access, Account, Act, Change};
 use warlock_store::{
-    Args, CommandError, CommandSpec, ExportOptions, Glimpse, Settings, Transaction,
+    Args, CommandError, CommandSpec, ExportOptions, Feature, Glimpse, Settings, Transaction,
 };
 
 use super::migrate::Migrate;
@@ -232,7 +232,7 @@ impl<'a> NodeView<'a> {
 
     /// Whether the feature version in force has users.
     pub(super) fn has_users(self) -> bool {
-        self.shared.store.feature_version() >= access::FEATURE_VERSION
+        self.shared.store.has(Feature::Users)
     }
 
     /// Fails, with the nodes that are too old, unless the cluster can have users.
@@ -242,12 +242,12 @@ impl<'a> NodeView<'a> {
 
     /// The same for any administrative act. `subject` begins the error, and ends with its verb.
     pub(super) fn require_acts(self, subject: &str) -> Result<(), String> {
-        let needed = access::FEATURE_VERSION;
+        let needed = Feature::Users.since().number();
         if self.has_users() {
             return Ok(());
         }
         let status = self.status();
-        let old = status.nodes.iter().filter(|it| it.feature_version_max < Some(needed));
+        let old = status.nodes.iter().filter(|it| it.supports(Feature::Users) != Some(true));
         let old: Vec<String> = old.map(|it| format!("n{}", it.id)).collect();
         let lacking = match old.is_empty() {
             true => "which is not in force yet".to_owned(),

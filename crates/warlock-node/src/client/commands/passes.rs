@@ -10,8 +10,8 @@
 //! | `END key` | Ends a pass, and returns whether it was there. |
 
 use warlock_paxos::LogTime;
-use warlock_store::access::{Act, Bearer, Change, Pass, PassChange, PassKey};
-use warlock_store::{CommandError, Reader};
+use warlock_store::access::{Act, Bearer, Change, PassChange, PassKey};
+use warlock_store::{CommandError, Feature, Reader};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
@@ -53,7 +53,7 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
             PassChange::Issue { key, bearer, ttl_ms }
         }
     };
-    if call.node.shared.store.feature_version() < Pass::FEATURE_VERSION {
+    if !call.node.shared.store.has(Feature::Passes) {
         return Err("ERR the feature version in force has no passes".into());
     } else if call.node.status().master.is_none() {
         return Err(NO_MASTER.into());

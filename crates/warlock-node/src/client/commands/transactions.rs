@@ -1,7 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Serial};
+use warlock_store::{CommandSpec, Feature, Serial};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Needs, Row, command};
@@ -85,7 +85,7 @@ fn watch(call: &mut Call<'_>) -> Outcome {
     }
     // A later read sees everything below this slot too.
     let (slot, database) = (call.node.shared.store.next_slot(), call.connection.database);
-    if call.node.shared.store.registers_watches() {
+    if call.node.shared.store.has(Feature::Watches) {
         let (id, transaction) =
             (call.connection.client.connection(), &mut call.connection.transaction);
         return Ok(Next::Watch(transaction.register(id, database, call.args.rest(), slot)));

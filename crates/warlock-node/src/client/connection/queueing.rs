@@ -2,7 +2,7 @@
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
-use warlock_store::{Class, CommandSpec, ConnectionCommand, Stop};
+use warlock_store::{Class, CommandSpec, ConnectionCommand, Feature, Stop};
 
 use crate::client::commands::{Command, Next};
 use crate::client::state::ConnectionState;
@@ -45,7 +45,7 @@ fn queue_for_log(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     let store = &turn.shared.store;
-    if spec.is_subscription() && !store.has_stops() {
+    if spec.is_subscription() && !store.has(Feature::Stops) {
         return Err(NOT_UPGRADED);
     }
     if spec.group == "etcd" {
@@ -72,7 +72,7 @@ fn queue_here(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     command.refusal_in_transaction().map_or(Ok(()), Err)?;
-    let (name, has_stops) = (command.name_of_row(), turn.shared.store.has_stops());
+    let (name, has_stops) = (command.name_of_row(), turn.shared.store.has(Feature::Stops));
     if matches!(name, Some("client|kill" | "client|unblock")) {
         state.transaction.admit_end_of_waits()?;
     }

@@ -6,7 +6,7 @@ use std::mem;
 
 use warlock_paxos::{Slot, mutant};
 use warlock_resp::{ReplyWriter, Request, glance};
-use warlock_store::{CommandSpec, Lookups, ReadOutcome};
+use warlock_store::{CommandSpec, Feature, Lookups, ReadOutcome};
 
 use super::ongoing::Ongoing;
 use super::ongoing::listing::{Slice, SlicedListing};
@@ -174,7 +174,7 @@ impl LocalReader<'_> {
         match needs {
             Needs::FreshState => awaits_answer(),
             Needs::FreshStateIfReady => awaits_answer() && !is_unready(),
-            Needs::FreshStateOrLog => !turn.shared.store.registers_watches() && awaits_answer(),
+            Needs::FreshStateOrLog => !turn.shared.store.has(Feature::Watches) && awaits_answer(),
             Needs::Quorum => !turn.conditions.is_loading() && lacks(ReadLevel::Linearizable),
             Needs::Nothing | Needs::Host | Needs::Replicas | Needs::Target | Needs::Transaction => {
                 false

@@ -5,8 +5,8 @@ use std::mem;
 
 use warlock_paxos::{Span, mutant};
 use warlock_resp::Request;
-use warlock_store::access::{self, Act, Denial};
-use warlock_store::{Class, CommandSpec, Context, Directive};
+use warlock_store::access::{Act, Denial};
+use warlock_store::{Class, CommandSpec, Context, Directive, Feature};
 
 use crate::access::logins::DenialKind;
 use crate::api::worker::{Bulletin, Chunk, WorkerRequest};
@@ -88,7 +88,7 @@ pub(super) fn track_reads(
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.
 pub(super) fn record(act: &Act, turn: &mut Turn) {
     tracing::info!(user = ?act.user, address = act.address, act = ?act.text, "administrative act");
-    if turn.shared.store.feature_version() >= access::FEATURE_VERSION {
+    if turn.shared.store.has(Feature::Users) {
         turn.batcher.ask(|_| WorkerRequest::Write(Chunk::of(Directive::Admin(&act.encode()))));
     }
 }

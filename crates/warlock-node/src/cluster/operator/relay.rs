@@ -11,9 +11,6 @@ use warlock_paxos::{Ballot, Instant, NodeId, Span, View};
 
 use crate::api::operations::{Client, Operation};
 
-/// From this feature version on, every master takes such notes.
-pub(crate) const FEATURE_VERSION: u32 = 3;
-
 /// How long a client waits for the master's reply.
 const PATIENCE: Span = Span::from_millis(10_000);
 

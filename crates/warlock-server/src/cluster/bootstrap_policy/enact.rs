@@ -9,8 +9,9 @@ use warlock_node::access::opening::Until;
 use warlock_node::assembly::Embedder as _;
 use warlock_node::{Fatal, Shared, ToLeader};
 use warlock_paxos::Slot;
+use warlock_store::Feature;
 use warlock_store::access::{
-    self, Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
+    Act, Authority, Change, Fingerprint, PendingKeys, TokenChange, Trust, TrustChange,
 };
 use warlock_wal::Secret;
 
@@ -34,8 +35,8 @@ pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc
         // Only the master knows that its state lacks the bootstrap policy because the log does.
         if shared.lease.held(clock::now).is_some() && is_due() {
             let store = &shared.store;
-            if store.feature_version() >= access::FEATURE_VERSION {
-                match drafter.next_act(&store.access().trust, store.has_etcd()) {
+            if store.has(Feature::Users) {
+                match drafter.next_act(&store.access().trust, store.has(Feature::Etcd)) {
                     Ok(act) => act.into_iter().for_each(|act| shared.propose(act)),
                     Err(error) => {
                         let why = format!("cannot make the keys of the new cluster: {error}");

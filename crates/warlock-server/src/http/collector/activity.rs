@@ -10,6 +10,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Unit;
 use warlock_node::status::EtcdStatus;
 use warlock_node::{Histogram, Shared};
+use warlock_store::Feature;
 
 use super::Output;
 use crate::process::clock;
@@ -40,7 +41,7 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
         "Requests that wait, once for each lock that they name",
         counts.waiting,
     )?;
-    if shared.store.feature_version() > 1 {
+    if shared.store.has(Feature::LockIndexes) {
         let help = "Age of the oldest request that waits, or 0. Absent under feature version 1";
         let longest = Duration::from_millis(shared.longest_lock_wait(clock::now()).millis());
         out.seconds("locks_longest_wait_seconds", help, longest.as_secs_f64())?;

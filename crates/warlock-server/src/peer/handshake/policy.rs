@@ -3,7 +3,8 @@
 use std::fmt::Debug;
 
 use warlock_node::{NO_CLUSTER, compare_clusters, incarnation_of};
-use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId};
+use warlock_paxos::{Incarnation, Membership, NodeId};
+use warlock_store::{Feature, Version};
 use warlock_wal::ClusterId;
 
 use super::{Hello, LocalIdentity, Preamble, Purpose, SECRET_REPLACED, TLS_REQUIRED};
@@ -117,7 +118,9 @@ impl Hello {
             return differs("backend.kind", &remote.backend, &local.backend, remedy);
         }
         // Later releases state the length of each grant. An old listener makes this check itself.
-        if remote.lease != local.lease && self.feature_version == FeatureVersion::FIRST.number() {
+        if remote.lease != local.lease
+            && !Version::new(self.feature_version).has(Feature::LeaseLengths)
+        {
             let (theirs, own) = (remote.lease.millis(), local.lease.millis());
             let remedy = "release 0.1.0 needs the same on all nodes: change it after the upgrade";
             return differs("consensus.lease_ms", &theirs, &own, remedy);

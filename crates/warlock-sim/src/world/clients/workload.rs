@@ -1,6 +1,7 @@
 //! What clients ask for.
 
 use warlock_resp::encode_request;
+use warlock_store::Feature;
 
 use super::super::World;
 use crate::forms::{ELEMENT_LENGTH, Form};
@@ -192,7 +193,7 @@ impl World {
     /// Watches a counter and reads it, sometimes around a write that must abort no transaction.
     fn watch(&mut self, index: usize, key: Key, name: &str) -> Vec<Asked> {
         let process = self.nodes[self.clients[index].node].process.as_ref();
-        let is_registered = process.is_some_and(|it| it.shared.store.registers_watches());
+        let is_registered = process.is_some_and(|it| it.shared.store.has(Feature::Watches));
         let shape = Shape::Watching(is_registered.then_some((key, self.time)));
         let mut asked = vec![Asked::aside(shape, request(&[b"WATCH", name.as_bytes()]))];
         if self.random.chance(300) {

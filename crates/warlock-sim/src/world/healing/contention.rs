@@ -2,6 +2,7 @@
 //! healthy cluster, and one lock or element becomes free.
 
 use warlock_resp::Value;
+use warlock_store::Feature;
 
 use super::super::World;
 use super::super::profile::{MILLISECOND, SECOND};
@@ -15,9 +16,6 @@ const QUEUE_LENGTH: u64 = 6;
 
 /// How long a reply may take.
 const ANSWERED: u64 = 30 * SECOND;
-
-/// The first feature version in which an offer outlasts the time limit of its client.
-const RESERVATIONS: u32 = 3;
 
 /// The commands for one thing to wait for. `{n}` is the number of a waiter, and `{ms}` and `{s}`
 /// are its time limit.
@@ -73,7 +71,7 @@ impl World {
 
     fn scenario(&mut self) -> Option<Scenario> {
         let master = self.nodes[self.serving()?].process.as_ref()?;
-        if master.shared.store.feature_version() < RESERVATIONS {
+        if !master.shared.store.has(Feature::Reservations) {
             None
         } else if self.profile.cast.has_queues {
             Some(self.random.pick(&QUEUES))

@@ -28,7 +28,7 @@ impl Applier {
             users,
             next_slot: self.next_slot,
             pending: VecDeque::new(),
-            version: self.keyspace.shared.version(),
+            version: self.keyspace.shared.version().number(),
             is_certain: true,
         }
     }

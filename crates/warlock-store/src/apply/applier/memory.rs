@@ -2,7 +2,7 @@
 
 use super::{Applier, Batch};
 use crate::base::limits::EVICTED_PER_BATCH;
-use crate::commands::legacy::Version;
+use crate::base::version::Feature;
 use crate::features::eviction::{self, victims};
 use crate::features::history;
 use crate::keyspace::Keyspace;
@@ -50,7 +50,7 @@ impl Applier {
     }
 
     fn drops_history(&self) -> bool {
-        Version(self.keyspace.shared.version()).drops_history_for_data()
+        self.keyspace.shared.has(Feature::ShrinkingHistory)
     }
 }
 

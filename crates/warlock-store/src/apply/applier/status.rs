@@ -47,7 +47,7 @@ impl Applier {
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> u32 {
-        self.keyspace.shared.version()
+        self.keyspace.shared.version().number()
     }
 
     /// Bytes that the data may take, if the log has set a limit.

@@ -1,6 +1,7 @@
 //! Each kind of difference, on every path that a command takes. Version 0 exists only here.
 
 use super::*;
+use crate::base::version::FEATURE_VERSION;
 use crate::commands::{Outcome, Step};
 use crate::conformance::{Replica, with_request};
 use crate::keyspace::settings::Policy;

@@ -5,7 +5,6 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 use super::ListingStep;
 use crate::base::limits::{LISTED_PER_STEP, SHORT_READ};
 use crate::commands::REPLY_TOO_LONG;
-use crate::commands::legacy::Version;
 use crate::commands::scan::{CURSOR_END, ScanOptions, Scanned, begin_page, parse_cursor};
 use crate::commands::spec::CommandSpec;
 use crate::keyspace::scope::Scope;
@@ -38,11 +37,8 @@ impl FieldListing {
         now_us: u64,
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
-        let options = ScanOptions::of_value(
-            parse_cursor(&request[2]).ok()?,
-            request,
-            Version(shared.version()),
-        );
+        let options =
+            ScanOptions::of_value(parse_cursor(&request[2]).ok()?, request, shared.version());
         let options = options.ok().filter(|it| it.count > SHORT_READ)?;
         let mut scope = Scope::of_reader(shared, db, now_us, None);
         let key = scope.key(&request[1]);

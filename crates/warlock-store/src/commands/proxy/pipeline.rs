@@ -16,8 +16,8 @@ use super::lookups::Evidence;
 use super::witness::{Witness, may_change_any_key};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
+use crate::base::version::Feature;
 use crate::commands::executor::Executor;
-use crate::commands::legacy::Version;
 use crate::commands::proxy::{self, Rewritten};
 use crate::commands::spec::{Class, CommandSpec};
 use crate::features::parts::STRINGS;
@@ -124,8 +124,8 @@ impl Run {
             self.witnesses.push_back((index, witness));
         }
         let first = self.exchange.len();
-        let version = Version(scope.shared.version());
-        if is_write && spec.is_of_module() && version.compares_replies_of_redis() {
+        let version = scope.shared.version();
+        if is_write && spec.is_of_module() && version.has(Feature::RedisReplyDigest) {
             for (db, key) in proxy::keys_changed(spec, request, scope.db) {
                 self.exchange.push_plain(db, &sample(key));
             }
@@ -234,7 +234,7 @@ impl Pipeline {
                     let words = scope.is_scripted.then(|| request.args());
                     let parts = words.into_iter().flatten().chain([proxy::gist(answer)]);
                     self.sum = parts.fold(self.sum, |sum, part| xxh3_64_with_seed(part, sum));
-                    if Version(scope.shared.version()).compares_replies_of_redis() {
+                    if scope.shared.has(Feature::RedisReplyDigest) {
                         let own = is_comparable(spec, scope.is_scripted).then_some(index);
                         for index in own.into_iter().chain(samples) {
                             let contents = fingerprint(run.answers.get(index));
@@ -292,7 +292,7 @@ impl Executor {
                     break 'run;
                 };
                 let spec = self.commands.check(scope.shared, &request).ok();
-                let version = Version(scope.shared.version());
+                let version = scope.shared.version();
                 let spec = spec.filter(|spec| proxy::is_plain(spec, &request, version));
                 let db = Some(usize::from(db)).filter(|db| *db < DATABASES);
                 let protocol = caller.map(|caller| caller.protocol).or(transaction);

@@ -12,10 +12,10 @@ use super::fingerprint::is_comparable;
 use super::known;
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::limits::STEP_WORK_MAX;
+use crate::base::version::Feature;
 use crate::commands::args::Args;
 use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
-use crate::commands::legacy::Version;
 use crate::commands::scan::parse_cursor;
 use crate::commands::spec::CommandSpec;
 use crate::commands::streams::reading::Reading;
@@ -47,7 +47,7 @@ pub(crate) fn rewrite<'r>(
     if let Some(why) = refusal(spec, request, scope.is_scripted) {
         return Err(Catalog::refused(spec, why));
     }
-    if Version(scope.shared.version()).admits_only_known_to_redis() {
+    if scope.shared.has(Feature::RedisAllowList) {
         known::admit(spec, request, scope.is_scripted, scope)?;
     }
     match spec.name {
@@ -272,7 +272,7 @@ impl Rewritten<'_> {
         request: &Request<'_>,
         scope: &Scope<'_>,
     ) -> Outcome {
-        let (in_group, version) = (spec.name == "xreadgroup", Version(scope.shared.version()));
+        let (in_group, version) = (spec.name == "xreadgroup", scope.shared.version());
         let reading = Reading::parse(Args::new(*request, 1), in_group, version)?;
         let streams = self.words.len() - 2 * reading.streams.len() - 1;
         let mut place = 1;
@@ -345,7 +345,7 @@ impl Rewritten<'_> {
         scope: &Scope<'_>,
     ) {
         let clock = scope.moment.log;
-        let keeps_dates = Version(scope.shared.version()).keeps_dates_in_redis();
+        let keeps_dates = scope.shared.has(Feature::RedisDates);
         let ms = deadline.filter(|deadline| !clock.is_due(*deadline)).map_or(1, |deadline| {
             shadows::redis_ms(match deadline.is_date() && !keeps_dates {
                 true => {

@@ -3,9 +3,9 @@
 use warlock_resp::Request;
 
 use super::reading::Reading;
+use crate::base::version::Version;
 use crate::commands::Outcome;
 use crate::commands::args::Args;
-use crate::commands::legacy::Version;
 use crate::commands::spec::Stored;
 use crate::commands::streams::trim::TrimOptions;
 use crate::value::stream::Stream;

@@ -7,6 +7,7 @@ use super::ids::{parse_id, reply_entry, reply_entry_with, reply_id};
 use super::reading::{Reading, reply_stream, reply_streams};
 use crate::base::error::OVERFULL;
 use crate::base::placement::Key;
+use crate::base::version::Feature;
 use crate::commands::streams::idle::{Ages, Idle};
 use crate::commands::{Outcome, SYNTAX, Step, refuse};
 use crate::features::clients::blocked::Wait;
@@ -45,7 +46,7 @@ pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         let id = match *text {
             b">" => None,
             b"$" => return refuse(meaningless('$')),
-            b"+" if ages.version.has_newer_options() => return refuse(meaningless('+')),
+            b"+" if ages.version.has(Feature::NewerOptions) => return refuse(meaningless('+')),
             text => Some(parse_id(text, 0)?),
         };
         wanted.push((key, id, idle));

@@ -1,6 +1,6 @@
 //! For how long the entries of a group have been pending, and which of them can be claimed.
 
-use crate::commands::legacy::Version;
+use crate::base::version::{Feature, Version};
 use crate::value::stream::{Consumer, Id, Pending, Stream};
 
 /// A blocked client that knows of no entry to wait for looks again no sooner than this.
@@ -25,7 +25,7 @@ pub(super) struct Idle {
 impl Ages {
     /// For how long an entry has been pending; `None` if it is released.
     pub(super) fn idle_ms(self, pending: &Pending) -> Option<u64> {
-        let is_released = pending.is_released() && self.version.has_released_entries();
+        let is_released = pending.is_released() && self.version.has(Feature::ReleasedEntries);
         (!is_released).then(|| self.now_ms.saturating_sub(pending.delivered_ms))
     }
 
@@ -35,7 +35,8 @@ impl Ages {
 
     /// The count of deliveries after one more.
     pub(super) fn next_count(self, count: u64) -> u64 {
-        let is_highest = count == i64::MAX.cast_unsigned() && self.version.has_released_entries();
+        let is_highest =
+            count == i64::MAX.cast_unsigned() && self.version.has(Feature::ReleasedEntries);
         count + u64::from(!is_highest)
     }
 
@@ -73,7 +74,8 @@ pub(super) fn shown_consumers<'s>(
         first.and_then(|id| stream.pending_entry(group, id)).is_none_or(|it| it.is_released())
     };
     let mut consumers = stream.consumers(group);
-    consumers
-        .retain(|(name, _)| !(name.is_empty() && version.has_released_entries() && is_holder()));
+    consumers.retain(|(name, _)| {
+        !(name.is_empty() && version.has(Feature::ReleasedEntries) && is_holder())
+    });
     consumers
 }

@@ -4,7 +4,7 @@ use warlock_resp::ReplyWriter;
 
 use super::consumers::{no_group, no_group_in};
 use super::ids::{parse_end, reply_id};
-use crate::commands::legacy::Version;
+use crate::base::version::{Feature, Version};
 use crate::commands::streams::idle::shown_consumers;
 use crate::commands::{Outcome, SYNTAX, Step, refuse, reply_entry_number, reply_number};
 use crate::value::stream::{Group, Id, Pending, Stream};
@@ -13,7 +13,7 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, mut args) = (step.arg(2), step.args(3));
     let mut range = None;
     if !args.is_empty() {
-        let is_lenient = step.version().ignores_words_behind_consumer();
+        let is_lenient = step.version().has(Feature::LenientXpending);
         if is_lenient && !(3..=6).contains(&args.len()) {
             return Err(SYNTAX);
         }
@@ -39,7 +39,7 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let idle = |pending: &Pending| ages.idle_ms(pending).map(u64::cast_signed);
     let entry = |id| Some((id, stream.pending_entry(group, id)?));
     let wanted: Box<dyn Iterator<Item = (Id, Pending)>> =
-        match consumer.filter(|_| ages.version.finds_pending_by_consumer()) {
+        match consumer.filter(|_| ages.version.has(Feature::PendingByConsumer)) {
             Some(consumer) => Box::new(stream.held(group, consumer, start).filter_map(entry)),
             None => Box::new(stream.pending(group, start)),
         };

@@ -2,9 +2,9 @@
 
 use warlock_resp::{Protocol, ReplyWriter};
 
+use crate::base::version::{Feature, Version};
 use crate::commands::args::Args;
 use crate::commands::blocking::parse_milliseconds;
-use crate::commands::legacy::Version;
 use crate::commands::{Outcome, SYNTAX, refuse};
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::clients::blocked::Wanted;
@@ -26,7 +26,8 @@ pub(crate) struct Reading<'a> {
 
 impl<'a> Reading<'a> {
     pub(crate) fn parse(mut args: Args<'a>, in_group: bool, version: Version) -> Outcome<Self> {
-        let (mut reading, may_claim) = (Self::default(), in_group && version.has_newer_options());
+        let (mut reading, may_claim) =
+            (Self::default(), in_group && version.has(Feature::NewerOptions));
         loop {
             match () {
                 () if args.takes_option("COUNT") => {

@@ -12,8 +12,8 @@ use warlock_resp::decimal;
 use super::ids::parse_id;
 use super::receipts::{References, Referrers};
 use crate::base::placement::Key;
+use crate::base::version::{Feature, Version};
 use crate::commands::args::Args;
-use crate::commands::legacy::Version;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
 use crate::keyspace::scope::Scope;
 use crate::value::stream::entries::Words;
@@ -51,7 +51,7 @@ impl TrimOptions {
     /// Reads all options of `XTRIM`.
     pub(super) fn parse(mut args: Args<'_>, version: Version) -> Outcome<Trim> {
         let mut options = Self::new(version);
-        while options.take(&mut args)? && version.has_newer_options() {}
+        while options.take(&mut args)? && version.has(Feature::NewerOptions) {}
         args.end()?;
         options.finish()?.ok_or(SYNTAX)
     }
@@ -62,7 +62,7 @@ impl TrimOptions {
         if by_length || args.takes_option("MINID") {
             return self.take_threshold(args, by_length).map(|()| true);
         }
-        Ok(self.version.has_newer_options()
+        Ok(self.version.has(Feature::NewerOptions)
             && (self.take_limit(args)? || References::take(args, &mut self.references)))
     }
 
@@ -170,7 +170,7 @@ impl Trim {
     /// How many of the first entries go, if groups do not matter.
     fn first_count(self, stream: &Stream<'_>) -> u64 {
         let excess = self.excess(stream).min(self.most.unwrap_or(u64::MAX));
-        let is_measured = self.version.measures_stream_nodes();
+        let is_measured = self.version.has(Feature::MeasuredStreamNodes);
         // A node stays for its last entry, even if that was deleted.
         let is_held = || matches!(self.keep, Keep::From(id) if id <= stream.head().deleted);
         match () {

@@ -4,7 +4,7 @@ use warlock_resp::{Request, mutant};
 
 use super::lookup;
 use crate::base::error::CommandError;
-use crate::commands::legacy::Version;
+use crate::base::version::Version;
 use crate::commands::spec::CommandSpec;
 
 /// Finds the command of `request` and checks the number of its words, as Redis 7.2 does.
@@ -43,7 +43,7 @@ impl CommandSpec {
 /// Refuses a command or subcommand that `version` lacks, as a program of that version does.
 #[inline]
 pub(crate) fn check_version(version: Version, request: &Request<'_>) -> Result<(), String> {
-    let older = (version < Version::NEWEST).then(|| lookup(request.name()));
+    let older = (!version.is_newest()).then(|| lookup(request.name()));
     let Some(spec) = older.flatten() else { return Ok(()) };
     if !version.has_command(spec) {
         return Err(unknown_command(request));

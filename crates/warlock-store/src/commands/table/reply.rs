@@ -5,7 +5,7 @@ use warlock_resp::{ReplyWriter, Request};
 
 use crate::access::CATEGORIES;
 use crate::base::pattern::Pattern;
-use crate::commands::legacy::Version;
+use crate::base::version::Version;
 use crate::commands::spec::usage::{Argument, parse};
 use crate::commands::spec::{Class, CommandSpec, KeySpec, Place, migrated_keys};
 

@@ -8,6 +8,7 @@ use warlock_resp::mutant;
 
 use crate::base::limits::RESERVING_CLIENTS_MAX;
 use crate::base::placement::Key;
+use crate::base::version::Feature;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::blocked::{Waiter, Wanted};
 use crate::keyspace::clients::offers::Subject;
@@ -17,7 +18,7 @@ use crate::keyspace::shared::Shared;
 /// Whether the feature version in force has these rules. Under version 2, one blocked client
 /// reserves a whole key, and loses its offer when its time is up.
 pub(crate) fn are_in_force(shared: &Shared) -> bool {
-    shared.version() > 2
+    shared.has(Feature::Reservations)
 }
 
 /// How many elements of a key with a queue remain after every queued client has taken its share.

@@ -17,6 +17,7 @@ use super::{Claim, Locks};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{ENDING_BUCKETS, ENDING_KEPT_MS, ENDINGS_PER_BUCKET, LATE_MS_MIN, PARTS};
+use crate::base::version::Feature;
 use crate::keyspace::clients::Client;
 use crate::log::entry::Arrival;
 
@@ -78,7 +79,7 @@ impl Locks<'_, '_> {
         time_us: u64,
         by: Option<Client>,
     ) -> Outcome {
-        if self.is_first_version() {
+        if !self.has(Feature::LockEndings) {
             return Ok(());
         }
         let (key, request) = self.place_of_ending(name, owner);
@@ -114,7 +115,7 @@ impl Locks<'_, '_> {
     /// How the current entry has arrived, if it says so, and from whom.
     fn arrival(&self) -> Option<(Arrival, Client)> {
         let state = self.scope.state();
-        let arrival = state.locking.arrival.filter(|_| !self.is_first_version())?;
+        let arrival = state.locking.arrival.filter(|_| self.has(Feature::LockEndings))?;
         Some((arrival, state.clients.client(arrival.connection)))
     }
 

@@ -7,6 +7,7 @@ use super::records::number_of;
 use super::{CLAIM, Claim, LINE, Locks, WHOLE};
 use crate::base::error::Outcome;
 use crate::base::limits::LOCKS;
+use crate::base::version::Feature;
 use crate::keyspace::Keyspace;
 use crate::keyspace::counts::LockCounts;
 use crate::value::sorted::SortedSet;
@@ -64,7 +65,7 @@ pub(crate) fn count_lines(keyspace: &mut Keyspace) {
 impl Locks<'_, '_> {
     /// Enters a number into an index, or removes it.
     pub(super) fn index(&mut self, index: Index, number: u64, is_listed: bool) -> Outcome {
-        if self.is_first_version() {
+        if !self.has(Feature::LockIndexes) {
             return Ok(());
         }
         self.rank(&[index as u8], &number.to_be_bytes(), is_listed.then_some(number as f64))

@@ -12,6 +12,7 @@ use super::{LockSummary, Locks};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{LOCKS, OVERDUE_MS_MIN, REPRIEVE_MS_MAX, REPRIEVED_MS_MAX};
+use crate::base::version::Feature;
 use crate::keyspace::Keyspace;
 
 const SPAN_US_MAX: u64 = REPRIEVE_MS_MAX * MICROSECONDS;
@@ -117,13 +118,13 @@ impl Locks<'_, '_> {
     }
 
     pub(super) fn reprieve(&mut self) -> Outcome<Option<Reprieve>> {
-        if self.is_first_version() { Ok(None) } else { self.get(&[REPRIEVE]) }
+        if self.has(Feature::Reprieves) { self.get(&[REPRIEVE]) } else { Ok(None) }
     }
 
     /// Returns whether the feature version in force has reprieves.
     fn put_reprieve(&mut self, reprieve: Option<Reprieve>) -> bool {
         match reprieve {
-            _ if self.is_first_version() => return false,
+            _ if !self.has(Feature::Reprieves) => return false,
             Some(reprieve) => self.put(&[REPRIEVE], &reprieve),
             None => _ = self.scope.remove(self.scope.key(&[REPRIEVE])),
         }

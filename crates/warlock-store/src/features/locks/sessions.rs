@@ -12,6 +12,7 @@ use super::{Claim, Index, Locks, RELEASED};
 use crate::base::deadline::{Deadline, MICROSECONDS};
 use crate::base::error::Outcome;
 use crate::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
+use crate::base::version::Feature;
 use crate::features::etcd::leases;
 use crate::features::shadows;
 use crate::keyspace::notification::Notification;
@@ -57,9 +58,9 @@ impl Locks<'_, '_> {
         mut word: &'static str,
         most: &mut usize,
     ) -> Outcome<bool> {
-        let (key, is_first) = (numbered(SESSION, id), self.is_first_version());
+        let (key, sweeps) = (numbered(SESSION, id), self.has(Feature::LockSweeps));
         if let Some(mut session) = self.session_record(id)? {
-            if session.ttl_ms == 0 || (word == RELEASED && !is_first) {
+            if session.ttl_ms == 0 || (word == RELEASED && sweeps) {
                 (session.ttl_ms, word) = (0, RELEASED);
             }
             // None of its claims is granted from here on.
@@ -67,11 +68,11 @@ impl Locks<'_, '_> {
             self.put_with_user(&key, &session, session.user);
             self.work += KEY_WORK * leases::end(self.scope, id, &session.name)?;
         }
-        let key_work = if is_first { 0 } else { KEY_WORK };
+        let key_work = if sweeps { KEY_WORK } else { 0 };
         if self.scope.shared.redis.is_some() {
             let mark = Deadline::of_session(id);
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
-            if !is_first {
+            if sweeps {
                 *most = EXPIRED_PER_BATCH.min(*most);
             }
             let removed = shadows::expire(self.scope, *most, next, |deadline| deadline == mark);

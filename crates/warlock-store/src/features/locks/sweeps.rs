@@ -10,13 +10,14 @@ use super::records::{number_of, numbered};
 use super::{Claim, FORCED_WORD, Locks};
 use crate::base::error::Outcome;
 use crate::base::limits::LOCK_WORK_PER_BATCH;
+use crate::base::version::Feature;
 use crate::keyspace::clients::Client;
 
 impl Locks<'_, '_> {
     /// Whether there is time for more work that a later batch could do as well. Feature version 1
     /// limits each step, to `first_max`, and not the batch.
     pub(crate) fn has_time(&mut self, first_max: u64) -> bool {
-        if self.is_first_version() {
+        if !self.has(Feature::LockSweeps) {
             return self.work < first_max;
         }
         self.is_paced = true;
@@ -51,7 +52,7 @@ impl Locks<'_, '_> {
 
     /// Whether a claim was forced, and is not removed yet.
     pub(super) fn is_forced(&mut self, number: u64, claim: &Claim) -> Outcome<bool> {
-        if self.is_first_version() || claim.missing.is_some() {
+        if !self.has(Feature::LockSweeps) || claim.missing.is_some() {
             return Ok(false);
         }
         let mark = self.ranking(&[FORCED], |all| {
@@ -62,7 +63,7 @@ impl Locks<'_, '_> {
 
     /// Removes forced holders, the newest first, so that one number says which are left.
     pub(super) fn sweep_forced(&mut self) -> Outcome {
-        while !self.is_first_version()
+        while self.has(Feature::LockSweeps)
             && self.has_time(0)
             && let Some((name, above)) = self.first_of(FORCED)?
         {
@@ -94,7 +95,7 @@ impl Locks<'_, '_> {
     }
 
     pub(super) fn finish_sweep(&mut self, number: u64) -> Outcome {
-        if self.is_first_version() {
+        if !self.has(Feature::LockSweeps) {
             return Ok(());
         }
         let key = numbered(AWAITED, number);

@@ -15,13 +15,11 @@ use crate::access::Account;
 use crate::base::deadline::Deadline;
 use crate::base::error::{CommandError, Outcome};
 use crate::base::limits::{DATABASES, LOCKS};
+use crate::base::version::Feature;
 use crate::features::etcd::leases;
 use crate::keyspace::Keyspace;
 use crate::log::entry::User;
 use crate::value::item::Item;
-
-/// The first feature version in which a session of user 0 needs the right to what it holds.
-const HOLDINGS_JUDGED_SINCE: u32 = 3;
 
 /// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
 /// at once, so that none of them is granted, and the next batches remove them.
@@ -58,7 +56,7 @@ impl Locks<'_, '_> {
             return Err(FOREIGN_SESSION);
         }
         let is_shared = session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS;
-        if is_shared && self.scope.shared.version() >= HOLDINGS_JUDGED_SINCE {
+        if is_shared && self.scope.shared.has(Feature::HoldingRights) {
             let access = Arc::clone(&self.scope.state().access);
             let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
             let may_end = account.has_all_keys()

@@ -10,6 +10,7 @@ use super::{Role, SEEN, Scope, WRITER};
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::limits::DATABASES;
 use crate::base::placement::{Hasher, Key};
+use crate::base::version::Feature;
 use crate::keyspace::notification::Classes;
 use crate::keyspace::records::is_etcd;
 use crate::keyspace::room::may_be_lock;
@@ -20,7 +21,7 @@ use crate::storage::Table;
 use crate::value::item::Item;
 use crate::value::string::value_of;
 use crate::value::tree::Tree;
-use crate::value::{COMPACT_VERSION, Encoding, Kind};
+use crate::value::{Encoding, Kind};
 
 /// The applier's access to the items of one database, including those that are due.
 #[derive(Debug)]
@@ -167,7 +168,7 @@ impl ItemEditor<'_, '_> {
             let mut new = edit(old.as_deref_mut());
             if let Some(item @ Item::Large(_)) = new.as_mut().or(old.filter(|_| !keeps_count))
                 && (table < DATABASES || is_etcd(table, item))
-                && shared.version() >= COMPACT_VERSION
+                && shared.has(Feature::CompactValues)
             {
                 item.count_nodes();
             }

@@ -3,7 +3,7 @@
 
 use warlock_paxos::NodeId;
 use warlock_resp::ReplyWriter;
-use warlock_store::CommandError;
+use warlock_store::{CommandError, Feature};
 
 use super::filter::{Options, Scope};
 use crate::api::queries::{Condition, Filter, ID_LENGTH, Query};
@@ -128,8 +128,8 @@ fn needs_others(
     let is_concerned =
         |it: &&NodeStatus| it.id != status.local && query.concerns(NodeId::new(it.id));
     let others: Vec<&NodeStatus> = status.nodes.iter().filter(is_concerned).collect();
-    // Message version 2, which has notes, came with feature version 2.
-    let is_old = |it: &&&NodeStatus| it.state != State::Down && it.feature_version_max == Some(1);
+    let is_old =
+        |it: &&&NodeStatus| it.state != State::Down && it.supports(Feature::Notes) == Some(false);
     let old: Vec<String> = others.iter().filter(is_old).map(|it| format!("n{}", it.id)).collect();
     if others.is_empty() || (scope.is_none() && !old.is_empty()) {
         Ok(false)

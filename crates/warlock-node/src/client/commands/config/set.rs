@@ -2,7 +2,7 @@
 
 use warlock_paxos::{Slot, Span};
 use warlock_resp::{ReplyWriter, units};
-use warlock_store::{Settings, access};
+use warlock_store::{Feature, Settings, access};
 
 use super::knobs::Knob;
 use super::local::Adjustment;
@@ -73,7 +73,7 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
         // The log gives the reply, so nobody waits for the other nodes.
         call.batcher.ask(|worker| WorkerRequest::Query { worker, connection: NOBODY, query });
     }
-    if node.shared.store.feature_version() < access::FEATURE_VERSION {
+    if !node.shared.store.has(Feature::Users) {
         return Ok(Next::Configure(settings));
     }
     changes.extend((!settings.is_empty()).then_some(access::Change::Settings(settings)));

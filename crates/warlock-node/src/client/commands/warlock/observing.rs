@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use warlock_resp::decimal;
-use warlock_store::Pattern;
+use warlock_store::{Feature, Pattern};
 
 use super::json;
 use crate::client::commands::call::{Call, Outcome};
@@ -58,7 +58,7 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
     let counted_on = status.voters().filter_map(|it| reports.get(&it.id)?.survives).min();
     let survives = status.survives().map(|own| own.min(counted_on.unwrap_or(own)));
     let counts = shared.store.lock_counts();
-    let locks = (shared.store.feature_version() > 1).then(|| Locks {
+    let locks = shared.store.has(Feature::LockIndexes).then(|| Locks {
         held: counts.held,
         waiting: counts.waiting,
         sessions: counts.sessions,

@@ -9,7 +9,7 @@
 //! nothing but also counts the writes to other keys.
 
 use warlock_resp::{Frames, decimal, encode_request};
-use warlock_store::{CommandSpec, Transaction};
+use warlock_store::{CommandSpec, Feature, Transaction};
 
 use crate::api::jobs::{BackgroundJob, SendJob};
 use crate::client::commands::Migrate;
@@ -91,7 +91,7 @@ impl Migration {
             database,
             is_copy,
             replaces,
-            number: store.registers_watches().then(|| turn.front.jobs.next_number()),
+            number: store.has(Feature::Watches).then(|| turn.front.jobs.next_number()),
             slot: store.next_slot(),
             sent: 0,
             error: None,

@@ -5,9 +5,9 @@
 
 use std::collections::VecDeque;
 
-use warlock_paxos::{FeatureVersion, Instant, Span};
-use warlock_store::CommandSpec;
+use warlock_paxos::{Instant, Span};
 use warlock_store::limits::SHORT_VALUE;
+use warlock_store::{CommandSpec, Feature};
 
 use crate::client::limits::{
     BUFFER_RETAINED, CHECK_GAP_MAX, HEAVY_COMMAND_BYTES, HEAVY_PATIENCE, LATE_ANSWER,
@@ -166,10 +166,9 @@ impl InFlight {
     /// Whether a long command needs no parts, which would cost it a second round.
     fn fits_whole(&self, length: usize, turn: &Turn) -> bool {
         let whole_time = turn.front.limits.whole_command_time;
-        // Release 0.1.0 cannot take part in an election with large batches.
         !self.is_long
             && length <= turn.batcher.shares.whole_length(whole_time, &turn.shared.pace)
-            && turn.shared.store.feature_version() > FeatureVersion::FIRST.number()
+            && turn.shared.store.has(Feature::LargeBatches)
     }
 
     /// Whether an entry may follow these commands into the log, without waiting for their replies.

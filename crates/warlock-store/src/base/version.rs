@@ -1,0 +1,210 @@
+//! Feature versions, and the one list of the behaviours that depend on them.
+//!
+//! Code asks [`Version::has`]. A version has no order, so that no comparison can name the wrong
+//! number. `docs/internals/versions.md` describes how to add a feature.
+
+/// The newest feature version that this program supports. All changes of the state machine between
+/// two releases share one version.
+pub const FEATURE_VERSION: u32 = 3;
+
+/// A feature version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Version(u32);
+
+impl Version {
+    /// The version of a state that has no record of its version.
+    pub const FIRST: Self = Self(1);
+    /// The newest version that this program supports.
+    pub const NEWEST: Self = Self(FEATURE_VERSION);
+
+    /// The version that a file or a message names.
+    #[must_use]
+    #[inline]
+    pub const fn new(number: u32) -> Self {
+        Self(number)
+    }
+
+    /// Whether the feature is in force under this version.
+    #[must_use]
+    #[inline(always)]
+    pub const fn has(self, feature: Feature) -> bool {
+        self.0 >= feature.since().0
+    }
+
+    /// Whether it has everything that this program knows.
+    #[must_use]
+    #[inline(always)]
+    pub const fn is_newest(self) -> bool {
+        self.0 >= FEATURE_VERSION
+    }
+
+    /// Its number, for files, messages and people.
+    #[must_use]
+    #[inline]
+    pub const fn number(self) -> u32 {
+        self.0
+    }
+}
+
+/// Declares [`Feature`]. The comment of a variant is also its row in the manual.
+macro_rules! features {
+    ($($(#[doc = $text:literal])+ $name:ident since $first:literal,)+) => {
+        /// A behaviour that earlier feature versions lack.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Feature {
+            $($(#[doc = $text])+ $name,)+
+        }
+
+        impl Feature {
+            #[cfg(test)]
+            const DESCRIBED: &[(Self, &str)] = &[$((Self::$name, concat!($($text),+))),+];
+
+            /// The first version that has it.
+            #[must_use]
+            #[inline(always)]
+            pub const fn since(self) -> Version {
+                match self {
+                    $(Self::$name => Version($first),)+
+                }
+            }
+        }
+    };
+}
+
+features! {
+    /// The state has users, a security policy and an audit trail.
+    Users since 2,
+    /// A blocked client takes something only after a sign of life from its node.
+    Offers since 2,
+    /// `WATCH` is registered in the log.
+    Watches since 2,
+    /// A transaction may subscribe, and may stop for commands that its node answers.
+    Stops since 2,
+    /// An entry says when it reached its node, and the state remembers how recent lock requests
+    /// ended.
+    LockEndings since 2,
+    /// Leases get a reprieve after an outage.
+    Reprieves since 2,
+    /// Sessions and lock requests have indexes, for listings and metrics.
+    LockIndexes since 2,
+    /// Work on locks is limited for each batch, and later batches finish it. Before, each command
+    /// has its own limit.
+    LockSweeps since 2,
+    /// Nodes may propose the directive `AWAITED`.
+    AwaitedEntries since 2,
+    /// A long command may go into one batch, because all nodes can send a promise in parts.
+    LargeBatches since 2,
+    /// Nodes exchange notes outside the log, as `SCOPE CLUSTER` needs.
+    Notes since 2,
+    /// Each grant of the master's lease states its length. Before, all nodes need the same
+    /// `consensus.lease_ms`.
+    LeaseLengths since 2,
+    /// A hash field that is given a date expires at that date. Before, the date is converted to log
+    /// time.
+    FieldDates since 2,
+    /// A backing Redis gets only commands and options that are known to be deterministic. Before,
+    /// it gets all that are not known to be harmful.
+    RedisAllowList since 2,
+    /// The digest covers the replies of a backing Redis. Before, it covers only their kinds, and
+    /// integers.
+    RedisReplyDigest since 2,
+    /// A key in a backing Redis can expire at a date. Before, the date is converted to log time.
+    RedisDates since 2,
+    /// `SCAN` and `RANDOMKEY` are charged for the shards and keys that they pass. Before, `SCAN`
+    /// pays for no shard, and `RANDOMKEY` for all shards and no key.
+    SearchCharges since 2,
+    /// The error of a script costs fuel, and the scripts of a transaction share one memory limit.
+    SharedScriptMemory since 2,
+    /// Scripts see Redis 7.4 and the table `server`, and may call `INFO` and other commands about
+    /// the server.
+    ServerInScripts since 2,
+    /// `OBJECT IDLETIME` replies what is known. Before, it is always 0.
+    IdleTime since 2,
+    /// Commands take the options of Redis 8.8 and Valkey 9.1, such as `IFDEQ` and `ACKED`. Before,
+    /// these are unknown words.
+    NewerOptions since 2,
+    /// `RESTORE` and `FUNCTION RESTORE` take the payloads of Redis 8 and Valkey 9.
+    Redis8Dumps since 2,
+    /// `~` trims a stream at the ends of the nodes that Redis would have. Before, every node has
+    /// 100 entries.
+    MeasuredStreamNodes since 2,
+    /// A pending stream entry can be released, and its delivery count saturates. Before, the empty
+    /// name is an ordinary consumer.
+    ReleasedEntries since 2,
+    /// The state has the key space of the etcd API.
+    Etcd since 3,
+    /// The state has the tokens and tickets of HTTP logins.
+    Passes since 3,
+    /// The state keeps revoked certificates and the former hosts of apps, and limits the feeds of
+    /// apps.
+    Apps since 3,
+    /// Small values have compact forms, and new items count the nodes of their trees.
+    CompactValues since 3,
+    /// An offer reserves only what its clients can take, and outlasts their time limits. Before, it
+    /// reserves the whole key.
+    Reservations since 3,
+    /// Using a session of user 0 needs the right to what the session holds.
+    HoldingRights since 3,
+    /// All listings omit the sessions and channels of other users.
+    PrivateListings since 3,
+    /// The audit trail records commands that empty or exchange databases.
+    FlushAudit since 3,
+    /// The histories of feeds and shared objects shrink when the data needs their memory.
+    ShrinkingHistory since 3,
+    /// `RESTORE` takes every form of the back length in a listpack.
+    AnyBackLength since 3,
+    /// `XPENDING` for one consumer is charged only for the entries of that consumer.
+    PendingByConsumer since 3,
+    /// `XPENDING` takes up to nine words, and ignores those after the consumer.
+    LenientXpending since 3,
+    /// `PFADD` changes only the registers that it raises. Before, each change encodes the whole
+    /// value.
+    RegisterEdits since 3,
+    /// `PFCOUNT` uses the cached count, and a malformed value gives `INVALIDOBJ`. Before, it always
+    /// counts, and gives `WRONGTYPE`.
+    HyperLogLogHeaders since 3,
+    /// Any node can pass an operator's request to the master.
+    OperatorRelay since 3,
+    /// The file `log-end` stands in for the seal of the log until the log is idle.
+    LateSeals since 3,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HEAD: &str = "\
+# Features by version
+
+This page is generated from `crates/warlock-store/src/base/version.rs`. Do not edit it; run
+`UPDATE=1 cargo test --package warlock-store --lib base::version`.
+
+Each row is a variant of `Feature`, with the first [feature version](versions.md) that has it. New
+commands, directives and settings are listed in `crates/warlock-store/src/commands/legacy.rs`.
+
+| feature | since | behaviour |
+|---|---|---|
+";
+
+    #[test]
+    fn a_feature_is_in_force_from_its_version_on() {
+        for &(feature, _) in Feature::DESCRIBED {
+            let (first, before) = (feature.since(), Version(feature.since().0 - 1));
+            assert!(first.has(feature) && Version::NEWEST.has(feature), "{feature:?}");
+            assert!(!before.has(feature) && !Version::FIRST.has(feature), "{feature:?}");
+        }
+    }
+
+    #[test]
+    fn the_manual_lists_every_feature() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/internals/features.md");
+        let mut page = HEAD.to_owned();
+        for (feature, text) in Feature::DESCRIBED {
+            page += &format!("| `{feature:?}` | {} |{text} |\n", feature.since().0);
+        }
+        if std::env::var_os("UPDATE").is_some() {
+            std::fs::write(path, &page).unwrap();
+        }
+        assert!(std::fs::read_to_string(path).unwrap() == page, "regenerate {path} with UPDATE=1");
+    }
+}
