@@ -263,7 +263,8 @@ impl FaultProfile {
         (profile.has_local_limits, profile.is_upgrade_manual) =
             (local.chance(300), local.chance(400));
         profile.promise_bytes_max = local.pick(&[0, 0, 2_000, PROMISE_BYTES_MAX]);
-        profile.old_version = FeatureVersion::new(local.pick(&[1, 2]));
+        let released = Vec::from_iter(1..warlock_store::FEATURE_VERSION);
+        profile.old_version = FeatureVersion::new(local.pick(&released));
         profile.draw_holders(seed, options);
         profile.draw_regions(seed);
         if Random::new(seed ^ BLACKOUTS).chance(30) {

@@ -5,7 +5,7 @@
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
-pub const FEATURE_VERSION: u32 = 3;
+pub const FEATURE_VERSION: u32 = 4;
 
 /// A feature version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

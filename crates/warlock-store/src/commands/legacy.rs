@@ -104,6 +104,16 @@ static EARLIER: &[Differences] = &[
         lengths: &[],
         summaries: &[],
     },
+    // Release 0.3.0.
+    Differences {
+        version: 3,
+        missing_commands: &[],
+        missing_directives: &[],
+        missing_settings: &[],
+        functions: &[],
+        lengths: &[],
+        summaries: &[],
+    },
 ];
 
 impl Version {
