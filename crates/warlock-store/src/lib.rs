@@ -59,8 +59,8 @@ pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::script_counts::ScriptCounts;
-pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand};
-pub use commands::spec::{Work, usage};
+pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand, Flag, Group};
+pub use commands::spec::{Property, Renewal, Work, Wrapper, usage};
 pub use commands::table::{
     COMMANDS, acl_categories, authorize, authorize_name, check, command_reply, help_reply,
     is_heavy, key_slot, lookup,

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use warlock_resp::Value;
 use warlock_store::conformance::{Draw, Words, with_request};
-use warlock_store::{COMMANDS, Class, CommandSpec, lookup};
+use warlock_store::{COMMANDS, Class, CommandSpec, Flag, Group, lookup};
 
 use super::connection::{Connection, abridged, words};
 use super::samples::Holdings;
@@ -111,7 +111,7 @@ impl Generator {
     /// Draws the commands that rarely get valid arguments until they have succeeded.
     fn draw_unused(&mut self) {
         // These make the keys that the others need.
-        let writers = drawable(|spec| spec.has_flag("denyoom"));
+        let writers = drawable(|spec| spec.has_flag(Flag::DenyOom));
         for _ in 0..RETRIES_MAX {
             let is_unused = |spec: &CommandSpec| {
                 self.unused.iter().any(|name| name.split('|').next() == Some(spec.name))
@@ -153,7 +153,9 @@ impl Generator {
 pub(super) fn drawable(filter: impl Fn(&CommandSpec) -> bool) -> Vec<&'static CommandSpec> {
     let specs = COMMANDS.iter().filter(|spec| {
         let has_writes = spec.subcommands.iter().chain([*spec]).any(|it| it.class == Class::Write);
-        has_writes && !["etcd", "feed", "scripting", "lock", "shared"].contains(&spec.group)
+        has_writes
+            && ![Group::Etcd, Group::Feed, Group::Scripting, Group::Lock, Group::Shared]
+                .contains(&spec.group)
     });
     specs.filter(|spec| !spec.name.ends_with("subscribe") && filter(spec)).collect()
 }

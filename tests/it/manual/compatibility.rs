@@ -350,10 +350,10 @@ fn pairs(value: &Value) -> Vec<(String, Vec<(String, Value)>)> {
 
 fn render(known: &BTreeMap<String, Known>) -> String {
     let mut groups: BTreeSet<&str> = known.values().map(|known| &known.group[..]).collect();
-    groups.extend(command_table().iter().map(|spec| spec.group));
+    groups.extend(command_table().iter().map(|spec| spec.group.name()));
     let mut text = HEAD.to_owned();
     for group in groups {
-        let here = command_table().iter().filter(|spec| spec.group == group);
+        let here = command_table().iter().filter(|spec| spec.group.name() == group);
         let (different, same): (Vec<&CommandSpec>, Vec<&CommandSpec>) =
             here.partition(|spec| difference(spec, known).is_some());
         let is_here = |name: &str| command_table().iter().any(|spec| spec.name == name);

@@ -191,7 +191,7 @@ mod tests {
         let groups = "bitmap generic geo hash hyperloglog list set sorted-set stream string";
         let rows = rows();
         let missing = warlock_store::COMMANDS.iter().filter(|spec| {
-            groups.split(' ').any(|group| group == spec.group)
+            groups.split(' ').any(|group| group == spec.group.name())
                 && matches!(spec.class, warlock_store::Class::Read | warlock_store::Class::Write)
                 && !rows.iter().any(|row| row.name().eq_ignore_ascii_case(spec.name))
         });

@@ -4,7 +4,7 @@ use std::mem;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Instant, Span};
-use warlock_store::{Class, CommandSpec, Lookups};
+use warlock_store::{Class, CommandSpec, Lookups, Property};
 
 use crate::statistics::counters::Counters;
 use crate::statistics::histogram::Timings;
@@ -194,5 +194,5 @@ impl Stats {
 /// Whether the state machine sees this command if it goes to the log. Of other connection commands
 /// it sees only a directive.
 pub(crate) fn is_timed_in_log(spec: &CommandSpec) -> bool {
-    !matches!(spec.class, Class::Connection(_)) || spec.name == "exec"
+    !matches!(spec.class, Class::Connection(_)) || spec.has(Property::ExecutesTransaction)
 }

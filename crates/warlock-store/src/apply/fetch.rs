@@ -10,7 +10,7 @@ use warlock_resp::Request;
 
 use super::reader::Reader;
 use crate::base::limits::DATABASES;
-use crate::commands::spec::Class;
+use crate::commands::spec::{Class, Property};
 use crate::commands::table::lookup;
 use crate::storage::Holder;
 use crate::storage::disk::{Disk, Wanted};
@@ -44,7 +44,7 @@ impl Fetch {
         let (shared, edition) = (&reader.shared, self.disk.edition());
         let (hasher, table) = (shared.hasher(), shared.order().table(db.into()));
         let room = self.disk.cache_capacity().saturating_sub(self.keys.len());
-        self.is_transaction |= spec.is_some_and(|spec| spec.name == "multi");
+        self.is_transaction |= spec.is_some_and(|spec| spec.has(Property::BeginsTransaction));
         self.writes += usize::from(spec.is_some_and(|spec| spec.class == Class::Write));
         let is_blind = !self.is_transaction && spec.is_some_and(|spec| (spec.is_blind)(*request));
         for key in spec.iter().flat_map(|spec| spec.keys_named(request)).take(room) {

@@ -4,7 +4,7 @@ use warlock_resp::Request;
 
 use crate::access::{Act, Change, UsersChange};
 use crate::commands::executor::CommandSet;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, KeyLock, LockTarget};
 use crate::log::directive::Directive;
 use crate::log::entry::{Head, Kind};
 use crate::log::transaction::{MIGRATION, Stop, parts};
@@ -98,7 +98,7 @@ fn of_transaction(commands: &CommandSet, request: Request<'_>) -> Vec<Outline> {
 fn of_command(commands: &CommandSet, db: u8, mut request: Request<'_>) -> Outline {
     let mut outline = Outline { db: Some(db), ..Outline::named("", Impact::Write) };
     while let Some(spec) = commands.lookup(request.name())
-        && let Some(inner) = spec.guarded_words(&request).filter(|inner| !inner.is_empty())
+        && let Some(inner) = spec.wrapped(&request).filter(|inner| !inner.is_empty())
     {
         outline.wrappers.push(shown(spec.name.as_bytes()));
         request = inner;
@@ -116,23 +116,26 @@ fn of_command(commands: &CommandSet, db: u8, mut request: Request<'_>) -> Outlin
 }
 
 fn keys<'a>(spec: &CommandSpec, request: Request<'a>) -> Vec<&'a [u8]> {
-    match spec.name {
-        "lock.acquire" => {
+    match spec.target {
+        Some(LockTarget::Claim) => {
             let further = request.args().skip(3).skip_while(|it| !it.eq_ignore_ascii_case(b"ALSO"));
             request.arg(1).into_iter().chain(further.skip(1)).collect()
         }
-        "lock.list" | "lock.scan" => Vec::new(),
-        name if name.starts_with("lock.") => request.arg(1).into_iter().collect(),
+        Some(LockTarget::Lock) => request.arg(1).into_iter().collect(),
         _ => spec.keys_named(&request),
     }
 }
 
 fn impact(spec: &CommandSpec, request: Request<'_>) -> Impact {
-    match spec.name {
-        "lock.acquire" => Impact::Grant,
-        "setnx" => Impact::KeyLock,
-        "set" if request.args().skip(3).any(|it| it.eq_ignore_ascii_case(b"NX")) => Impact::KeyLock,
-        "eval" | "evalsha" | "fcall" => Impact::Script,
+    match spec.key_lock {
+        _ if spec.target == Some(LockTarget::Claim) => Impact::Grant,
+        Some(KeyLock::Always) => Impact::KeyLock,
+        Some(KeyLock::ByOption)
+            if request.args().skip(3).any(|it| it.eq_ignore_ascii_case(b"NX")) =>
+        {
+            Impact::KeyLock
+        }
+        _ if spec.writing_script().is_some() => Impact::Script,
         _ if spec.class_of(&request) == Class::Write => Impact::Write,
         _ => Impact::Read,
     }

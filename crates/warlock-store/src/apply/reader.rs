@@ -13,7 +13,7 @@ use crate::commands::executor::CommandSet;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
-use crate::commands::spec::{Class, CommandSpec, Stored, Work};
+use crate::commands::spec::{Class, CommandSpec, ScriptName, Stored, Work};
 use crate::commands::{self, Retry, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
@@ -324,9 +324,13 @@ impl Reader {
     #[must_use]
     pub fn only_reads(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
         let scope = || Scope::of_reader(&self.shared, 0, 0, None);
-        match (spec.name, request.arg(1).filter(|_| self.shared.hasher().is_seeded())) {
-            ("evalsha", Some(sha)) => commands::scripting::known_only_reads(&mut scope(), sha),
-            ("fcall", Some(name)) => commands::functions::only_reads(&mut scope(), name),
+        match (spec.writing_script(), request.arg(1).filter(|_| self.shared.hasher().is_seeded())) {
+            (Some(ScriptName::Sha), Some(sha)) => {
+                commands::scripting::known_only_reads(&mut scope(), sha)
+            }
+            (Some(ScriptName::Function), Some(name)) => {
+                commands::functions::only_reads(&mut scope(), name)
+            }
             _ => spec.only_reads(request),
         }
     }

@@ -10,7 +10,7 @@ use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::limits::BIT_OFFSET_MAX;
 use crate::base::placement::Key;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Extra, Stored, read, write};
 use crate::keyspace::notification::Notification;
 use crate::value::Encoding;
 use crate::value::string::{Text, value_of};
@@ -46,6 +46,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("<AND | OR | XOR | NOT | DIFF | DIFF1 | ANDOR | ONE> destkey key [key ...]"),
     write("bitfield", -2, bitfield, "denyoom", "bitmap")
+        .counts(Counted::Sources)
+        .requires(Extra::Bitfield)
         .adds(added_by_bitfield)
         .notifies("setbit")
         .key("RW access update variable_flags")

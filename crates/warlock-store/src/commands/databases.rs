@@ -1,9 +1,10 @@
 //! Commands on whole databases, and on the clock that they share.
 
 use super::{CommandError, Outcome, Step, parse_integer};
+use crate::access::Rights;
 use crate::base::limits::DATABASES;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Flush, Property, Proxying, read, write};
 use crate::features::watches::note_replacement;
 use crate::keyspace::events::{Event, KeyCounts};
 use crate::keyspace::scope::Scope;
@@ -11,28 +12,36 @@ use crate::storage::redis::exchange::Exchange;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dbsize", 1, dbsize, "fast", "server")
+        .with(Property::CountsKeys)
+        .judged_as("read", "")
         .categories("keyspace")
         .tips("request_policy:all_shards response_policy:agg_sum")
         .docs("1.0.0", "O(1)", "Return the number of keys in the selected database"),
     write("flushall", -1, |step| flush(step, 0, DATABASES - 1), "", "server")
+        .flushes(Flush::All)
+        .requires(Extra::AllDatabases(Rights::WRITE))
         .categories("keyspace dangerous")
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(N) for N keys", "Remove all keys from all databases")
         .usage("[ASYNC | SYNC]"),
     write("flushdb", -1, |step| flush(step, step.scope.db, step.scope.db), "", "server")
+        .flushes(Flush::Selected)
+        .requires(Extra::AllKeys(Rights::WRITE))
         .categories("keyspace dangerous")
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(N) for N keys", "Remove all keys from the current database")
         .usage("[ASYNC | SYNC]"),
     write("swapdb", 3, swapdb, "fast", "server")
+        .with(Property::MovesValue)
+        .flushes(Flush::Swap)
+        .requires(Extra::Swap)
         .categories("keyspace dangerous")
         .docs("4.0.0", "O(N) for N keys that expire", "Exchange two databases")
         .usage("index1 index2"),
-    read("time", 1, time, "loading stale fast", "server").tips("nondeterministic_output").docs(
-        "2.6.0",
-        "O(1)",
-        "Return the current server time",
-    ),
+    read("time", 1, time, "loading stale fast", "server")
+        .proxying(Proxying::Local)
+        .tips("nondeterministic_output")
+        .docs("2.6.0", "O(1)", "Return the current server time"),
 ];
 
 /// The keys that are there.

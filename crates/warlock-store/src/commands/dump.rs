@@ -5,7 +5,7 @@ use warlock_rdb::{Budget, Error};
 use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Property, Rewrite, read, write};
 use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::{Ranking, Use};
 use crate::value::dump::{decode, encode};
@@ -14,11 +14,13 @@ use crate::value::{Encoding, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dump", 2, dump, "", "generic")
+        .with(Property::RepliesDiffer)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(N) for N elements", "Get a value in the format of Redis' backups")
         .usage("key"),
     write("restore", -4, restore, "denyoom", "generic")
+        .rewrites(Rewrite::Payload)
         .light_below::<3, 4096>()
         .key("OW update")
         .categories("dangerous")

@@ -1,10 +1,11 @@
 //! The commands through which the etcd API reaches its key space.
 
+use super::etcd_syntax::{has_verb, puts_nothing};
 use super::judge::judge_words;
 use super::spec::cost::nothing;
-use super::spec::{CommandSpec, read, write};
+use super::spec::{CommandSpec, Extra, LockTarget, Renewal, read, write};
 use super::{Args, SYNTAX, Step, etcd_syntax, pubsub, refuse};
-use crate::access::Account;
+use crate::access::{Account, Rights};
 use crate::base::error::Outcome;
 use crate::features::etcd::request::Operation;
 use crate::features::etcd::{self, Space, Version, import, leases, transaction};
@@ -18,26 +19,34 @@ const PER_KEY: &str = "O(log N) for each key that it concerns";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("etcd.txn", -3, txn, GROWING, "etcd")
+        .needs_no_room_if(puts_nothing)
+        .requires(Extra::Etcd)
         .heavy_if(etcd_syntax::is_heavy)
         .visits(nothing)
         .docs(SINCE, PER_KEY, "Read and change etcd keys in one revision")
         .usage("<GET | PUT | DEL | IF> arg [arg ...]"),
     read("etcd.txn_ro", -3, txn, ALONE, "etcd")
+        .requires(Extra::Etcd)
         .heavy_if(etcd_syntax::is_heavy)
         .docs(SINCE, PER_KEY, "Read etcd keys")
         .usage("<GET | IF> arg [arg ...]"),
     read("etcd.changes", -2, changes, ALONE, "etcd")
+        .requires(Extra::Etcd)
         .docs(SINCE, PER_KEY, "Get a page of the changes of etcd keys, from a revision on")
         .usage("revision [KEY name [TO name]] [PREV] [COUNT count]"),
     write("etcd.subscribe", 1, |step| pubsub::listen(step, etcd::CHANNEL), ALONE, "etcd")
         .subscribes()
         .docs(SINCE, "O(1)", "Get an empty message when etcd keys have changed"),
     write("etcd.compact", 2, compact, ALONE, "etcd")
+        .requires(Extra::AllKeys(Rights::WRITE))
         .light()
         .docs(SINCE, "O(1)", "Drop the history of etcd keys before a revision")
         .usage("revision"),
     write("etcd.lease", -3, lease, GROWING, "etcd")
-        .heavy_if(|request| Args::new(request, 1).takes("REVOKE"))
+        .targets(LockTarget::Lease)
+        .renews(|request| if has_verb(request, "RENEW") { Renewal::Only } else { Renewal::Never })
+        .needs_no_room_if(|request| !has_verb(request, "GRANT"))
+        .heavy_if(|request| has_verb(request, "REVOKE"))
         .visits(nothing)
         .docs(SINCE, PER_KEY, "Begin, renew or end a lease of etcd keys")
         .usage("<GRANT lease seconds | RENEW lease | REVOKE lease>"),
@@ -49,6 +58,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs(SINCE, "O(1)", "Tell whether an etcd client with this user name has to log in")
         .usage("username"),
     write("etcd.import", -3, import_step, GROWING, "etcd")
+        .needs_no_room_if(|request| !has_verb(request, "KEYS"))
+        .requires(Extra::AllKeys(Rights::WRITE))
         .visits(nothing)
         .docs(SINCE, PER_KEY, "Take one step of an import of etcd keys")
         .usage("<BEGIN | KEYS | LEASE | END | ABORT> run [arg [arg ...]]"),

@@ -66,18 +66,13 @@ pub(super) fn is_heavy(request: Request<'_>) -> bool {
     request.len() > LIGHT_WORDS || request.args().any(|word| word.eq_ignore_ascii_case(b"TO"))
 }
 
-/// Whether a request for the command with this name needs no memory, so that it runs when none is
-/// left.
-pub(super) fn frees_or_renews(name: &str, request: Request<'_>) -> bool {
-    let is_verb = |verb| Args::new(request, 1).takes(verb);
-    match name {
-        "etcd.txn" => {
-            operation(request).is_ok_and(|it| !it.any(|it| matches!(it, Operation::Put(_))))
-        }
-        "etcd.lease" => !is_verb("GRANT"),
-        "etcd.import" => !is_verb("KEYS"),
-        _ => false,
-    }
+/// Whether a transaction only reads and deletes.
+pub(super) fn puts_nothing(request: Request<'_>) -> bool {
+    operation(request).is_ok_and(|it| !it.any(|it| matches!(it, Operation::Put(_))))
+}
+
+pub(super) fn has_verb(request: Request<'_>, verb: &str) -> bool {
+    Args::new(request, 1).takes(verb)
 }
 
 /// The start of the first range that no single pattern of a selector covers. A malformed request

@@ -3,46 +3,75 @@
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::deadline::{Clock, Deadline};
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{Answer, CommandSpec, Growth, Property, Rewrite, read, write};
 use crate::features::locks::Locks;
 use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("expire", -3, |step| expire_at(step, Unit::Seconds, false), "fast", "generic")
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
+        .rewrites(Rewrite::Expiry)
         .key("RW update")
         .docs("1.0.0", "O(1)", "Set a key's time to live in seconds")
         .usage("key seconds [NX | XX | GT | LT]"),
     write("pexpire", -3, |step| expire_at(step, Unit::Milliseconds, false), "fast", "generic")
+        .with(Property::InMilliseconds)
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
+        .rewrites(Rewrite::Expiry)
         .key("RW update")
         .docs("2.6.0", "O(1)", "Set a key's time to live in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT]"),
     write("expireat", -3, |step| expire_at(step, Unit::Seconds, true), "fast", "generic")
+        .with(Property::Dated)
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
+        .rewrites(Rewrite::Expiry)
         .key("RW update")
         .docs("1.2.0", "O(1)", "Set the expiration for a key as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT]"),
     write("pexpireat", -3, |step| expire_at(step, Unit::Milliseconds, true), "fast", "generic")
+        .with(Property::InMilliseconds)
+        .with(Property::Dated)
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
+        .rewrites(Rewrite::Expiry)
         .key("RW update")
         .docs("2.6.0", "O(1)", "Set the expiration for a key as a UNIX timestamp in milliseconds")
         .usage("key unix-time-milliseconds [NX | XX | GT | LT]"),
     write("persist", 2, persist, "fast", "generic")
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
         .key("RW update")
         .docs("2.2.0", "O(1)", "Remove the expiration from a key")
         .usage("key"),
     read("ttl", 2, ttl, "fast", "generic")
+        .rewrites(Rewrite::DeadlineQuery)
+        .answers(Answer::Deadline)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("1.0.0", "O(1)", "Get the time to live for a key in seconds")
         .usage("key"),
     read("pttl", 2, |step| show(step, Clock::remaining_ms), "fast", "generic")
+        .with(Property::InMilliseconds)
+        .rewrites(Rewrite::DeadlineQuery)
+        .answers(Answer::Deadline)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(1)", "Get the time to live for a key in milliseconds")
         .usage("key"),
     read("expiretime", 2, expiretime, "fast", "generic")
+        .with(Property::Dated)
+        .rewrites(Rewrite::DeadlineQuery)
+        .answers(Answer::Deadline)
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key")
         .usage("key"),
     read("pexpiretime", 2, |step| show(step, Clock::date_ms), "fast", "generic")
+        .with(Property::InMilliseconds)
+        .with(Property::Dated)
+        .answers(Answer::Deadline)
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key in milliseconds")
         .usage("key"),

@@ -2,7 +2,7 @@
 
 use warlock_resp::Request;
 
-use super::spec::{CommandSpec, read, write};
+use super::spec::{CommandSpec, Extra, Group, Property, read, write};
 use super::streams::ids::reply_id;
 use super::{
     Args, CommandError, Outcome, Step, TOO_MUCH, refuse, reply_entry_number, reply_number,
@@ -19,6 +19,7 @@ use crate::value::stream::Stream;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("feed.create", -4, create, "denyoom", "feed")
+        .requires(Extra::Feed)
         .key("RW insert")
         .categories("stream")
         .docs("0.2.0", "O(N) for N feeds", "Create a stream of the changes of keys with a prefix")
@@ -190,19 +191,24 @@ fn targets<'r>(spec: &CommandSpec, request: Request<'r>, db: usize) -> Vec<(usiz
         let pairs = request.args().zip(request.args().skip(1)).skip(first);
         pairs.filter(move |it| it.0.eq_ignore_ascii_case(option.as_bytes())).map(|it| it.1)
     };
-    let keys: Vec<&[u8]> = match spec.name {
+    let keys: Vec<&[u8]> = match () {
         // The commands that these call are checked.
-        _ if matches!(spec.group, "etcd" | "feed" | "lock" | "pubsub" | "scripting") => Vec::new(),
-        // These change only consumer groups.
-        "xack" | "xautoclaim" | "xclaim" | "xgroup" | "xnack" | "xreadgroup" => Vec::new(),
-        "copy" => {
+        () if matches!(
+            spec.group,
+            Group::Etcd | Group::Feed | Group::Lock | Group::PubSub | Group::Scripting
+        ) =>
+        {
+            Vec::new()
+        }
+        () if spec.has(Property::ChangesOnlyGroups) => Vec::new(),
+        () if spec.has(Property::Copies) => {
             let named = values(3, "DB").next_back().and_then(|word| parse_database(word).ok());
             return vec![(named.map_or(db, usize::from), request.arg(2).unwrap_or_default())];
         }
-        "georadius" | "georadiusbymember" | "sort" => {
+        () if spec.store_option.is_some() => {
             values(2, "STORE").chain(values(2, "STOREDIST")).collect()
         }
-        _ => spec.keys_changed(&request).collect(),
+        () => spec.keys_changed(&request).collect(),
     };
     keys.into_iter().map(|key| (db, key)).collect()
 }

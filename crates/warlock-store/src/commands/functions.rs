@@ -20,7 +20,7 @@ use super::{
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_call::{Call, Sha};
-use crate::commands::spec::{CommandSpec, write};
+use crate::commands::spec::{CommandSpec, Renewal, ScriptName, write};
 use crate::features::scripts::{Flags, Invocation, is_name};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -30,11 +30,15 @@ const ALL: &str = "O(N) for N functions";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("fcall", -3, |step| call(step, false), RUNS, "scripting")
+        .runs(ScriptName::Function)
+        .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("7.0.0", DEPENDS, "Call a function")
         .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
     write("fcall_ro", -3, |step| call(step, true), READS, "scripting")
+        .runs(ScriptName::Function)
+        .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Call a function that changes nothing")

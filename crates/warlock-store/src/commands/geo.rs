@@ -16,7 +16,7 @@ use super::sorted_ranges::STORED;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, Step, refuse};
 use crate::base::number::{LongDouble, parse_double};
 use crate::base::version::{Feature, Version};
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Growth, Resp2, StoreOption, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::sorted::{SortedSet, collected};
 
@@ -39,6 +39,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("3.2.0", "O(1) for each member", "Get places as geohashes")
         .usage("key [member [member ...]]"),
     read("geopos", -2, geopos, "", "geo")
+        .in_resp2(Resp2::NullArrays)
         .key("RO access")
         .docs("3.2.0", "O(1) for each member", "Get longitude and latitude of places")
         .usage("key [member [member ...]]"),
@@ -52,6 +53,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [ANY]] [WITHCOORD] [WITHDIST] [WITHHASH]",
         ),
     write("geosearchstore", -8, geosearchstore, "denyoom", "geo")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
@@ -63,6 +65,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              | DESC] [COUNT count [ANY]] [STOREDIST]",
         ),
     write("georadius", -6, |step| search_circle(step, false, true), "denyoom movablekeys", "geo")
+        .grows(Growth::Unbounded)
+        .stores(StoreOption::Radius(6))
+        .requires(Extra::Radius(6))
         .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")
@@ -79,6 +84,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [COUNT count [ANY]] [ASC | DESC]",
         ),
     write("georadiusbymember", -5, georadiusbymember, "denyoom movablekeys", "geo")
+        .grows(Growth::Unbounded)
+        .stores(StoreOption::Radius(5))
+        .requires(Extra::Radius(5))
         .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")

@@ -8,7 +8,7 @@ use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
 use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::version::{Feature, Version};
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Proxying, read, write};
 use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -17,20 +17,24 @@ const FIELDS_COST: &str = "O(N) for N fields";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("hexpire", -6, |step| expire(step, Unit::Seconds, false), "denyoom fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in seconds")
         .usage("key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpire", -6, |step| expire(step, Unit::Milliseconds, false), "denyoom fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hexpireat", -6, |step| expire(step, Unit::Seconds, true), "denyoom fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the expiration of fields as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpireat", -6, |step| expire(step, Unit::Milliseconds, true), "denyoom fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .notifies("hexpire")
         .key("RW update")
         .docs(
@@ -67,6 +71,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("8.0.0", FIELDS_COST, "Get the values of fields, and delete these")
         .usage("key FIELDS numfields field [field ...]"),
     write("hgetex", -5, hgetex, "fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .returning_value("")
         .key("RW access update")
         .docs("8.0.0", FIELDS_COST, "Get the values of fields, and set when these expire")
@@ -75,6 +80,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
         ),
     write("hsetex", -6, hsetex, "denyoom fast", "hash")
+        .proxying(Proxying::RefusedAsFieldExpiry)
         .notifies("hset")
         .key("RW update")
         .docs("8.0.0", FIELDS_COST, "Set fields, and when they expire")

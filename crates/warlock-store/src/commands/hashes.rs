@@ -8,7 +8,9 @@ use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
-use crate::commands::spec::{CommandSpec, cost, read, write};
+use crate::commands::spec::{
+    Answer, CommandSpec, Listed, Property, Resp2, Rewrite, cost, read, write,
+};
 use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -23,6 +25,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(1) for each field", "The same as HSET")
         .usage("key field value [field value ...]"),
     write("hsetnx", 4, hsetnx, "denyoom fast", "hash")
+        .with(Property::ZeroIsUnchanged)
         .notifies("hset")
         .key("RW insert")
         .docs("2.0.0", "O(1)", "Set a field, only if there is none of this name")
@@ -36,6 +39,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(N) for N fields", "Get the values of several fields")
         .usage("key field [field ...]"),
     write("hdel", -3, hdel, "fast", "hash")
+        .with(Property::ZeroIsUnchanged)
         .key("RW delete")
         .docs("2.0.0", "O(N) for N fields", "Delete fields, and with the last one the key")
         .usage("key field [field ...]"),
@@ -52,18 +56,22 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("3.2.0", "O(1)", "Get the length of the value of a field")
         .usage("key field"),
     read("hkeys", 2, |step| list(step, true, false), "", "hash")
+        .answers(Answer::Members)
         .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the names of all fields")
         .usage("key"),
     read("hvals", 2, |step| list(step, false, true), "", "hash")
+        .rewrites(Rewrite::HashValues)
+        .answers(Answer::ValuesOfPairs)
         .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the values of all fields")
         .usage("key"),
     read("hgetall", 2, |step| list(step, true, true), "", "hash")
+        .answers(Answer::Pairs)
         .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
@@ -82,11 +90,18 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.6.0", "O(1)", "Add to the number in a field")
         .usage("key field increment"),
     read("hrandfield", -2, hrandfield, "", "hash")
+        .with(Property::RepliesDiffer)
+        .in_resp2(Resp2::FlatPairs)
+        .rewrites(Rewrite::SampleSize)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("6.2.0", "O(N) for N fields returned", "Get random fields")
         .usage("key [count [WITHVALUES]]"),
     read("hscan", -3, hscan, "", "hash")
+        .with(Property::RepliesDiffer)
+        .lists(Listed::Fields)
+        .answers(Answer::Page)
+        .rewrites(Rewrite::Cursor(2))
         .key("RO access")
         .tips("nondeterministic_output")
         .docs(

@@ -12,20 +12,23 @@ use std::ops::Range;
 use super::{CommandError, Outcome, Step};
 use crate::base::placement::Key;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, write};
 use crate::value::Encoding;
 use crate::value::string::value_of;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("pfadd", -2, pfadd, "denyoom fast", "hyperloglog")
+        .with(Property::ZeroIsUnchanged)
         .key("RW insert")
         .docs("2.8.9", "O(1) for each element", "Add elements to a HyperLogLog")
         .usage("key [element [element ...]]"),
     read("pfcount", -2, pfcount, "", "hyperloglog")
+        .rewrites(Rewrite::CachedCount)
         .keys(1, -1, 1, "RW access")
         .docs("2.8.9", "O(N) for N keys", "Estimate how many different elements were added")
         .usage("key [key ...]"),
     write("pfmerge", -2, pfmerge, "denyoom", "hyperloglog")
+        .counts(Counted::Named)
         .copies_all()
         .notifies("pfadd")
         .key("RW access insert")

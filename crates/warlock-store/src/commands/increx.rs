@@ -7,11 +7,12 @@ use super::expiry::Expiry;
 use super::numbers::is_infinite;
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, Outcome, SYNTAX, Step, parse_integer, refuse};
 use crate::base::number::LongDouble;
-use crate::commands::spec::{CommandSpec, write};
+use crate::commands::spec::{CommandSpec, Rewrite, write};
 use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] =
     &[write("increx", -2, increx, "denyoom fast", "string")
+        .rewrites(Rewrite::TimeOptions)
         .key("RW access update")
         .docs("8.8.0", "O(1)", "Increment a number within bounds, and set its expiration")
         .usage(

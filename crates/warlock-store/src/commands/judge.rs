@@ -6,7 +6,7 @@
 use warlock_resp::{Request, RequestSpans, mutant};
 
 use super::executor::{CommandSet, Executor};
-use super::spec::CommandSpec;
+use super::spec::{CommandSpec, Property};
 use super::table::{authorize, is_allowed_by, lookup};
 use crate::access::{Access, Denial};
 use crate::keyspace::scope::Scope;
@@ -52,7 +52,7 @@ impl CommandSet {
         let account = access.users.acting(user)?;
         authorize(account, spec, request, db)?;
         // That includes a guarded command, unless it is of a module.
-        let guarded = spec.all_guarded_words(request).last();
+        let guarded = spec.all_wrapped(request).last();
         let guarded = guarded.and_then(|it| Some((self.lookup(it.name())?, it)));
         let guarded = guarded.filter(|(spec, _)| spec.is_of_module());
         guarded.map_or(Ok(()), |(spec, request)| authorize(account, spec, &request, db))
@@ -89,7 +89,8 @@ pub(crate) fn judge_words(access: &Access, who: (User, u8), words: &[&[u8]]) -> 
 
 /// Checks `MIGRATE` of one key. The table lacks it, because a node carries it out in several steps.
 pub(crate) fn judge_migration(access: &Access, who: (User, u8), key: &[u8]) -> Result<(), Denial> {
-    const MIGRATE: CommandSpec = CommandSpec::connection("migrate", -6, "", "generic");
+    const MIGRATE: CommandSpec =
+        CommandSpec::connection("migrate", -6, "", "generic").with(Property::Migrates);
     judge_as(access, who, &MIGRATE, &[b"migrate", b"", b"", key, b"", b""])
 }
 

@@ -5,7 +5,7 @@ use warlock_resp::decimal;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
 use crate::base::placement::Hasher;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Extra, Growth, Property, Rewrite, read, write};
 use crate::keyspace::scope::uses::UseRecord;
 use crate::storage::uses::Ranking;
 use crate::value::item::Item;
@@ -15,22 +15,28 @@ use crate::value::{Encoding, View};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("del", -2, del, "", "generic")
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
         .light()
         .keys(1, -1, 1, "RM delete")
         .tips("request_policy:multi_shard response_policy:agg_sum")
         .docs("1.0.0", "O(N) for N keys", "Delete a key")
         .usage("key [key ...]"),
     write("unlink", -2, del, "fast", "generic")
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
         .keys(1, -1, 1, "RM delete")
         .tips("request_policy:multi_shard response_policy:agg_sum")
         .docs("4.0.0", "O(N) for N keys", "Delete a key; the same as DEL")
         .usage("key [key ...]"),
     read("exists", -2, exists, "fast", "generic")
+        .counts(Counted::Arguments)
         .keys(1, -1, 1, "RO")
         .tips("request_policy:multi_shard response_policy:agg_sum")
         .docs("1.0.0", "O(N) for N keys", "Determine if a key exists")
         .usage("key [key ...]"),
     read("touch", -2, touch, "fast", "generic")
+        .counts(Counted::Arguments)
         .keys(1, -1, 1, "RO")
         .tips("request_policy:multi_shard response_policy:agg_sum")
         .docs("3.2.1", "O(N) for N keys", "Mark keys as used, and count those that exist")
@@ -40,17 +46,27 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Determine the type stored at key")
         .usage("key"),
     write("rename", 3, rename, "", "generic")
+        .with(Property::MovesValue)
+        .grows(Growth::None)
         .light()
         .key("RW access delete")
         .key_at(2, "OW update")
         .docs("1.0.0", "O(1)", "Rename a key")
         .usage("key newkey"),
     write("renamenx", 3, renamenx, "fast", "generic")
+        .with(Property::MovesValue)
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
         .key("RW access delete")
         .key_at(2, "OW insert")
         .docs("1.0.0", "O(1)", "Rename a key, only if the new key does not exist")
         .usage("key newkey"),
     write("copy", -3, copy, "denyoom", "generic")
+        .with(Property::MovesValue)
+        .with(Property::Copies)
+        .with(Property::ZeroIsUnchanged)
+        .rewrites(Rewrite::DatabaseOption)
+        .requires(Extra::Copy)
         .notifies("copy_to")
         .light()
         .key("RO access")
@@ -58,10 +74,16 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("6.2.0", "O(1)", "Copy a key")
         .usage("source destination [DB destination-db] [REPLACE]"),
     write("move", 3, move_key, "fast", "generic")
+        .with(Property::MovesValue)
+        .with(Property::ZeroIsUnchanged)
+        .grows(Growth::None)
+        .rewrites(Rewrite::Database)
+        .requires(Extra::Database(2))
         .key("RW access update")
         .docs("1.0.0", "O(1)", "Move a key to another database")
         .usage("key db"),
     read("object", -2, object, "", "generic")
+        .with(Property::RepliesDiffer)
         .docs("2.2.3", "O(1)", "Look at how a value is kept")
         .subcommands(&[
             read("object|encoding", 3, object, "", "generic")
@@ -74,7 +96,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .tips("nondeterministic_output")
                 .docs("4.0.0", "O(1)", "Get the logarithmic count of the uses of a key")
                 .usage("key"),
-            read("object|help", 2, object, "loading stale", "generic").help_docs("6.2.0"),
+            read("object|help", 2, object, "loading stale", "generic")
+                .judged_as("", "read")
+                .help_docs("6.2.0"),
             read("object|idletime", 3, object, "", "generic")
                 .key_at(2, "RO")
                 .tips("nondeterministic_output")

@@ -16,7 +16,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 use self::fields::FieldListing;
 use self::keys::KeyListing;
 use self::locks::LockListing;
-use super::spec::CommandSpec;
+use super::spec::{CommandSpec, Listed};
 use crate::keyspace::shared::Shared;
 use crate::log::entry::User;
 
@@ -43,29 +43,6 @@ pub enum ListingStep {
     Done,
 }
 
-impl CommandSpec {
-    /// Whether it may need a [`Listing`]. In the log it would delay all other commands.
-    #[must_use]
-    #[inline]
-    pub fn is_listing(&self) -> bool {
-        self.lists_fields()
-            || self.lists_locks()
-            || matches!(self.name, "keys" | "scan" | "randomkey" | "key.prefix" | "key.range")
-    }
-
-    #[inline]
-    pub(crate) fn lists_locks(&self) -> bool {
-        matches!(self.name, "lock.list" | "session.list" | "session.info")
-    }
-
-    /// Whether it is `HSCAN`, `SSCAN` or `ZSCAN`.
-    #[must_use]
-    #[inline]
-    pub fn lists_fields(&self) -> bool {
-        matches!(self.name, "hscan" | "sscan" | "zscan")
-    }
-}
-
 impl Listing {
     /// One for a request that is valid, and too much work for a single step. It lists the names
     /// that `user` may read now, so its reply counts only if the users have not changed by then.
@@ -78,12 +55,14 @@ impl Listing {
     ) -> Option<Self> {
         let asker = (shared.security.access(), user);
         let reply = (protocol, room.min(shared.reply_max()));
-        Some(Self(match spec.lists_fields() {
-            _ if spec.lists_locks() => {
+        Some(Self(match spec.listed? {
+            Listed::Locks(_) => {
                 Subject::Locks(Box::new(LockListing::of(shared, command, asker, now_us, reply)?))
             }
-            true => Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?)),
-            false => {
+            Listed::Fields => {
+                Subject::Fields(Box::new(FieldListing::of(shared, command, now_us, reply)?))
+            }
+            Listed::Keys(_) => {
                 Subject::Keys(Box::new(KeyListing::of(shared, command, asker, now_us, reply)?))
             }
         }))

@@ -9,7 +9,9 @@ use super::{
     refuse, reply_bytes, reply_number, to_usize,
 };
 use crate::base::placement::Key;
-use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
+use crate::commands::spec::{
+    ChangeSign, CommandSpec, Property, Resp2, Rewrite, Stored, cost, read, write,
+};
 use crate::features::clients::blocked::BlockMode;
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::list::{End, List};
@@ -36,6 +38,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", EACH_COST, "Put elements at the end of a list, only if it exists")
         .usage("key element [element ...]"),
     write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
+        .in_resp2(Resp2::NullArraysBeyond(2))
         .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
@@ -43,6 +46,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(N) for N elements returned", "Remove and get the first elements")
         .usage("key [count]"),
     write("rpop", -2, |step| pop(step, End::Right), "fast", "list")
+        .in_resp2(Resp2::NullArraysBeyond(2))
         .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
@@ -73,6 +77,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key start stop"),
     write("ltrim", 4, ltrim, "", "list")
+        .change_sign(ChangeSign::Success)
         .visits(trimmed_bytes)
         .always_notifies("ltrim")
         .key("RW delete")
@@ -83,6 +88,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key start stop"),
     write("lrem", 4, lrem, "", "list")
+        .with(Property::ZeroIsUnchanged)
         .searches(removal_bytes)
         .key("RW delete")
         .docs("1.0.0", "O(N)", "Remove elements that are equal to a value")
@@ -111,6 +117,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.2.0", "O(1)", "Move the last element of a list in front of another one")
         .usage("source destination"),
     write("lmpop", -4, lmpop, "movablekeys", "list")
+        .in_resp2(Resp2::NullArrays)
+        .change_sign(ChangeSign::NamedInReply)
         .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
@@ -122,18 +130,25 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("numkeys key [key ...] <LEFT | RIGHT> [COUNT count]"),
     write("blpop", -3, |step| pop_or_wait(step, End::Left), "noscript blocking", "list")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::Pop)
+        .change_sign(ChangeSign::NamedInReply)
         .light()
         .waits("")
         .keys(1, -2, 1, "RW access delete")
         .docs("2.0.0", "O(N) for N keys", "Remove and get the first element, or wait for one")
         .usage("key [key ...] timeout"),
     write("brpop", -3, |step| pop_or_wait(step, End::Right), "noscript blocking", "list")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::Pop)
+        .change_sign(ChangeSign::NamedInReply)
         .light()
         .waits("")
         .keys(1, -2, 1, "RW access delete")
         .docs("2.0.0", "O(N) for N keys", "Remove and get the last element, or wait for one")
         .usage("key [key ...] timeout"),
     write("blmove", 6, blmove, "denyoom noscript blocking", "list")
+        .rewrites(Rewrite::MovingPop)
         .light()
         .waits("")
         .key("RW access delete")
@@ -141,6 +156,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("6.2.0", "O(1)", "Move an element from one list to another, or wait for one")
         .usage("source destination <LEFT | RIGHT> <LEFT | RIGHT> timeout"),
     write("brpoplpush", 4, brpoplpush, "denyoom noscript blocking", "list")
+        .rewrites(Rewrite::MovingPop)
         .light()
         .waits("")
         .key("RW access delete")
@@ -148,6 +164,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", "O(1)", "Move the last element in front of another list, or wait for one")
         .usage("source destination timeout"),
     write("blmpop", -5, blmpop, "blocking movablekeys", "list")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::CountedPop)
+        .change_sign(ChangeSign::NamedInReply)
         .visits(popped_bytes)
         .heavy_from(6)
         .waits("")

@@ -16,7 +16,7 @@ use super::{
 use crate::access::{Access, Account};
 use crate::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use crate::base::pattern::Pattern;
-use crate::commands::spec::{CommandSpec, read};
+use crate::commands::spec::{CommandSpec, LockTarget, read};
 use crate::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
 use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
@@ -29,6 +29,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs(SINCE, PAGE, "Incrementally iterate the locks, or those with the longest waits")
         .usage("cursor [MATCH pattern] [COUNT count] [WAITING] [WITHINFO]"),
     read("lock.queue", -2, queue, "", "lock")
+        .targets(LockTarget::Lock)
         .docs(SINCE, "O(log(N)) for N holders and waiters", "Describe some holders and waiters")
         .usage("name [LIMIT offset count]"),
     read("session.scan", -2, scan_sessions, "", "lock")

@@ -1,7 +1,7 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 use smallvec::SmallVec;
-use warlock_resp::{ReplyWriter, mutant};
+use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
@@ -12,7 +12,10 @@ use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
 };
 use crate::base::pattern::Pattern;
-use crate::commands::spec::{Class, CommandSpec, read, write};
+use crate::commands::spec::{
+    Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Property, Renewal, Wrapper,
+    read, write,
+};
 use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
 use crate::keyspace::clients::Client;
@@ -33,6 +36,9 @@ const OPTIONS: [&str; 8] =
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("lock.acquire", -3, acquire, "fast", "lock")
+        .targets(LockTarget::Claim)
+        .renews(renewal_by_repeat)
+        .requires(Extra::Lock)
         .waits("BLOCK")
         .docs(SINCE, LOGARITHMIC, "Take a lock, and get its fencing token")
         .usage(
@@ -40,30 +46,41 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              timeout | QUEUE timeout] [NOTIFY channel] [ALSO name [name ...]]",
         ),
     write("lock.extend", 4, extend, "fast", "lock")
+        .targets(LockTarget::Lock)
+        .renews(|_| Renewal::Only)
         .docs(SINCE, LOGARITHMIC, "Keep a lock for at least so long from now")
         .usage("name token milliseconds"),
     write("lock.release", 3, release, "fast", "lock")
+        .targets(LockTarget::Lock)
         .docs(SINCE, LOGARITHMIC, "Give a lock back")
         .usage("name token"),
     write("lock.cancel", 3, cancel, "fast", "lock")
+        .targets(LockTarget::Lock)
         .docs(SINCE, LOGARITHMIC, "Stop waiting for a lock, or get the token if it is granted")
         .usage("name owner"),
     write("lock.force", -3, force, "admin", "lock")
+        .with(Property::Audited)
+        .targets(LockTarget::Lock)
+        .judged_as("", "write")
         .categories("admin dangerous")
         .sweeps()
         .docs(SINCE, CLAIMS, "Take a lock from all who hold it, or from one, and log why")
         .usage("name reason [TOKEN token]"),
     write("lock.guard", -4, guard, "noscript", "lock")
-        .guards()
+        .targets(LockTarget::Lock)
+        .wraps(Wrapper::Guard)
         .docs(SINCE, "That of the command", "Execute a command only while a token holds a lock")
         .usage("name token command [arg [arg ...]]"),
     read("lock.check", 3, check_token, "fast", "lock")
+        .targets(LockTarget::Lock)
         .docs(SINCE, "O(1)", "Find out whether a token holds a lock, and for how long")
         .usage("name token"),
     read("lock.info", 2, info, "", "lock")
+        .targets(LockTarget::Lock)
         .docs(SINCE, CLAIMS, "Describe who holds a lock, and who waits")
         .usage("name"),
     read("lock.list", -1, list, "", "lock")
+        .lists(Listed::Locks(LockList::Names))
         .docs(SINCE, "O(N) for N locks and sessions", "List the locks that are held or waited for")
         .usage("[pattern]"),
 ];
@@ -105,6 +122,15 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
         (Acquired::Nothing, _) => step.reply.null(),
     }
     Ok(())
+}
+
+/// A holder renews its lock by [repeating](repeat) its request.
+fn renewal_by_repeat(request: Request<'_>) -> Renewal {
+    match parse_claim(Args::new(request, 1)) {
+        Ok((_, Waiting::Block(_))) => Renewal::OrWait,
+        Ok((_, Waiting::None | Waiting::Queue(_))) => Renewal::Possible,
+        Err(_) => Renewal::Never,
+    }
 }
 
 fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acquired> {
@@ -343,13 +369,16 @@ pub(super) fn count_after(
 
 fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
     parse_number(step.arg(2))?;
-    let request = step.request.skip(CommandSpec::GUARD_LENGTH);
+    let request = Wrapper::inner(step.request);
     let (executor, scope) = step.executor_and_scope();
     let spec = executor.commands.check(scope.shared, &request);
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
-    let wraps = spec.guarded(&request).is_some() || spec.name == CommandSpec::ONCE;
-    if !is_on_data || spec.is_subscription() || wraps || spec.group == "etcd" {
+    // A guard around a command that the table lacks is judged when it runs.
+    let wraps_known =
+        spec.wrapped(&request).is_some_and(|inner| CommandSpec::is_built_in(inner.name()));
+    let wraps = wraps_known || spec.wrapper == Some(Wrapper::Once);
+    if !is_on_data || spec.is_subscription() || wraps || spec.group == Group::Etcd {
         return refuse("ERR only a command on data, or a script, can be guarded");
     }
     if !mutant!(GuardAsksNothing) {

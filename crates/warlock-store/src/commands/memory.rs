@@ -1,10 +1,13 @@
 //! `MEMORY USAGE`. The other subcommands are connection commands.
 
 use super::{Outcome, SYNTAX, Step, refuse, reply_number};
-use crate::commands::spec::{CommandSpec, read};
+use crate::commands::spec::{CommandSpec, Counted, Property, read};
 use crate::commands::table::reserved;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
+    .with(Property::ConfinedToKeys)
+    .with(Property::RepliesDiffer)
+    .counts(Counted::Nothing)
     .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")
     .subcommands(&[
         reserved::name("memory|doctor", 2),

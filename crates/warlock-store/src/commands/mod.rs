@@ -63,7 +63,7 @@ use warlock_resp::{ReplyWriter, Request, decimal, mutant};
 
 pub use self::args::{Args, parse_database};
 use self::executor::Executor;
-use self::spec::{Class, CommandSpec, ConnectionCommand};
+use self::spec::{Class, CommandSpec, ConnectionCommand, Property};
 use crate::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
 use crate::base::pattern::Pattern;
 use crate::base::placement::Key;
@@ -237,10 +237,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         let is_short =
             self.scope.is_overfull() || (state.is_on_reserve() && !self.scope.is_scripted);
         let need = || spec.need(&self.request, state.settings.lock_bytes.unwrap_or(0), state.clock);
-        is_short
-            && spec.has_flag("denyoom")
-            && !spec.renews(&self.request)
-            && !state.has_reserve_for(need())
+        is_short && spec.needs_room(&self.request) && !state.has_reserve_for(need())
     }
 
     /// The feature version in force.
@@ -372,11 +369,8 @@ pub(crate) fn look<'s>(
 impl CommandSpec {
     /// Whether `request` can be one of the commands of a [compound read](crate::CompoundReader).
     pub(crate) fn suits_compound(&self, request: &Request<'_>, shared: &Shared) -> bool {
-        // These learn of their cost only when they have paid it.
-        let is_unbounded = || {
-            let lists_keys = || self.is_listing() && !self.lists_fields() && !self.lists_locks();
-            self.name == "lcs" || (shared.has_engine && lists_keys())
-        };
+        let is_unbounded =
+            || self.has(Property::CostsUnknown) || (shared.has_engine && self.lists_keys());
         match (self.class, self.class_of(request)) {
             (Class::Read, Class::Read) => self.bond(request).is_none() && !is_unbounded(),
             (Class::Connection(command), _) => command != ConnectionCommand::Other,

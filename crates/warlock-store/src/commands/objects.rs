@@ -21,6 +21,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key client serial verb argument [argument ...]"),
     // It changes nothing that a client can see, so the right to read is enough.
     write("shared.tag", 2, tag, "denyoom", "shared")
+        .judged_as("read", "write")
         .key("RW access")
         .silent()
         .docs("0.2.0", "O(N) for N members", "Give the members of a set the tags of a shared one")

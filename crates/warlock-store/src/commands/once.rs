@@ -14,7 +14,7 @@ use super::executor::Executor;
 use super::locks::parse_number;
 use super::{CommandError, NO_ROOM, Outcome, Step, parse_count, proxy, refuse};
 use crate::base::limits::KEPT_REPLY_LENGTH;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
 use crate::commands::table::lookup;
 use crate::features::locks::{Kept, Locks};
 use crate::keyspace::events::LOST_REPLY;
@@ -67,7 +67,7 @@ impl Step<'_, '_, '_> {
             return refuse(CommandSpec::ONCE_QUEUED);
         }
         let serial = Serial::parse(self.request)?;
-        let request = self.request.skip(CommandSpec::GUARD_LENGTH);
+        let request = Wrapper::inner(self.request);
         let commands = [(self.scope.db, request)];
         let executor = self.executor.as_deref_mut().expect(super::IN_LOG);
         let spec = executor.commands.check(self.scope.shared, &request)?;
@@ -81,10 +81,7 @@ impl Step<'_, '_, '_> {
             // The node lets every call pass when it is full, because a repeat must get its reply.
             let state = scope.state();
             let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
-            if last.has_flag("denyoom")
-                && !last.renews(&words)
-                && scope.state().lacks_room_for(need)
-            {
+            if last.needs_room(&words) && scope.state().lacks_room_for(need) {
                 return reply.error(NO_ROOM);
             }
             Step::new(scope, Some(executor), request, reply).run(spec);
@@ -98,14 +95,14 @@ pub(crate) fn admit<'r>(
     executor: &Executor,
     (mut spec, mut request): (&'static CommandSpec, Request<'r>),
 ) -> Outcome<(&'static CommandSpec, Request<'r>)> {
-    if let Some(inner) = spec.guarded_words(&request).filter(|_| spec.name != CommandSpec::ONCE) {
+    if let Some(inner) = spec.wrapped(&request).filter(|_| spec.wrapper == Some(Wrapper::Guard)) {
         (spec, request) = (executor.commands.check(scope.shared, &inner)?, inner);
     }
-    if spec.is_guard || spec.is_subscription() || spec.group == "etcd" {
+    if spec.wrapper.is_some() || spec.is_subscription() || spec.group == Group::Etcd {
         return refuse(CommandSpec::NOT_ONCE);
     }
     // A replica without an index of its keys may refuse what the others list.
-    if matches!(spec.name, "key.prefix" | "key.range") {
+    if matches!(spec.listed, Some(Listed::Keys(KeyList::Prefix | KeyList::Range))) {
         return refuse("ERR SESSION.ONCE cannot keep a listing of keys: send this read by itself");
     }
     if scope.shared.redis.is_some() && spec.is_proxied() {
@@ -223,7 +220,7 @@ impl Call<'_> {
 /// The place of the name of the command that does the work of a request, and whether that is a
 /// family.
 fn last_command(request: Request<'_>) -> (usize, bool) {
-    let inner = lookup(request.name()).and_then(|spec| spec.guarded_words(&request));
+    let inner = lookup(request.name()).and_then(|spec| spec.wrapped(&request));
     let last = inner.unwrap_or(request);
     let is_family = lookup(last.name()).is_some_and(|spec| !spec.subcommands.is_empty());
     (request.len() - last.len(), is_family)

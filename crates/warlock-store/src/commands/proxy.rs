@@ -31,7 +31,9 @@ use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
 use crate::base::version::{Feature, Version};
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{
+    Answer, Class, CommandSpec, Flush, Group, NameRange, Property, Rewrite,
+};
 use crate::features::clients::blocked::{BlockMode, Wait};
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::clients::blocked::Wanted;
@@ -42,20 +44,21 @@ use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
-    match spec.name {
-        _ if compares_deadlines(spec, request, version) => false,
-        "flushall" | "flushdb" | "restore" | "swapdb" => false,
-        "set" => !request.args().skip(3).any(|word| is_option(word, "SESSION")),
-        "xadd" => !request.args().any(|word| is_option(word, "*")),
-        _ if spec.class == Class::Write && lexical_source(spec, request).is_some() => false,
-        _ => spec.is_proxied() && spec.bond(request).is_none(),
-    }
+    let rewrite = spec.backing.rewrite;
+    let has = |first, option| request.args().skip(first).any(|word| is_option(word, option));
+    let needs_more = spec.is_flush()
+        || rewrite == Rewrite::Payload
+        || (rewrite == Rewrite::SetOptions && has(3, "SESSION"))
+        || (rewrite == Rewrite::StreamEntry && has(0, "*"))
+        || compares_deadlines(spec, request, version)
+        || (spec.class == Class::Write && lexical_source(spec, request).is_some());
+    !needs_more && spec.is_proxied() && spec.bond(request).is_none()
 }
 
 /// Whether a command compares its deadline with that of its key. The backing Redis cannot do that
 /// if one is a date and the other is not.
 fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
-    matches!(spec.name, "expire" | "expireat" | "pexpire" | "pexpireat")
+    spec.backing.rewrite == Rewrite::Expiry
         && request.args().skip(3).any(|word| is_option(word, "GT") || is_option(word, "LT"))
         && version.has(Feature::RedisDates)
 }
@@ -63,11 +66,9 @@ fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Versio
 /// The sorted set in which a command looks for a range of names, if it does.
 fn lexical_source<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
     let has_option = || request.args().skip(4).any(|word| is_option(word, "BYLEX"));
-    match spec.name {
-        "zlexcount" | "zrangebylex" | "zremrangebylex" | "zrevrangebylex" => request.arg(1),
-        "zrange" if has_option() => request.arg(1),
-        "zrangestore" if has_option() => request.arg(2),
-        _ => None,
+    match spec.backing.name_range? {
+        NameRange::Always => request.arg(1),
+        NameRange::ByOption(place) => request.arg(place.into()).filter(|_| has_option()),
     }
 }
 
@@ -79,10 +80,10 @@ pub(crate) fn keys_changed<'r>(
 ) -> SmallVec<[(usize, &'r [u8]); 2]> {
     let mut keys: SmallVec<_> = spec.keys_changed(request).map(|key| (db, key)).collect();
     let names_db = |index: &usize| is_option(&request[*index - 1], "DB");
-    let (target, other) = match spec.name {
-        "move" => (1, Some(2)),
-        "copy" => (2, (4..request.len()).rfind(names_db)),
-        _ => return keys,
+    let (target, other) = match () {
+        () if spec.backing.rewrite == Rewrite::Database => (1, Some(2)),
+        () if spec.has(Property::Copies) => (2, (4..request.len()).rfind(names_db)),
+        () => return keys,
     };
     if let Some(Ok(other)) = other.map(|index| databases::parse(&request[index])) {
         keys.extend(request.arg(target).map(|key| (other, key)));
@@ -93,13 +94,11 @@ pub(crate) fn keys_changed<'r>(
 /// Whether a write with this answer may have changed its keys. A client that polls a lock fails
 /// often, and must not spoil the `WATCH` of the client that releases it.
 pub(crate) fn may_have_changed(spec: &CommandSpec, request: &Request<'_>, answer: &[u8]) -> bool {
-    const COUNTING: &str = "copy del expire expireat hdel hsetnx lrem move msetex msetnx persist \
-                            pexpire pexpireat pfadd renamenx sadd setnx smove srem unlink zrem";
     match gist(answer) {
         _ if spec.is_of_module() => true,
         b"-" => answer == MALFORMED_REPLY,
-        b"_" => matches!(spec.name, "set" | "getset") && spec.returns_value(request),
-        b":0\r\n" => !COUNTING.split(' ').any(|name| name == spec.name),
+        b"_" => spec.has(Property::NullIsOldValue) && spec.returns_value(request),
+        b":0\r\n" => !spec.has(Property::ZeroIsUnchanged),
         _ => true,
     }
 }
@@ -123,8 +122,8 @@ pub(crate) fn show(
     reply: &mut ReplyWriter<'_>,
 ) {
     let now = scope.moment.now;
-    match spec.name {
-        "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
+    match spec.backing.answer {
+        Answer::Deadline => {
             let Some(deadline) = integer(answer).and_then(deadline_of) else {
                 return reply.encoded(answer);
             };
@@ -133,25 +132,25 @@ pub(crate) fn show(
                 None if scope.shared.has(Feature::RedisDates) => shadows::shown(deadline),
                 None => deadline,
             };
-            let is_left = spec.name.ends_with("ttl");
+            let is_left = !spec.has(Property::Dated);
             let ms = if is_left { now.remaining_ms(deadline) } else { now.date_ms(deadline) };
-            let shown = if spec.name.starts_with('p') { ms } else { expiry::seconds(ms) };
+            let shown = if spec.has(Property::InMilliseconds) { ms } else { expiry::seconds(ms) };
             reply.integer(i64::try_from(shown).unwrap_or(i64::MAX));
         }
-        "scan" | "hscan" | "sscan" | "zscan" if answer.starts_with(b"*2\r\n") => {
+        Answer::Page if answer.starts_with(b"*2\r\n") => {
             let body = Frames::body(answer);
             let first = Frames::split(body).next().unwrap_or_default();
             let Ok(cursor) = parse_cursor(string(first)) else { return reply.encoded(answer) };
             reply.array(2);
             reply.bulk(scope.redis().cursor_tag.attach(cursor).to_string().as_bytes());
             let found = &body[first.len()..];
-            reply.encoded(&if spec.name == "scan" {
+            reply.encoded(&if spec.lists_keys() {
                 shown(found, &scope.visibility())
             } else {
                 found.into()
             });
         }
-        "randomkey" if answer.starts_with(b"*") => {
+        Answer::KeysToDraw if answer.starts_with(b"*") => {
             let keys = shown(answer, &scope.visibility());
             let keys: Vec<&[u8]> = Frames::split(Frames::body(&keys)).collect();
             match keys.len() as u64 {
@@ -159,19 +158,21 @@ pub(crate) fn show(
                 count => reply.encoded(keys[to_usize(scope.draw(count))]),
             }
         }
-        "keys" if answer.starts_with(b"*") => match shown(answer, &scope.visibility()) {
+        Answer::Keys if answer.starts_with(b"*") => match shown(answer, &scope.visibility()) {
             keys if scope.is_reply_shared() => sorted(&keys, 1, reply),
             keys => reply.encoded(&keys),
         },
         _ if !scope.is_reply_shared() || gist(answer) != b"+" => reply.encoded(answer),
-        "hkeys" | "sdiff" | "sinter" | "smembers" | "sunion" => sorted(answer, 1, reply),
-        "hgetall" => sorted(answer, 2, reply),
-        "hvals" => {
+        Answer::Members => sorted(answer, 1, reply),
+        Answer::Pairs => sorted(answer, 2, reply),
+        Answer::ValuesOfPairs => {
             let pairs = groups(answer, 2);
             reply.array(pairs.len());
             pairs.iter().for_each(|pair| reply.encoded(pair[1]));
         }
-        _ => reply.encoded(answer),
+        Answer::Verbatim | Answer::Page | Answer::KeysToDraw | Answer::Keys => {
+            reply.encoded(answer);
+        }
     }
 }
 
@@ -243,7 +244,7 @@ impl Step<'_, '_, '_> {
             rewritten.put(place, "PXAT");
             rewritten.put_deadline(place + 1, Some(Deadline::of_session(id)), self.scope);
         }
-        if spec.name == "restore" {
+        if spec.backing.rewrite == Rewrite::Payload {
             let refusal = || Catalog::refused(spec, Catalog::FIELDS_EXPIRE);
             rewritten.put(3, dump::rewritten(self)?.ok_or_else(refusal)?);
         }
@@ -254,10 +255,10 @@ impl Step<'_, '_, '_> {
             self.refuse_unordered(spec)?;
         }
         let may_wait = !matches!(self.block_mode, BlockMode::Never);
-        match spec.name {
-            "flushall" | "flushdb" | "swapdb" => self.proxy_databases(spec),
-            "xadd" => self.proxy_xadd(spec, rewritten),
-            "xread" | "xreadgroup" if may_wait => self.proxy_xread(spec, &rewritten),
+        match (spec.flush, spec.backing.rewrite) {
+            (Some(flush), _) => self.proxy_databases(spec, flush),
+            (_, Rewrite::StreamEntry) => self.proxy_xadd(spec, rewritten),
+            (_, Rewrite::StreamRead) if may_wait => self.proxy_xread(spec, &rewritten),
             _ if may_wait => self.proxy_pop(spec, rewritten),
             _ => {
                 let mut run = self.send(spec, &rewritten);
@@ -293,14 +294,14 @@ impl Step<'_, '_, '_> {
     }
 
     /// What happens to whole databases happens to their shadows too.
-    fn proxy_databases(&mut self, spec: &CommandSpec) -> Outcome {
+    fn proxy_databases(&mut self, spec: &CommandSpec, flush: Flush) -> Outcome {
         self.call(spec)?;
         let (mut exchange, own) = (Exchange::default(), self.scope.db);
-        match spec.name {
-            "swapdb" => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
+        match flush {
+            Flush::Swap => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
             // `FLUSHALL` would end a snapshot that is under way.
-            "flushall" => (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"FLUSHDB"])),
-            _ => _ = exchange.push_plain(own, &[b"FLUSHDB"]),
+            Flush::All => (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"FLUSHDB"])),
+            Flush::Selected => _ = exchange.push_plain(own, &[b"FLUSHDB"]),
         }
         change_redis(self.scope, exchange);
         Ok(())
@@ -327,8 +328,11 @@ impl Step<'_, '_, '_> {
 
     /// `XREAD` and `XREADGROUP` that may wait.
     fn proxy_xread(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Outcome {
-        let reading =
-            Reading::parse(Args::new(self.request, 1), spec.name == "xreadgroup", self.version())?;
+        let reading = Reading::parse(
+            Args::new(self.request, 1),
+            spec.has(Property::ReadsInGroup),
+            self.version(),
+        )?;
         let mut run = self.send(spec, rewritten);
         let Some(wait) = reading.wait().filter(|_| gist(run.answer()) == b"_") else {
             return self.take(spec, &mut run);
@@ -349,12 +353,12 @@ impl Step<'_, '_, '_> {
 
     /// A pop that may wait. The backing Redis is shown only the keys at which it is its turn.
     fn proxy_pop(&mut self, spec: &CommandSpec, mut rewritten: Rewritten<'_>) -> Outcome {
-        let wanted = if spec.group == "list" { Wanted::Element } else { Wanted::Member };
+        let wanted = if spec.group == Group::List { Wanted::Element } else { Wanted::Member };
         let (timeout, keys) = rewrite::places_of_pop(spec, &self.request);
         let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
         let unreserved = |name: &[u8]| self.unreserved(self.scope.key(name), wanted);
         let open: Vec<&[u8]> = names.iter().copied().filter(|name| unreserved(name) > 0).collect();
-        if spec.name.ends_with("mpop")
+        if spec.backing.rewrite == Rewrite::CountedPop
             && open.iter().any(|name| unreserved(name) < u64::MAX)
             && let Some(name) =
                 open.iter().find(|it| integer(&self.ask(&[b"EXISTS", it])) == Some(1))

@@ -3,7 +3,7 @@
 use super::{CommandError, Outcome, SYNTAX, Step, refuse};
 use crate::base::pattern::Pattern;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Extra, read, write};
 use crate::features::clients::subscriptions;
 use crate::keyspace::clients::topics::Topic;
 use crate::keyspace::scope::Scope;
@@ -17,6 +17,7 @@ const ASKING: &str = "pubsub loading stale";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("subscribe", -2, |step| begin(step, Topic::Channel, "subscribe"), SUBSCRIBING, "pubsub")
+        .requires(Extra::Subscribe { is_pattern: false })
         .subscribes()
         .docs("2.0.0", "O(N) for N channels", "Listen for messages published to channels")
         .usage("channel [channel ...]"),
@@ -27,10 +28,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         SUBSCRIBING,
         "pubsub",
     )
+    .requires(Extra::Subscribe { is_pattern: true })
     .subscribes()
     .docs("2.0.0", "O(N) for N patterns", "Listen on all channels that match patterns")
     .usage("pattern [pattern ...]"),
     write("ssubscribe", -2, ssubscribe, SUBSCRIBING, "pubsub")
+        .requires(Extra::Subscribe { is_pattern: false })
         .subscribes()
         .keys(1, -1, 1, "not_key")
         .docs("7.0.0", "O(N) for N channels", "Listen for messages published to shard channels")
@@ -58,10 +61,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("7.0.0", "O(N) for N channels", "Stop listening to shard channels")
         .usage("[shardchannel [shardchannel ...]]"),
     write("publish", 3, |step| send(step, Topic::Channel), PUBLISHING, "pubsub")
+        .requires(Extra::Publish)
         .light_below::<1, 1024>()
         .docs("2.0.0", "O(N+M) for N subscribers and M patterns", "Send a message to a channel")
         .usage("channel message"),
     write("spublish", 3, |step| send(step, Topic::ShardChannel), PUBLISHING, "pubsub")
+        .requires(Extra::Publish)
         .key("not_key")
         .docs("7.0.0", "O(N) for N subscribers", "Send a message to a shard channel")
         .usage("shardchannel message"),
@@ -71,7 +76,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
             read("pubsub|channels", -2, pubsub, ASKING, "pubsub")
                 .docs("2.8.0", "O(N) for N channels", "List the channels that have subscribers")
                 .usage("[pattern]"),
-            read("pubsub|help", 2, pubsub, "loading stale", "pubsub").help_docs("6.2.0"),
+            read("pubsub|help", 2, pubsub, "loading stale", "pubsub")
+                .judged_as("", "pubsub")
+                .help_docs("6.2.0"),
             read("pubsub|numpat", 2, pubsub, ASKING, "pubsub").docs(
                 "2.8.0",
                 "O(1)",

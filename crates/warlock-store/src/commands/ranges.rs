@@ -11,7 +11,7 @@ use super::args::Args;
 use super::listing::query::{Form, Query};
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, Step, refuse, to_usize};
-use crate::commands::spec::{CommandSpec, read};
+use crate::commands::spec::{CommandSpec, KeyList, Listed, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::visibility::KeyVisibility;
 use crate::value::tree::Tree;
@@ -20,9 +20,11 @@ const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered,
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("key.prefix", -2, prefix, "noscript", "generic")
+        .lists(Listed::Keys(KeyList::Prefix))
         .docs("0.1.0", COMPLEXITY, "List the keys that begin with a prefix, in their order")
         .usage("prefix [AFTER last] [REV] [LIMIT count] [WITHVALUES]"),
     read("key.range", -3, range, "noscript", "generic")
+        .lists(Listed::Keys(KeyList::Range))
         .docs("0.1.0", COMPLEXITY, "List the keys between two bounds, in their order")
         .usage("min max [AFTER last] [REV] [LIMIT count] [WITHVALUES]"),
 ];

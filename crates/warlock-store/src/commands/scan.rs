@@ -18,7 +18,7 @@ use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, reply_bytes, to_
 use crate::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
 use crate::base::pattern::Pattern;
 use crate::base::version::{Feature, Version};
-use crate::commands::spec::{CommandSpec, read};
+use crate::commands::spec::{Answer, CommandSpec, KeyList, Listed, Property, Rewrite, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::visibility::KeyVisibility;
@@ -29,6 +29,8 @@ use crate::value::tree::Tree;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("keys", 2, keys, "", "generic")
+        .lists(Listed::Keys(KeyList::Matching))
+        .answers(Answer::Keys)
         .categories("dangerous")
         .tips("request_policy:all_shards nondeterministic_output_order")
         .docs(
@@ -38,6 +40,10 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("pattern"),
     read("scan", -2, scan, "", "generic")
+        .with(Property::RepliesDiffer)
+        .lists(Listed::Keys(KeyList::Page))
+        .answers(Answer::Page)
+        .rewrites(Rewrite::Cursor(1))
         .tips("nondeterministic_output request_policy:special")
         .docs(
             "2.8.0",
@@ -46,6 +52,10 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("cursor [MATCH pattern] [COUNT count] [TYPE type]"),
     read("randomkey", 1, randomkey, "", "generic")
+        .with(Property::RepliesDiffer)
+        .lists(Listed::Keys(KeyList::Any))
+        .rewrites(Rewrite::RandomKey)
+        .answers(Answer::KeysToDraw)
         .tips("request_policy:all_shards nondeterministic_output")
         .docs("1.0.0", "O(1)", "Return a random key from the keyspace"),
 ];

@@ -11,7 +11,7 @@ use warlock_resp::{Request, mutant};
 
 use super::script_call::Sha;
 use super::script_host::compile_source;
-use super::spec::CommandSpec;
+use super::spec::{CommandSpec, Flag, ScriptName};
 use super::{CommandError, Outcome, Step, functions, scripting};
 use crate::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
 use crate::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
@@ -25,7 +25,7 @@ const ENTRY_BYTES: usize = 256;
 pub(crate) struct Catalog {
     /// That of what is compiled.
     dialect: Option<Dialect>,
-    /// Where the entry of a word is: by [`Naming`], and by whether the command ends in `_RO`.
+    /// Where the entry of a word is: by [`ScriptName`], and by whether the command ends in `_RO`.
     places: [[BTreeMap<Box<[u8]>, usize>; 2]; 3],
     entries: Vec<Entry>,
     chunks: BTreeMap<Sha, Arc<Chunk>>,
@@ -49,14 +49,6 @@ pub(crate) struct Script {
     function: Option<Vec<u8>>,
 }
 
-/// How a request names its script.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Naming {
-    Source,
-    Sha,
-    Function,
-}
-
 /// What the state knows of a script or a function.
 #[derive(Debug)]
 struct Stored {
@@ -65,15 +57,6 @@ struct Stored {
     flags: Option<Flags>,
     /// The name of a function, and that of its library.
     function: Option<(String, Vec<u8>)>,
-}
-
-impl CommandSpec {
-    /// Whether it is `EVAL`, `FCALL`, or one of their variants.
-    #[must_use]
-    #[inline]
-    pub fn runs_script(&self) -> bool {
-        self.group == "scripting" && self.subcommands.is_empty()
-    }
 }
 
 impl Catalog {
@@ -86,15 +69,10 @@ impl Catalog {
         may_compile: bool,
     ) -> Option<(&Script, u64)> {
         let word = request.arg(1).filter(|word| word.len() <= COMPOUND_SOURCE_LENGTH)?;
-        let (naming, is_read_only) = match spec.name {
-            "eval" if scripting::declares_no_writes(word) => (Naming::Source, false),
-            "eval_ro" => (Naming::Source, true),
-            "evalsha" => (Naming::Sha, false),
-            "evalsha_ro" => (Naming::Sha, true),
-            "fcall" => (Naming::Function, false),
-            "fcall_ro" => (Naming::Function, true),
-            _ => return None,
-        };
+        let (naming, is_read_only) = (spec.script?, spec.has_flag(Flag::ReadOnly));
+        if naming == ScriptName::Source && !is_read_only && !scripting::declares_no_writes(word) {
+            return None;
+        }
         let dialect = Some(shared.version().dialect());
         if self.dialect != dialect || self.bytes > CATALOG_BYTES {
             *self = Self { dialect, ..Self::default() };
@@ -127,7 +105,7 @@ impl Catalog {
     fn load(
         &mut self,
         shared: &Shared,
-        (naming, is_read_only): (Naming, bool),
+        (naming, is_read_only): (ScriptName, bool),
         word: &[u8],
         may_compile: bool,
     ) -> Option<Entry> {
@@ -156,11 +134,11 @@ impl Catalog {
 }
 
 impl Stored {
-    fn find(scope: &mut Scope<'_>, naming: Naming, word: &[u8]) -> Option<Self> {
+    fn find(scope: &mut Scope<'_>, naming: ScriptName, word: &[u8]) -> Option<Self> {
         let sha = match naming {
-            Naming::Source => Sha(sha1_hex(word)),
-            Naming::Sha => scripting::parse_sha(word)?,
-            Naming::Function => return Self::of_function(scope, word),
+            ScriptName::Source => Sha(sha1_hex(word)),
+            ScriptName::Sha => scripting::parse_sha(word)?,
+            ScriptName::Function => return Self::of_function(scope, word),
         };
         scope.try_lock(scope.key(scripting::SCRIPTS)).ok()?;
         let look = |source: &[u8]| (source.len(), scripting::parse_flags(source));

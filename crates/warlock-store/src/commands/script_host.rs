@@ -369,7 +369,7 @@ impl Commands<'_, '_> {
             let text = text.strip_prefix("NOPERM ").unwrap_or(&text);
             return Err(format!("{DENIED_IN_SCRIPT}{text}").into());
         }
-        let grows = || spec.has_flag("denyoom") && !spec.renews(&request);
+        let grows = || spec.needs_room(&request);
         match class {
             Class::Connection(_) | Class::Read => {}
             Class::Write if self.only_reads => {

@@ -13,7 +13,7 @@ use warlock_resp::Request;
 use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
 use crate::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_call::{Call, Known, Sha};
-use crate::commands::spec::{Class, CommandSpec, write};
+use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, write};
 use crate::features::scripts::{Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -26,21 +26,29 @@ const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("eval", -3, |step| evaluate(step, false), RUNS, "scripting")
+        .runs(ScriptName::Source)
+        .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("2.6.0", DEPENDS, "Execute a Lua script")
         .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
     write("eval_ro", -3, |step| evaluate(step, true), READS, "scripting")
+        .runs(ScriptName::Source)
+        .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Execute a Lua script that changes nothing")
         .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
     write("evalsha", -3, |step| evaluate_known(step, false), RUNS, "scripting")
+        .runs(ScriptName::Sha)
+        .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("2.6.0", DEPENDS, "Execute a Lua script that the cluster knows")
         .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
     write("evalsha_ro", -3, |step| evaluate_known(step, true), READS, "scripting")
+        .runs(ScriptName::Sha)
+        .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Execute a known Lua script that changes nothing")
@@ -240,11 +248,13 @@ impl CommandSpec {
     #[must_use]
     pub fn only_reads(&self, request: &Request<'_>) -> bool {
         let spec = self.specific(request).unwrap_or(self);
-        match self.name {
+        match self.writing_script() {
             _ if spec.class != Class::Write => true,
-            "eval" => request.arg(1).is_some_and(declares_no_writes),
-            "script" | "function" => !spec.has_flag("write"),
-            _ => spec.has_flag("readonly") || spec.is_subscription(),
+            Some(ScriptName::Source) => request.arg(1).is_some_and(declares_no_writes),
+            None if self.group == Group::Scripting && !self.runs_script() => {
+                !spec.has_flag(Flag::Write)
+            }
+            _ => spec.has_flag(Flag::ReadOnly) || spec.is_subscription(),
         }
     }
 }

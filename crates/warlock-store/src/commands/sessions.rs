@@ -8,7 +8,9 @@ use super::locks::{
 use super::{Outcome, Step, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{
+    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, read, write,
+};
 use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
 use crate::keyspace::visibility::KeyVisibility;
 use crate::log::entry::User;
@@ -17,20 +19,25 @@ const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("session.open", -2, open, "denyoom fast", "lock")
+        .targets(LockTarget::NewSession)
         .docs(SINCE, LOGARITHMIC, "Begin a session with a time to live, and get its id")
         .usage("milliseconds [NAME name]"),
     write("session.renew", 2, renew, "fast", "lock")
+        .targets(LockTarget::Session)
+        .renews(|_| Renewal::Only)
         .unhurried()
         .docs(SINCE, LOGARITHMIC, "Have a session last for its whole time to live from now")
         .usage("session-id"),
     write("session.close", 2, close, "", "lock")
+        .targets(LockTarget::EndingSession)
         .sweeps()
         .docs(SINCE, BELONGINGS, "End a session: free its locks and delete its keys")
         .usage("session-id"),
     read("session.info", 2, info, "", "lock")
+        .lists(Listed::Locks(LockList::Claims))
         .docs(SINCE, BELONGINGS, "Describe a session, and the locks that it holds or waits for")
         .usage("session-id"),
-    read("session.list", 1, list, "", "lock").docs(
+    read("session.list", 1, list, "", "lock").lists(Listed::Locks(LockList::Sessions)).docs(
         SINCE,
         "O(N) for N locks and sessions",
         "List the ids of all sessions",
@@ -135,6 +142,6 @@ pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, S
 
 pub(crate) const ONCE: &[CommandSpec] =
     &[write(CommandSpec::ONCE, -4, |step| step.run_once(), "noscript", "lock")
-        .guards()
+        .wraps(Wrapper::Once)
         .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
         .usage("session-id serial command [arg [arg ...]]")];

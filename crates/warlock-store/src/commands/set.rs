@@ -8,11 +8,19 @@ use super::strings::Comparison;
 use super::{Outcome, SYNTAX, Step, reply_string, sessions};
 use crate::base::deadline::Deadline;
 use crate::base::version::Version;
-use crate::commands::spec::{CommandSpec, write};
+use crate::commands::spec::{
+    CommandSpec, Counted, Extra, KeyLock, Property, Rewrite, replaces_in_place, write,
+};
 use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("set", -3, set, "denyoom", "string")
+        .with(Property::NullIsOldValue)
+        .locks_key(KeyLock::ByOption)
+        .counts(Counted::Returned)
+        .rewrites(Rewrite::SetOptions)
+        .needs_no_room_if(replaces_in_place)
+        .requires(Extra::Set)
         .light()
         .blind_if(is_blind)
         .returning_value("GET")
@@ -24,11 +32,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-milliseconds | KEEPTTL | SESSION session-id]",
         ),
     write("setnx", 3, setnx, "denyoom fast", "string")
+        .with(Property::ZeroIsUnchanged)
+        .locks_key(KeyLock::Always)
         .notifies("set")
         .key("OW insert")
         .docs("1.0.0", "O(1)", "Set the value of a key, only if the key does not exist")
         .usage("key value"),
     write("setex", 4, |step| set_for(step, Unit::Seconds), "denyoom", "string")
+        .rewrites(Rewrite::TimeAndValue)
         .notifies("set")
         .light()
         .blind()
@@ -36,6 +47,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(1)", "Set the value and expiration of a key")
         .usage("key seconds value"),
     write("psetex", 4, |step| set_for(step, Unit::Milliseconds), "denyoom", "string")
+        .with(Property::InMilliseconds)
+        .rewrites(Rewrite::TimeAndValue)
         .notifies("set")
         .light()
         .blind()
@@ -43,6 +56,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.6.0", "O(1)", "Set the value and expiration in milliseconds of a key")
         .usage("key milliseconds value"),
     write("msetex", -4, msetex, "denyoom movablekeys", "string")
+        .with(Property::ZeroIsUnchanged)
+        .locks_key(KeyLock::Several)
+        .rewrites(Rewrite::TimeOptionsAfterPairs)
         .notifies("set")
         .light()
         .pairs_counted(1, "OW update")
@@ -53,6 +69,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-seconds | PXAT unix-time-milliseconds | KEEPTTL]",
         ),
     write("getex", -2, getex, "fast", "string")
+        .counts(Counted::Named)
+        .rewrites(Rewrite::TimeOptions)
         .returning_value("")
         .key("RW access update")
         .docs("6.2.0", "O(1)", "Get the value of a key and optionally set its expiration")

@@ -5,7 +5,7 @@ use hashbrown::hash_table::Entry;
 
 use super::{Outcome, Step};
 use crate::base::placement::{Hasher, Key};
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{Answer, CommandSpec, Growth, read, write};
 use crate::value::set::Set;
 use crate::value::{Value, View};
 
@@ -14,6 +14,7 @@ const SMALLEST_COST: &str = "O(N*M) for N members of the smallest of M sets";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("sinter", -2, |step| reply(step, Operation::Intersection), "", "set")
+        .answers(Answer::Members)
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", SMALLEST_COST, "Get the members that all sets share")
@@ -23,28 +24,33 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("7.0.0", SMALLEST_COST, "Count the members that all sets share")
         .usage("numkeys key [key ...] [LIMIT limit]"),
     write("sinterstore", -3, |step| store(step, Operation::Intersection), "denyoom", "set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("RW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", SMALLEST_COST, "Store the members that all sets share")
         .usage("destination key [key ...]"),
     read("sunion", -2, |step| reply(step, Operation::Union), "", "set")
+        .answers(Answer::Members)
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", ALL_COST, "Get the members of any of the sets")
         .usage("key [key ...]"),
     write("sunionstore", -3, |step| store(step, Operation::Union), "denyoom", "set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", ALL_COST, "Store the members of any of the sets")
         .usage("destination key [key ...]"),
     read("sdiff", -2, |step| reply(step, Operation::Difference), "", "set")
+        .answers(Answer::Members)
         .keys(1, -1, 1, "RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", ALL_COST, "Get the members of the first set that no other one has")
         .usage("key [key ...]"),
     write("sdiffstore", -3, |step| store(step, Operation::Difference), "denyoom", "set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")

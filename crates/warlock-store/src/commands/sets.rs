@@ -7,16 +7,20 @@ use warlock_resp::{ReplyWriter, Request};
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
-use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
+use crate::commands::spec::{
+    Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, Stored, cost, read, write,
+};
 use crate::features::objects::edit_members;
 use crate::value::set::Set;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sadd", -3, sadd, "denyoom fast", "set")
+        .with(Property::ZeroIsUnchanged)
         .key("RW insert")
         .docs("1.0.0", "O(1) for each member", "Add members to a set")
         .usage("key member [member ...]"),
     write("srem", -3, srem, "fast", "set")
+        .with(Property::ZeroIsUnchanged)
         .key("RW delete")
         .docs(
             "1.0.0",
@@ -37,12 +41,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("6.2.0", "O(N) for N values", "Determine for several values if they are members")
         .usage("key member [member ...]"),
     read("smembers", 2, smembers, "", "set")
+        .answers(Answer::Members)
         .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", "O(N) for N members", "Get all members")
         .usage("key"),
     write("spop", -2, spop, "fast", "set")
+        .proxying(Proxying::RefusedAsRandom)
         .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
@@ -51,16 +57,24 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(N) for N members returned", "Remove and get random members")
         .usage("key [count]"),
     read("srandmember", -2, srandmember, "", "set")
+        .with(Property::RepliesDiffer)
+        .rewrites(Rewrite::SampleSize)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("1.0.0", "O(N) for N members returned", "Get random members")
         .usage("key [count]"),
     write("smove", 4, smove, "fast", "set")
+        .with(Property::ZeroIsUnchanged)
+        .change_sign(ChangeSign::NewMember)
         .key("RW access delete")
         .key_at(2, "RW insert")
         .docs("1.0.0", "O(1)", "Move a member from one set to another")
         .usage("source destination member"),
     read("sscan", -3, sscan, "", "set")
+        .with(Property::RepliesDiffer)
+        .lists(Listed::Fields)
+        .answers(Answer::Page)
+        .rewrites(Rewrite::Cursor(2))
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("2.8.0", "O(1) for each call, O(N) for all N members", "Iterate over members")

@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use super::args::Args;
 use super::{CommandError, Outcome, SYNTAX, Step};
 use crate::base::number::parse_double;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
 use crate::value::list::List;
@@ -17,6 +17,10 @@ use crate::value::{Kind, packed};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sort", -2, sort, "denyoom movablekeys", "generic")
+        .with(Property::Sorts)
+        .stores(StoreOption::Sort)
+        .judged_as("", "keyspace")
+        .requires(Extra::Sort)
         .copies_all()
         .unbounded_with(&["BY", "GET"])
         .notifies_as("list", "sortstore")
@@ -32,6 +36,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              [ALPHA] [STORE destination]",
         ),
     read("sort_ro", -2, sort, "movablekeys", "generic")
+        .with(Property::Sorts)
+        .judged_as("", "keyspace")
+        .requires(Extra::Sort)
         .key("RO access")
         .categories("set sortedset list dangerous")
         .docs(

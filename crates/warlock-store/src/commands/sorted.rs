@@ -11,7 +11,9 @@ use super::sets::REMOVED;
 use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
-use crate::commands::spec::{CommandSpec, Stored, cost, read, write};
+use crate::commands::spec::{
+    Answer, ChangeSign, CommandSpec, Listed, Property, Resp2, Rewrite, Stored, cost, read, write,
+};
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
 
@@ -29,6 +31,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.2.0", "O(log(N))", "Add to the score of a member")
         .usage("key increment member"),
     write("zrem", -3, zrem, "fast", "sorted-set")
+        .with(Property::ZeroIsUnchanged)
         .key("RW delete")
         .docs("1.2.0", EACH_COST, "Remove members, and with the last one the key")
         .usage("key member [member ...]"),
@@ -45,14 +48,17 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("6.2.0", "O(N) for N members", "Get the scores of several members")
         .usage("key member [member ...]"),
     read("zrank", -3, |step| rank(step, false), "fast", "sorted-set")
+        .in_resp2(Resp2::NullArraysBeyond(3))
         .key("RO access")
         .docs("2.0.0", "O(log(N))", "Get the position of a member, the lowest score first")
         .usage("key member [WITHSCORE]"),
     read("zrevrank", -3, |step| rank(step, true), "fast", "sorted-set")
+        .in_resp2(Resp2::NullArraysBeyond(3))
         .key("RO access")
         .docs("2.0.0", "O(log(N))", "Get the position of a member, the highest score first")
         .usage("key member [WITHSCORE]"),
     write("zpopmin", -2, |step| pop(step, Extreme::Min), "fast", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
@@ -60,6 +66,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the lowest scores")
         .usage("key [count]"),
     write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
@@ -67,6 +74,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the highest scores")
         .usage("key [count]"),
     write("zmpop", -4, zmpop, "movablekeys", "sorted-set")
+        .in_resp2(Resp2::NullArrays)
+        .change_sign(ChangeSign::NamedInReply)
         .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
@@ -78,16 +87,25 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("numkeys key [key ...] <MIN | MAX> [COUNT count]"),
     write("bzpopmin", -3, bzpopmin, "noscript blocking fast", "sorted-set")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::Pop)
+        .change_sign(ChangeSign::NamedInReply)
         .waits("")
         .keys(1, -2, 1, "RW access delete")
         .docs("5.0.0", "O(log(N))", "Remove and get the lowest member, or wait for one")
         .usage("key [key ...] timeout"),
     write("bzpopmax", -3, bzpopmax, "noscript blocking fast", "sorted-set")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::Pop)
+        .change_sign(ChangeSign::NamedInReply)
         .waits("")
         .keys(1, -2, 1, "RW access delete")
         .docs("5.0.0", "O(log(N))", "Remove and get the highest member, or wait for one")
         .usage("key [key ...] timeout"),
     write("bzmpop", -5, bzmpop, "blocking movablekeys", "sorted-set")
+        .in_resp2(Resp2::NullArrays)
+        .rewrites(Rewrite::CountedPop)
+        .change_sign(ChangeSign::NamedInReply)
         .visits(popped_bytes)
         .heavy_from(6)
         .waits("")
@@ -99,11 +117,18 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("timeout numkeys key [key ...] <MIN | MAX> [COUNT count]"),
     read("zrandmember", -2, zrandmember, "", "sorted-set")
+        .with(Property::RepliesDiffer)
+        .in_resp2(Resp2::FlatPairs)
+        .rewrites(Rewrite::SampleSize)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("6.2.0", "O(M) for M members returned", "Get random members")
         .usage("key [count [WITHSCORES]]"),
     read("zscan", -3, zscan, "", "sorted-set")
+        .with(Property::RepliesDiffer)
+        .lists(Listed::Fields)
+        .answers(Answer::Page)
+        .rewrites(Rewrite::Cursor(2))
         .key("RO access")
         .tips("nondeterministic_output")
         .docs(

@@ -9,7 +9,7 @@ use super::{Outcome, SYNTAX, Step, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{CommandSpec, Growth, Resp2, read, write};
 use crate::value::Kind;
 use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected, sort};
@@ -18,6 +18,7 @@ const ALL_SORTED_COST: &str = "O(N*log(N)) for N members of all sets";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zunion", -3, |step| show(step, Union), "movablekeys", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .keys_counted(1, "RO access")
         .docs("6.2.0", ALL_SORTED_COST, "Get the members of any of the sorted sets")
         .usage(
@@ -25,6 +26,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              COUNT>] [WITHSCORES]",
         ),
     write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
@@ -34,6 +36,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              MIN | MAX | COUNT>]",
         ),
     read("zinter", -3, |step| show(step, Intersection), "movablekeys", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .keys_counted(1, "RO access")
         .docs("6.2.0", ALL_SORTED_COST, "Get the members that all sorted sets share")
         .usage(
@@ -41,6 +44,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              COUNT>] [WITHSCORES]",
         ),
     write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
@@ -58,6 +62,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("numkeys key [key ...] [LIMIT limit]"),
     read("zdiff", -3, |step| show(step, Difference), "movablekeys", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .keys_counted(1, "RO access")
         .docs(
             "6.2.0",
@@ -66,6 +71,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("numkeys key [key ...] [WITHSCORES]"),
     write("zdiffstore", -4, |step| store(step, Difference), "denyoom movablekeys", "sorted-set")
+        .grows(Growth::Unbounded)
         .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")

@@ -8,7 +8,7 @@ use super::args::Args;
 use super::sorted::reply_members;
 use super::{Outcome, SYNTAX, Step, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
-use crate::commands::spec::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, Stored, read, write};
 use crate::value::sorted::{SortedSet, collected};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
@@ -16,11 +16,15 @@ const REMOVED_COST: &str = "O(log(N)+M) for M members removed";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zrange", -4, zrange, "", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
+        .name_range(NameRange::ByOption(1))
         .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, score or name")
         .usage("key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"),
     write("zrangestore", -5, zrangestore, "denyoom", "sorted-set")
+        .grows(Growth::Unbounded)
+        .name_range(NameRange::ByOption(2))
         .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
@@ -31,23 +35,28 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"),
     read("zrangebyscore", -4, |step| show_by(step, By::Score, false), "", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .visits_all()
         .key("RO access")
         .docs("1.0.5", RETURNED_COST, "Get members by score")
         .usage("key min max [WITHSCORES] [LIMIT offset count]"),
     read("zrevrangebyscore", -4, |step| show_by(step, By::Score, true), "", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .key("RO access")
         .docs("2.2.0", RETURNED_COST, "Get members by score, the highest first")
         .usage("key max min [WITHSCORES] [LIMIT offset count]"),
     read("zrangebylex", -4, |step| show_by(step, By::Name, false), "", "sorted-set")
+        .name_range(NameRange::Always)
         .key("RO access")
         .docs("2.8.9", RETURNED_COST, "Get members by name")
         .usage("key min max [LIMIT offset count]"),
     read("zrevrangebylex", -4, |step| show_by(step, By::Name, true), "", "sorted-set")
+        .name_range(NameRange::Always)
         .key("RO access")
         .docs("2.8.9", RETURNED_COST, "Get members by name, the last first")
         .usage("key max min [LIMIT offset count]"),
     read("zrevrange", -4, |step| show_by(step, By::Rank, true), "", "sorted-set")
+        .in_resp2(Resp2::FlatPairs)
         .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, the highest score first")
@@ -63,6 +72,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.2.0", REMOVED_COST, "Remove members by score")
         .usage("key min max"),
     write("zremrangebylex", 4, |step| remove(step, By::Name), "", "sorted-set")
+        .name_range(NameRange::Always)
         .visits(|request, stored| removed_bytes(request, stored, By::Name))
         .key("RW delete")
         .docs("2.8.9", REMOVED_COST, "Remove members by name")
@@ -72,6 +82,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(log(N))", "Count the members with scores in a range")
         .usage("key min max"),
     read("zlexcount", 4, |step| count(step, By::Name), "fast", "sorted-set")
+        .name_range(NameRange::Always)
         .key("RO access")
         .docs("2.8.9", "O(log(N))", "Count the members in a range of names")
         .usage("key min max"),

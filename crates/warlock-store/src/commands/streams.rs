@@ -20,7 +20,9 @@ use super::{
 };
 use crate::base::deadline::MICROSECONDS;
 use crate::base::version::Feature;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{
+    ChangeSign, CommandSpec, Counted, Property, Resp2, Rewrite, read, write,
+};
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::notification::Notification;
 use crate::value::stream::entries::Words;
@@ -30,6 +32,7 @@ const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xadd", -5, xadd, "denyoom fast", "stream")
+        .rewrites(Rewrite::StreamEntry)
         .key("RW update")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(log(N))", "Append an entry to a stream")
@@ -42,15 +45,20 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(1)", "Get the number of entries")
         .usage("key"),
     read("xrange", -4, |step| show_range(step, false), "", "stream")
+        .in_resp2(Resp2::NullArrays)
         .visits_all()
         .key("RO access")
         .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs")
         .usage("key start end [COUNT count]"),
     read("xrevrange", -4, |step| show_range(step, true), "", "stream")
+        .in_resp2(Resp2::NullArrays)
         .key("RO access")
         .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs, the last first")
         .usage("key end start [COUNT count]"),
     read("xread", -4, xread, "blocking movablekeys", "stream")
+        .counts(Counted::NamedTwice)
+        .in_resp2(Resp2::Streams)
+        .rewrites(Rewrite::StreamRead)
         .keys_behind("STREAMS", "RO access")
         .waits("BLOCK")
         .docs(
@@ -64,17 +72,20 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("5.0.0", "O(log(N)) for each entry", "Remove entries")
         .usage("key id [id ...]"),
     write("xtrim", -4, xtrim, "", "stream")
+        .rewrites(Rewrite::StreamTrim)
         .visits(costs::trimmed_bytes)
         .key("RW delete")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(M) for M entries removed", "Remove the first entries")
         .usage("key <MAXLEN | MINID> [= | ~] threshold [LIMIT count] [KEEPREF | DELREF | ACKED]"),
     write("xsetid", -3, xsetid, "denyoom fast", "stream")
+        .change_sign(ChangeSign::Never)
         .always_notifies("xsetid")
         .key("RW update")
         .docs("5.0.0", "O(1)", "Set the last ID of a stream")
         .usage("key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-entry-id]"),
     read("xinfo", -2, xinfo, "", "stream")
+        .with(Property::RepliesDiffer)
         .docs("5.0.0", "Depends on the subcommand", "Look at a stream and its consumers")
         .subcommands(&[
             read("xinfo|consumers", 4, xinfo, "", "stream")
@@ -86,7 +97,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .key_at(2, "RO access")
                 .docs("5.0.0", "O(1)", "List the consumer groups of a stream")
                 .usage("key"),
-            read("xinfo|help", 2, xinfo, "loading stale", "stream").help_docs("5.0.0"),
+            read("xinfo|help", 2, xinfo, "loading stale", "stream")
+                .judged_as("", "read")
+                .help_docs("5.0.0"),
             read("xinfo|stream", -3, xinfo, "", "stream")
                 .key_at(2, "RO access")
                 .docs("5.0.0", "O(1)", "Describe a stream")

@@ -10,17 +10,19 @@ use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refu
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
 use crate::base::version::{Feature, Version};
-use crate::commands::spec::{CommandSpec, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Growth, Property, Stored, read, write};
 use crate::keyspace::prefetch;
 use crate::keyspace::scope::Scope;
 use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("get", 2, get, "fast", "string")
+        .with(Property::NullIsMiss)
         .key("RO access")
         .docs("1.0.0", "O(1)", "Get the value of a key")
         .usage("key"),
     read("mget", -2, mget, "fast", "string")
+        .counts(Counted::Arguments)
         .keys(1, -1, 1, "RO access")
         .tips("request_policy:multi_shard")
         .docs("1.0.0", "O(N) for N keys", "Get the values of all the given keys")
@@ -30,6 +32,8 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", "O(1)", "Get the length of the value stored in a key")
         .usage("key"),
     write("getset", 3, getset, "denyoom fast", "string")
+        .with(Property::NullIsOldValue)
+        .counts(Counted::Named)
         .notifies("set")
         .light()
         .returning_value("")
@@ -37,6 +41,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Set the string value of a key and return its old value")
         .usage("key value"),
     write("getdel", 2, getdel, "fast", "string")
+        .counts(Counted::Named)
         .returning_value("")
         .key("RW access delete")
         .docs("6.2.0", "O(1)", "Get the value of a key and delete the key")
@@ -50,6 +55,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.1", "O(N) for N keys", "Set multiple keys to multiple values")
         .usage("key value [key value ...]"),
     write("msetnx", -3, msetnx, "denyoom", "string")
+        .with(Property::ZeroIsUnchanged)
         .notifies("set")
         .light()
         .keys(1, -1, 2, "OW insert")
@@ -61,6 +67,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key value [key value ...]"),
     write("append", 3, append, "denyoom fast", "string")
+        .grows(Growth::Item)
         .always_notifies("append")
         .key("RW insert")
         .docs("2.0.0", "O(1)", "Append a value to a key")
@@ -74,6 +81,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(N) for N bytes returned", "The same as GETRANGE")
         .usage("key start end"),
     write("setrange", 4, setrange, "denyoom", "string")
+        .grows(Growth::Unbounded)
         .adds(added_by_setrange)
         .always_notifies("setrange")
         .light_below::<2, 6>()
@@ -81,6 +89,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.2.0", "O(N) for N bytes written", "Overwrite a part of a string")
         .usage("key offset value"),
     read("lcs", -3, lcs, "", "string")
+        .with(Property::CostsUnknown)
         .keys(1, 2, 1, "RO access")
         .docs(
             "7.0.0",
@@ -93,6 +102,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("8.4.0", "O(N) for N bytes", "Delete a key if its value is, or is not, the one given")
         .usage("key [IFEQ ifeq-value | IFNE ifne-value | IFDEQ ifdeq-digest | IFDNE ifdne-digest]"),
     read("digest", 2, digest, "", "string")
+        .judged_as("fast", "slow")
         .key("RO access")
         .docs("8.4.0", "O(N) for N bytes", "Get the XXH3 digest of a string")
         .usage("key"),

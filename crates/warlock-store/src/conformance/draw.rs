@@ -2,8 +2,8 @@
 //! soon as it is there.
 
 use super::{Dialect, with_request};
-use crate::commands::spec::CommandSpec;
 use crate::commands::spec::usage::{Argument, Shape, parse};
+use crate::commands::spec::{CommandSpec, Group};
 use crate::commands::table::check;
 
 /// A command.
@@ -95,7 +95,9 @@ impl Draw {
             if argument.token == Some("STREAMS") {
                 streams = Some(words.len() - before - 1);
             }
-            if let Some(place) = counted.filter(|_| argument.is_multiple && spec.group == "hash") {
+            if let Some(place) =
+                counted.filter(|_| argument.is_multiple && spec.group == Group::Hash)
+            {
                 words[place] = repetitions.to_string().into_bytes();
             }
             if let Some(place) =
@@ -130,7 +132,7 @@ impl Draw {
     fn word(&mut self, name: &str, kind: &str, spec: &CommandSpec) -> Vec<u8> {
         let text: &str = match name {
             _ if kind == "key" => return self.key(spec),
-            "milliseconds" if spec.group == "stream" => self.one(&["0", "10", "-1", "x"]),
+            "milliseconds" if spec.group == Group::Stream => self.one(&["0", "10", "-1", "x"]),
             "timeout" => self.one(&["0", "0", "1", "0.5", "-1", "x"]),
             "cursor" => self.one(&["0", "0", "0", "x"]),
             "count" => self.one(&["1", "2", "3", "0", "-1", "-2", "100", "x"]),
@@ -141,7 +143,9 @@ impl Draw {
             "pattern" if spec.name.starts_with("sort") => {
                 self.one(&["nosort", "string*", "*", "#", "hash*->a1", "a*b"])
             }
-            "offset" if spec.group == "bitmap" => self.one(&["0", "7", "9", "#1", "100", "-1"]),
+            "offset" if spec.group == Group::Bitmap => {
+                self.one(&["0", "7", "9", "#1", "100", "-1"])
+            }
             "pattern" => self.one(&["*", "?1", "[a-h]*", "a*", "nosuch"]),
             "min-idle-time" => self.one(&["0", "0", "100000", "-1", "x"]),
             "lowerbound" | "upperbound" => self.one(&["0", "3", "-2", "8", "100", "2.5", "x"]),
@@ -153,7 +157,7 @@ impl Draw {
             {
                 self.one(&["-", "+", "[a", "(b", "[c1", "(1", "x"])
             }
-            "min" | "max" if spec.group == "sorted-set" => {
+            "min" | "max" if spec.group == Group::SortedSet => {
                 self.one(&["-inf", "+inf", "(1", "2", "0", "(5", "[a", "-", "+", "3.5", "(", ""])
             }
             "longitude" => self.one(&["13.36", "15.08", "15.09", "-179.9", "181", "x"]),
@@ -165,7 +169,9 @@ impl Draw {
             "id" if spec.usage.contains("numids") && self.below(20) > 0 => {
                 self.one(&["1-1", "2-1", "3", "4", "5-5", "6"])
             }
-            _ if spec.group == "stream" && ["id", "last-id", "start", "end"].contains(&name) => {
+            _ if spec.group == Group::Stream
+                && ["id", "last-id", "start", "end"].contains(&name) =>
+            {
                 self.one(&["1-1", "2-1", "3", "4-*", "5-5", "-", "+", "(2-1", "0", "6", ">", ">"])
             }
             "type" => self.one(&["string", "list", "SET", "zset", "hash", "x"]),
@@ -189,7 +195,7 @@ impl Draw {
         if spec.name.contains("lex") {
             return self.one(LEXICAL).as_bytes().to_vec();
         }
-        let own = if spec.group == "bitmap" { "string" } else { spec.group };
+        let own = if spec.group == Group::Bitmap { "string" } else { spec.group.name() };
         let groups = ["string", "hash", "list", "set", "sorted-set", "stream"];
         let group = match own {
             "generic" => self.one(&groups),

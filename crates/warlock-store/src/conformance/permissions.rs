@@ -13,7 +13,7 @@ use crate::access::{Act, Change, UsersChange};
 use crate::apply::applier::Applier;
 use crate::apply::reader::{ReadOutcome, Reader};
 use crate::commands::spec::usage::{Argument, Shape, parse};
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Group};
 use crate::commands::table::COMMANDS;
 use crate::log::directive::Directive;
 use crate::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind, User};
@@ -58,7 +58,7 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         subcommands => subcommands,
     });
     // The etcd commands have their own grammar of ranges, and their own tests.
-    let leaves = leaves.filter(|spec| spec.group != "etcd");
+    let leaves = leaves.filter(|spec| spec.group != Group::Etcd);
     for spec in leaves.filter(is_on_data).filter(|spec| spec.short_name() != "help") {
         let requests = requests(spec);
         let foreign: BTreeSet<_> =
@@ -79,7 +79,7 @@ fn no_command_reaches_a_foreign_key(make: &impl Fn() -> (Applier, Reader)) {
         }
         // It is the foreign key that she is refused for. Scripts are tried by `Way::Script`.
         let shortest = requests.iter().min_by_key(|words| words.len()).expect("it has a syntax");
-        if !is_in(ON_ALL_KEYS, spec) && spec.group != "scripting" && bench.has(shortest) {
+        if !is_in(ON_ALL_KEYS, spec) && spec.group != Group::Scripting && bench.has(shortest) {
             let [reply, _] = [&mut bench, &mut twin].map(|it| it.send(Way::Alone, shortest));
             assert!(
                 !reply.starts_with("-NOPERM") && !reply.contains(SECRET),
@@ -324,7 +324,11 @@ fn with_foreign_key(spec: &CommandSpec, words: &[String]) -> Vec<Vec<String>> {
     if is_in(ON_ALL_KEYS, spec) {
         return vec![words.to_vec()];
     }
-    let kind = if matches!(spec.group, "bitmap" | "generic") { "string" } else { spec.group };
+    let kind = if matches!(spec.group, Group::Bitmap | Group::Generic) {
+        "string"
+    } else {
+        spec.group.name()
+    };
     let foreign = |place: usize| {
         let name = match &words[place][..] {
             OWN => format!("{SECRET}:{kind}"),
@@ -370,7 +374,7 @@ impl Speller<'_> {
 
     fn argument(&mut self, argument: &Argument) {
         let is_lock = argument.name == "name" && self.spec.name.starts_with("lock.");
-        let is_fed = argument.name == "prefix" && self.spec.group == "feed";
+        let is_fed = argument.name == "prefix" && self.spec.group == Group::Feed;
         let word = match argument.shape {
             Shape::Token => return,
             Shape::Block => return self.arguments(&argument.members),

@@ -22,7 +22,9 @@ use tempfile::TempDir;
 use warlock_resp::{Protocol, Value};
 use warlock_store::conformance::{Dialect, Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
-use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Event, Process, Transaction, check};
+use warlock_store::{
+    COMMANDS, Class, CommandSpec, Directive, Event, Group, Process, Transaction, check,
+};
 use warlock_support::ports::free_address;
 use warlock_support::process::OwnedProcess;
 use warlock_support::{needs, redis};
@@ -53,11 +55,11 @@ fn random_commands_get_the_replies_of_redis() {
         .filter(|spec| !matches!(spec.class, Class::Connection(_)))
         .filter(|spec| !spec.name.ends_with("subscribe"))
         // Random words are no scripts, and Redis has no locks: both have tests of their own.
-        .filter(|spec| !["etcd", "scripting", "lock"].contains(&spec.group))
+        .filter(|spec| ![Group::Etcd, Group::Scripting, Group::Lock].contains(&spec.group))
         .filter(|spec| !UNCOMPARED.iter().any(|(name, _)| *name == spec.name))
         .filter(|spec| dialect.has_command(spec.name))
         .filter(|spec| {
-            only.is_empty() || only.split(',').any(|it| it == spec.name || it == spec.group)
+            only.is_empty() || only.split(',').any(|it| it == spec.name || it == spec.group.name())
         })
         .collect();
     let (mut different, mut known) = (Vec::new(), BTreeSet::new());
@@ -95,7 +97,8 @@ fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
     let mut oracle = Witnesses::of(&redis);
     let mut draw = Draw(env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap()));
     let dialect = oracle.dialect;
-    let specs = COMMANDS.iter().filter(|it| it.group == "stream" && dialect.has_command(it.name));
+    let specs =
+        COMMANDS.iter().filter(|it| it.group == Group::Stream && dialect.has_command(it.name));
     let specs: Vec<&CommandSpec> = specs.collect();
     let is_about_it = |item: &Item| item[0].iter().any(|word| word == b"stream0");
     let is_alike = |item: &Item| item.iter().all(|words| dialect.treats_groups_alike(words));

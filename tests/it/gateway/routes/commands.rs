@@ -3,7 +3,7 @@
 use serde_json::{Value as Json, json};
 use warlock_gateway::routes::Treatment;
 use warlock_node::client::command_table;
-use warlock_store::Class;
+use warlock_store::{Class, Flag};
 use warlock_tests::{Http, Node, Response, eventually};
 
 use super::{open_session, send, user};
@@ -133,7 +133,7 @@ fn only_commands_on_data_that_never_wait_share_a_connection() {
         let treatment = Treatment::of(&words);
         if spec.is_subscription() {
             assert_eq!(treatment, Treatment::Refused, "{}", spec.name);
-        } else if spec.has_flag("blocking") || !is_on_data {
+        } else if spec.has_flag(Flag::Blocking) || !is_on_data {
             let is_harmless = ["echo", "ping"].contains(&spec.name);
             assert!(treatment != Treatment::Shared || is_harmless, "{}", spec.name);
         }

@@ -9,7 +9,7 @@ use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Span};
 use warlock_store::entry::ConnectionId;
-use warlock_store::{Context, Lookups, Observed, Observer};
+use warlock_store::{Context, Flag, Group, Lookups, Observed, Observer, Property};
 
 use crate::api::worker::Bulletin;
 use crate::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
@@ -178,8 +178,9 @@ impl Recorder {
     fn note_time(&mut self, command: &Observed<'_>, name: &'static str, took: Span) {
         let Observed { spec, request, context, client, .. } = *command;
         self.entry.note_time(name, took, 1);
-        let runs_others =
-            spec.group == "scripting" || matches!(name, "exec" | "lock.guard" | "session.once");
+        let runs_others = spec.group == Group::Scripting
+            || spec.wrapper.is_some()
+            || spec.has(Property::ExecutesTransaction);
         if !runs_others && !spec.is_heavy(&request) && !times_all(self.remarks.slow_from) {
             let new = Sample { name, took, left: CALLS_PER_SAMPLE, calls: 0 };
             let old = match self.samples.iter().position(|it| is_same(it.name, name)) {
@@ -198,7 +199,7 @@ impl Recorder {
         // As in Redis, a transaction has no entry beside those of its commands.
         if self.remarks.slow_from.is_some_and(|least| took >= least)
             && has_room
-            && name != "exec"
+            && !spec.has(Property::ExecutesTransaction)
             && let Some(client) = client
         {
             let (connection, words) = (client.connection, slow_words(request));
@@ -251,7 +252,9 @@ impl Observer for Recorder {
 
     fn end(&mut self, command: &Observed<'_>, reply: &[u8], lookups: Lookups) {
         let (name, context) = (command.spec.name_of(&command.request), command.context);
-        if let Some(lines) = self.lines.as_mut().filter(|_| name == "exec") {
+        if let Some(lines) =
+            self.lines.as_mut().filter(|_| command.spec.has(Property::ExecutesTransaction))
+        {
             lines.end_transaction(command, &self.remarks);
         }
         match self.open.pop() {
@@ -305,7 +308,7 @@ impl Lines {
     #[cold]
     fn begin(&mut self, command: &Observed<'_>, remarks: &Remarks) {
         let Observed { spec, request, db, context, client, .. } = *command;
-        if spec.name == "exec" || self.bytes > MONITORED_BATCH_MAX {
+        if spec.has(Property::ExecutesTransaction) || self.bytes > MONITORED_BATCH_MAX {
             return;
         }
         let source = self.source(command, remarks);
@@ -313,7 +316,7 @@ impl Lines {
         if is_first && client.is_none() {
             self.push(format!("[{db} {source}] \"MULTI\"").into_bytes());
         }
-        if !spec.specific(&request).unwrap_or(spec).has_flag("admin") {
+        if !spec.specific(&request).unwrap_or(spec).has_flag(Flag::Admin) {
             self.push(monitor_line(db, &source, request));
         }
     }

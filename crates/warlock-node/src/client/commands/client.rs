@@ -6,7 +6,7 @@ mod others;
 pub(super) use self::others::covers_cluster;
 use self::others::{kill, list, pause, unblock, unpause};
 use super::call::{Call, DONE, Outcome, SYNTAX};
-use super::row::{Row, family, help, subcommand};
+use super::row::{Kind, Row, family, help, subcommand};
 use crate::client::front::registry::Mark;
 use crate::client::state::Replies;
 
@@ -17,7 +17,7 @@ const CLIENT_ADMIN: &str = "admin noscript loading stale";
 pub(super) const COMMANDS: &[Row] = &[
     family("client", "", "connection")
         .docs("2.4.0", "Depends on subcommand", "A container for client connection commands"),
-    subcommand("client|setname", 3, set_name, CLIENT)
+    subcommand("client|setname", 3, set_name, CLIENT).kind(Kind::Joining)
         .docs("2.6.9", "O(1)", "Set the current connection name").usage("connection-name"),
     subcommand("client|getname", 2, name, CLIENT)
         .docs("2.6.9", "O(1)", "Get the current connection name"),
@@ -25,17 +25,18 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("5.0.0", "O(1)", "Returns the client ID for the current connection"),
     subcommand("client|info", 2, info, CLIENT).tips("nondeterministic_output")
         .docs("6.2.0", "O(1)", "Returns information about the current client connection"),
-    subcommand("client|list", -2, list, CLIENT_ADMIN).tips("nondeterministic_output")
+    subcommand("client|list", -2, list, CLIENT_ADMIN)
+        .kind(Kind::Diagnostic).tips("nondeterministic_output")
         .docs("2.4.0", "O(N) for N clients", "Get the list of client connections")
         .usage("[ID client-id [client-id ...]] [TYPE <NORMAL | MASTER | REPLICA | PUBSUB>] \
                 [USER username] [ADDR addr] [LADDR laddr] [SKIPME <YES | NO>] [MAXAGE maxage] \
                 [IDLE idle] [NAME name] [FLAGS flags] [LIB-NAME libname] [LIB-VER libver] \
                 [DB db] [IP ip] [SCOPE <NODE | CLUSTER>]"),
     help("client|help", "5.0.0"),
-    subcommand("client|setinfo", 4, set_info, CLIENT)
+    subcommand("client|setinfo", 4, set_info, CLIENT).kind(Kind::Joining)
         .docs("7.2.0", "O(1)", "Set information specific to the client or connection")
         .usage("<LIB-NAME libname | LIB-VER libver>"),
-    subcommand("client|kill", -3, kill, CLIENT_ADMIN)
+    subcommand("client|kill", -3, kill, CLIENT_ADMIN).kind(Kind::EndingWaits)
         .docs("2.4.0", "O(N) for N clients", "Close connections of clients")
         .usage("<ip:port | <ID client-id | TYPE <NORMAL | MASTER | SLAVE | REPLICA | PUBSUB> | \
                 USER username | ADDR addr | LADDR laddr | SKIPME <YES | NO> | MAXAGE maxage | \
@@ -52,9 +53,9 @@ pub(super) const COMMANDS: &[Row] = &[
     subcommand("client|unpause", -2, unpause, CLIENT_ADMIN)
         .docs("6.2.0", "O(N) for N paused clients", "End what CLIENT PAUSE began")
         .usage("[SCOPE <NODE | CLUSTER>]"),
-    subcommand("client|reply", 3, reply, CLIENT)
+    subcommand("client|reply", 3, reply, CLIENT).kind(Kind::Muting)
         .docs("3.2.0", "O(1)", "Choose which commands get a reply").usage("<ON | OFF | SKIP>"),
-    subcommand("client|unblock", -3, unblock, CLIENT_ADMIN)
+    subcommand("client|unblock", -3, unblock, CLIENT_ADMIN).kind(Kind::EndingWaits)
         .docs("5.0.0", "O(log(N)) for N clients", "End the wait of a blocked client")
         .usage("client-id [TIMEOUT | ERROR] [SCOPE <NODE | CLUSTER>]"),
     subcommand("client|close-reason", 3, close_reason, CLIENT)

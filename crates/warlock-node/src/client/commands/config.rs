@@ -16,7 +16,7 @@ use self::names::matching;
 pub(crate) use self::set::configure_node;
 use self::set::set;
 use super::call::{Call, DONE, NodeView, Outcome};
-use super::row::{Needs, Row, family, help, subcommand};
+use super::row::{Kind, Needs, Row, family, help, subcommand};
 
 const SETTINGS: &str = "admin noscript loading stale";
 
@@ -24,7 +24,7 @@ const SETTINGS: &str = "admin noscript loading stale";
 pub(super) const COMMANDS: &[Row] = &[
     family("config", "", "server")
         .docs("2.0.0", "Depends on subcommand", "A container for server configuration commands"),
-    subcommand("config|get", -3, get, SETTINGS)
+    subcommand("config|get", -3, get, SETTINGS).kind(Kind::Diagnostic)
         .needs_if(Needs::FreshStateIfReady, names_cluster_setting)
         .docs("2.0.0", "O(N) for N settings", "Get the values of settings")
         .usage("parameter [parameter ...]"),
@@ -33,7 +33,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.0.0", "O(1)", "Reset the statistics that INFO reports"),
     subcommand("config|rewrite", 2, rewrite, SETTINGS)
         .docs("2.8.0", "O(1)", "Refused: people write the settings file"),
-    subcommand("config|set", -4, set, SETTINGS).acts()
+    subcommand("config|set", -4, set, SETTINGS)
+        .kind(Kind::AfterBootstrap).kind(Kind::Configuring).acts()
         .needs_if(Needs::FreshState, security::is_named)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
         .docs("2.0.0", "O(N) for N settings", "Change what a running node can change")

@@ -7,7 +7,7 @@ use super::call::{Call, DONE, Next, Outcome, integer};
 use super::client::parse_name;
 use super::login::log_in;
 use super::passes;
-use super::row::{Row, command};
+use super::row::{Kind, Row, command};
 use super::server::module_list;
 use crate::client::front::Pose;
 use crate::client::front::registry::Marks;
@@ -23,7 +23,8 @@ const HELLO_WITHOUT_LOGIN: &str = "NOAUTH HELLO must be called with the client a
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("ping", -1, ping, "fast", "connection").for_subscribers().immediate()
+    command("ping", -1, ping, "fast", "connection")
+        .kind(Kind::Joining).for_subscribers().immediate()
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("1.0.0", "O(1)", "Ping the server").usage("[message]"),
     command("echo", 2, echo, "loading stale fast", "connection").immediate()
@@ -36,12 +37,14 @@ pub(super) const COMMANDS: &[Row] = &[
     command("select", 2, select, "loading stale fast", "connection").immediate()
         .docs("1.0.0", "O(1)", "Change the selected database for the current connection")
         .usage("index"),
-    command("hello", -1, hello, GREETING, "connection")
+    command("hello", -1, hello, GREETING, "connection").kind(Kind::Greeting)
         .docs("6.0.0", "O(1)", "Choose the protocol, and perhaps log in")
         .usage("[protover [AUTH username password] [SETNAME clientname] [IDENTIFY library]]"),
-    command("quit", -1, quit, GREETING, "connection").never_queued().for_subscribers()
+    command("quit", -1, quit, GREETING, "connection")
+        .kind(Kind::Preparatory).kind(Kind::Joining).never_queued().for_subscribers()
         .docs("1.0.0", "O(1)", "Close the connection"),
-    command("reset", 1, reset, GREETING, "connection").never_queued().for_subscribers()
+    command("reset", 1, reset, GREETING, "connection")
+        .kind(Kind::Preparatory).never_queued().for_subscribers()
         .docs("6.2.0", "O(1)", "Reset the connection"),
 ];
 

@@ -3,7 +3,7 @@
 use std::mem;
 
 use super::call::{Call, DONE, Outcome, integer, shown};
-use super::row::{Row, family, help, subcommand};
+use super::row::{Kind, Row, family, help, subcommand};
 use crate::client::front::spikes::History;
 
 /// The one event of the latency monitor.
@@ -18,17 +18,18 @@ const OF_ALL_NODES: &str =
 pub(super) const COMMANDS: &[Row] = &[
     family("latency", "", "server")
         .docs("2.8.13", "Depends on subcommand", "A container for latency diagnostics commands"),
-    subcommand("latency|doctor", 2, doctor, LATENCY).tips(OF_ALL_NODES)
+    subcommand("latency|doctor", 2, doctor, LATENCY).kind(Kind::Diagnostic).tips(OF_ALL_NODES)
         .docs("2.8.13", "O(1)", "Say whether commands were slow"),
-    subcommand("latency|graph", 3, graph, LATENCY).tips(OF_ALL_NODES)
+    subcommand("latency|graph", 3, graph, LATENCY).kind(Kind::Diagnostic).tips(OF_ALL_NODES)
         .docs("2.8.13", "O(1)", "Draw the samples of an event").usage("event"),
     help("latency|help", "2.8.13"),
-    subcommand("latency|histogram", -2, histogram, LATENCY).tips(OF_ALL_NODES)
+    subcommand("latency|histogram", -2, histogram, LATENCY)
+        .kind(Kind::Diagnostic).tips(OF_ALL_NODES)
         .docs("7.0.0", "O(N) for N commands", "Get the distribution of the times of commands")
         .usage("[command [command ...]]"),
-    subcommand("latency|history", 3, history, LATENCY).tips(OF_ALL_NODES)
+    subcommand("latency|history", 3, history, LATENCY).kind(Kind::Diagnostic).tips(OF_ALL_NODES)
         .docs("2.8.13", "O(1)", "Get the samples of an event").usage("event"),
-    subcommand("latency|latest", 2, latest, LATENCY).tips(OF_ALL_NODES)
+    subcommand("latency|latest", 2, latest, LATENCY).kind(Kind::Diagnostic).tips(OF_ALL_NODES)
         .docs("2.8.13", "O(1)", "Get the latest sample of each event"),
     subcommand("latency|reset", -2, reset, LATENCY)
         .tips("request_policy:all_nodes response_policy:all_succeeded")
@@ -41,7 +42,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("2.2.12", "O(N) for N entries", "Get the slow commands of this node")
         .usage("[count]"),
     help("slowlog|help", "6.2.0"),
-    subcommand("slowlog|len", 2, slow_length, SLOWLOG)
+    subcommand("slowlog|len", 2, slow_length, SLOWLOG).kind(Kind::Diagnostic)
         .tips("request_policy:all_nodes response_policy:agg_sum nondeterministic_output")
         .docs("2.2.12", "O(1)", "Get the number of entries in the slow log"),
     subcommand("slowlog|reset", 2, slow_reset, SLOWLOG)

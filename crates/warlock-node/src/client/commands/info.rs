@@ -10,14 +10,15 @@ use warlock_resp::Request;
 use warlock_store::{REDIS_VERSION, human};
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
-use super::row::{Row, command};
+use super::row::{Kind, Row, command};
 use crate::client::state::DATABASES;
 use crate::status::{NodeStatus, State, Status};
 use crate::util::address::split_address;
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("info", -1, info, "loading stale", "server").categories("dangerous")
+    command("info", -1, info, "loading stale", "server")
+        .kind(Kind::Joining).kind(Kind::Counting).categories("dangerous")
         .tips("nondeterministic_output request_policy:all_shards response_policy:special")
         .docs("1.0.0", "O(1)", "Get information and statistics about the server")
         .usage("[section [section ...]]"),

@@ -8,16 +8,16 @@ use warlock_store::{CommandError, Context};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::connection::GREETING;
-use super::row::{Row, command, subcommand};
+use super::row::{Kind, Row, command, subcommand};
 use crate::access::logins::{DenialKind, LoginVerdict};
 use crate::access::throttle::Patience;
 use crate::client::front::denials::Denied;
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("auth", -2, auth, GREETING, "connection")
+    command("auth", -2, auth, GREETING, "connection").kind(Kind::Login)
         .docs("1.0.0", "O(1)", "Authenticate to the server").usage("[username] password"),
-    subcommand("acl|log", -2, log, "admin noscript loading stale")
+    subcommand("acl|log", -2, log, "admin noscript loading stale").kind(Kind::Diagnostic)
         .docs("6.0.0", "O(N) for N entries", "List what this node has denied lately")
         .usage("[count | RESET]"),
     subcommand("acl|whoami", 2, who_am_i, "noscript loading stale")

@@ -2,9 +2,10 @@
 
 use warlock_paxos::Span;
 use warlock_resp::encode_request;
+use warlock_store::Property;
 
 use super::call::{Call, Next, Outcome, SYNTAX, shown};
-use super::row::{Needs, Row, command};
+use super::row::{Kind, Needs, Row, command};
 use crate::access::openness::{Openness, Port};
 use crate::api::jobs::SendJob;
 use crate::client::limits::{MIGRATED_KEYS_MAX, MIGRATION_TIMEOUT_MAX, MIGRATIONS_MAX};
@@ -12,6 +13,7 @@ use crate::client::limits::{MIGRATED_KEYS_MAX, MIGRATION_TIMEOUT_MAX, MIGRATIONS
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
     command("migrate", -6, migrate, "write noscript no_multi movablekeys", "generic")
+        .kind(Kind::OnData).with(Property::Migrates)
         .needs(Needs::Target).key(3, "RW access delete").categories("dangerous")
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(N) for N elements", "Move or copy keys to another server")

@@ -34,7 +34,7 @@ pub use config::has_no_effect;
 pub(super) use discovery::master;
 pub(super) use maintenance::maintenance_notice;
 pub(super) use migrate::Migrate;
-pub(super) use row::Needs;
+pub(super) use row::{Kind, Needs};
 pub use table::command_table;
 pub(super) use table::{Command, Route, Sensitivity, find, is_connection_command, look_up};
 pub(super) use transactions::is_exec_once;

@@ -1,7 +1,7 @@
 //! The row that declares a connection command: its description, its function and when it may run.
 
 use warlock_resp::Request;
-use warlock_store::CommandSpec;
+use warlock_store::{CommandSpec, Flag, Property};
 
 use super::call::{Call, DONE, Outcome};
 
@@ -20,6 +20,41 @@ pub(super) struct Row {
     pub(super) is_immediate: bool,
     pub(super) acts: bool,
     pub(super) suits_subscribers: bool,
+    /// One bit for each [`Kind`].
+    kinds: u16,
+}
+
+/// What other parts of the front end need to know of a connection command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Kind {
+    /// It reads or changes data.
+    OnData,
+    /// It has no effect, or only on commands that are judged later.
+    Preparatory,
+    /// Its arguments are a password, or a user and a password.
+    Login,
+    /// It chooses a protocol, and its options may log in.
+    Greeting,
+    /// It is administrative, but an operator needs it on a node without a master.
+    Diagnostic,
+    /// `warlock-admin` needs it to show why a closed node waits, and to have it join.
+    Joining,
+    /// It is refused until the bootstrap policy is in force, which would undo a change.
+    AfterBootstrap,
+    /// A transaction may have it, unlike the other subcommands of `WARLOCK`.
+    Queueable,
+    /// It switches replies off or on.
+    Muting,
+    /// It may close or unblock other clients.
+    EndingWaits,
+    /// It switches the tracking of keys on or off.
+    Tracking,
+    /// It decides whether the keys of the next command are tracked.
+    Caching,
+    /// It shows the numbers of keys.
+    Counting,
+    /// It changes settings.
+    Configuring,
 }
 
 /// What a connection command needs besides its connection and this node.
@@ -64,7 +99,7 @@ pub(super) const fn command(
 ) -> Row {
     let spec = CommandSpec::connection(name, arity, flags, group);
     Row {
-        spec: if spec.has_flag("admin") { spec.categories("admin dangerous") } else { spec },
+        spec: if spec.has_flag(Flag::Admin) { spec.categories("admin dangerous") } else { spec },
         function,
         needs: Needs::Nothing,
         has_needs: |_| true,
@@ -72,6 +107,7 @@ pub(super) const fn command(
         is_immediate: false,
         acts: false,
         suits_subscribers: false,
+        kinds: 0,
     }
 }
 
@@ -87,7 +123,7 @@ pub(super) const fn subcommand(
     function: Function,
     flags: &'static str,
 ) -> Row {
-    command(name, arity, function, flags, "")
+    command(name, arity, function, flags, "connection")
 }
 
 /// The `HELP` subcommand of a family, which lists the summaries of its rows.
@@ -135,6 +171,18 @@ impl Row {
     /// Declares that the word at `place` is a key, with these flags.
     pub(super) const fn key(self, place: i8, flags: &'static str) -> Self {
         Self { spec: self.spec.keys(place, 0, 1, flags), ..self }
+    }
+
+    pub(super) const fn with(self, property: Property) -> Self {
+        Self { spec: self.spec.with(property), ..self }
+    }
+
+    pub(super) const fn kind(self, kind: Kind) -> Self {
+        Self { kinds: self.kinds | (1 << kind as u16), ..self }
+    }
+
+    pub(super) const fn has_kind(&self, kind: Kind) -> bool {
+        self.kinds & (1 << kind as u16) != 0
     }
 
     pub(super) const fn needs(self, needs: Needs) -> Self {

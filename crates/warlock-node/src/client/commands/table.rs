@@ -5,10 +5,10 @@
 use std::sync::LazyLock;
 
 use warlock_resp::{ReplyWriter, Request};
-use warlock_store::{Args, Bond, COMMANDS, Class, CommandSpec, Reader};
+use warlock_store::{Args, Bond, COMMANDS, Class, CommandSpec, Flag, Group, Property, Reader};
 
 use super::call::{Call, Next, NodeView};
-use super::row::{Needs, Row};
+use super::row::{Kind, Needs, Row};
 use super::transactions::{EXEC_ONCE, is_exec_once};
 use super::{ROWS, passes};
 use crate::client::state::ConnectionState;
@@ -49,30 +49,6 @@ pub(crate) enum Sensitivity {
     /// It has no effect, or only on commands that are judged later.
     None,
 }
-
-/// The administrative commands that an operator needs on a node without a master.
-const DIAGNOSTICS: &[&str] = &[
-    "acl|log",
-    "client|list",
-    "config|get",
-    "latency|doctor",
-    "latency|graph",
-    "latency|histogram",
-    "latency|history",
-    "latency|latest",
-    "slowlog|len",
-    "warlock|digest",
-    "warlock|drain",
-    "warlock|help",
-    "warlock|history",
-    "warlock|members",
-    "warlock|membership",
-    "warlock|overview",
-    "warlock|ready",
-    "warlock|reset",
-    "warlock|status",
-    "warlock|version",
-];
 
 const NOT_ALLOWED: &str = "ERR Command not allowed inside a transaction";
 const NEEDS_ALL_REPLIES: &str = "ERR Command not allowed inside a transaction: the reply to EXEC \
@@ -163,14 +139,14 @@ impl Command {
     pub(crate) fn sensitivity(self, request: Request<'_>) -> Sensitivity {
         let Some(Row { spec, .. }) = self.row else { return Sensitivity::Data };
         let logs_in = |word: &[u8]| word.eq_ignore_ascii_case(b"AUTH") || passes::is_option(word);
-        let is_admin = || spec.has_flag("admin") || self.spec.name == "warlock";
-        match spec.name {
-            "exec" | "migrate" | "watch" => Sensitivity::Data,
-            "discard" | "multi" | "quit" | "reset" | "unwatch" => Sensitivity::None,
-            "auth" => Sensitivity::Login,
-            "hello" if request.args().any(logs_in) => Sensitivity::Login,
-            name if is_admin() && !DIAGNOSTICS.contains(&name) => Sensitivity::Admin,
-            _ => Sensitivity::Diagnostic,
+        let is_admin = || spec.has_flag(Flag::Admin) || self.spec.group == Group::Warlock;
+        match () {
+            () if self.is(Kind::OnData) => Sensitivity::Data,
+            () if self.is(Kind::Preparatory) => Sensitivity::None,
+            () if self.is(Kind::Login) => Sensitivity::Login,
+            () if self.is(Kind::Greeting) && request.args().any(logs_in) => Sensitivity::Login,
+            () if is_admin() && !self.is(Kind::Diagnostic) => Sensitivity::Admin,
+            () => Sensitivity::Diagnostic,
         }
     }
 
@@ -188,9 +164,9 @@ impl Command {
         self.row.is_some_and(|row| row.is_immediate)
     }
 
-    /// The name of the command or subcommand, if that is a connection command.
-    pub(crate) fn name_of_row(self) -> Option<&'static str> {
-        self.row.map(|row| row.spec.name)
+    /// Whether it is a connection command of this kind.
+    pub(crate) fn is(self, kind: Kind) -> bool {
+        self.row.is_some_and(|row| row.has_kind(kind))
     }
 
     /// Whether a transaction includes its [act](super::Next::Act).
@@ -201,20 +177,19 @@ impl Command {
     /// Why it cannot be part of a transaction, as the error reply.
     pub(crate) fn refusal_in_transaction(self) -> Option<&'static str> {
         let row = self.row?;
-        match row.spec.name.split_once('|').unwrap_or_default() {
-            _ if row.spec.name == "migrate" => Some(NO_STEP),
-            _ if row.spec.has_flag("no_multi") => Some(NOT_ALLOWED),
-            ("client", "reply") => Some(NEEDS_ALL_REPLIES),
-            ("warlock", "digest" | "help" | "members" | "membership" | "status" | "version") => {
-                None
+        match () {
+            () if row.spec.has(Property::Migrates) => Some(NO_STEP),
+            () if row.spec.has_flag(Flag::NoMulti) => Some(NOT_ALLOWED),
+            () if self.is(Kind::Muting) => Some(NEEDS_ALL_REPLIES),
+            () if self.is(Kind::Queueable) => None,
+            () => {
+                (self.spec.group == Group::Warlock || row.needs == Needs::Host).then_some(NO_STEP)
             }
-            ("warlock", _) => Some(NO_STEP),
-            _ => (row.needs == Needs::Host).then_some(NO_STEP),
         }
     }
 
     pub(crate) fn runs_while_loading(self) -> bool {
-        self.row.is_some_and(|row| row.spec.has_flag("loading"))
+        self.row.is_some_and(|row| row.spec.has_flag(Flag::Loading))
     }
 
     /// Whether a RESP2 connection that is subscribed may send the request.
@@ -300,11 +275,10 @@ mod tests {
     }
 
     #[test]
-    fn every_diagnostic_is_a_command() {
-        let listed = with_subcommands(command_table());
-        for &name in DIAGNOSTICS {
-            assert!(listed.iter().any(|it| it.name == name), "{name}");
-        }
+    fn a_connection_command_has_the_properties_that_the_store_declares() {
+        assert!(find(b"exec").unwrap().has(Property::ExecutesTransaction));
+        assert!(find(b"quit").unwrap().has(Property::Quits));
+        assert!(!find(b"reset").unwrap().has(Property::Quits));
     }
 
     #[test]

@@ -4,18 +4,18 @@ use warlock_store::CommandError;
 
 use super::call::{Call, DONE, Next, NodeView, Outcome, SYNTAX};
 use super::client::CLIENT;
-use super::row::{Row, subcommand};
+use super::row::{Kind, Row, subcommand};
 use crate::api::queries::node_of;
 use crate::client::limits::{PREFIX_LENGTH_MAX, PREFIXES_MAX};
 use crate::client::state::tracking::{Mode, Tracking};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    subcommand("client|tracking", -3, tracking, CLIENT)
+    subcommand("client|tracking", -3, tracking, CLIENT).kind(Kind::Tracking)
         .docs("6.0.0", "O(1)", "Be told when keys change that this connection has read")
         .usage("<ON | OFF> [REDIRECT client-id] [PREFIX prefix [prefix ...]] [BCAST] [OPTIN] \
                 [OPTOUT] [NOLOOP]"),
-    subcommand("client|caching", 3, caching, CLIENT)
+    subcommand("client|caching", 3, caching, CLIENT).kind(Kind::Caching)
         .docs("6.0.0", "O(1)", "Say whether the keys of the next command are tracked")
         .usage("<YES | NO>"),
     subcommand("client|getredir", 2, redirection, CLIENT)

@@ -1,43 +1,47 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Feature, Serial};
+use warlock_store::{CommandSpec, Feature, Property, Serial, Wrapper};
 
 use super::call::{Call, DONE, Next, Outcome};
-use super::row::{Needs, Row, command};
+use super::row::{Kind, Needs, Row, command};
 
 const TRANSACTION: &str = "noscript loading stale fast allow_busy";
 const EXECUTION: &str = "noscript loading stale skip_slowlog";
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
-    command("multi", 1, multi, TRANSACTION, "transactions").never_queued().immediate()
+    command("multi", 1, multi, TRANSACTION, "transactions")
+        .kind(Kind::Preparatory).never_queued().immediate()
         .docs("1.2.0", "O(1)", "Begin a transaction"),
-    command("exec", 1, exec, EXECUTION, "transactions")
+    command("exec", 1, exec, EXECUTION, "transactions").kind(Kind::OnData)
         .needs(Needs::Transaction)
         .docs("1.2.0", "O(N) for N commands", "Execute the commands of a transaction"),
-    command("discard", 1, discard, TRANSACTION, "transactions").never_queued()
+    command("discard", 1, discard, TRANSACTION, "transactions")
+        .kind(Kind::Preparatory).never_queued()
         .docs("2.0.0", "O(N) for N commands", "Give a transaction up"),
-    command("watch", -2, watch, TRANSACTION, "transactions").needs(Needs::FreshStateOrLog)
+    command("watch", -2, watch, TRANSACTION, "transactions")
+        .kind(Kind::OnData).needs(Needs::FreshStateOrLog)
         .never_queued().keys("RO")
         .docs("2.2.0", "O(N) for N keys", "Have a transaction fail if others touch these keys")
         .usage("key [key ...]"),
-    command("unwatch", 1, unwatch, TRANSACTION, "transactions")
+    command("unwatch", 1, unwatch, TRANSACTION, "transactions").kind(Kind::Preparatory)
         .docs("2.2.0", "O(1)", "Forget what WATCH said"),
 ];
 
 /// Stands in for the row of `EXEC` where that is the command of `SESSION.ONCE`.
-pub(super) static EXEC_ONCE: Row =
-    command("exec", 4, exec_once, EXECUTION, "transactions").needs(Needs::Transaction);
+pub(super) static EXEC_ONCE: Row = command("exec", 4, exec_once, EXECUTION, "transactions")
+    .kind(Kind::OnData)
+    .needs(Needs::Transaction);
 
 /// Whether a request is `SESSION.ONCE session serial EXEC`.
 #[inline]
 pub(crate) fn is_exec_once(spec: &CommandSpec, request: Request<'_>) -> bool {
-    spec.guarded_words(&request).is_some_and(|inner| {
-        spec.name == CommandSpec::ONCE
-            && inner.len() == 1
-            && inner.name().eq_ignore_ascii_case(b"exec")
-    })
+    spec.wrapper == Some(Wrapper::Once)
+        && spec.wrapped(&request).is_some_and(|inner| inner.len() == 1)
+        && spec
+            .innermost(&request)
+            .is_some_and(|(inner, _)| inner.has(Property::ExecutesTransaction))
 }
 
 fn multi(call: &mut Call<'_>) -> Outcome {

@@ -14,7 +14,7 @@ use serde::Serialize;
 use warlock_resp::decimal;
 
 use super::call::{Call, Next, Outcome, SYNTAX, integer, shown};
-use super::row::{Function, Needs, Row, family, reply_help, subcommand};
+use super::row::{Function, Kind, Needs, Row, family, reply_help, subcommand};
 use super::server::request_snapshot;
 use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
@@ -26,9 +26,12 @@ use crate::status::{EtcdStatus, MembershipFacts, MemoryStatus, Status};
 pub(super) const COMMANDS: &[Row] = &[
     family("warlock", "loading stale", "warlock").categories("admin dangerous")
         .docs("0.1.0", "Depends on subcommand", "A container for cluster commands"),
-    row("warlock|status", 2, status, "Return the state of every node as JSON"),
-    row("warlock|members", 2, members, "Return the state of every member as JSON"),
-    row("warlock|membership", 2, membership, "Return the membership in force as JSON"),
+    row("warlock|status", 2, status, "Return the state of every node as JSON")
+        .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
+    row("warlock|members", 2, members, "Return the state of every member as JSON")
+        .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
+    row("warlock|membership", 2, membership, "Return the membership in force as JSON")
+        .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
     operation("warlock|promote", -3, "Give an observer a vote").usage("node [VIEW view] [DRYRUN]"),
     operation("warlock|remove", -3, "Remove a node from the cluster")
         .usage("node [VIEW view] [DRYRUN]"),
@@ -42,15 +45,20 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("node address [VIEW view] [DRYRUN]"),
     operation("warlock|transfer", -2, "Make another node the master").usage("[node]"),
     operation("warlock|join", -3, "Have this node join the cluster of the node named")
+        .kind(Kind::Joining)
         .usage("address [OBSERVER]"),
-    row("warlock|digest", 2, digest, "Return applied slot and state digest of this node"),
+    row("warlock|digest", 2, digest, "Return applied slot and state digest of this node")
+        .kind(Kind::Diagnostic).kind(Kind::Queueable),
     row("warlock|ready", 2, ready, "Return OK if linearizable requests are served")
+        .kind(Kind::Diagnostic).kind(Kind::AfterBootstrap)
         .needs(Needs::Quorum),
     row("warlock|snapshot", 2, snapshot, "Have this node take a snapshot, and do not wait"),
     operation("warlock|backup", -2, "Take a snapshot to be copied, or return a part of it")
         .usage("[slot offset]"),
-    operation("warlock|reset", 2, "Have this node forget its data and get it from the others"),
-    row("warlock|drain", 2, drain, "Ask the clients of this node to move, and count those told"),
+    operation("warlock|reset", 2, "Have this node forget its data and get it from the others")
+        .kind(Kind::Diagnostic),
+    row("warlock|drain", 2, drain, "Ask the clients of this node to move, and count those told")
+        .kind(Kind::Diagnostic),
     operation("warlock|upgrade", 3, "").usage("FINISH")
         .docs("0.2.0", "O(1)", "Put the newest feature version into force"),
     security("warlock|secure", -3, secure::secure, "Set up, show or enforce TLS and users")
@@ -65,15 +73,17 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("<ADD node | REMOVE node | LIST>"),
     security("warlock|priority", -2, placement::priority, "Set or list the priorities for master")
         .usage("[node priority]"),
-    row("warlock|overview", 2, observing::overview, "")
+    row("warlock|overview", 2, observing::overview, "").kind(Kind::Diagnostic)
         .docs("0.2.0", "O(1)", "Return problems, load and recent events of the cluster as JSON"),
-    row("warlock|history", -2, observing::history, "").usage("[step]")
+    row("warlock|history", -2, observing::history, "").kind(Kind::Diagnostic).usage("[step]")
         .docs("0.2.0", "O(1)", "Return recent rates and latencies of this node as JSON"),
     subcommand("warlock|watch", 3, observing::watch, "noscript").usage("pattern")
         .categories("admin dangerous").needs(Needs::Quorum)
         .docs("0.2.0", "O(1)", "Be told of the changes of keys and locks with matching names"),
-    row("warlock|version", 2, version, "Return the version of this node"),
-    row("warlock|help", 2, reply_help, "Print this help"),
+    row("warlock|version", 2, version, "Return the version of this node")
+        .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
+    row("warlock|help", 2, reply_help, "Print this help")
+        .kind(Kind::Diagnostic).kind(Kind::Joining).kind(Kind::Queueable),
 ];
 
 const fn row(name: &'static str, arity: i8, function: Function, summary: &'static str) -> Row {

@@ -5,10 +5,10 @@
 //! may do what therefore belongs here.
 
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, key_slot};
+use warlock_store::{Class, CommandSpec, Flag, Property, Wrapper, key_slot};
 
 use crate::access::opening::{Closure, Until};
-use crate::client::commands::{Command, NodeView, is_connection_command, master};
+use crate::client::commands::{Command, Kind, NodeView, is_connection_command, master};
 use crate::client::front::Pose;
 use crate::client::state::login::{Login, Refusal};
 use crate::client::state::{ConnectionState, ReadLevel};
@@ -44,11 +44,12 @@ pub(super) fn admit(
 ) -> Result<Admitted, Refusal> {
     let spec = command.spec;
     if let Some(closure) = turn.conditions.closure()
-        && !(state.login.origin().is_local && passes_locally(closure, spec, request))
+        && !(state.login.origin().is_local && passes_locally(closure, command, request))
     {
         return Err(format!("LOADING {}", closure.reason()).into());
     }
-    if !command.is_on_data() && is_open_too_early(&state.login, turn) && spec.name != "quit" {
+    if !command.is_on_data() && is_open_too_early(&state.login, turn) && !spec.has(Property::Quits)
+    {
         return Err(LOADING.to_owned().into());
     }
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
@@ -68,10 +69,10 @@ pub(super) fn admit(
         return Err(moved.into());
     }
     // The state machine would refuse it too, but only when the password is in the log (A7).
-    if spec.guarded_words(&request).is_some()
-        && let Some(inner) = spec.all_guarded_words(&request).last()
+    if spec.wrapper.is_some()
+        && let Some(inner) = spec.all_wrapped(&request).last()
     {
-        let is_once = spec.name == CommandSpec::ONCE;
+        let is_once = spec.wrapper == Some(Wrapper::Once);
         if is_once && command.is_on_data() && is_connection_command(inner) {
             return Err(CommandSpec::NOT_ONCE.to_owned().into());
         }
@@ -94,30 +95,13 @@ fn is_open_too_early(login: &Login, turn: &Turn) -> bool {
 }
 
 /// Whether a closed node runs a command of a client on its own machine.
-fn passes_locally(closure: Closure, spec: &'static CommandSpec, request: Request<'_>) -> bool {
-    match spec.specific(&request).unwrap_or(spec).name {
-        // The bootstrap policy would undo a change of the policy.
-        "warlock|ready" | "config|set" if closure.until != Until::Member => false,
-        _ if !closure.is_total => true,
-        "hello" => !request.args().any(|word| word.eq_ignore_ascii_case(b"auth")),
-        name => ABOUT_THE_NODE.contains(&name),
+fn passes_locally(closure: Closure, command: Command, request: Request<'_>) -> bool {
+    if command.is(Kind::AfterBootstrap) && closure.until != Until::Member {
+        return false;
     }
+    let logs_in = || request.args().any(|word| word.eq_ignore_ascii_case(b"auth"));
+    !closure.is_total || command.is(Kind::Joining) || (command.is(Kind::Greeting) && !logs_in())
 }
-
-/// What `warlock-admin` needs to show why a node waits, and to have it join.
-const ABOUT_THE_NODE: [&str; 11] = [
-    "client|setinfo",
-    "client|setname",
-    "info",
-    "ping",
-    "quit",
-    "warlock|help",
-    "warlock|join",
-    "warlock|members",
-    "warlock|membership",
-    "warlock|status",
-    "warlock|version",
-];
 
 /// The `MOVED` error with which a follower sends a Redis Cluster client to the master.
 fn redirection(
@@ -126,7 +110,8 @@ fn redirection(
     state: &ConnectionState,
     node: NodeView<'_>,
 ) -> Option<String> {
-    let is_read = spec.class == Class::Read || (spec.runs_script() && spec.has_flag("readonly"));
+    let is_read =
+        spec.class == Class::Read || (spec.runs_script() && spec.has_flag(Flag::ReadOnly));
     let is_stale_read = is_read && state.reads != ReadLevel::Linearizable;
     // Warlock's own clients know that any node will do.
     let knows_better = || state.client.names().library.starts_with("warlock-");

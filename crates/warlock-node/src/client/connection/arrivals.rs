@@ -3,7 +3,7 @@
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
-use warlock_store::CommandSpec;
+use warlock_store::Renewal;
 
 use crate::api::stalls::LastStall;
 use crate::client::limits::{RENEWAL_SEARCH_LENGTH, RENEWAL_SEARCH_REQUESTS};
@@ -57,14 +57,12 @@ impl Arrivals {
 pub(super) fn has_renewal(input: &[u8], spans: &mut RequestSpans) -> bool {
     let mut rest = &input[..input.len().min(RENEWAL_SEARCH_LENGTH)];
     let mut parser = RequestParser::new(RequestLimits::CEILING);
-    let may_renew = |spec: &CommandSpec| spec.concerns_locks() && !spec.has_flag("readonly");
     for _ in 0..RENEWAL_SEARCH_REQUESTS {
         match parser.parse(rest, spans) {
             Ok(Progress::Complete { consumed }) => {
-                let name = spans.request(rest).name();
-                if name.eq_ignore_ascii_case(b"EXEC")
-                    || warlock_store::lookup(name).is_some_and(may_renew)
-                {
+                let request = spans.request(rest);
+                let spec = warlock_store::lookup(request.name());
+                if spec.is_some_and(|spec| spec.renewal(&request) != Renewal::Never) {
                     return true;
                 }
                 rest = &rest[consumed..];

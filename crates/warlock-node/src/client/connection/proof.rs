@@ -5,9 +5,10 @@
 //! therefore waits for the same proof as a read.
 
 use warlock_resp::Request;
+use warlock_store::Property;
 
 use crate::api::replies::{NO_MASTER, NOT_EXECUTED};
-use crate::client::commands::{Command, Route, Sensitivity};
+use crate::client::commands::{Command, Kind, Route, Sensitivity};
 use crate::client::state::login::Login;
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
@@ -43,7 +44,7 @@ pub(super) fn proof_needed(
     let is_queued = state.transaction.is_open() && command.is_queued();
     let is_read = !is_queued && command.route(request) == Route::Read;
     let is_compound = || match state.transaction.as_read() {
-        Some(_) => command.spec.name == "exec",
+        Some(_) => command.spec.has(Property::ExecutesTransaction),
         None => !is_queued && command.spec.runs_script(),
     };
     let required = Some(Proof::Required(ReadLevel::Linearizable));
@@ -65,7 +66,7 @@ pub(super) fn proof_needed(
         Sensitivity::Admin if is_open && is_known => Some(Proof::WithMaster),
         Sensitivity::Admin => required,
         Sensitivity::Login => Some(Proof::WithMaster),
-        _ if is_denied || (!login.is_let_in() && command.spec.name == "hello") => {
+        _ if is_denied || (!login.is_let_in() && command.is(Kind::Greeting)) => {
             Some(Proof::WithMaster)
         }
         Sensitivity::Diagnostic => (!is_open || !is_known).then_some(Proof::WhenReady),

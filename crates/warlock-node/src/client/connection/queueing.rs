@@ -2,9 +2,9 @@
 
 use warlock_resp::{Protocol, Request};
 use warlock_store::access::{Account, Act};
-use warlock_store::{Class, CommandSpec, ConnectionCommand, Feature, Stop};
+use warlock_store::{Class, CommandSpec, ConnectionCommand, Feature, Group, Stop, Wrapper};
 
-use crate::client::commands::{Command, Next};
+use crate::client::commands::{Command, Kind, Next};
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Share;
 use crate::client::state::load::Load;
@@ -48,17 +48,17 @@ fn queue_for_log(
     if spec.is_subscription() && !store.has(Feature::Stops) {
         return Err(NOT_UPGRADED);
     }
-    if spec.group == "etcd" {
+    if spec.group == Group::Etcd {
         return Err("ERR Command not allowed inside a transaction");
     }
-    if spec.name == CommandSpec::ONCE {
+    if spec.wrapper == Some(Wrapper::Once) {
         return Err(CommandSpec::ONCE_QUEUED);
     }
     let transaction = &mut state.transaction;
     let database = transaction.database().unwrap_or(state.database);
     transaction.note_load(Load::of_queued(spec, request, database, store));
     transaction.note_suitability(|| turn.compounds.admits(spec, request));
-    if spec.class == Class::Read || spec.group == "scripting" {
+    if spec.class == Class::Read || spec.group == Group::Scripting {
         transaction
             .note_read(|| spec.keys_named(&request).iter().map(|it| store.hash(it)).collect());
     }
@@ -72,8 +72,8 @@ fn queue_here(
     turn: &mut Turn,
 ) -> Result<(), &'static str> {
     command.refusal_in_transaction().map_or(Ok(()), Err)?;
-    let (name, has_stops) = (command.name_of_row(), turn.shared.store.has(Feature::Stops));
-    if matches!(name, Some("client|kill" | "client|unblock")) {
+    let has_stops = turn.shared.store.has(Feature::Stops);
+    if command.is(Kind::EndingWaits) {
         state.transaction.admit_end_of_waits()?;
     }
     let is_for_log = has_stops && !state.transaction.is_sealed();
@@ -83,18 +83,18 @@ fn queue_here(
         (login.is_anonymous() && act.ends_anonymity(&login.access().users), act.encode())
     });
     let is_on = request.arg(2).is_some_and(|word| word.eq_ignore_ascii_case(b"ON"));
-    let (share, stop) = match (name, &act, protocol_of(command, request)) {
+    let (share, stop) = match (&act, protocol_of(command, request)) {
         _ if !has_stops => (Share::None, Stop::Look),
-        (_, &Some((ends_anonymity, ref act)), _) => (Share::Act { ends_anonymity }, Stop::Act(act)),
-        (Some("client|tracking"), ..) if is_for_log && is_on => (Share::Tracking, Stop::Track),
-        (Some("info"), ..) => (Share::Glimpse, Stop::Count),
+        (&Some((ends_anonymity, ref act)), _) => (Share::Act { ends_anonymity }, Stop::Act(act)),
+        _ if command.is(Kind::Tracking) && is_for_log && is_on => (Share::Tracking, Stop::Track),
+        _ if command.is(Kind::Counting) => (Share::Glimpse, Stop::Count),
         // With an option it might fail.
-        (.., Some(protocol)) if request.len() == 2 => (Share::Glimpse, Stop::Speak(protocol)),
+        (_, Some(protocol)) if request.len() == 2 => (Share::Glimpse, Stop::Speak(protocol)),
         _ => (Share::Glimpse, Stop::Look),
     };
     let transaction = &mut state.transaction;
     transaction.queue_here(request, (share, stop), turn.front.limits.request.request_length)?;
-    if matches!(name, Some("client|caching" | "client|tracking")) {
+    if command.is(Kind::Caching) || command.is(Kind::Tracking) {
         transaction.note_tracking();
     }
     let spoken = transaction.protocol().unwrap_or(state.protocol);
@@ -121,19 +121,19 @@ fn act_of(
 
 /// The protocol that a request asks for.
 fn protocol_of(command: Command, request: Request<'_>) -> Option<Protocol> {
-    match (command.spec.name, request.arg(1)?) {
-        ("hello", b"2") => Some(Protocol::Resp2),
-        ("hello", b"3") => Some(Protocol::Resp3),
+    match request.arg(1).filter(|_| command.is(Kind::Greeting))? {
+        b"2" => Some(Protocol::Resp2),
+        b"3" => Some(Protocol::Resp3),
         _ => None,
     }
 }
 
 /// The user as whom a request asks to log in. Of several in one `HELLO`, an empty name.
 fn user_of(command: Command, request: Request<'_>) -> Option<&[u8]> {
-    match command.spec.name {
-        "auth" if request.len() == 2 => Some(Account::DEFAULT_NAME.as_bytes()),
-        "auth" => request.arg(1),
-        "hello" => {
+    match request.len() {
+        2 if command.is(Kind::Login) => Some(Account::DEFAULT_NAME.as_bytes()),
+        _ if command.is(Kind::Login) => request.arg(1),
+        _ if command.is(Kind::Greeting) => {
             let mut places =
                 (2..request.len()).filter(|it| request[*it].eq_ignore_ascii_case(b"AUTH"));
             let user = request.arg(places.next()? + 1)?;

@@ -6,7 +6,7 @@ use std::mem;
 use warlock_paxos::{Span, mutant};
 use warlock_resp::Request;
 use warlock_store::access::{Act, Denial};
-use warlock_store::{Class, CommandSpec, Context, Directive, Feature};
+use warlock_store::{Class, CommandSpec, Context, Directive, Feature, Flag, Group, Property};
 
 use crate::access::logins::DenialKind;
 use crate::api::worker::{Bulletin, Chunk, WorkerRequest};
@@ -21,7 +21,7 @@ use crate::statistics::words::{monitor_line, slow_words};
 #[inline(always)]
 pub(super) fn count_call(
     state: &ConnectionState,
-    name: &'static str,
+    (spec, name): (&CommandSpec, &'static str),
     request: Request<'_>,
     took: Option<Span>,
     turn: &mut Turn,
@@ -29,7 +29,7 @@ pub(super) fn count_call(
     let Some(took) = took else { return turn.stats.ran(name) };
     turn.stats.ran_for(name, took);
     // As in Redis, a transaction has no entry beside those of its commands.
-    if turn.front.slow_log.wants(took) && name != "exec" {
+    if turn.front.slow_log.wants(took) && !spec.has(Property::ExecutesTransaction) {
         let now = turn.front.surroundings.wall();
         turn.front.slow_log.enter(Some(&state.client), slow_words(request), took, now);
     }
@@ -47,7 +47,7 @@ pub(super) fn show_to_monitors(
     let spec = spec.specific(&request).unwrap_or(spec);
     let is_shown_later = is_in_log && is_timed_in_log(spec);
     let mut lines = turn.compounds.take_lines();
-    if !is_shown_later && !spec.has_flag("admin") {
+    if !is_shown_later && !spec.has_flag(Flag::Admin) {
         let peer = state.client.peer().monitored();
         let line = monitor_line(state.database.into(), &peer, request);
         // A script comes before its commands, and `EXEC` after them.
@@ -68,7 +68,7 @@ pub(super) fn track_reads(
 ) {
     let Some(tracking) = &mut state.tracking else { return };
     // All declared keys of a script count. The store reports the others that it reads.
-    let reads = spec.class_of(&request) == Class::Read || spec.group == "scripting";
+    let reads = spec.class_of(&request) == Class::Read || spec.group == Group::Scripting;
     if tracking.tracks_next() && reads {
         let keys = spec.keys_named(&request).into_iter();
         tracking.queued.extend(keys.map(|key| turn.shared.store.hash(key)));
@@ -82,7 +82,7 @@ pub(super) fn track_reads(
         Some(_) if tracking.queued.is_empty() => {}
         Some(number) => tracking.in_log.push_back((number, mem::take(&mut tracking.queued))),
     }
-    tracking.is_exception &= spec.name == "client";
+    tracking.is_exception &= spec.has(Property::KeepsCaching);
 }
 
 /// Sends an entry to the audit trail. It is lost without a master, so the node's log has it too.

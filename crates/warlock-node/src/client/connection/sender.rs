@@ -3,7 +3,7 @@
 use warlock_resp::Request;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, Head, Kind};
-use warlock_store::{Bond, CommandSpec, Directive, Transaction};
+use warlock_store::{Bond, CommandSpec, Directive, Property, Transaction};
 
 use super::arrivals::Arrivals;
 use super::queues::in_flight::{Entry, InFlight};
@@ -37,9 +37,7 @@ impl Sender<'_> {
         let bond = spec.bond(&request);
         self.state.note_command(spec, request);
         let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
-        let is_flush = |name| matches!(name, "flushall" | "flushdb" | "swapdb");
-        if spec.concerns_locks() || is_flush(spec.name) || turn.batcher.opens_chunk_behind_backlog()
-        {
+        if spec.concerns_locks() || spec.is_flush() || turn.batcher.opens_chunk_behind_backlog() {
             head.arrival = self.arrival(turn);
         }
         match bond {
@@ -48,10 +46,7 @@ impl Sender<'_> {
             None => {}
         }
         // Both an arrival and the directive need feature version 2.
-        let is_audited = || {
-            let name = spec.innermost(&request).map_or(spec, |it| it.0).name;
-            name == "lock.force" || is_flush(name)
-        };
+        let is_audited = || spec.innermost(&request).map_or(spec, |it| it.0).has(Property::Audited);
         if head.arrival.is_some() && entry.weight == 0 && is_audited() {
             let address = self.state.client.peer().to_string();
             turn.batcher.precede(Directive::Address(address.as_bytes()));

@@ -8,7 +8,7 @@ use warlock_paxos::Instant;
 use warlock_resp::{Request, RequestSpans};
 use warlock_store::access::{Access, Account, Basis, Bearer, CertificateField, Denial};
 use warlock_store::entry::User;
-use warlock_store::{Class, CommandSpec, Reader, authorize, lookup};
+use warlock_store::{Class, CommandSpec, Flag, Property, Reader, authorize, lookup};
 
 use super::origin::Origin;
 use crate::access::openness::{Demand, Openness, Port};
@@ -222,10 +222,13 @@ impl Login {
         request: Request<'_>,
         db: u8,
     ) -> Result<(), Refusal> {
-        let is_greeting = || matches!(spec.class, Class::Connection(_)) && spec.has_flag("no_auth");
+        let is_greeting =
+            || matches!(spec.class, Class::Connection(_)) && spec.has_flag(Flag::NoAuth);
         match self.standing {
             Standing::Open | Standing::Unrestricted => Ok(()),
-            Standing::Barred(Bar::NoTls) if spec.name != "quit" => Err(Refusal::Barred(Bar::NoTls)),
+            Standing::Barred(Bar::NoTls) if !spec.has(Property::Quits) => {
+                Err(Refusal::Barred(Bar::NoTls))
+            }
             _ if is_greeting() => Ok(()),
             Standing::Barred(bar) => Err(Refusal::Barred(bar)),
             Standing::Revoked => Err(Refusal::Barred(Bar::NoLogin)),

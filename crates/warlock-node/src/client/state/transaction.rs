@@ -7,7 +7,7 @@ use warlock_errors::texts::EXEC_REFUSED;
 use warlock_resp::{Protocol, Request};
 use warlock_store::entry::ConnectionId;
 use warlock_store::{
-    Class, CommandSpec, ConnectionCommand, Glimpse, Stop, Transaction, parse_database,
+    Class, CommandSpec, ConnectionCommand, Glimpse, Renewal, Stop, Transaction, parse_database,
 };
 
 use super::agenda::{Agenda, Queued, Share, Task};
@@ -59,6 +59,8 @@ struct Open {
     /// A command was refused, so `EXEC` will abort.
     is_doomed: bool,
     effect: Effect,
+    /// A queued command on data is no renewal of a lease.
+    exceeds_renewals: bool,
     /// It takes no more commands for the log.
     is_sealed: bool,
     /// A queued command cannot run beside the log.
@@ -143,6 +145,9 @@ impl TransactionState {
             Class::Write if spec.is_subscription() => self.agenda.push(open.replies, Task::Confirm),
             Class::Write if !spec.only_reads(&request) => open.effect.add(Effect::Writes)?,
             Class::Write | Class::Read | Class::Connection(_) => {}
+        }
+        if !open.exceeds_renewals && !matches!(spec.class, Class::Connection(_)) {
+            open.exceeds_renewals = spec.renewal(&request) != Renewal::Only;
         }
         open.replies += 1;
         self.next.push(open.database, &request);
@@ -299,6 +304,11 @@ impl TransactionState {
 
     pub(crate) fn is_sealed(&self) -> bool {
         self.open.is_some_and(|open| open.is_sealed)
+    }
+
+    /// Whether it renews leases, and does nothing else with data.
+    pub(crate) fn only_renews(&self) -> bool {
+        self.open.is_some_and(|open| open.effect == Effect::Writes && !open.exceeds_renewals)
     }
 
     pub(crate) fn has_writes(&self) -> bool {

@@ -92,10 +92,32 @@ fn a_known_script_or_function_that_declares_no_writes_passes_a_pause_of_writes()
 
 #[test]
 fn no_pause_holds_the_renewal_of_a_lease() {
-    for line in ["SESSION.RENEW 1", "LOCK.EXTEND name 1 1000"] {
-        let mut desk = paused("ALL");
+    let is_held = |mode: &str, line: &str| {
+        let mut desk = paused(mode);
         desk.ask(line);
-        assert!(desk.connection.awaits_log() && blocked(&desk) == 0, "{line}");
+        assert_ne!(desk.connection.awaits_log(), blocked(&desk) == 1, "{line}");
+        blocked(&desk) == 1
+    };
+    for mode in ["WRITE", "ALL"] {
+        for form in [
+            "_",
+            "LOCK.GUARD g 1 _",
+            "SESSION.ONCE 1 1 _",
+            "SESSION.ONCE 1 1 LOCK.GUARD g 1 _",
+            "MULTI\r\n_\r\nSESSION.RENEW 2\r\nEXEC",
+            "MULTI\r\nLOCK.GUARD g 1 _\r\nSESSION.ONCE 1 1 EXEC",
+        ] {
+            for (command, expected) in [
+                ("SESSION.RENEW 1", false),
+                ("LOCK.EXTEND name 1 1000", false),
+                ("LOCK.ACQUIRE name me PX 1000", true),
+                ("SET lock.extend session.renew", true),
+            ] {
+                let line = form.replace('_', command);
+                assert_eq!(is_held(mode, &line), expected, "{mode}: {line}");
+            }
+        }
+        assert!(!is_held(mode, "ETCD.LEASE RENEW 1") && is_held(mode, "ETCD.LEASE REVOKE 1"));
     }
 }
 

@@ -2,7 +2,7 @@
 
 mod once;
 
-use warlock_store::Process;
+use warlock_store::{Flag, Process};
 
 use super::*;
 use crate::api::worker::{Events, Replies, Undelivered};
@@ -118,7 +118,7 @@ fn every_connection_command_is_answered_or_refused_when_it_is_queued() {
             && reply.ends_with("previous errors.");
         let is_answered = reply.contains("+QUEUED *3 :1 ") && reply.ends_with(" :2");
         assert!(is_answered || is_refused, "{words:?}: {reply}");
-        let may_be_refused = spec.has_flag("no_multi") || spec.name.starts_with("warlock|");
+        let may_be_refused = spec.has_flag(Flag::NoMulti) || spec.name.starts_with("warlock|");
         let is_exception = ["client|kill", "client|reply", "client|unblock"].contains(&spec.name);
         assert!(is_answered || may_be_refused || is_exception, "{words:?}: {reply}");
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use warlock_paxos::Slot;
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, FEATURE_VERSION};
+use warlock_store::{Class, CommandSpec, FEATURE_VERSION, Wrapper};
 
 use crate::access::opening::Closure;
 use crate::api::shared::Shared;
@@ -104,11 +104,11 @@ impl Conditions {
         shared: &Shared,
     ) -> Result<(), String> {
         // A repeated call must get its reply, so the state machine refuses those that are new.
-        if !self.lacks_room || spec.name == CommandSpec::ONCE {
+        if !self.lacks_room || spec.wrapper == Some(Wrapper::Once) {
             return Ok(());
         }
-        let (spec, request) = spec.guarded(request).unwrap_or((spec, *request));
-        if !spec.has_flag("denyoom") || spec.renews(&request) {
+        let (spec, request) = spec.innermost(request).unwrap_or((spec, *request));
+        if !spec.needs_room(&request) {
             return Ok(());
         }
         // A limit of the cluster holds on all nodes, so their last reports need not be awaited.

@@ -7,7 +7,7 @@ use warlock_resp::{Request, RequestSpans, decimal};
 use crate::apply::reader::Reader;
 use crate::base::limits::{KEPT_REPLY_LENGTH, PARTS};
 use crate::base::placement::Hasher;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Group, Growth, LockTarget, ScriptName, Wrapper};
 use crate::features::eviction::victims;
 use crate::keyspace::Keyspace;
 use crate::keyspace::pending::{Area, Marks, Name};
@@ -97,12 +97,12 @@ impl<'a> Footprint<'a> {
         };
         let mut words = &words[..];
         let mut spec = self.reader.lookup(words.first()?)?;
-        while spec.is_guard {
-            words = words.get(CommandSpec::GUARD_LENGTH..)?;
+        while spec.wrapper.is_some() {
+            words = words.get(Wrapper::LENGTH..)?;
             spec = self.reader.lookup(words.first()?)?;
         }
         match words.get(1) {
-            _ if spec.class == Class::Read || spec.group == "pubsub" => {}
+            _ if spec.class == Class::Read || spec.group == Group::PubSub => {}
             Some(key) if spec.is_confined_to_keys() && spec.has_one_key() => self.key(key),
             Some(_) | None => {
                 self.all_data();
@@ -130,23 +130,22 @@ impl<'a> Footprint<'a> {
     fn command(&mut self, mut request: Request<'_>) {
         self.grow_by_words(request);
         let mut found = self.reader.lookup(request.name());
-        while let Some(guard) = found.filter(|it| it.is_guard) {
-            if request.len() <= CommandSpec::GUARD_LENGTH {
+        while let Some(wrapper) = found.and_then(|it| it.wrapper) {
+            request = Wrapper::inner(request);
+            if request.is_empty() {
                 return;
             }
-            if guard.name == CommandSpec::ONCE {
+            if wrapper == Wrapper::Once {
                 self.grow(KEPT_REPLY_LENGTH as u64 + ITEM_GROWTH);
             }
-            request = request.skip(CommandSpec::GUARD_LENGTH);
             found = self.reader.lookup(request.name());
         }
         let Some(spec) = found else { return self.all_data() };
-        match spec.group {
-            _ if spec.class != Class::Write => {}
-            "pubsub" => {}
-            "lock" => self.lock_command(spec, request),
-            "scripting" => self.script(spec, request),
-            "etcd" => self.etcd_command(spec, request),
+        match (spec.class, spec.group) {
+            (Class::Read | Class::Connection(_), _) | (_, Group::PubSub) => {}
+            (_, Group::Lock) => self.lock_command(spec, request),
+            (_, Group::Scripting) => self.script(spec, request),
+            (_, Group::Etcd) => self.etcd_command(spec, request),
             _ if spec.is_confined_to_keys() => self.write(spec, request),
             _ => self.all_data(),
         }
@@ -161,16 +160,12 @@ impl<'a> Footprint<'a> {
         if !has_keys {
             self.all_data();
         }
-        self.grow(match (spec.group, spec.name) {
-            (_, "setrange" | "xreadgroup" | "xclaim" | "xautoclaim" | "xnack") => u64::MAX,
-            (_, name) if name.ends_with("store") || name.starts_with("georadius") => u64::MAX,
-            (_, "append") => ITEM_GROWTH,
-            ("string", _) | (_, "del" | "unlink" | "expire" | "pexpire" | "persist") => 0,
-            (_, "expireat" | "pexpireat" | "rename" | "renamenx" | "move") => 0,
-            ("hash" | "list" | "set" | "sorted-set" | "geo" | "stream" | "hyperloglog", _) => {
-                ITEM_GROWTH
-            }
-            _ => u64::MAX,
+        self.grow(match (spec.growth, spec.group) {
+            (Some(Growth::None), _) | (None, Group::String) => 0,
+            (Some(Growth::Item), _)
+            | (None, Group::Hash | Group::List | Group::Set | Group::SortedSet)
+            | (None, Group::Geo | Group::Stream | Group::HyperLogLog) => ITEM_GROWTH,
+            (Some(Growth::Unbounded) | None, _) => u64::MAX,
         });
     }
 
@@ -180,14 +175,14 @@ impl<'a> Footprint<'a> {
         self.grow(ITEM_GROWTH);
         let first = request.arg(1).unwrap_or_default();
         let session = || Name::Session(decimal::parse(first).unwrap_or(0).cast_unsigned());
-        match spec.name {
-            "session.open" => {}
-            "session.renew" => self.name(session()),
-            "session.close" => {
+        match spec.target {
+            Some(LockTarget::NewSession) => {}
+            Some(LockTarget::Session) => self.name(session()),
+            Some(LockTarget::EndingSession) => {
                 self.name(session());
                 self.area(Area::SessionKeys);
             }
-            "lock.acquire" | "lock.extend" | "lock.release" | "lock.cancel" | "lock.force" => {
+            Some(LockTarget::Claim | LockTarget::Lock) => {
                 let others = request.args().skip_while(|it| !it.eq_ignore_ascii_case(b"ALSO"));
                 for name in others.chain([first]) {
                     self.name(Name::Lock(self.hasher.hash(name)));
@@ -203,7 +198,7 @@ impl<'a> Footprint<'a> {
         // A deletion adds to the history for each key, and a kept value is stored again.
         let keeps = request.args().any(|word| word.eq_ignore_ascii_case(b"KEEPVALUE"));
         self.grow(if keeps || spec.is_heavy(&request) { u64::MAX } else { ITEM_GROWTH });
-        if spec.name == "etcd.lease" {
+        if spec.target == Some(LockTarget::Lease) {
             self.area(Area::SomeSession);
             if request.arg(1).is_some_and(|verb| verb.eq_ignore_ascii_case(b"REVOKE")) {
                 self.area(Area::SessionKeys);
@@ -213,13 +208,14 @@ impl<'a> Footprint<'a> {
 
     /// A script may write keys that it does not declare.
     fn script(&self, spec: &CommandSpec, request: Request<'_>) {
-        if !spec.runs_script() || matches!(spec.name, "eval" | "eval_ro") {
+        if matches!(spec.script, None | Some(ScriptName::Source)) {
             self.area(Area::Scripts);
         }
         // A SHA-1 always stands for the same flags, whereas a function may be replaced.
         let is_known_to_read = || {
             let matters = self.marks.of_area(Area::Data) < self.mark;
-            let may_look = self.keyspace.is_some() && spec.name == "evalsha";
+            let may_look =
+                self.keyspace.is_some() && spec.writing_script() == Some(ScriptName::Sha);
             matters && may_look && self.reader.only_reads(spec, &request)
         };
         if spec.runs_script() && !spec.only_reads(&request) && !is_known_to_read() {

@@ -6,7 +6,7 @@ use super::ListingStep;
 use crate::base::limits::{LISTED_PER_STEP, SHORT_READ};
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::scan::{CURSOR_END, ScanOptions, Scanned, begin_page, parse_cursor};
-use crate::commands::spec::CommandSpec;
+use crate::commands::spec::{CommandSpec, Group, Listed};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
 use crate::value::hash::Hash;
@@ -42,10 +42,12 @@ impl FieldListing {
         let options = options.ok().filter(|it| it.count > SHORT_READ)?;
         let mut scope = Scope::of_reader(shared, db, now_us, None);
         let key = scope.key(&request[1]);
-        let value: Box<dyn Scanned> = match spec.name {
-            "hscan" => Box::new(scope.copy::<Hash<'static>>(key).ok()??),
-            "sscan" => Box::new(scope.copy::<Set<'static>>(key).ok()??),
-            "zscan" => Box::new(scope.copy::<SortedSet<'static>>(key).ok()??),
+        let value: Box<dyn Scanned> = match (spec.listed?, spec.group) {
+            (Listed::Fields, Group::Hash) => Box::new(scope.copy::<Hash<'static>>(key).ok()??),
+            (Listed::Fields, Group::Set) => Box::new(scope.copy::<Set<'static>>(key).ok()??),
+            (Listed::Fields, Group::SortedSet) => {
+                Box::new(scope.copy::<SortedSet<'static>>(key).ok()??)
+            }
             _ => return None,
         };
         scope.release().ok()?;

@@ -10,7 +10,7 @@ use super::found::Found;
 use super::query::{Form, Query};
 use crate::base::deadline::Clock;
 use crate::base::limits::{EXPIRY_PATIENCE_US, LISTED_PER_STEP, SHORT_DISK_READ, SHORT_READ};
-use crate::commands::spec::CommandSpec;
+use crate::commands::spec::{CommandSpec, KeyList, Listed};
 use crate::commands::{ranges, scan, to_usize};
 use crate::keyspace::read_view::{Lost, Opened, ReadView};
 use crate::keyspace::shared::Shared;
@@ -65,18 +65,19 @@ impl KeyListing {
         }
         let is_any_due = shared.volatile(table) > 0 && shared.first_due_us(table) <= now_us;
         let visibility = KeyVisibility::of_keys(asker.clone(), db);
-        let mut query = match spec.name {
-            "keys" => scan::keys_query(request)?,
-            "scan" => scan::scan_query(request).filter(|query| query.count > short)?,
+        let Listed::Keys(list) = spec.listed? else { return None };
+        let mut query = match list {
+            KeyList::Matching => scan::keys_query(request)?,
+            KeyList::Page => scan::scan_query(request).filter(|query| query.count > short)?,
             // It has to look past the keys that are due, or hidden.
-            "randomkey"
+            KeyList::Any
                 if visibility.is_restricted() || (is_any_due && shared.volatile(table) > short) =>
             {
                 scan::any_query(shared)
             }
-            "key.prefix" => ranges::prefix_query(request).ok()?,
-            "key.range" => ranges::range_query(request).ok()?,
-            _ => return None,
+            KeyList::Prefix => ranges::prefix_query(request).ok()?,
+            KeyList::Range => ranges::range_query(request).ok()?,
+            KeyList::Any => return None,
         };
         query.visibility = if query.has_values {
             KeyVisibility::of_values(asker, db, request)

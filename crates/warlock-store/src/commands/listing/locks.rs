@@ -14,7 +14,7 @@ use crate::base::pattern::Pattern;
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::locks::{begin_claim, left_ms, parse_number, shown};
 use crate::commands::sessions::begin_info;
-use crate::commands::spec::CommandSpec;
+use crate::commands::spec::{CommandSpec, Listed, LockList};
 use crate::features::locks::{LINE, Locks, SESSION, Session};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::shared::Shared;
@@ -64,13 +64,14 @@ impl LockListing {
         if shared.keys(LOCKS) <= LOCK_RECORDS_AT_ONCE as u64 {
             return None;
         }
-        let subject = match spec.name {
-            "lock.list" if request.len() <= 2 => {
+        let Listed::Locks(list) = spec.listed? else { return None };
+        let subject = match list {
+            LockList::Names if request.len() <= 2 => {
                 Subject::Names(Pattern::parse(request.arg(1).unwrap_or(b"*"))?)
             }
-            "session.list" => Subject::Sessions,
-            "session.info" => claims_of(shared, parse_number(&request[1]).ok()?, now_us)?,
-            _ => return None,
+            LockList::Sessions => Subject::Sessions,
+            LockList::Claims => claims_of(shared, parse_number(&request[1]).ok()?, now_us)?,
+            LockList::Names => return None,
         };
         let (shared, (found, encoded)) = (Arc::clone(shared), Default::default());
         let (visibility, shard, found_bytes, count) = (KeyVisibility::of_locks(asker), 0, 0, 0);

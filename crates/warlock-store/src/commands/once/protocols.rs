@@ -7,6 +7,7 @@ use warlock_resp::{Frames, Protocol, ReplyWriter, Request, decimal};
 
 use super::Call;
 use crate::base::number::parse_double;
+use crate::commands::spec::Resp2;
 use crate::commands::table::lookup;
 
 /// Replies what a call has replied in RESP3. Parts in RESP2, which modules give, are understood.
@@ -52,19 +53,17 @@ enum Nulls {
 
 /// Writes the reply of one command in RESP2.
 fn flatten(kept: &[u8], request: Request<'_>, reply: &mut ReplyWriter<'_>) {
-    let guarded = lookup(request.name()).and_then(|spec| spec.guarded_words(&request));
+    let guarded = lookup(request.name()).and_then(|spec| spec.wrapped(&request));
     let request = guarded.unwrap_or(request);
-    let name = lookup(request.name()).map_or("", |spec| spec.name);
-    let nulls = match name {
-        "blmpop" | "blpop" | "brpop" | "bzmpop" | "bzpopmax" | "bzpopmin" | "geopos" | "lmpop"
-        | "xrange" | "xread" | "xreadgroup" | "xrevrange" | "zmpop" => Nulls::Arrays,
-        "lpop" | "rpop" if request.len() > 2 => Nulls::Arrays,
-        "zrank" | "zrevrank" if request.len() > 3 => Nulls::Arrays,
-        "xpending" => Nulls::LastArray,
-        _ => Nulls::Strings,
+    let shape = lookup(request.name()).map_or(Resp2::Same, |spec| spec.resp2);
+    let nulls = match shape {
+        Resp2::NullArrays | Resp2::Streams => Nulls::Arrays,
+        Resp2::NullArraysBeyond(words) if request.len() > usize::from(words) => Nulls::Arrays,
+        Resp2::LastNullArray => Nulls::LastArray,
+        Resp2::Same | Resp2::NullArraysBeyond(_) | Resp2::FlatPairs => Nulls::Strings,
     };
-    match name {
-        "xread" | "xreadgroup" if kept.starts_with(b"%") => {
+    match (shape, kept) {
+        (Resp2::Streams, [b'%', ..]) => {
             reply.array(elements(kept).count() / 2);
             for (place, element) in elements(kept).enumerate() {
                 if place % 2 == 0 {
@@ -73,10 +72,7 @@ fn flatten(kept: &[u8], request: Request<'_>, reply: &mut ReplyWriter<'_>) {
                 copy(element, nulls, reply);
             }
         }
-        "hrandfield" | "zdiff" | "zinter" | "zpopmax" | "zpopmin" | "zrandmember" | "zrange"
-        | "zrangebyscore" | "zrevrange" | "zrevrangebyscore" | "zunion"
-            if kept.starts_with(b"*") && Frames::body(kept).starts_with(b"*") =>
-        {
+        (Resp2::FlatPairs, [b'*', ..]) if Frames::body(kept).starts_with(b"*") => {
             reply.array(2 * elements(kept).count());
             elements(kept).for_each(|pair| copy(Frames::body(pair), nulls, reply));
         }

@@ -9,7 +9,7 @@ use warlock_resp::{Frames, Request};
 
 use super::known::is_random;
 use crate::commands::CommandError;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Flag, Proxying};
 use crate::commands::table::{COMMANDS, check, lookup, wrong_arity};
 use crate::storage::redis::exchange::{encode, integer, unexpected};
 use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
@@ -82,15 +82,13 @@ impl Catalog {
             }
             known.insert(name);
         }
-        let refusal = |spec: &CommandSpec| match spec.name {
-            _ if !spec.is_proxied() => None,
-            _ if spec.group == "feed" => Some(NO_FEEDS),
-            _ if spec.group == "shared" => Some(NO_OBJECTS),
-            "spop" => Some(BY_CHANCE),
-            "hexpire" | "hpexpire" | "hexpireat" | "hpexpireat" | "hgetex" | "hsetex" => {
-                Some(Self::FIELDS_EXPIRE)
-            }
-            name => (!known.contains(name)).then_some(LACKING),
+        let refusal = |spec: &CommandSpec| match spec.backing.proxying {
+            Proxying::Local => None,
+            Proxying::RefusedAsFeed => Some(NO_FEEDS),
+            Proxying::RefusedAsObject => Some(NO_OBJECTS),
+            Proxying::RefusedAsRandom => Some(BY_CHANCE),
+            Proxying::RefusedAsFieldExpiry => Some(Self::FIELDS_EXPIRE),
+            Proxying::Sent => (!known.contains(spec.name)).then_some(LACKING),
         };
         // Valkey calls its own Lua a module.
         let loaded = elements(replies[1]).filter_map(name_and_version).filter(|it| it.0 != "lua");
@@ -119,13 +117,15 @@ impl Catalog {
     pub(crate) fn refusal(&self, spec: &CommandSpec) -> Option<&'static str> {
         match self.refusals.get(spec.place()) {
             Some(refusal) => *refusal,
-            None => (spec.has_flag("random") && spec.class == Class::Write).then_some(BY_CHANCE),
+            None => {
+                (spec.has_flag(Flag::Random) && spec.class == Class::Write).then_some(BY_CHANCE)
+            }
         }
     }
 
     /// The names of the commands of its modules that are not known to be random.
     pub(crate) fn plausible(&self) -> impl Iterator<Item = &'static str> {
-        let specs = self.modules.values().filter(|spec| !spec.has_flag("random"));
+        let specs = self.modules.values().filter(|spec| !spec.has_flag(Flag::Random));
         specs.map(|spec| spec.name).filter(|name| !is_random(name))
     }
 

@@ -4,18 +4,20 @@ use warlock_resp::Frames;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::base::number::parse_double;
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Group, Property};
 
 /// Whether servers with equal data reply the same strings and numbers to this write, or to this
 /// call of a script.
 pub(super) fn is_comparable(spec: &CommandSpec, is_scripted: bool) -> bool {
-    match spec.name {
+    match spec.class {
         // Elements of equal weight come in any order, and `LIMIT` chooses among them.
-        "sort" => is_scripted,
+        Class::Write if spec.has(Property::Sorts) => is_scripted,
         // Such a read changes nothing, and what a script makes of it is compared.
-        _ if spec.is_of_module() && spec.class == Class::Read => false,
+        Class::Read if spec.is_of_module() => false,
         // Versions round coordinates differently, and graph modules report how long they took.
-        name => spec.group != "geo" && !name.starts_with("graph."),
+        Class::Read | Class::Write | Class::Connection(_) => {
+            spec.group != Group::Geo && !spec.name.starts_with("graph.")
+        }
     }
 }
 

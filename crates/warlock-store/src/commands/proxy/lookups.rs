@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use warlock_resp::Request;
 
 use super::gist;
-use crate::commands::spec::CommandSpec;
+use crate::commands::spec::{CommandSpec, Property};
 use crate::keyspace::counts::Lookups;
 use crate::storage::redis::exchange::{Answers, Exchange};
 
@@ -27,7 +27,7 @@ impl Evidence {
         db: usize,
         (spec, request): (&CommandSpec, &Request<'_>),
     ) -> Option<Self> {
-        if spec.name == "get" {
+        if spec.has(Property::NullIsMiss) {
             return Some(Self::Value(exchange.len()));
         }
         Self::count(exchange, db, &spec.keys_counted_as_read(request))
@@ -60,7 +60,7 @@ pub(crate) struct Inquiry {
 impl Inquiry {
     /// Adds a read, whose answer has this index.
     pub(crate) fn add(&mut self, spec: &CommandSpec, request: &Request<'_>, db: u8, index: usize) {
-        if spec.name == "get" {
+        if spec.has(Property::NullIsMiss) {
             return self.evidence.push(Evidence::Value(index));
         }
         let keys = spec.keys_counted_as_read(request).into_iter().map(<[u8]>::to_vec);

@@ -19,7 +19,7 @@ use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
 use crate::base::version::Feature;
 use crate::commands::executor::Executor;
 use crate::commands::proxy::{self, Rewritten};
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Property, Rewrite};
 use crate::features::parts::STRINGS;
 use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::Keyspace;
@@ -154,8 +154,8 @@ impl Run {
     ) {
         let has_changed = proxy::may_have_changed(spec, request, self.answers.get(index));
         // Of other writes the answer does not tell what they have done.
-        let is_set =
-            spec.notification.name == "set" && !(spec.name == "set" && spec.returns_value(request));
+        let is_set = spec.notification.name == "set"
+            && !(spec.backing.rewrite == Rewrite::SetOptions && spec.returns_value(request));
         let notification = if is_set { spec.notification } else { Notification::UNNAMED };
         for (probe, (db, key)) in (index + 1..).zip(proxy::keys_changed(spec, request, scope.db)) {
             scope.within(db, |scope| {
@@ -336,7 +336,7 @@ fn names_shadow(scope: &mut Scope<'_>, spec: &CommandSpec, request: &Request<'_>
         return false;
     }
     let mut keys = proxy::keys_changed(spec, request, scope.db);
-    keys.extend(request.arg(1).filter(|_| spec.name == "copy").map(|key| (scope.db, key)));
+    keys.extend(request.arg(1).filter(|_| spec.has(Property::Copies)).map(|key| (scope.db, key)));
     keys.into_iter().any(|(db, key)| {
         scope.within(db, |scope| scope.get(scope.key(key)).is_ok_and(|it| it.is_some()))
     })

@@ -17,7 +17,7 @@ use crate::commands::args::Args;
 use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
 use crate::commands::scan::parse_cursor;
-use crate::commands::spec::CommandSpec;
+use crate::commands::spec::{CommandSpec, Flag, Property, Rewrite, StoreOption};
 use crate::commands::streams::reading::Reading;
 use crate::commands::{CommandError, Outcome, TOO_MUCH, databases, parse_integer};
 use crate::features::shadows;
@@ -50,53 +50,52 @@ pub(crate) fn rewrite<'r>(
     if scope.shared.has(Feature::RedisAllowList) {
         known::admit(spec, request, scope.is_scripted, scope)?;
     }
-    match spec.name {
-        "set" => it.time_options(spec, 3, request, scope)?,
-        "getex" => it.time_options(spec, 2, request, scope)?,
-        "increx" => it.time_options(spec, 2, request, scope)?,
-        "msetex" => it.time_options(spec, behind_pairs(request), request, scope)?,
-        "setex" | "psetex" => {
+    match spec.backing.rewrite {
+        Rewrite::SetOptions => it.time_options(spec, 3, request, scope)?,
+        Rewrite::TimeOptions => it.time_options(spec, 2, request, scope)?,
+        Rewrite::TimeOptionsAfterPairs => {
+            it.time_options(spec, behind_pairs(request), request, scope)?
+        }
+        Rewrite::TimeAndValue => {
             let deadline = expiry_of(spec, request).deadline(scope)?;
             it.put(0, "SET");
             it.words.swap(2, 3);
             it.words.insert(3, Cow::Borrowed(b"PXAT"));
             it.put_deadline(4, Some(deadline), scope);
         }
-        "expire" | "pexpire" | "expireat" | "pexpireat" => {
+        Rewrite::Expiry => {
             expiry::Options::parse(Args::new(*request, 3))?;
             it.put(0, "PEXPIREAT");
             it.put_deadline(2, expiry_of(spec, request).future(scope)?, scope);
         }
-        "copy" | "move" => it.hide_databases(spec),
-        "restore" => it.time_of_restore(request, scope)?,
-        "ttl" | "pttl" | "expiretime" => it.put(0, "PEXPIRETIME"),
+        Rewrite::Database | Rewrite::DatabaseOption => it.hide_databases(spec),
+        Rewrite::Payload => it.time_of_restore(request, scope)?,
+        Rewrite::DeadlineQuery => it.put(0, "PEXPIRETIME"),
         // With one key it would write what it has counted into the value, on this node only.
-        "pfcount" if request.len() == 2 => it.words.push(it.words[1].clone()),
-        "hvals" if scope.is_reply_shared() => it.put(0, "HGETALL"),
+        Rewrite::CachedCount if request.len() == 2 => it.words.push(it.words[1].clone()),
+        Rewrite::HashValues if scope.is_reply_shared() => it.put(0, "HGETALL"),
         // The backing Redis would choose among all keys, also those that the user must not see.
-        "randomkey" if scope.visibility().is_restricted() => {
+        Rewrite::RandomKey if scope.visibility().is_restricted() => {
             it.put(0, "KEYS");
             it.end_with(1, "*");
         }
-        "scan" => it.detach_cursor(1, scope)?,
-        "hscan" | "sscan" | "zscan" => it.detach_cursor(2, scope)?,
-        "xadd" | "xtrim" => it.trim_exactly(),
-        "xread" | "xreadgroup" => it.never_block(spec, request, scope)?,
-        "blmove" | "blmpop" | "blpop" | "brpop" | "brpoplpush" | "bzmpop" | "bzpopmax"
-        | "bzpopmin" => {
+        Rewrite::Cursor(place) => it.detach_cursor(place.into(), scope)?,
+        Rewrite::StreamEntry | Rewrite::StreamTrim => it.trim_exactly(),
+        Rewrite::StreamRead => it.never_block(spec, request, scope)?,
+        Rewrite::Pop | Rewrite::MovingPop | Rewrite::CountedPop => {
             let (timeout, _) = places_of_pop(spec, request);
             if parse_seconds(&request[timeout]).is_ok() {
                 it.put(timeout, "0");
             }
         }
         // The backing Redis would write the whole reply, with repetitions, before it sends any.
-        "hrandfield" | "srandmember" | "zrandmember" => {
+        Rewrite::SampleSize => {
             let count = request.arg(2).and_then(decimal::parse).unwrap_or(0);
             if count < -STEP_WORK_MAX.cast_signed() {
                 return Err(TOO_MUCH);
             }
         }
-        _ => {}
+        Rewrite::None | Rewrite::CachedCount | Rewrite::HashValues | Rewrite::RandomKey => {}
     }
     Ok(it)
 }
@@ -120,23 +119,23 @@ fn behind_pairs(request: &Request<'_>) -> usize {
 
 /// The time that `EXPIRE`, `SETEX` or one of their like gives.
 pub(super) fn expiry_of<'r>(spec: &CommandSpec, request: &Request<'r>) -> Expiry<'r> {
-    let unit = if spec.name.starts_with('p') { Unit::Milliseconds } else { Unit::Seconds };
-    Expiry { unit, is_date: spec.name.ends_with("at"), amount: request.arg(2).unwrap_or_default() }
+    let unit = if spec.has(Property::InMilliseconds) { Unit::Milliseconds } else { Unit::Seconds };
+    Expiry { unit, is_date: spec.has(Property::Dated), amount: request.arg(2).unwrap_or_default() }
 }
 
 /// Why no words would have all backing Redis servers do the same.
 fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
-    const OF_NODE: &str = "dump hrandfield hscan memory object randomkey scan srandmember sscan \
-                           xinfo xpending zrandmember zscan";
     let has = |word| request.args().skip(2).any(|it| is_option(it, word));
-    match spec.name {
-        "xclaim" | "xautoclaim" if &request[4] != b"0" => {
+    match spec.store_option {
+        _ if spec.has(Property::ClaimsIdle) && &request[4] != b"0" => {
             Some("each side server would count idle times by its own clock: give 0")
         }
-        "sort" if has("STORE") => (has("BY") && has("ALPHA")).then_some(NO_ORDER),
-        "sort" | "sort_ro" if is_scripted && (has("BY") || has("ALPHA")) => Some(NO_ORDER),
+        Some(StoreOption::Sort) if has("STORE") => (has("BY") && has("ALPHA")).then_some(NO_ORDER),
+        _ if spec.has(Property::Sorts) && is_scripted && (has("BY") || has("ALPHA")) => {
+            Some(NO_ORDER)
+        }
         _ if !is_scripted => None,
-        name if OF_NODE.split(' ').any(|it| it == name) || spec.has_flag("random") => {
+        _ if spec.has(Property::RepliesDiffer) || spec.has_flag(Flag::Random) => {
             Some("in a script each side server would give another answer")
         }
         _ => None,
@@ -163,11 +162,10 @@ pub(super) fn is_option(word: &[u8], name: &str) -> bool {
 /// Where the timeout of a pop that may wait stands, and the keys at which it waits.
 pub(super) fn places_of_pop(spec: &CommandSpec, request: &Request<'_>) -> (usize, Range<usize>) {
     let last = request.len() - 1;
-    match spec.name {
-        "blmpop" | "bzmpop" => (1, 3..3 + spec.keys_named(request).len()),
-        "blmove" | "brpoplpush" => (last, 1..2),
-        _ => (last, 1..last),
+    if spec.backing.rewrite == Rewrite::CountedPop {
+        return (1, 3..3 + spec.keys_named(request).len());
     }
+    (last, if spec.backing.rewrite == Rewrite::MovingPop { 1..2 } else { 1..last })
 }
 
 impl Rewritten<'_> {
@@ -199,7 +197,7 @@ impl Rewritten<'_> {
         if keys.len() < places.len() {
             self.words.drain(places.clone());
             self.words.insert_many(places.start, keys.iter().map(|key| key.to_vec().into()));
-            if spec.name.ends_with("mpop") {
+            if spec.backing.rewrite == Rewrite::CountedPop {
                 self.put(2, keys.len().to_string());
             }
         }
@@ -231,7 +229,8 @@ impl Rewritten<'_> {
     /// The backing Redis has more databases than a client may name.
     fn hide_databases(&mut self, spec: &CommandSpec) {
         for place in 2..self.words.len() {
-            let is_database = spec.name == "move" || (place > 3 && self.is(place - 1, "DB"));
+            let is_database = spec.backing.rewrite == Rewrite::Database
+                || (place > 3 && self.is(place - 1, "DB"));
             let number = decimal::parse(&self.words[place]).and_then(|it| i32::try_from(it).ok());
             if is_database && number.is_some() && databases::parse(&self.words[place]).is_err() {
                 self.put(place, "-1");
@@ -272,7 +271,7 @@ impl Rewritten<'_> {
         request: &Request<'_>,
         scope: &Scope<'_>,
     ) -> Outcome {
-        let (in_group, version) = (spec.name == "xreadgroup", scope.shared.version());
+        let (in_group, version) = (spec.has(Property::ReadsInGroup), scope.shared.version());
         let reading = Reading::parse(Args::new(*request, 1), in_group, version)?;
         let streams = self.words.len() - 2 * reading.streams.len() - 1;
         let mut place = 1;
@@ -305,7 +304,7 @@ impl Rewritten<'_> {
                     places.push(place);
                     2
                 }
-                b"SESSION" if spec.name == "set" => {
+                b"SESSION" if spec.backing.rewrite == Rewrite::SetOptions => {
                     self.session = Some(place);
                     2
                 }

@@ -8,7 +8,7 @@ use warlock_resp::{Frames, Request};
 
 use super::rewrite::is_option;
 use super::{gist, keys_changed, string};
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{ChangeSign, Class, CommandSpec, Property, StoreOption};
 use crate::keyspace::scope::Scope;
 use crate::storage::redis::exchange::{Answers, Exchange};
 
@@ -44,16 +44,13 @@ impl Witness {
         }
         let (mut keys, mut named) = (Vec::new(), keys_changed(spec, request, scope.db));
         // Of several targets, only the last one is written.
-        match spec.name {
-            "copy" => drop(named.drain(..named.len().saturating_sub(1))),
-            "georadius" | "georadiusbymember" => {
-                named = last_target(spec, request).map(|key| (scope.db, key)).into_iter().collect();
-            }
-            _ => {}
+        if spec.has(Property::Copies) {
+            named.drain(..named.len().saturating_sub(1));
+        } else if let Some(StoreOption::Radius(first)) = spec.store_option {
+            named = last_target(request, first).map(|key| (scope.db, key)).into_iter().collect();
         }
-        // These also count as changes what they do only to groups.
-        let probe: &[u8] =
-            if matches!(spec.name, "xackdel" | "xdelex") { b"XLEN" } else { b"EXISTS" };
+        let sign = spec.backing.change_sign;
+        let probe: &[u8] = if sign == ChangeSign::StreamLength { b"XLEN" } else { b"EXISTS" };
         for (db, name) in named {
             if scope.state().watched_place(db, scope.key(name)).is_some() {
                 let exists = [exchange.push_plain(db, &[probe, name]); 2];
@@ -63,7 +60,7 @@ impl Witness {
         if keys.is_empty() {
             return None;
         }
-        let had_member = (spec.name == "smove")
+        let had_member = (sign == ChangeSign::NewMember)
             .then(|| exchange.push_plain(scope.db, &[b"SISMEMBER", &request[2], &request[3]]));
         Some(Box::new(Self { keys, probe, counts: [exchange.push_count(scope.db); 2], had_member }))
     }
@@ -89,22 +86,21 @@ impl Witness {
         let (answer, is_counted) = (answers.get(index), before != after);
         for key in &self.keys {
             let [existed, exists] = key.exists.map(is_true);
-            let has_changed = match spec.name {
-                "ltrim" => existed && gist(answer) != b"-",
-                "xackdel" | "xdelex" => {
+            let has_changed = match spec.backing.change_sign {
+                ChangeSign::Success => existed && gist(answer) != b"-",
+                ChangeSign::StreamLength => {
                     answers.integer(key.exists[0]) != answers.integer(key.exists[1])
                 }
-                "xgroup" => !existed && exists,
-                "xack" | "xautoclaim" | "xclaim" | "xnack" | "xreadgroup" | "xsetid" => false,
-                "smove" if request[2] == key.name[..] => {
+                ChangeSign::Creation => !existed && exists,
+                ChangeSign::Never => false,
+                ChangeSign::NewMember if request[2] == key.name[..] => {
                     is_counted && !self.had_member.is_some_and(is_true)
                 }
-                "blmpop" | "blpop" | "brpop" | "bzmpop" | "bzpopmax" | "bzpopmin" | "lmpop"
-                | "zmpop" => {
+                ChangeSign::NamedInReply => {
                     let popped = || Frames::split(Frames::body(answer)).next().map(string);
                     is_counted && popped() == Some(&key.name[..])
                 }
-                _ => is_counted && (existed || exists),
+                ChangeSign::Count | ChangeSign::NewMember => is_counted && (existed || exists),
             };
             if has_changed {
                 let name = scope.key(&key.name);
@@ -115,9 +111,8 @@ impl Witness {
 }
 
 /// The key behind the last `STORE` or `STOREDIST` of a search by radius.
-fn last_target<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
-    let first_option = if spec.name == "georadius" { 6 } else { 5 };
-    let (mut words, mut target) = (request.args().skip(first_option), None);
+fn last_target<'r>(request: &Request<'r>, first_option: u8) -> Option<&'r [u8]> {
+    let (mut words, mut target) = (request.args().skip(first_option.into()), None);
     while let Some(word) = words.next() {
         if is_option(word, "STORE") || is_option(word, "STOREDIST") {
             target = words.next();

@@ -146,7 +146,7 @@ impl CommandSpec {
     #[inline]
     pub fn is_heavy(&self, request: &Request<'_>) -> bool {
         match self.innermost(request) {
-            Some((spec, request)) => !spec.is_guard && spec.is_heavy_itself(&request),
+            Some((spec, request)) => spec.wrapper.is_none() && spec.is_heavy_itself(&request),
             None => self.is_heavy_itself(request),
         }
     }

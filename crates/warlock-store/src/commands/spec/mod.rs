@@ -3,18 +3,35 @@
 //! Each family of commands declares its rows beside its functions. They say what Redis 7.2 says, so
 //! that clients which read them behave alike.
 
+mod access;
+mod backing;
 pub(super) mod cost;
 mod need;
+mod properties;
 mod reach;
+mod renewal;
 pub mod usage;
+mod words;
+mod wrapper;
 
 use warlock_resp::Request;
 
 use crate::commands::Function;
 use crate::keyspace::notification::Notification;
 
+pub(crate) use access::Extra;
+pub(crate) use backing::{Answer, ChangeSign, NameRange, Proxying, Rewrite};
 pub(crate) use cost::Stored;
 pub use cost::Work;
+pub(crate) use need::replaces_in_place;
+pub use properties::Property;
+pub(crate) use properties::{
+    Counted, Flush, Growth, KeyList, KeyLock, Listed, LockList, LockTarget, Resp2, ScriptName,
+    StoreOption,
+};
+pub use renewal::Renewal;
+pub use words::{Flag, Group};
+pub use wrapper::Wrapper;
 
 /// What the state machine does with a connection command in a transaction or a script.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -101,7 +118,23 @@ pub struct CommandSpec {
     /// It makes its client a part of the state, or does with this option.
     pub(super) bond: Option<(Bond, &'static str)>,
     /// Another command follows its first words.
-    pub(crate) is_guard: bool,
+    pub wrapper: Option<Wrapper>,
+    /// One bit for each [`Property`].
+    pub(super) properties: u32,
+    pub(super) renews: fn(Request<'_>) -> Renewal,
+    pub(super) needs_no_room: fn(Request<'_>) -> bool,
+    pub(crate) flush: Option<Flush>,
+    pub(crate) listed: Option<Listed>,
+    pub(crate) target: Option<LockTarget>,
+    pub(crate) key_lock: Option<KeyLock>,
+    pub(crate) script: Option<ScriptName>,
+    pub(crate) store_option: Option<StoreOption>,
+    pub(crate) growth: Option<Growth>,
+    pub(super) counted: Option<Counted>,
+    pub(super) resp2: Resp2,
+    pub(super) backing: backing::Backing,
+    pub(super) extra: Extra,
+    pub(super) judged_as: Option<(&'static str, &'static str)>,
     /// Scripts may not call it. One that blocks they may: it finds something at once, or nothing.
     pub(crate) is_unscriptable: bool,
     /// It may wait a moment for others to share its slot.
@@ -111,7 +144,7 @@ pub struct CommandSpec {
     /// What executes it, if that is a replica.
     pub(crate) function: Option<Function>,
     /// What `COMMAND` says of it: words such as `denyoom` and `fast`.
-    pub(super) flags: &'static str,
+    pub(super) flags: words::Flags,
     /// ACL categories that do not follow from the rest.
     pub(super) categories: &'static str,
     /// Hints for proxies.
@@ -120,7 +153,7 @@ pub struct CommandSpec {
     /// First Redis version that has the command; `warlock` commands give a Warlock version.
     pub since: &'static str,
     /// What it is about, in the words of Redis.
-    pub group: &'static str,
+    pub group: Group,
     /// Cost in O notation.
     pub complexity: &'static str,
     /// One sentence without a full stop.
@@ -132,9 +165,6 @@ pub struct CommandSpec {
 }
 
 impl CommandSpec {
-    /// Words before the command that `LOCK.GUARD` or `SESSION.ONCE` executes.
-    pub(crate) const GUARD_LENGTH: usize = 3;
-
     /// A command of a module of the backing Redis. `place` is behind those of the table.
     pub(crate) const fn of_module(
         name: &'static str,
@@ -156,13 +186,6 @@ impl CommandSpec {
         group: &'static str,
     ) -> Self {
         command(name, arity, Class::Connection(ConnectionCommand::Other), None, flags, group)
-    }
-
-    /// Whether a backing Redis executes it, if there is one: it is about keys.
-    pub(crate) fn is_proxied(&self) -> bool {
-        !matches!(self.class, Class::Connection(_))
-            && !matches!(self.group, "etcd" | "lock" | "pubsub" | "scripting")
-            && self.name != "time"
     }
 
     /// Whether it or one of its subcommands may name a key.
@@ -260,18 +283,6 @@ impl CommandSpec {
         self
     }
 
-    /// It executes another command, and costs what that does.
-    pub(crate) const fn guards(mut self) -> Self {
-        self.is_guard = true;
-        self
-    }
-
-    /// The same words, also if the state machine does not know their command.
-    #[must_use]
-    pub fn guarded_words<'a>(&self, request: &Request<'a>) -> Option<Request<'a>> {
-        self.is_guard.then(|| request.skip(Self::GUARD_LENGTH))
-    }
-
     /// Marks a command that may be delayed by some milliseconds.
     pub(crate) const fn unhurried(mut self) -> Self {
         self.is_unhurried = true;
@@ -295,14 +306,6 @@ impl CommandSpec {
     pub(crate) const fn sweeps(mut self) -> Self {
         self.bond = Some((Bond::Waits, ""));
         self
-    }
-
-    /// Whether it may ask for, renew or end a lock, so that its entry needs an
-    /// [`Arrival`](crate::entry::Arrival).
-    #[must_use]
-    #[inline]
-    pub fn concerns_locks(&self) -> bool {
-        matches!(self.group, "lock" | "scripting") || self.name == "etcd.lease"
     }
 
     /// It changes what its client listens to.
@@ -357,13 +360,6 @@ impl CommandSpec {
         self.class == Class::Read || (has_long && self.returns_value == Some(""))
     }
 
-    /// Whether it may bring a value of any size to a key at no cost.
-    #[must_use]
-    pub fn moves_value(&self) -> bool {
-        self.is_guard
-            || matches!(self.name, "copy" | "exec" | "move" | "rename" | "renamenx" | "swapdb")
-    }
-
     /// Whether `request` changes a key and replies what that was.
     #[must_use]
     pub fn returns_value(&self, request: &Request<'_>) -> bool {
@@ -373,10 +369,11 @@ impl CommandSpec {
         })
     }
 
-    /// Whether `COMMAND` says this word of it, such as `denyoom`.
+    /// Whether its row has the flag. `COMMAND` also shows one that follows from the class.
+    #[inline(always)]
     #[must_use]
-    pub const fn has_flag(&self, flag: &str) -> bool {
-        has_word(self.flags, flag)
+    pub const fn has_flag(&self, flag: Flag) -> bool {
+        self.flags.contain(flag)
     }
 
     /// Its place among `COMMANDS`, or among the connection commands of a node.
@@ -458,6 +455,7 @@ pub(super) const fn command(
     group: &'static str,
 ) -> CommandSpec {
     let is_fast = matches!(flags.as_bytes(), [.., b'f', b'a', b's', b't']);
+    let (flags, group) = (words::Flags::parse(flags), Group::named(group.as_bytes()));
     CommandSpec {
         name,
         arity,
@@ -468,10 +466,25 @@ pub(super) const fn command(
         returns_value: None,
         is_blind: |_| false,
         bond: None,
-        is_guard: false,
-        is_unscriptable: has_word(flags, "noscript") && !has_word(flags, "blocking"),
+        wrapper: None,
+        properties: 0,
+        renews: |_| Renewal::Never,
+        needs_no_room: |_| false,
+        flush: None,
+        listed: None,
+        target: None,
+        key_lock: None,
+        script: None,
+        store_option: None,
+        growth: None,
+        counted: None,
+        resp2: Resp2::Same,
+        backing: backing::Backing::of(class, group),
+        extra: Extra::None,
+        judged_as: None,
+        is_unscriptable: flags.contain(Flag::NoScript) && !flags.contain(Flag::Blocking),
         is_unhurried: false,
-        notification: Notification::of_group(group, name),
+        notification: Notification::of_group(group.name(), name),
         flags,
         categories: "",
         tips: "",

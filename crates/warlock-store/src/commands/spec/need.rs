@@ -2,22 +2,22 @@
 
 use warlock_resp::{Request, decimal};
 
-use super::CommandSpec;
+use super::{CommandSpec, Flag, KeyLock, LockTarget};
 use crate::base::deadline::{Clock, MICROSECONDS};
 use crate::base::limits::SHORT_LOCK_MS;
-use crate::commands::etcd_syntax::frees_or_renews;
 use crate::keyspace::room::Need;
 
 impl CommandSpec {
-    /// Whether `request` can only replace a value by one that is no longer. This lets the holder of
-    /// a lock renew it, however little room there is.
+    /// Exempts some requests from the flag `denyoom`.
+    pub(crate) const fn needs_no_room_if(mut self, needs_no_room: fn(Request<'_>) -> bool) -> Self {
+        self.needs_no_room = needs_no_room;
+        self
+    }
+
+    /// Whether `request` may add data, so that a full cluster refuses it.
     #[must_use]
-    pub fn renews(&self, request: &Request<'_>) -> bool {
-        if self.group == "etcd" {
-            return frees_or_renews(self.name, *request);
-        }
-        let value = request.arg(2).unwrap_or_default();
-        self.name == "set" && option(request, "IFEQ").is_some_and(|old| value.len() <= old.len())
+    pub fn needs_room(&self, request: &Request<'_>) -> bool {
+        self.has_flag(Flag::DenyOom) && !(self.needs_no_room)(*request)
     }
 
     /// What `request` needs memory for, if the value of a lock has at most `lock_bytes`.
@@ -31,15 +31,22 @@ impl CommandSpec {
             Some(..SHORT_LOCK_MS) => Need::ShortLock,
             Some(_) | None => Need::LongLock,
         };
-        match self.name {
-            "session.open" => Need::NativeLock,
-            "set" if is_small && has(b"SESSION") => Need::ShortLock,
-            "set" if is_small && has(b"NX") => by_ttl(),
-            "setnx" if is_small => Need::LongLock,
-            "msetex" if locks_together(request, lock_bytes) => by_ttl(),
+        match self.key_lock {
+            _ if self.target == Some(LockTarget::NewSession) => Need::NativeLock,
+            Some(KeyLock::ByOption) if is_small && has(b"SESSION") => Need::ShortLock,
+            Some(KeyLock::ByOption) if is_small && has(b"NX") => by_ttl(),
+            Some(KeyLock::Always) if is_small => Need::LongLock,
+            Some(KeyLock::Several) if locks_together(request, lock_bytes) => by_ttl(),
             _ => Need::Data,
         }
     }
+}
+
+/// Whether `SET` can only replace a value by one that is no longer. This lets the holder of a lock
+/// keep it, however little room there is.
+pub(crate) fn replaces_in_place(request: Request<'_>) -> bool {
+    let value = request.arg(2).unwrap_or_default();
+    option(&request, "IFEQ").is_some_and(|old| value.len() <= old.len())
 }
 
 /// Whether `MSETEX` has `NX`, and values that together are no larger than a lock.

@@ -3,7 +3,7 @@
 
 use warlock_resp::Request;
 
-use super::{CommandSpec, KeySpec, Place};
+use super::{Answer, CommandSpec, Group, KeySpec, Place, Property};
 use crate::keyspace::pending::{Area, Outlook};
 
 impl CommandSpec {
@@ -14,10 +14,10 @@ impl CommandSpec {
     pub(crate) fn is_confined_to_keys(&self) -> bool {
         let is_built_in = matches!(
             self.group,
-            "string" | "bitmap" | "generic" | "geo" | "hash" | "hyperloglog" | "list" | "set"
-                | "shared" | "sorted-set" | "stream"
+            Group::String | Group::Bitmap | Group::Generic | Group::Geo | Group::Hash | Group::List
+                | Group::HyperLogLog | Group::Set | Group::Shared | Group::SortedSet | Group::Stream
         );
-        (is_built_in || self.name == "memory") && self.may_name_keys()
+        (is_built_in || self.has(Property::ConfinedToKeys)) && self.may_name_keys()
     }
 
     /// Calls `visit` with each word that may be a key, and with whether the command may change it.
@@ -53,38 +53,38 @@ impl CommandSpec {
 
     /// Whether it changes keys that its key specifications do not show as changed.
     fn has_keys_in_options(&self) -> bool {
-        matches!(self.name, "sort" | "georadius" | "georadiusbymember" | "xreadgroup")
+        self.store_option.is_some() || self.has(Property::ReadsInGroup)
     }
 
     /// Notes what this read depends on apart from the keys, locks and sessions that it looks up.
     pub(crate) fn note_reach(&self, outlook: &Outlook<'_>) {
-        match self.name {
-            _ if self.is_confined_to_keys() => {}
-            _ if self.group == "etcd" => {
+        match () {
+            () if self.is_confined_to_keys() => {}
+            () if self.group == Group::Etcd => {
                 // The end of a session may be that of a lease.
                 for area in [Area::Etcd, Area::SessionKeys, Area::Data] {
                     outlook.depend_on_area(area);
                 }
             }
-            "lock.check" | "lock.info" | "lock.queue" => {}
-            "dbsize" | "keys" | "scan" | "randomkey" | "key.prefix" | "key.range" => {
+            () if self.names_lock() => {}
+            () if self.lists_keys() || self.has(Property::CountsKeys) => {
                 outlook.depend_on_every_key();
             }
-            _ => outlook.depend_on_all(),
+            () => outlook.depend_on_all(),
         }
     }
 
     /// Notes what this read depends on apart from the keys that it names, if its lookups cannot be
     /// followed.
     pub(crate) fn note_unseen_reach(&self, outlook: &Outlook<'_>) {
-        match self.name {
-            "sort_ro" => outlook.depend_on_every_key(),
+        match () {
+            () if self.has(Property::Sorts) => outlook.depend_on_every_key(),
             // The key of a session has the deadline of that session.
-            "ttl" | "pttl" | "expiretime" | "pexpiretime" => {
+            () if self.backing.answer == Answer::Deadline => {
                 outlook.depend_on_area(Area::SomeSession);
             }
-            _ if self.group == "lock" => outlook.depend_on_all(),
-            _ => self.note_reach(outlook),
+            () if self.group == Group::Lock => outlook.depend_on_all(),
+            () => self.note_reach(outlook),
         }
     }
 }

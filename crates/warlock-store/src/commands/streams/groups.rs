@@ -7,13 +7,17 @@ use super::delivery::xreadgroup;
 use super::ids::{parse_id, parse_ids};
 use super::info::xpending;
 use crate::base::placement::Key;
-use crate::commands::spec::{CommandSpec, read, write};
+use crate::commands::spec::{
+    ChangeSign, CommandSpec, Counted, Growth, Property, Resp2, Rewrite, read, write,
+};
 use crate::commands::{Outcome, Step, refuse, wrong_subcommand};
 use crate::value::View as _;
 use crate::value::stream::{Group, Head, Id, Stream};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xgroup", -2, xgroup, "", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .change_sign(ChangeSign::Creation)
         .visits(costs::forgotten_bytes)
         .docs("5.0.0", "Depends on the subcommand", "Manage the consumer groups of a stream")
         .subcommands(&[
@@ -33,13 +37,22 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
                 .key_at(2, "RW delete")
                 .docs("5.0.0", "O(1)", "Delete a consumer group")
                 .usage("key groupname"),
-            write("xgroup|help", 2, xgroup, "loading stale", "stream").help_docs("5.0.0"),
+            write("xgroup|help", 2, xgroup, "loading stale", "stream")
+                .judged_as("", "write")
+                .help_docs("5.0.0"),
             write("xgroup|setid", -5, xgroup, "", "stream")
                 .key_at(2, "RW update")
                 .docs("5.0.0", "O(1)", "Set the last ID that a group was given")
                 .usage("key groupname <id | $> [ENTRIESREAD entries-read]"),
         ]),
     write("xreadgroup", -7, xreadgroup, "blocking movablekeys", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .with(Property::ReadsInGroup)
+        .grows(Growth::Unbounded)
+        .counts(Counted::NamedTwice)
+        .in_resp2(Resp2::Streams)
+        .rewrites(Rewrite::StreamRead)
+        .change_sign(ChangeSign::Never)
         .visits(costs::delivered_bytes)
         .returning_value("")
         .silent()
@@ -51,11 +64,16 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              STREAMS key [key ...] id [id ...]",
         ),
     write("xack", -4, xack, "fast", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .counts(Counted::Named)
+        .change_sign(ChangeSign::Never)
         .silent()
         .key("RW update")
         .docs("5.0.0", "O(log(N)) for each entry", "Confirm that entries were processed")
         .usage("key group id [id ...]"),
     read("xpending", -3, xpending, "", "stream")
+        .with(Property::RepliesDiffer)
+        .in_resp2(Resp2::LastNullArray)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs(
@@ -65,6 +83,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         )
         .usage("key group [[IDLE min-idle-time] start end count [consumer]]"),
     write("xclaim", -6, xclaim, "fast", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .with(Property::ClaimsIdle)
+        .grows(Growth::Unbounded)
+        .counts(Counted::Named)
+        .change_sign(ChangeSign::Never)
         .returning_value("")
         .silent()
         .key("RW update")
@@ -75,6 +98,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-milliseconds] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]",
         ),
     write("xautoclaim", -6, xautoclaim, "fast", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .with(Property::ClaimsIdle)
+        .grows(Growth::Unbounded)
+        .counts(Counted::Named)
+        .change_sign(ChangeSign::Never)
         .visits(costs::claimed_bytes)
         .returning_value("")
         .silent()

@@ -7,7 +7,7 @@ use std::ops::Range;
 use super::consumers::{given, no_group, text};
 use super::ids::parse_id;
 use crate::commands::args::Args;
-use crate::commands::spec::{CommandSpec, write};
+use crate::commands::spec::{ChangeSign, CommandSpec, Counted, Growth, Property, write};
 use crate::commands::{Outcome, SYNTAX, Step, refuse};
 use crate::keyspace::notification::Notification;
 use crate::value::stream::{Id, Stream};
@@ -16,16 +16,22 @@ const SETTLED_COST: &str = "O(G*log(N)) for each entry, with G groups";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xdelex", -5, |step| delete(step, None), "fast", "stream")
+        .change_sign(ChangeSign::StreamLength)
         .notifies("xdel")
         .key("RW delete")
         .docs("8.2.0", SETTLED_COST, "Remove entries, with regard to the groups that need them")
         .usage("key [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"),
     write("xackdel", -6, |step| delete(step, Some(step.arg(2))), "fast", "stream")
+        .counts(Counted::Named)
+        .change_sign(ChangeSign::StreamLength)
         .notifies("xdel")
         .key("RW update delete")
         .docs("8.2.0", SETTLED_COST, "Confirm that entries were processed, and remove them")
         .usage("key group [KEEPREF | DELREF | ACKED] IDS numids id [id ...]"),
     write("xnack", -7, xnack, "fast", "stream")
+        .with(Property::ChangesOnlyGroups)
+        .grows(Growth::Unbounded)
+        .change_sign(ChangeSign::Never)
         .silent()
         .key("RW update")
         .docs("8.8.0", "O(log(N)) for each entry", "Release entries for any consumer to claim")

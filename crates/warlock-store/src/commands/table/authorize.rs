@@ -7,12 +7,12 @@ mod profile;
 
 use warlock_resp::{Request, decimal};
 
-use self::profile::{Extra, Profile};
+use self::profile::Profile;
 use super::lookup;
 use crate::access::{Account, Denial, Rights, Selector};
 use crate::commands::args::parse_database;
 use crate::commands::etcd_syntax::denied_key;
-use crate::commands::spec::{CommandSpec, Place, migrated_keys};
+use crate::commands::spec::{CommandSpec, Extra, Place, migrated_keys};
 
 pub use profile::acl_categories;
 
@@ -32,7 +32,7 @@ pub fn authorize(
         return Ok(());
     }
     authorize_one(account, spec, *request, db)?;
-    spec.all_guarded_words(request).try_for_each(|inner| {
+    spec.all_wrapped(request).try_for_each(|inner| {
         lookup(inner.name()).map_or(Ok(()), |spec| authorize_one(account, spec, inner, db))
     })
 }

@@ -6,25 +6,8 @@ use warlock_resp::Request;
 
 use super::COMMANDS;
 use crate::base::error::{CommandError, Outcome};
-use crate::commands::spec::{Class, CommandSpec, KeySpec, Place};
+use crate::commands::spec::{Class, CommandSpec, Counted, KeySpec, Place};
 use crate::keyspace::scope::statistics::Tally;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Counted {
-    Nothing,
-    /// Its one key, which is the first that it looks up.
-    First,
-    /// Every argument, each of which it looks up once.
-    Arguments,
-    /// The keys that it names.
-    Named,
-    /// The same twice, as Redis does.
-    NamedTwice,
-    /// The same if it replies the old value.
-    Returned,
-    /// The keys that it names and does not change.
-    Sources,
-}
 
 /// By the place of the command.
 static COUNTED: LazyLock<Vec<Counted>> =
@@ -37,15 +20,9 @@ impl Counted {
             spec.keys,
             [Some(KeySpec { place: Place::Range { first: 1, last: 1, .. }, .. }), None]
         );
-        match spec.name {
+        match spec.counted {
             _ if !spec.is_proxied() => Self::Nothing,
-            "memory" => Self::Nothing,
-            "exists" | "mget" | "touch" => Self::Arguments,
-            "xread" | "xreadgroup" => Self::NamedTwice,
-            "getdel" | "getex" | "getset" | "pfmerge" => Self::Named,
-            "xack" | "xackdel" | "xautoclaim" | "xclaim" => Self::Named,
-            "set" => Self::Returned,
-            "bitfield" => Self::Sources,
+            Some(counted) => counted,
             _ if spec.class == Class::Read && has_one_key => Self::First,
             _ if spec.class == Class::Read => Self::Named,
             _ if keys.any(|it| it.flags.starts_with("RO")) => Self::Sources,

@@ -12,7 +12,7 @@ pub(super) mod reserved;
 
 use warlock_resp::{Request, RequestSpans};
 
-use super::spec::CommandSpec;
+use super::spec::{CommandSpec, Renewal};
 use crate::base::placement::ODD;
 use crate::commands::{self};
 use crate::log::directive::Directive;
@@ -27,48 +27,49 @@ pub use reply::{command_reply, help_reply};
 pub(crate) use reply::{command_reply_in, help_in};
 
 impl CommandSpec {
-    /// Gives a connection command its place among those of a node, and the class that the state
-    /// machine knows it by.
+    /// Gives a connection command its place among those of a node, and the class and properties
+    /// that the state machine knows it by.
     #[must_use]
     pub fn registered(self, place: usize) -> Self {
-        Self {
-            place,
-            class: lookup(self.name.as_bytes()).map_or(self.class, |it| it.class),
-            ..self
-        }
+        let known = lookup(self.name.as_bytes()).unwrap_or(&self);
+        let properties = self.properties | known.properties;
+        Self { place, class: known.class, properties, renews: known.renews, ..self }
     }
 
     pub(crate) const fn is_of_module(&self) -> bool {
         self.place >= COUNT
     }
 
-    /// The command that `request` is about to execute, if that is another one.
-    #[must_use]
+    /// The words of the command that `request` wraps, of the one that this wraps, and so on.
     #[inline]
-    pub fn guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
-        let inner = self.guarded_words(request)?;
-        Some((lookup(inner.name())?, inner))
-    }
-
-    /// The words of the command that `request` guards, of the one that this guards, and so on.
-    #[inline]
-    pub fn all_guarded_words<'a>(
+    pub fn all_wrapped<'a>(
         &self,
         request: &Request<'a>,
     ) -> impl Iterator<Item = Request<'a>> + use<'a> {
-        let next = |inner: &Request<'a>| lookup(inner.name())?.guarded_words(inner);
-        std::iter::successors(self.guarded_words(request), next).filter(|inner| !inner.is_empty())
+        let next = |inner: &Request<'a>| lookup(inner.name())?.wrapped(inner);
+        std::iter::successors(self.wrapped(request), next).filter(|inner| !inner.is_empty())
     }
 
     /// The last of those commands.
     #[must_use]
     #[inline(always)]
     pub fn innermost<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
-        if self.is_guard { self.last_guarded(request) } else { None }
+        if self.wrapper.is_some() { self.last_wrapped(request) } else { None }
     }
 
-    fn last_guarded<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
-        let inner = self.all_guarded_words(request).last()?;
+    /// Whether `request` renews a lease, in whatever wrappers. It may be malformed.
+    #[must_use]
+    pub fn renewal(&self, request: &Request<'_>) -> Renewal {
+        let (spec, request) = self.innermost(request).unwrap_or((self, *request));
+        (spec.renews)(request)
+    }
+
+    pub(crate) fn is_built_in(name: &[u8]) -> bool {
+        lookup(name).is_some()
+    }
+
+    fn last_wrapped<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
+        let inner = self.all_wrapped(request).last()?;
         Some((lookup(inner.name())?, inner))
     }
 }

@@ -7,7 +7,9 @@ use crate::access::CATEGORIES;
 use crate::base::pattern::Pattern;
 use crate::base::version::Version;
 use crate::commands::spec::usage::{Argument, parse};
-use crate::commands::spec::{Class, CommandSpec, KeySpec, Place, migrated_keys};
+use crate::commands::spec::{
+    Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, Property, StoreOption, migrated_keys,
+};
 
 /// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
 /// have passed [`CommandSpec::check`].
@@ -135,7 +137,7 @@ fn get_keys(
     let Some(spec) = spec else {
         return reply.error("ERR Invalid command specified");
     };
-    if spec.keys[0].is_none() || spec.group == "pubsub" {
+    if spec.keys[0].is_none() || spec.group == Group::PubSub {
         return reply.error("ERR The command has no key arguments");
     }
     if !spec.accepts_length(words.len()) {
@@ -198,25 +200,30 @@ impl CommandSpec {
     /// Words about how it behaves, in the order of Redis.
     fn all_flags(&self) -> impl Iterator<Item = &'static str> {
         let own = match self.class {
-            _ if !self.subcommands.is_empty() || matches!(self.group, "pubsub" | "scripting") => "",
-            Class::Read if self.group == "server" && !self.flags.is_empty() => "",
+            _ if !self.subcommands.is_empty()
+                || matches!(self.group, Group::PubSub | Group::Scripting) =>
+            {
+                ""
+            }
+            Class::Read if self.group == Group::Server && !self.flags.words.is_empty() => "",
             Class::Read => "readonly",
             Class::Write => "write",
             Class::Connection(_) => "",
         };
-        own.split_whitespace().chain(self.flags.split_whitespace())
+        own.split_whitespace().chain(self.flags.words.split_whitespace())
     }
 
     /// The categories that `COMMAND` shows. Rules go by [`acl_categories`](super::acl_categories).
     pub fn all_categories(&self) -> impl Iterator<Item = &'static str> {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "most groups are also categories")]
         let of_group = match self.group {
-            "generic" if self.keys[0].is_some() || self.class == Class::Read => "keyspace",
-            "sorted-set" => "sortedset",
-            "transactions" => "transaction",
-            "lock" => "",
-            group => group,
+            Group::Generic if self.keys[0].is_some() || self.class == Class::Read => "keyspace",
+            Group::SortedSet => "sortedset",
+            Group::Transactions => "transaction",
+            Group::Lock => "",
+            group => group.name(),
         };
-        let speed = if self.has_flag("fast") { "fast" } else { "slow" };
+        let speed = if self.has_flag(Flag::Fast) { "fast" } else { "slow" };
         let is_one = move |category: &&str| {
             let access = self.all_flags().any(|flag| match *category {
                 "read" => flag == "readonly",
@@ -225,7 +232,7 @@ impl CommandSpec {
             });
             let is_own = self.subcommands.is_empty() && *category == of_group;
             // A rule such as `+@read` must not reveal the etcd keys.
-            if of_group == "etcd" {
+            if self.group == Group::Etcd {
                 return is_own;
             }
             access
@@ -268,7 +275,7 @@ impl CommandSpec {
 
     /// The keys among the words of a request, each with its flags; `None` if their number is wrong.
     fn keys_of<'a>(&self, words: &[&'a [u8]]) -> Option<Vec<(&'a [u8], &'static str)>> {
-        if self.name == "migrate" {
+        if self.has(Property::Migrates) {
             let (keys, flags) = (words.get(migrated_keys(words))?, self.keys[0]?.flags);
             return Some(keys.iter().map(|key| (*key, flags)).collect());
         }
@@ -296,10 +303,10 @@ impl CommandSpec {
             let flags = self.key_flags(spec, words);
             keys.extend(words.get(range)?.iter().step_by(step).map(|key| (*key, flags)));
         }
-        let stores: &[&str] = match self.name {
-            "sort" => &["STORE"],
-            "georadius" | "georadiusbymember" => &["STORE", "STOREDIST"],
-            _ => &[],
+        let stores: &[&str] = match self.store_option {
+            Some(StoreOption::Sort) => &["STORE"],
+            Some(StoreOption::Radius(_)) => &["STORE", "STOREDIST"],
+            None => &[],
         };
         for option in stores {
             let mut pairs = words.get(2..)?.windows(2);
@@ -314,10 +321,12 @@ impl CommandSpec {
         let has = |first: usize, option: &[u8]| {
             words.iter().skip(first).any(|word| word.eq_ignore_ascii_case(option))
         };
-        match self.name {
-            "set" if !has(3, b"GET") => "OW update",
-            "bitfield" if !has(2, b"SET") && !has(2, b"INCRBY") => "RO access",
-            _ => keys.flags.strip_suffix(" variable_flags").unwrap_or(keys.flags),
+        match () {
+            () if self.extra == Extra::Set && !has(3, b"GET") => "OW update",
+            () if self.extra == Extra::Bitfield && !has(2, b"SET") && !has(2, b"INCRBY") => {
+                "RO access"
+            }
+            () => keys.flags.strip_suffix(" variable_flags").unwrap_or(keys.flags),
         }
     }
 }
@@ -379,7 +388,7 @@ fn docs(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     let facts = [
         ("summary", spec.summary),
         ("since", spec.since),
-        ("group", spec.group),
+        ("group", spec.group.name()),
         ("complexity", spec.complexity),
     ];
     let pairs = facts.len()

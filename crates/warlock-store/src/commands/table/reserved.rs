@@ -6,16 +6,20 @@
 //! and remain unknown commands to the state machine.
 
 use crate::commands::spec::ConnectionCommand::{self, Echo, Ping, Select, Unwatch};
-use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::spec::{Class, CommandSpec, Property, Renewal};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[CommandSpec] = &[
     answered("ping", -1, Ping).light(), answered("echo", 2, Echo).light(),
     name("readonly", -1).light(), name("readwrite", 1).light(),
-    answered("select", 2, Select).light(), name("hello", -1), name("auth", -2), name("quit", -1),
-    name("reset", 1), name("multi", 1), name("exec", 1), name("discard", 1),
-    name("watch", -2).keys(1, -1, 1, "RO"), answered("unwatch", 1, Unwatch),
-    name("client", -2).subcommands(&[
+    answered("select", 2, Select).light(), name("hello", -1), name("auth", -2),
+    name("quit", -1).with(Property::Quits),
+    name("reset", 1), name("multi", 1).with(Property::BeginsTransaction),
+    name("exec", 1).with(Property::ExecutesTransaction).with(Property::MovesValue)
+        .renews(|_| Renewal::Possible),
+    name("discard", 1), name("watch", -2).keys(1, -1, 1, "RO").with(Property::Watches),
+    answered("unwatch", 1, Unwatch),
+    name("client", -2).with(Property::KeepsCaching).subcommands(&[
         name("client|setname", 3), name("client|getname", 2), name("client|id", 2),
         name("client|info", 2), name("client|list", -2), name("client|help", 2),
         name("client|setinfo", 4), name("client|kill", -3), name("client|no-evict", 3),

@@ -48,7 +48,7 @@ fn check_row(spec: &CommandSpec, name_words: usize) {
         return;
     }
     assert!(!spec.summary.is_empty() && !spec.summary.ends_with('.'), "{name}");
-    assert!(!spec.since.is_empty() && !spec.group.is_empty(), "{name}");
+    assert!(!spec.since.is_empty(), "{name}");
     assert!(!spec.complexity.is_empty(), "{name}");
     if spec.subcommands.is_empty() {
         let words = usage::parse(spec.usage).iter().map(usage::Argument::length_min).sum::<usize>();
@@ -107,5 +107,79 @@ fn only_capital_letters_are_made_lower_case() {
     for byte in 0..=u8::MAX {
         let word = [byte, b'Z', byte, b'@', 0xff, byte, b'[', byte];
         assert_eq!(start_of(&word).to_le_bytes(), *word.to_ascii_lowercase(), "{byte}");
+    }
+}
+
+/// Calls `check` with the request in `line`, alone and in each wrapper.
+fn in_each_wrapper(line: &str, check: impl Fn(&CommandSpec, &Request<'_>) -> bool) {
+    for wrapper in
+        ["", "LOCK.GUARD block 1 ", "session.once 1 2 ", "SESSION.ONCE 1 2 LOCK.GUARD g 1 "]
+    {
+        let line = format!("{wrapper}{line}");
+        let words = Vec::from_iter(line.split(' ').map(str::as_bytes));
+        let spec = lookup(words[0]).unwrap();
+        assert!(with_request(&words, |request| check(spec, request)), "{line}");
+    }
+}
+
+#[test]
+fn every_row_is_found_in_each_wrapper() {
+    for row in COMMANDS.iter().filter(|row| row.wrapper.is_none()) {
+        in_each_wrapper(&format!("{} a b c", row.name), |spec, request| {
+            let (inner, words) = spec.innermost(request).unwrap_or((spec, *request));
+            std::ptr::eq(inner, row)
+                && words.len() == 4
+                && (spec.moves_value() || !row.moves_value())
+        });
+    }
+}
+
+#[test]
+fn a_renewal_is_known_by_its_syntax_in_each_wrapper() {
+    for (line, expected) in [
+        ("SESSION.RENEW 1", Renewal::Only),
+        ("lock.extend block 1 100", Renewal::Only),
+        ("ETCD.LEASE renew 1", Renewal::Only),
+        ("ETCD.LEASE REVOKE 1", Renewal::Never),
+        ("ETCD.LEASE", Renewal::Never),
+        ("LOCK.ACQUIRE blocklist me PX 100", Renewal::Possible),
+        ("LOCK.ACQUIRE block block PX 100 NOTIFY block", Renewal::Possible),
+        ("LOCK.ACQUIRE job me PX 100 BLOCK 5", Renewal::OrWait),
+        ("LOCK.ACQUIRE", Renewal::Never),
+        ("EVAL x 0", Renewal::Possible),
+        ("EVALSHA x 0", Renewal::Possible),
+        ("FCALL f 0", Renewal::Possible),
+        ("FCALL_RO f 0", Renewal::Never),
+        ("EXEC", Renewal::Possible),
+        ("LOCK.CHECK job 1", Renewal::Never),
+        ("LOCK.GUARD job", Renewal::Never),
+        ("GET session.renew", Renewal::Never),
+    ] {
+        in_each_wrapper(line, |spec, request| spec.renewal(request) == expected);
+    }
+}
+
+#[test]
+fn a_row_declares_what_its_syntax_implies() {
+    use crate::commands::spec::{Flag, Group, Property, Rewrite};
+    for spec in COMMANDS {
+        let (name, is_rewritten) = (spec.name, spec.backing.rewrite != Rewrite::None);
+        let names_lock = spec.group == Group::Lock && spec.usage.starts_with("name");
+        assert_eq!(spec.names_lock(), names_lock, "{name}");
+        let runs_script = spec.group == Group::Scripting && spec.subcommands.is_empty();
+        assert_eq!(spec.runs_script(), runs_script, "{name}");
+        assert_eq!(spec.is_flush(), name.starts_with("flush") || name == "swapdb", "{name}");
+        assert!(!spec.is_flush() || spec.has(Property::Audited), "{name}");
+        if spec.is_proxied() {
+            assert!(!spec.has_flag(Flag::Blocking) || is_rewritten, "{name} would block Redis");
+            assert!(
+                !spec.usage.contains("cursor") || (spec.is_listing() && is_rewritten),
+                "{name}"
+            );
+        }
+        if matches!(spec.backing.rewrite, Rewrite::Expiry | Rewrite::TimeAndValue) {
+            assert_eq!(spec.has(Property::Dated), spec.usage.contains("unix-time"), "{name}");
+            assert_eq!(spec.has(Property::InMilliseconds), spec.usage.contains("milli"), "{name}");
+        }
     }
 }

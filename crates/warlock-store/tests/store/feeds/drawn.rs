@@ -7,7 +7,7 @@ use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Dialect, Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind, User};
 use warlock_store::{
-    COMMANDS, Class, CommandSpec, Directive, Event, Lookups, Process, Transaction, check,
+    COMMANDS, Class, CommandSpec, Directive, Event, Group, Lookups, Process, Transaction, check,
 };
 
 use crate::oracle::parsed;
@@ -16,7 +16,10 @@ use crate::oracle::parsed;
 fn specs() -> Vec<&'static CommandSpec> {
     let specs = COMMANDS.iter().filter(|it| !matches!(it.class, Class::Connection(_)));
     specs
-        .filter(|it| !["etcd", "feed", "lock", "pubsub", "scripting"].contains(&it.group))
+        .filter(|it| {
+            ![Group::Etcd, Group::Feed, Group::Lock, Group::PubSub, Group::Scripting]
+                .contains(&it.group)
+        })
         .collect()
 }
 

@@ -9,8 +9,8 @@ use warlock_store::conformance::{Dialect, Draw, MapEngine, Replica, with_request
 use warlock_store::entry::{ConnectionId, Head, Kind, User};
 use warlock_store::limits::{COMPOUND_ENGINE_READS, COMPOUND_REPLY_LENGTH, COMPOUND_SOURCE_LENGTH};
 use warlock_store::{
-    Addressee, Asking, COMMANDS, Class, CommandSpec, Compound, CompoundReader, Lookups, Observed,
-    Observer, ReadOutcome, Reader, Transaction,
+    Addressee, Asking, COMMANDS, Class, CommandSpec, Compound, CompoundReader, Group, Lookups,
+    Observed, Observer, ReadOutcome, Reader, Transaction,
 };
 
 use super::{NOW_US, apply, wide};
@@ -193,7 +193,7 @@ fn every_read_replies_as_in_the_log() {
     const UNEQUAL: [&str; 7] =
         ["hrandfield", "randomkey", "srandmember", "zrandmember", "keys", "scan", "object"];
     let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
-    let specs: Vec<_> = specs.filter(|spec| spec.group != "scripting").collect();
+    let specs: Vec<_> = specs.filter(|spec| spec.group != Group::Scripting).collect();
     for turn in 0..3 {
         let (mut replica, mut draw) = (Replica::new(crate::small_on(turn)), Draw(43));
         let (mut side, mut compared) = (Side::of(&replica.reader), 0);

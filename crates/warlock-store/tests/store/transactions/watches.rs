@@ -6,7 +6,7 @@ use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind};
 use warlock_store::limits::{EXPIRED_PER_BATCH, WATCH_KEPT_LONG_MS};
-use warlock_store::{COMMANDS, Class, Directive, Transaction, check};
+use warlock_store::{COMMANDS, Class, Directive, Group, Transaction, check};
 use warlock_support::needs;
 
 use super::{apply, push, run};
@@ -30,7 +30,9 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
     let (redis, mut draw) = (Redis::start(), Draw(5));
     let (mut watcher, mut writer, dialect) = (redis.connect(), redis.connect(), redis.dialect());
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write);
-    let specs = specs.filter(|it| !["etcd", "scripting", "lock", "pubsub"].contains(&it.group));
+    let specs = specs.filter(|it| {
+        ![Group::Etcd, Group::Scripting, Group::Lock, Group::PubSub].contains(&it.group)
+    });
     let specs = specs.filter(|it| dialect.has_command(it.name) && dialect.aborts_alike(it.name));
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.iter().any(|no| no.0 == it.name)).collect();
     let (mut different, mut aborted) = (BTreeMap::new(), 0);

@@ -2,7 +2,7 @@
 
 use warlock_paxos::mutant;
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Compound};
+use warlock_store::{Class, CommandSpec, Compound, Property};
 
 use super::Pipeline;
 use super::order::Start;
@@ -112,7 +112,8 @@ impl Pipeline {
     pub(super) fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
         let transaction = &self.state.transaction;
         // A serial is used in the log, also by a transaction of reads.
-        let is_read = exec.spec.name == "exec" && transaction.as_read().is_some();
+        let is_read =
+            exec.spec.has(Property::ExecutesTransaction) && transaction.as_read().is_some();
         let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
         let entry = load.map(|load| self.in_flight.entry(load, turn));
         if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use warlock_resp::Request;
 use warlock_store::access::{Access, Denial};
-use warlock_store::{CommandSpec, Context, Glimpse, authorize};
+use warlock_store::{CommandSpec, Context, Flag, Glimpse, authorize};
 
 use super::Pipeline;
 use super::local::call;
 use crate::api::worker::Bulletin;
-use crate::client::commands::{self, Command, Next};
+use crate::client::commands::{self, Command, Kind, Next};
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::ongoing::execution::{Executed, Execution};
 use crate::client::connection::recording::{note_denial, show_to_monitors};
@@ -151,7 +151,7 @@ impl Pipeline {
     ) -> Step {
         let request = queued.request();
         if let (Share::Act { .. }, Some(Glimpse { reply, .. })) = (queued.share, glimpse) {
-            if !reply.starts_with(b"-") && command.spec.name == "config" {
+            if !reply.starts_with(b"-") && command.is(Kind::Configuring) {
                 // For the parameters of this node that it sets too.
                 drop(command.call(request, &mut self.state, &mut Vec::new(), turn));
             }
@@ -212,7 +212,7 @@ fn judge_queued(
     request: Request<'_>,
     access: &Access,
 ) -> Result<(), Denial> {
-    if spec.has_flag("no_auth") {
+    if spec.has_flag(Flag::NoAuth) {
         return Ok(());
     }
     authorize(access.users.acting(state.login.user())?, spec, &request, state.database)

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use warlock_resp::{ReplyWriter, Request};
-use warlock_store::{CommandSpec, Directive};
+use warlock_store::{CommandSpec, Directive, Group};
 
 use super::Pipeline;
 use crate::api::worker::WorkerRequest;
@@ -190,7 +190,7 @@ pub(super) fn call(
     request: Request<'_>,
     turn: &mut Turn,
 ) -> Next {
-    let is_about_node = command.spec.group == "server";
+    let is_about_node = command.spec.group == Group::Server;
     if is_about_node {
         let now = turn.front.now();
         turn.stats.end_lap(now);

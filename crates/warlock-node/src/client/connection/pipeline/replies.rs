@@ -1,6 +1,6 @@
 //! Takes the replies of the log, and gives them to the client in the order of its requests.
 
-use warlock_store::CommandSpec;
+use warlock_store::{CommandSpec, Property};
 
 use super::Pipeline;
 use crate::api::replies::UNKNOWN;
@@ -126,7 +126,7 @@ impl Pipeline {
     #[inline]
     fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
         turn.stats.replied(Some(spec.name), reply);
-        if reply.starts_with(b"-") && spec.name == "watch" {
+        if reply.starts_with(b"-") && spec.has(Property::Watches) {
             self.state.transaction.note_failed_watch();
         }
         if let Some(database) = self.state.transaction.selected_by(reply) {

@@ -8,7 +8,7 @@
 //! [`order`](super::order) decides that.
 
 use warlock_resp::{Request, looks_like_http};
-use warlock_store::{Class, CommandSpec};
+use warlock_store::{Class, CommandSpec, Property, Renewal};
 
 use super::Pipeline;
 use super::order::{Awaited, Start};
@@ -130,7 +130,7 @@ impl Pipeline {
         let name = spec.name_of(&request);
         if !is_queued {
             turn.stats.replied(Some(name), reply);
-            count_call(&self.state, name, request, took, turn);
+            count_call(&self.state, (spec, name), request, took, turn);
         } else if reply.starts_with(b"-") {
             turn.stats.rejected(Some(name), reply);
         }
@@ -142,11 +142,14 @@ impl Pipeline {
     pub(super) fn refuse(&mut self, request: Request<'_>, text: String, turn: &mut Turn) -> Step {
         let (start, spec) = (self.output.buffer().len(), commands::find(request.name()));
         // The gateway sends a transaction in one piece. Without `MULTI`, its commands would run.
-        if self.state.login.origin().is_gateway && spec.is_some_and(|it| it.name == "multi") {
+        if self.state.login.origin().is_gateway
+            && spec.is_some_and(|it| it.has(Property::BeginsTransaction))
+        {
             self.state.transaction.begin(self.state.database);
         }
-        let is_exec =
-            spec.is_some_and(|it| it.name == "exec" || commands::is_exec_once(it, request));
+        let is_exec = spec.is_some_and(|it| {
+            it.has(Property::ExecutesTransaction) || commands::is_exec_once(it, request)
+        });
         let text = self.state.transaction.note_refusal(is_exec, text);
         turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
         self.state.replies.begin();
@@ -218,13 +221,11 @@ fn is_held_by_pause(
     turn: &Turn,
 ) -> bool {
     let writes = match (route, spec.class_of(&request)) {
+        (Route::Here(Needs::Transaction), _) if state.transaction.only_renews() => return false,
         (Route::Here(Needs::Transaction), Class::Connection(_)) => state.transaction.has_writes(),
         (Route::Here(Needs::Target), _) => true,
         (_, Class::Connection(_)) => return false,
-        _ if matches!(spec.name, "session.renew" | "lock.extend") => return false,
-        _ if spec.name == "etcd.lease" && request[1].eq_ignore_ascii_case(b"RENEW") => {
-            return false;
-        }
+        _ if spec.renewal(&request) == Renewal::Only => return false,
         _ => !turn.shared.store.only_reads(spec, &request),
     };
     writes || turn.orders.pauses(Class::Read)

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use warlock_resp::Request;
 
 use crate::access::{CATEGORIES, Rights, Selector};
-use crate::commands::spec::{Class, CommandSpec, KeySpec, Place, has_word};
+use crate::commands::spec::{Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, has_word};
 use crate::commands::table::COMMANDS;
 
 /// What access control knows of one command or subcommand.
@@ -24,44 +24,6 @@ pub(super) struct Profile {
     pub(super) uses_database: bool,
     pub(super) keys: [Option<(Place, Rights)>; 2],
     pub(super) extra: Extra,
-}
-
-/// What a command needs besides the keys in its row.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Extra {
-    None,
-    /// Everybody may run it.
-    Open,
-    /// It writes its key, and reads it with the option `GET`.
-    Set,
-    /// It reads its key, and writes it with some options.
-    Bitfield,
-    Sort,
-    /// From this place on, an option may name a key to store in.
-    Radius(usize),
-    /// Its options may name further locks, and a channel.
-    Lock,
-    /// It reads every key that has the word behind `PREFIX`.
-    Feed,
-    /// The ranges of an etcd transaction, or of the changes that are read.
-    Etcd,
-    Publish,
-    Subscribe {
-        is_pattern: bool,
-    },
-    /// The word at this place is a database.
-    Database(usize),
-    Copy,
-    Swap,
-    /// It reaches any key of the selected database (A5).
-    AllKeys(Rights),
-    /// It reaches any key of any database (A5).
-    AllDatabases(Rights),
-    Backup,
-    /// It reads and deletes its key, or the keys behind the option `KEYS`.
-    Migrate,
-    /// It hands out or replaces identities or keys, except with these verbs.
-    Identities(&'static [&'static str]),
 }
 
 /// One bit for each of the [`CATEGORIES`].
@@ -87,21 +49,23 @@ impl Profile {
     fn new(spec: &CommandSpec, place: Option<usize>) -> Self {
         let is_on_data = !matches!(spec.class, Class::Connection(_));
         let (categories, extra) = match () {
-            () if !is_on_data => (of_connection_command(spec.name), extra(spec.name)),
+            () if !is_on_data => {
+                (of_connection_command(spec.name), extra_of_connection_command(spec.name))
+            }
             () if spec.is_of_module() => of_module(spec),
-            () => (of_data_command(spec), extra(spec.name)),
+            () => (of_data_command(spec), spec.extra),
         };
-        let keys = match spec.group {
-            _ if matches!(extra, Extra::Set | Extra::Bitfield | Extra::Migrate) => [None; 2],
-            "pubsub" => [None; 2],
-            "lock" => [lock_name(spec), None],
-            _ => spec.keys.map(|keys| keys.map(|keys| (keys.place, rights(spec, &keys)))),
+        let keys = match () {
+            () if matches!(extra, Extra::Set | Extra::Bitfield | Extra::Migrate) => [None; 2],
+            () if spec.group == Group::PubSub => [None; 2],
+            () if spec.group == Group::Lock => [lock_name(spec), None],
+            () => spec.keys.map(|keys| keys.map(|keys| (keys.place, rights(spec, &keys)))),
         };
         let is_about_keys = keys[0].is_some()
             || extra == Extra::Migrate
             || (is_on_data
                 && ["keyspace", "read", "write"].iter().any(|it| categories.contain(it)));
-        let uses_database = is_about_keys && spec.group != "lock" && extra != Extra::Swap;
+        let uses_database = is_about_keys && spec.group != Group::Lock && extra != Extra::Swap;
         Self { name: spec.name, place, categories, uses_database, keys, extra }
     }
 
@@ -168,18 +132,8 @@ pub(super) fn of_connection_command(name: &str) -> Categories {
 const ADMIN: &str = "admin slow dangerous";
 
 fn of_data_command(spec: &CommandSpec) -> Categories {
-    let (added, removed) = match spec.name {
-        "dbsize" => ("read", ""),
-        "digest" => ("fast", "slow"),
-        "eval_ro" | "evalsha_ro" | "fcall_ro" | "object|help" | "xinfo|help" => ("", "read"),
-        "lock.force" => ("", "write"),
-        "pubsub|help" => ("", "pubsub"),
-        "shared.tag" => ("read", "write"),
-        "sort" | "sort_ro" => ("", "keyspace"),
-        "xgroup|help" => ("", "write"),
-        _ if spec.group == "lock" => ("lock", ""),
-        _ => ("", ""),
-    };
+    let of_group = if spec.group == Group::Lock { "lock" } else { "" };
+    let (added, removed) = spec.judged_as.unwrap_or((of_group, ""));
     let listed = spec.all_categories().fold(0, |bits, name| bits | Categories::bit(name));
     Categories((listed | Categories::of(added).0) & !Categories::of(removed).0)
 }
@@ -192,33 +146,16 @@ fn of_module(spec: &CommandSpec) -> (Categories, Extra) {
         false => ("write slow", Rights::BOTH),
     };
     let names_its_keys = spec.keys[0].is_some()
-        && !spec.has_flag("movablekeys")
+        && !spec.has_flag(Flag::MovableKeys)
         && !spec.name.starts_with("ft.")
         && !has_word(REACH_OTHER_KEYS, spec.name);
     (Categories::of(categories), if names_its_keys { Extra::None } else { Extra::AllKeys(rights) })
 }
 
-fn extra(name: &str) -> Extra {
+fn extra_of_connection_command(name: &str) -> Extra {
     match name {
         "auth" | "hello" | "quit" | "reset" => Extra::Open,
-        "set" => Extra::Set,
-        "bitfield" => Extra::Bitfield,
-        "sort" | "sort_ro" => Extra::Sort,
-        "georadius" => Extra::Radius(6),
-        "georadiusbymember" => Extra::Radius(5),
-        "lock.acquire" => Extra::Lock,
-        "feed.create" => Extra::Feed,
-        "etcd.txn" | "etcd.txn_ro" | "etcd.changes" => Extra::Etcd,
-        "etcd.compact" | "etcd.import" => Extra::AllKeys(Rights::WRITE),
-        "publish" | "spublish" => Extra::Publish,
-        "subscribe" | "ssubscribe" => Extra::Subscribe { is_pattern: false },
-        "psubscribe" => Extra::Subscribe { is_pattern: true },
         "select" => Extra::Database(1),
-        "move" => Extra::Database(2),
-        "copy" => Extra::Copy,
-        "swapdb" => Extra::Swap,
-        "flushdb" => Extra::AllKeys(Rights::WRITE),
-        "flushall" => Extra::AllDatabases(Rights::WRITE),
         "monitor" | "slowlog|get" | "slowlog|len" | "slowlog|reset" => {
             Extra::AllDatabases(Rights::READ)
         }
@@ -234,18 +171,16 @@ fn extra(name: &str) -> Extra {
 /// The name of a lock matches key patterns (A6), although `COMMAND` does not call it a key.
 fn lock_name(spec: &CommandSpec) -> Option<(Place, Rights)> {
     let rights = match spec.class == Class::Read {
-        _ if spec.is_guard => Rights::ANY,
+        _ if spec.wrapper.is_some() => Rights::ANY,
         true => Rights::READ,
         false => Rights::WRITE,
     };
-    let has_name =
-        spec.name.starts_with("lock.") && !matches!(spec.name, "lock.list" | "lock.scan");
-    has_name.then_some((Place::Range { first: 1, last: 1, step: 1 }, rights))
+    spec.names_lock().then_some((Place::Range { first: 1, last: 1, step: 1 }, rights))
 }
 
 fn rights(spec: &CommandSpec, keys: &KeySpec) -> Rights {
     let has = |flag: &str| has_word(keys.flags, flag);
-    let (reads, writes) = match spec.group == "module" {
+    let (reads, writes) = match spec.group == Group::Module {
         true => (true, spec.class == Class::Write),
         false => (has("access"), has("insert") || has("update") || has("delete")),
     };

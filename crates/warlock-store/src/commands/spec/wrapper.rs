@@ -1,0 +1,40 @@
+//! Commands that execute another command, which follows their own arguments.
+
+use warlock_resp::Request;
+
+use super::CommandSpec;
+
+/// A command that executes another one, and costs what that does.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Wrapper {
+    /// `LOCK.GUARD name token`
+    Guard,
+    /// `SESSION.ONCE session serial`
+    Once,
+}
+
+impl Wrapper {
+    /// The number of words before the wrapped command.
+    pub(crate) const LENGTH: usize = 3;
+
+    /// The wrapped command of a request for a wrapper. It may be empty or unknown.
+    #[inline]
+    pub(crate) fn inner(request: Request<'_>) -> Request<'_> {
+        request.skip(Self::LENGTH)
+    }
+}
+
+impl CommandSpec {
+    pub(crate) const fn wraps(mut self, wrapper: Wrapper) -> Self {
+        self.wrapper = Some(wrapper);
+        self
+    }
+
+    /// The words of the command that `request` wraps, if this is a wrapper. To ask what a request
+    /// does, use [`innermost`](Self::innermost).
+    #[must_use]
+    #[inline]
+    pub fn wrapped<'a>(&self, request: &Request<'a>) -> Option<Request<'a>> {
+        self.wrapper.map(|_| Wrapper::inner(*request))
+    }
+}
