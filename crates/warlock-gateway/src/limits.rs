@@ -147,6 +147,10 @@ pub(crate) const SCAN_STEPS_MAX: usize = 256;
 /// Names and arguments of all commands in one request.
 pub const COMMAND_WORDS_MAX: usize = 100_000;
 
+/// The longest body of a command that is parsed before the login, to see whether it renews a lease.
+/// A longer one is assumed to.
+pub(crate) const RENEWAL_PARSED_BYTES_MAX: usize = 16 * 1024;
+
 const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);
 
 /// The time between two pings on a WebSocket.

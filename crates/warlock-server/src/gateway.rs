@@ -23,7 +23,8 @@ use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Pee
 use warlock_node::Shared;
 use warlock_node::access::openness::{Openness, Port};
 use warlock_node::status::State;
-use warlock_store::{Class, CommandSpec};
+use warlock_resp::RequestSpans;
+use warlock_store::{Class, CommandSpec, Renewal};
 
 use self::announcer::Announcer;
 use self::apps::Apps;
@@ -246,6 +247,17 @@ impl Site for Host {
         self.announced.get().is_some_and(|name| name.eq_ignore_ascii_case(host))
     }
 
+    fn may_renew(words: &[impl AsRef<[u8]>]) -> bool {
+        let (mut bytes, mut spans) = (Vec::new(), RequestSpans::default());
+        for word in words.iter().map(AsRef::as_ref) {
+            spans.push(bytes.len()..bytes.len() + word.len());
+            bytes.extend_from_slice(word);
+        }
+        let request = spans.request(&bytes);
+        let renewal = warlock_store::lookup(request.name()).map(|spec| spec.renewal(&request));
+        matches!(renewal, Some(Renewal::Possible | Renewal::Only))
+    }
+
     fn announce_renewal(&self) -> impl Send {
         self.node.get().map(|(shared, _)| shared.stalls.relay_renewal(clock::now()))
     }
@@ -268,6 +280,21 @@ impl Site for Host {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_name_of_a_lock_does_not_hide_its_renewal() {
+        for (line, expected) in [
+            ("LOCK.ACQUIRE blocklist me PX 100", true),
+            ("SESSION.ONCE 1 1 LOCK.ACQUIRE block me PX 100", true),
+            ("LOCK.GUARD job 1 SESSION.RENEW 1", true),
+            ("FCALL renew 0", true),
+            ("FCALL_RO count 0", false),
+            ("LOCK.ACQUIRE job me PX 100 BLOCK 0", false),
+            ("BLPOP lock.extend 0", false),
+        ] {
+            assert_eq!(Host::may_renew(&Vec::from_iter(line.split(' '))), expected, "{line}");
+        }
+    }
 
     #[test]
     fn a_share_of_files_is_never_exceeded() {

@@ -3,7 +3,7 @@
 //! The status tells whether the request was executed (G2), not whether it has succeeded. An error
 //! that may follow an effect is therefore in the body of a 200. A used serial is such an effect.
 
-mod call;
+pub(super) mod call;
 mod outcome;
 mod treatment;
 

@@ -145,8 +145,7 @@ async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
     }
     let session = given.number("session");
     let ttl_ms = given.number("ttl").or(session.is_none().then_some(LEASE_TTL_MS));
-    // `BLOCK 0` would wait for ever.
-    let wait_ms = given.number("wait").filter(|ms| *ms > 0);
+    let wait_ms = wait_ms(&given);
     let permits = given.number("permits");
     let mut command = Command::new("LOCK.ACQUIRE").arg(&name).arg(&owner);
     for (option, number) in
@@ -170,6 +169,16 @@ async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
         }
         Err(problem) => Err(problem),
     }
+}
+
+/// Whether a request for a lock is valid, and does not wait.
+pub(super) fn acquires_at_once(uri: &Uri, body: &[u8]) -> bool {
+    Given::parse(ACQUIRE, uri, body).is_ok_and(|given| wait_ms(&given).is_none())
+}
+
+fn wait_ms(given: &Given) -> Option<u64> {
+    // `BLOCK 0` would wait for ever.
+    given.number("wait").filter(|ms| *ms > 0)
 }
 
 /// Inspect a lock

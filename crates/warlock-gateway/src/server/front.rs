@@ -95,7 +95,8 @@ impl<S: Site> Front<S> {
             seat.activity().phase = Phase::Running;
             DefaultBodyLimit::disable().apply(&mut request);
         }
-        let is_renewal = may_renew(request.method(), request.uri(), &bytes);
+        let is_renewal =
+            may_renew(request.method(), request.uri(), &bytes, |words| S::may_renew(words));
         let _renewal = is_renewal.then(|| self.site.announce_renewal());
         let length = bytes.len();
         if length > 0 {

@@ -65,6 +65,11 @@ pub trait Site: Encryption {
     /// Whether the node takes a request now that comes with or without TLS.
     fn standing(&self, is_tls: bool) -> Standing;
 
+    /// Whether the command with these words may renew a lease, and does not wait for a lock.
+    fn may_renew(_words: &[impl AsRef<[u8]>]) -> bool {
+        false
+    }
+
     /// Tells the node that a renewal has arrived, and is on its way until the result is dropped.
     fn announce_renewal(&self) -> impl Send {}
 

@@ -16,11 +16,11 @@ use crate::text;
 const FORMS: &str = r#"send a command as ["GET", "key"], or a list as [["GET", "key"], ...]"#;
 
 /// The name of a command, and its arguments.
-pub(super) type Words<'a> = Vec<Cow<'a, [u8]>>;
+pub(crate) type Words<'a> = Vec<Cow<'a, [u8]>>;
 
 /// What a client asks for. No command is empty.
 #[derive(Debug, PartialEq)]
-pub(super) enum Call<'a> {
+pub(crate) enum Call<'a> {
     One(Words<'a>),
     /// A transaction.
     List(Vec<Words<'a>>),
@@ -41,7 +41,7 @@ struct Object<'a> {
 struct Elements<'a>(Vec<&'a RawValue>);
 
 impl<'a> Call<'a> {
-    pub(super) fn parse(body: &'a [u8]) -> Result<Self, Problem> {
+    pub(crate) fn parse(body: &'a [u8]) -> Result<Self, Problem> {
         let list = match json::without_mark(body).trim_ascii_start().first() {
             Some(b'[') => match json::parse::<Elements<'_>>(body)?.0 {
                 list if list.first().is_some_and(|it| is_array(it)) => list,
@@ -71,7 +71,7 @@ impl<'a> Call<'a> {
         Ok(Self::List(commands))
     }
 
-    pub(super) fn commands(&self) -> &[Words<'a>] {
+    pub(crate) fn commands(&self) -> &[Words<'a>] {
         match self {
             Self::One(words) => std::slice::from_ref(words),
             Self::List(commands) => commands,
