@@ -16,11 +16,11 @@ use crate::base::limits::{
 };
 use crate::base::placement::ODD;
 use crate::base::version::Version;
-use crate::commands::Step;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
 use crate::commands::spec::{Class, CommandSpec};
+use crate::commands::step::Step;
 use crate::keyspace::pending::{Area, Outlook};
 use crate::keyspace::refusals::{Addressee, Context};
 use crate::keyspace::scope::compound::{Attempt, Obstacle};
@@ -251,10 +251,10 @@ impl Runner {
         scope.seed ^= self.draws.wrapping_mul(ODD);
         scope.begin_read();
         reply.begin_part();
-        let mut step = Step::new(scope, Some(&mut self.executor), request, reply);
-        let begun = context.and_then(|context| step.begin_observed(spec, context));
+        let (mut step, executor) = (Step::new(scope, request, reply), &mut self.executor);
+        let begun = context.and_then(|context| step.begin_observed(executor, spec, context));
         match spec.class {
-            Class::Read => step.execute(spec),
+            Class::Read => step.execute(executor, spec),
             Class::Connection(command) => answer_here(&mut step, command),
             Class::Write => {
                 if let Some(outlook) = step.scope.outlook {
@@ -264,7 +264,7 @@ impl Runner {
                 let (shared, may_compile) = (step.scope.shared, step.scope.locks.is_empty());
                 match self.catalog.find(shared, (spec, &request), may_compile) {
                     Some((script, digest)) if *self.digest.get_or_insert(digest) == digest => {
-                        let outcome = script.run(&mut step);
+                        let outcome = script.run(&mut step, executor);
                         step.conclude(spec, outcome);
                     }
                     Some(_) => step.scope.compound.obstruct(Obstacle::Changed),
@@ -272,7 +272,7 @@ impl Runner {
                 }
             }
         }
-        step.end_observed(begun);
+        step.end_observed(executor, begun);
     }
 
     /// Fails if there is no point in going on.

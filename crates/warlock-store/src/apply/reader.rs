@@ -14,7 +14,8 @@ use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
 use crate::commands::spec::{Class, CommandSpec, ScriptName, Stored, Work};
-use crate::commands::{self, Retry, proxy};
+use crate::commands::step::{Retry, look};
+use crate::commands::{self, proxy};
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 use crate::keyspace::pending::Outlook;
@@ -172,7 +173,7 @@ impl Reader {
                     scope.uses.decline();
                 }
                 scope.read_as(user);
-                commands::look(spec, &mut scope, (request, hashed), reply)
+                look(spec, &mut scope, (request, hashed), reply)
             };
             match outcome {
                 Ok(found) => {

@@ -10,11 +10,11 @@ use crate::base::error::{OVERFULL, Outcome};
 use crate::base::limits::TRANSACTION_WORK_MAX;
 use crate::base::placement::ODD;
 use crate::base::version::Feature;
-use crate::commands::Step;
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::once::{self, Call};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
+use crate::commands::step::Step;
 use crate::commands::table::lookup;
 use crate::features::clients::blocked::BlockMode;
 use crate::features::{clients, watches};
@@ -153,8 +153,8 @@ fn perform(
     let Some(first) = parts.first() else { return Vec::new() };
     scope.state_mut().begin_changes();
     scope.budget = Budget::of(TRANSACTION_WORK_MAX);
-    let step = &mut Step::new(scope, Some(executor), first.request(), reply);
-    let outcome = run(step, parts, subscriber.is_some());
+    let step = &mut Step::new(scope, first.request(), reply);
+    let outcome = run(step, executor, parts, subscriber.is_some());
     step.scope.state_mut().settings.notified = notified;
     step.scope.state_mut().events.has_new_tracker = false;
     match outcome {
@@ -172,6 +172,7 @@ fn perform(
 #[expect(clippy::disallowed_methods, reason = "they decide only what reads reply")]
 fn run<'s>(
     step: &mut Step<'s, '_, '_>,
+    executor: &mut Executor,
     parts: &'s [Part<'s>],
     may_subscribe: bool,
 ) -> Result<Vec<Passed>, &'static str> {
@@ -184,12 +185,11 @@ fn run<'s>(
             continue;
         };
         // Which protocol a kept reply is asked for in depends on its command.
-        if has_redis && !step.scope.is_kept && step.executor().pipeline.is_empty() {
+        if has_redis && !step.scope.is_kept && executor.pipeline.is_empty() {
             let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
             let protocol =
                 step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
-            let (executor, scope) = step.executor_and_scope();
-            executor.send_ahead(scope, [rest].into_iter(), Some(protocol));
+            executor.send_ahead(step.scope, [rest].into_iter(), Some(protocol));
         }
         step.request = request;
         step.scope.select(usize::from(db));
@@ -200,7 +200,7 @@ fn run<'s>(
         if lacks_memory && !has_redis && !mutant!(HalfTransaction) {
             return Err(OVERFULL);
         }
-        execute(step, may_subscribe);
+        execute(step, executor, may_subscribe);
         if step.scope.budget.is_exhausted() && !has_redis {
             let lacks_memory = step.scope.script_bytes == u64::MAX;
             return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
@@ -219,17 +219,17 @@ const TOO_MUCH_TOGETHER: &str = "ERR the transaction would work on too many elem
 const TOO_LARGE: &str = "ERR the scripts of the transaction need too much memory together: it was \
                          not executed. Do less in one transaction";
 
-fn execute(step: &mut Step<'_, '_, '_>, may_subscribe: bool) {
+fn execute(step: &mut Step<'_, '_, '_>, executor: &mut Executor, may_subscribe: bool) {
     let (shared, request) = (step.scope.shared, step.request);
-    let spec = match step.executor().commands.check_decided(shared, &request) {
+    let spec = match executor.commands.check_decided(shared, &request) {
         Ok(spec) => spec,
         Err(text) => return step.reply.error(&text),
     };
     let subscribes = may_subscribe && spec.is_subscription();
     step.block_mode = if subscribes { BlockMode::Allowed } else { BlockMode::Never };
-    let begun = step.begin_observed(spec, Context::Transaction);
+    let begun = step.begin_observed(executor, spec, Context::Transaction);
     match spec.class {
-        Class::Read | Class::Write => step.run(spec),
+        Class::Read | Class::Write => step.run(executor, spec),
         Class::Connection(ConnectionCommand::Ping) if may_subscribe && lacks_pushes(step.scope) => {
             step.reply.array(2);
             step.reply.bulk(b"pong");
@@ -237,7 +237,7 @@ fn execute(step: &mut Step<'_, '_, '_>, may_subscribe: bool) {
         }
         Class::Connection(command) => answer_here(step, command),
     }
-    step.end_observed(begun);
+    step.end_observed(executor, begun);
 }
 
 /// Whether the caller is subscribed in RESP2, where `PING` replies in the form of a message.

@@ -5,8 +5,9 @@ use std::ops::Range;
 use warlock_resp::Request;
 
 use super::args::Args;
+use super::step::Step;
 use super::strings::{checked_length, clamped_part, part};
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
+use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
 use crate::base::limits::BIT_OFFSET_MAX;
 use crate::base::placement::Key;
 use crate::base::version::Feature;

@@ -2,7 +2,8 @@
 
 use warlock_resp::mutant;
 
-use super::{CommandError, Outcome, Step, refuse};
+use super::step::Step;
+use super::{CommandError, Outcome, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::features::clients::blocked::{BlockMode, Wait};

@@ -1,6 +1,7 @@
 //! Commands on whole databases, and on the clock that they share.
 
-use super::{CommandError, Outcome, Step, parse_integer};
+use super::step::Step;
+use super::{CommandError, Outcome, parse_integer};
 use crate::access::Rights;
 use crate::base::limits::DATABASES;
 use crate::base::version::Feature;

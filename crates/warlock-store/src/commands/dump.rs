@@ -2,7 +2,8 @@
 
 use warlock_rdb::{Budget, Error};
 
-use super::{CommandError, Outcome, SYNTAX, Step, TOO_MUCH, refuse, to_usize};
+use super::step::Step;
+use super::{CommandError, Outcome, SYNTAX, TOO_MUCH, refuse, to_usize};
 use crate::base::deadline::Deadline;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Property, Rewrite, read, write};

@@ -1,10 +1,10 @@
 //! The commands through which the etcd API reaches its key space.
 
 use super::etcd_syntax::{has_verb, puts_nothing};
-use super::judge::judge_words;
 use super::spec::cost::nothing;
-use super::spec::{CommandSpec, Extra, LockTarget, Renewal, read, write};
-use super::{Args, SYNTAX, Step, etcd_syntax, pubsub, refuse};
+use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
+use super::step::{Host, Step};
+use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse};
 use crate::access::{Account, Rights};
 use crate::base::error::Outcome;
 use crate::features::etcd::request::Operation;
@@ -42,7 +42,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .light()
         .docs(SINCE, "O(1)", "Drop the history of etcd keys before a revision")
         .usage("revision"),
-    write("etcd.lease", -3, lease, GROWING, "etcd")
+    hosted("etcd.lease", -3, lease, GROWING, "etcd")
         .targets(LockTarget::Lease)
         .renews(|request| if has_verb(request, "RENEW") { Renewal::Only } else { Renewal::Never })
         .needs_no_room_if(|request| !has_verb(request, "GRANT"))
@@ -88,7 +88,7 @@ fn compact(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// Replies the id, the seconds to live and the revision.
-fn lease(step: &mut Step<'_, '_, '_>) -> Outcome {
+fn lease(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     let (mut args, id) = (step.args(1), step.integer(2)?);
     let [id, ttl] = match step.request.len() {
         4 if args.takes("GRANT") => {
@@ -99,7 +99,7 @@ fn lease(step: &mut Step<'_, '_, '_>) -> Outcome {
             [id, leases::renew(step.scope, &space, id)?]
         }
         3 if args.takes("REVOKE") => {
-            let may_force = may_force(step);
+            let may_force = may_force(step, host);
             leases::revoke(step.scope, id, may_force).map(|()| [id, 0])?
         }
         _ => return Err(SYNTAX),
@@ -110,10 +110,10 @@ fn lease(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// Whether the user could force every lock and delete every key that a lease may hold.
-fn may_force(step: &Step<'_, '_, '_>) -> bool {
+fn may_force(step: &Step<'_, '_, '_>, host: &dyn Host) -> bool {
     let (access, user) = step.scope.asker();
     access.users.acting(user).is_ok_and(Account::has_all_keys)
-        && judge_words(&access, (user, 0), &[b"lock.force", b"", b""]).is_ok()
+        && host.allows(&access, user, &[b"lock.force", b"", b""])
 }
 
 fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {

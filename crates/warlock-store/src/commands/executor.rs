@@ -1,17 +1,20 @@
 //! Finds the command of a request, and executes it as a step of the log.
 
+use std::mem;
 use std::sync::Arc;
 
-use warlock_resp::{ReplyWriter, Request};
+use warlock_resp::{ReplyWriter, Request, mutant};
 
-use super::Step;
+use super::REPLY_TOO_LONG;
 use super::args::parse_database;
-use super::observer::Observation;
+use super::observer::{Begun, Observation};
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
 use super::script_host::Scripts;
 use super::spec::{Class, CommandSpec, ConnectionCommand};
+use super::step::Step;
 use super::table::{RequestShape, check, check_version, lookup, wrong_arity};
+use crate::base::error::{OVERFULL, TOO_MUCH};
 use crate::features::clients::blocked::{BlockMode, Turn, Wait};
 use crate::features::clients::queues::{Dispatcher, Retried};
 use crate::keyspace::Keyspace;
@@ -135,12 +138,12 @@ impl Executor {
             }
         };
         let hashed = request.arg(1).and_then(|key| self.hashed.find(scope.hasher, key));
-        let mut step = Step::new(&mut scope, Some(self), *request, reply);
+        let mut step = Step::new(&mut scope, *request, reply);
         (step.block_mode, step.hashed) = (block_mode, hashed);
         let is_new = !matches!(block_mode, BlockMode::Retry(_));
-        let begun = if is_new { step.begin_observed(spec, Context::TopLevel) } else { None };
-        step.run(spec);
-        step.end_observed(begun);
+        let begun = if is_new { step.begin_observed(self, spec, Context::TopLevel) } else { None };
+        step.run(self, spec);
+        step.end_observed(self, begun);
         step.wait
     }
 }
@@ -163,6 +166,78 @@ impl Dispatcher for Executor {
         self.pipeline.ask(scope, words)
     }
 }
+
+impl<'s> Step<'s, '_, '_> {
+    /// Executes its request, which is in the log.
+    pub(crate) fn run(&mut self, executor: &mut Executor, spec: &CommandSpec) {
+        if self.scope.shared.redis.is_some() && spec.is_proxied() {
+            return self.proxy(executor, spec);
+        }
+        let is_read = spec.class == Class::Read;
+        self.is_read = is_read;
+        if self.skips(spec) {
+            return;
+        }
+        self.scope.notification = spec.notification;
+        if self.lacks_memory(spec) {
+            return self.reply.error(OVERFULL);
+        }
+        self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
+        if is_read {
+            mem::swap(&mut self.scope.budget, &mut self.reads);
+        }
+        // Each of many reads in a transaction may be long.
+        match is_read && self.scope.budget.is_exhausted() && !mutant!(AnyAmountOfWork) {
+            true => self.reply.error(&TOO_MUCH.text(spec.name)),
+            false => self.execute(executor, spec),
+        }
+        if is_read {
+            if self.is_read_cut() {
+                // Others would not find room either, and only after as much work.
+                self.reply_max = 0;
+                self.scope.budget.charge(self.scope.shared.work_max() / CUT_REPLIES_MAX);
+                self.reply.refuse_if_cut(REPLY_TOO_LONG);
+            }
+            mem::swap(&mut self.scope.budget, &mut self.reads);
+        }
+    }
+
+    /// Calls the function of its request, and replies its error.
+    #[inline(always)]
+    pub(crate) fn execute(&mut self, executor: &mut Executor, spec: &CommandSpec) {
+        let outcome = self.call(Some(executor), spec);
+        self.conclude(spec, outcome);
+    }
+
+    /// Tells the observer that the request of this step begins.
+    #[inline]
+    pub(crate) fn begin_observed<'c>(
+        &mut self,
+        executor: &mut Executor,
+        spec: &'c CommandSpec,
+        context: Context,
+    ) -> Option<Begun<'c>>
+    where
+        's: 'c,
+    {
+        let (is_sent_ahead, place) = (!executor.pipeline.is_empty(), (self.scope.db, context));
+        let observation = &mut executor.observation;
+        let begun = observation.begin((spec, self.request), place, is_sent_ahead, self.reply)?;
+        self.scope.lookups.switch(observation.client.is_some());
+        Some(begun)
+    }
+
+    /// Tells it of the end.
+    #[inline]
+    pub(crate) fn end_observed(&mut self, executor: &mut Executor, begun: Option<Begun<'_>>) {
+        if let Some(begun) = begun {
+            executor.observation.end(&begun, self.reply, self.scope.lookups.take());
+        }
+    }
+}
+
+/// After so many replies that were too long, the reads of a transaction are not even tried.
+const CUT_REPLIES_MAX: u64 = 16;
 
 /// Answers one of the few commands about the connection that a transaction or a script may have.
 pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionCommand) {

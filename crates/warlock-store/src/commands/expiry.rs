@@ -1,7 +1,8 @@
 //! Deadlines: giving, taking and asking for them.
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step, parse_integer, refuse};
+use super::step::Step;
+use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
 use crate::base::deadline::{Clock, Deadline};
 use crate::commands::spec::{Answer, CommandSpec, Growth, Property, Rewrite, read, write};
 use crate::features::locks::Locks;

@@ -3,10 +3,9 @@
 use warlock_resp::Request;
 
 use super::spec::{CommandSpec, Extra, Group, Property, read, write};
+use super::step::Step;
 use super::streams::ids::reply_id;
-use super::{
-    Args, CommandError, Outcome, Step, TOO_MUCH, refuse, reply_entry_number, reply_number,
-};
+use super::{Args, CommandError, Outcome, TOO_MUCH, refuse, reply_entry_number, reply_number};
 use crate::base::limits::{
     FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
     FEEDS_PER_KEY,

@@ -13,14 +13,15 @@ use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS};
+use super::step::{Host, Step};
 use super::{
-    CommandError, NO_ROOM, Outcome, SYNTAX, Step, refuse, reply_bytes, reply_entry_number,
+    CommandError, NO_ROOM, Outcome, SYNTAX, refuse, reply_bytes, reply_entry_number,
     wrong_subcommand,
 };
 use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use crate::base::pattern::Pattern;
 use crate::commands::script_call::{Call, Sha};
-use crate::commands::spec::{CommandSpec, Renewal, ScriptName, write};
+use crate::commands::spec::{CommandSpec, Renewal, ScriptName, hosted};
 use crate::features::scripts::{Flags, Invocation, is_name};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -29,53 +30,53 @@ const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeede
 const ALL: &str = "O(N) for N functions";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("fcall", -3, |step| call(step, false), RUNS, "scripting")
+    hosted("fcall", -3, |step, host| call(step, host, false), RUNS, "scripting")
         .runs(ScriptName::Function)
         .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("7.0.0", DEPENDS, "Call a function")
         .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
-    write("fcall_ro", -3, |step| call(step, true), READS, "scripting")
+    hosted("fcall_ro", -3, |step, host| call(step, host, true), READS, "scripting")
         .runs(ScriptName::Function)
         .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Call a function that changes nothing")
         .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
-    write("function", -2, function, "", "scripting")
+    hosted("function", -2, function, "", "scripting")
         .docs("7.0.0", "Depends on the subcommand", "Manage libraries of functions")
         .subcommands(&[
-            write("function|delete", 3, function, "write noscript", "scripting")
+            hosted("function|delete", 3, function, "write noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Delete a library")
                 .usage("library-name"),
-            write("function|dump", 2, function, "noscript", "scripting").docs(
+            hosted("function|dump", 2, function, "noscript", "scripting").docs(
                 "7.0.0",
                 ALL,
                 "Get all libraries in the format of Redis",
             ),
-            write("function|flush", -2, function, "write noscript", "scripting")
+            hosted("function|flush", -2, function, "write noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Delete all libraries")
                 .usage("[ASYNC | SYNC]"),
-            write("function|help", 2, function, "loading stale", "scripting").help_docs("7.0.0"),
-            write("function|kill", 2, function, "noscript allow_busy", "scripting")
+            hosted("function|help", 2, function, "loading stale", "scripting").help_docs("7.0.0"),
+            hosted("function|kill", 2, function, "noscript allow_busy", "scripting")
                 .tips("request_policy:all_shards response_policy:one_succeeded")
                 .docs("7.0.0", "O(1)", "Wait for the function that runs: each ends by itself"),
-            write("function|list", -2, function, "noscript", "scripting")
+            hosted("function|list", -2, function, "noscript", "scripting")
                 .tips("nondeterministic_output_order")
                 .docs("7.0.0", ALL, "Describe libraries and their functions")
                 .usage("[LIBRARYNAME library-name-pattern] [WITHCODE]"),
-            write("function|load", -3, function, "write denyoom noscript", "scripting")
+            hosted("function|load", -3, function, "write denyoom noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Add a library")
                 .usage("[REPLACE] function-code"),
-            write("function|restore", -3, function, "write denyoom noscript", "scripting")
+            hosted("function|restore", -3, function, "write denyoom noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Add the libraries that FUNCTION DUMP returned")
                 .usage("serialized-value [FLUSH | APPEND | REPLACE]"),
-            write("function|stats", 2, function, "noscript allow_busy", "scripting")
+            hosted("function|stats", 2, function, "noscript allow_busy", "scripting")
                 .tips("nondeterministic_output request_policy:all_shards response_policy:special")
                 .docs("7.0.0", ALL, "Count libraries and functions"),
         ]),
@@ -100,22 +101,22 @@ struct Libraries {
     functions: BTreeMap<Vec<u8>, Function>,
 }
 
-fn call(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+fn call(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, only_reads: bool) -> Outcome {
     let name = step.arg(1).to_ascii_lowercase();
     let function = find(step.scope, &name)?.ok_or(script::NO_FUNCTION)?;
     step.integer(2).map_err(|_| script::BAD_KEY_COUNT)?;
     let (words, keys) = scripting::keys_and_arguments(step)?;
-    let chunk = match step.compiled(Sha(function.sha), function.length)? {
+    let chunk = match host.compiled(step, Sha(function.sha), function.length)? {
         Some(chunk) => chunk,
         None => {
             let source = source(step.scope, &function.library)?.unwrap_or_default();
-            compile(step, Sha(function.sha), &source)?
+            compile(host, Sha(function.sha), &source)?
         }
     };
     let (keys, arguments) = words.split_at(keys);
     let invocation = Invocation { chunk: &chunk, function: Some(&name), keys, arguments };
     let flags = Some(Flags::from_byte(function.flags));
-    step.run_script(Call { invocation, name: function.name.as_bytes(), flags, only_reads })
+    host.run_script(step, Call { invocation, name: function.name.as_bytes(), flags, only_reads })
 }
 
 /// Whether the function with this name exists, and has the flag `no-writes`.
@@ -133,13 +134,13 @@ pub(super) fn source(scope: &mut Scope<'_>, library: &[u8]) -> Outcome<Option<Ve
     field(scope, LIBRARIES, library)
 }
 
-fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
+fn function(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     let mut all = Libraries::read(step.scope)?;
     match &word[..] {
         b"load" | b"restore" if step.scope.state().lacks_room() => refuse(NO_ROOM),
-        b"load" => load(step, all),
-        b"restore" => restore(step, all),
+        b"load" => load(step, host, all),
+        b"restore" => restore(step, host, all),
         b"delete" if !all.remove(step.arg(2)) => refuse("ERR Library not found"),
         b"delete" => all.write(step.scope).and_then(|()| step.ok()),
         b"flush" if step.request.len() > 3 => refuse(wrong_subcommand("FUNCTION", "flush")),
@@ -157,23 +158,23 @@ fn function(step: &mut Step<'_, '_, '_>) -> Outcome {
             count(&all, step.reply);
             Ok(())
         }
-        _ => step.help("function"),
+        _ => step.help(COMMANDS),
     }
 }
 
-fn load(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
+fn load(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, mut all: Libraries) -> Outcome {
     let mut args = step.args(2);
     let replaces = args.takes_option("REPLACE");
     let source = args.next()?;
     if !args.is_empty() {
         return refuse(format!("ERR Unknown option given: {}", shown(source)));
     }
-    let name = all.add(step, source, replaces)?;
+    let name = all.add(step, host, source, replaces)?;
     all.write(step.scope)?;
     step.reply_bulk(&name)
 }
 
-fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
+fn restore(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, mut all: Libraries) -> Outcome {
     let policy = step.request.arg(3).unwrap_or(b"APPEND").to_ascii_uppercase();
     match &policy[..] {
         _ if step.request.len() > 4 => return refuse(wrong_subcommand("FUNCTION", "restore")),
@@ -191,7 +192,7 @@ fn restore(step: &mut Step<'_, '_, '_>, mut all: Libraries) -> Outcome {
         &Budget::new(RESTORED_MAX),
     );
     for source in sources.map_err(super::dump::malformed)? {
-        all.add(step, &source, policy == b"REPLACE")?;
+        all.add(step, host, &source, policy == b"REPLACE")?;
     }
     all.write(step.scope).and_then(|()| step.ok())
 }
@@ -270,6 +271,7 @@ impl Libraries {
     fn add(
         &mut self,
         step: &mut Step<'_, '_, '_>,
+        host: &mut dyn Host,
         source: &[u8],
         replaces: bool,
     ) -> Outcome<Vec<u8>> {
@@ -277,9 +279,9 @@ impl Libraries {
         if self.remove(&library) && !replaces {
             return refuse(format!("ERR Library '{}' already exists", shown(&library)));
         }
-        let chunk = step.compiled(sha, source.len())?;
-        let chunk = chunk.map_or_else(|| compile(step, sha, source), Ok)?;
-        let registered = step.register(&chunk)?;
+        let chunk = host.compiled(step, sha, source.len())?;
+        let chunk = chunk.map_or_else(|| compile(host, sha, source), Ok)?;
+        let registered = host.register(step, &chunk)?;
         step.scope.work(self.functions.len() as u64)?;
         if registered.is_empty() {
             return refuse("ERR No functions registered");
@@ -356,8 +358,8 @@ fn parse_name(source: &[u8]) -> Outcome<&[u8]> {
     }
 }
 
-fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
-    let chunk = step.compile(sha, CHUNK, source);
+fn compile(host: &mut dyn Host, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
+    let chunk = host.compile(sha, CHUNK, source);
     Ok(chunk.map_err(|text| format!("ERR Error compiling function: {text}"))?)
 }
 

@@ -5,7 +5,8 @@
 
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
-use super::{CommandError, Outcome, Step, parse_integer, refuse, reply_bytes};
+use super::step::Step;
+use super::{CommandError, Outcome, parse_integer, refuse, reply_bytes};
 use crate::base::deadline::{Clock, Deadline};
 use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, Proxying, read, write};

@@ -5,7 +5,8 @@ use warlock_resp::{Protocol, ReplyWriter, decimal};
 use super::numbers::parse_float;
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
-use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, Step, reply_bytes, to_usize};
+use super::step::Step;
+use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, reply_bytes, to_usize};
 use crate::base::number::LongDouble;
 use crate::base::placement::Key;
 use crate::commands::spec::{

@@ -9,7 +9,8 @@ mod recent;
 use std::borrow::Cow;
 use std::ops::Range;
 
-use super::{CommandError, Outcome, Step};
+use super::step::Step;
+use super::{CommandError, Outcome};
 use crate::base::placement::Key;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, write};

@@ -2,7 +2,8 @@
 
 use warlock_resp::decimal;
 
-use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, databases, refuse};
+use super::step::Step;
+use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, databases, refuse};
 use crate::base::placement::Hasher;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Extra, Growth, Property, Rewrite, read, write};
@@ -214,7 +215,7 @@ const SAME_OBJECT: CommandError =
 fn object(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        return step.help("object");
+        return step.help(COMMANDS);
     }
     let (key, hasher) = (step.key(2), step.scope.hasher);
     let is_counted = matches!(step.scope.meter().ranking, Ranking::Frequency { .. });

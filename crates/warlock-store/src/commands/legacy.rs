@@ -8,8 +8,8 @@
 use warlock_rdb::Formats;
 use warlock_resp::Request;
 
-use super::Function;
 use super::spec::CommandSpec;
+use super::step::Function;
 use crate::base::version::{Feature, Version};
 use crate::features::scripts::Dialect;
 

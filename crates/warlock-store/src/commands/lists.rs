@@ -4,9 +4,10 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::blocking::parse_seconds;
+use super::step::Step;
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, parse_count, parse_integer, positions,
-    refuse, reply_bytes, reply_number, to_usize,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, parse_count, parse_integer, positions, refuse,
+    reply_bytes, reply_number, to_usize,
 };
 use crate::base::placement::Key;
 use crate::commands::spec::{

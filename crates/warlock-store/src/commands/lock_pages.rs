@@ -10,8 +10,9 @@ use super::locks::{left_ms, shown};
 use super::scan::{
     CURSOR_END, CURSOR_MAX, CURSOR_SHIFT, PATTERN_TOO_LONG, PageEnd, begin_page, parse_cursor,
 };
+use super::step::Step;
 use super::{
-    Outcome, SYNTAX, Step, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
+    Outcome, SYNTAX, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
 };
 use crate::access::{Access, Account};
 use crate::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};

@@ -5,8 +5,9 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
+use super::step::{Host, Step};
 use super::{
-    CommandError, NO_ROOM, Outcome, SYNTAX, Step, parse_integer, refuse, reply_bytes, reply_number,
+    CommandError, NO_ROOM, Outcome, SYNTAX, parse_integer, refuse, reply_bytes, reply_number,
 };
 use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
@@ -14,7 +15,7 @@ use crate::base::limits::{
 use crate::base::pattern::Pattern;
 use crate::commands::spec::{
     Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Property, Renewal, Wrapper,
-    read, write,
+    hosted, read, write,
 };
 use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
@@ -66,7 +67,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .sweeps()
         .docs(SINCE, CLAIMS, "Take a lock from all who hold it, or from one, and log why")
         .usage("name reason [TOKEN token]"),
-    write("lock.guard", -4, guard, "noscript", "lock")
+    hosted("lock.guard", -4, guard, "noscript", "lock")
         .targets(LockTarget::Lock)
         .wraps(Wrapper::Guard)
         .docs(SINCE, "That of the command", "Execute a command only while a token holds a lock")
@@ -367,16 +368,14 @@ pub(super) fn count_after(
     step.block(Wait::for_sweep(number, i64::try_from(count).unwrap_or(i64::MAX)))
 }
 
-fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
+fn guard(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     parse_number(step.arg(2))?;
     let request = Wrapper::inner(step.request);
-    let (executor, scope) = step.executor_and_scope();
-    let spec = executor.commands.check(scope.shared, &request);
+    let spec = host.check(step.scope.shared, &request);
     let spec = spec.map_err(|text| CommandError::Refused(text.into()))?;
     let is_on_data = !matches!(spec.class_of(&request), Class::Connection(_));
     // A guard around a command that the table lacks is judged when it runs.
-    let wraps_known =
-        spec.wrapped(&request).is_some_and(|inner| CommandSpec::is_built_in(inner.name()));
+    let wraps_known = spec.wrapped(&request).is_some_and(|inner| host.is_built_in(inner.name()));
     let wraps = wraps_known || spec.wrapper == Some(Wrapper::Once);
     if !is_on_data || spec.is_subscription() || wraps || spec.group == Group::Etcd {
         return refuse("ERR only a command on data, or a script, can be guarded");
@@ -385,7 +384,7 @@ fn guard(step: &mut Step<'_, '_, '_>) -> Outcome {
         held(step)?;
     }
     (step.request, step.block_mode) = (request, BlockMode::Never);
-    step.run(spec);
+    host.run(step, spec);
     Ok(())
 }
 

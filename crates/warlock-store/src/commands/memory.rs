@@ -1,8 +1,8 @@
 //! `MEMORY USAGE`. The other subcommands are connection commands.
 
-use super::{Outcome, SYNTAX, Step, refuse, reply_number};
-use crate::commands::spec::{CommandSpec, Counted, Property, read};
-use crate::commands::table::reserved;
+use super::step::Step;
+use super::{Outcome, SYNTAX, refuse, reply_number};
+use crate::commands::spec::{CommandSpec, Counted, Property, read, reserved};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
     .with(Property::ConfinedToKeys)
@@ -10,11 +10,11 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "ser
     .counts(Counted::Nothing)
     .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")
     .subcommands(&[
-        reserved::name("memory|doctor", 2),
-        reserved::name("memory|help", 2),
-        reserved::name("memory|malloc-stats", 2),
-        reserved::name("memory|purge", 2),
-        reserved::name("memory|stats", 2),
+        reserved("memory|doctor", 2),
+        reserved("memory|help", 2),
+        reserved("memory|malloc-stats", 2),
+        reserved("memory|purge", 2),
+        reserved("memory|stats", 2),
         read("memory|usage", -3, usage, "", "server")
             .key_at(2, "RO")
             .docs("4.0.0", "O(1)", "Tell how much memory a key takes, by the account of the data")

@@ -1,6 +1,7 @@
 //! Commands that count.
 
-use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, Step, parse_integer};
+use super::step::Step;
+use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, parse_integer};
 use crate::base::number::LongDouble;
 use crate::commands::spec::{CommandSpec, cost, write};
 use crate::value::item::Item;

@@ -4,7 +4,8 @@ use sha2::{Digest, Sha256};
 use warlock_resp::{ReplyWriter, decimal};
 
 use super::spec::{CommandSpec, read, write};
-use super::{Args, CommandError, Outcome, Step, refuse, reply_entry_number};
+use super::step::Step;
+use super::{Args, CommandError, Outcome, refuse, reply_entry_number};
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{OBJECT_MEMBER_LENGTH, OBJECT_OPERATIONS_MAX};
 use crate::features::objects::clients::Clients;

@@ -8,7 +8,6 @@ use std::fmt::Debug;
 
 use warlock_resp::{ReplyWriter, Request};
 
-use super::Step;
 use super::spec::CommandSpec;
 use crate::keyspace::counts::Lookups;
 use crate::keyspace::refusals::{Addressee, Context};
@@ -106,34 +105,6 @@ impl Observation {
     pub(crate) fn refuse(&mut self, name: Option<&'static str>, error: &str) {
         if let Some(observer) = self.observer.as_mut().filter(|_| self.client.is_some()) {
             observer.refuse(name, error);
-        }
-    }
-}
-
-impl<'s> Step<'s, '_, '_> {
-    /// Tells the observer that the request of this step begins.
-    #[inline]
-    pub(crate) fn begin_observed<'c>(
-        &mut self,
-        spec: &'c CommandSpec,
-        context: Context,
-    ) -> Option<Begun<'c>>
-    where
-        's: 'c,
-    {
-        let executor = self.executor.as_deref_mut()?;
-        let (is_sent_ahead, place) = (!executor.pipeline.is_empty(), (self.scope.db, context));
-        let observation = &mut executor.observation;
-        let begun = observation.begin((spec, self.request), place, is_sent_ahead, self.reply)?;
-        self.scope.lookups.switch(observation.client.is_some());
-        Some(begun)
-    }
-
-    /// Tells it of the end.
-    #[inline]
-    pub(crate) fn end_observed(&mut self, begun: Option<Begun<'_>>) {
-        if let (Some(begun), Some(executor)) = (begun, self.executor.as_deref_mut()) {
-            executor.observation.end(&begun, self.reply, self.scope.lookups.take());
         }
     }
 }

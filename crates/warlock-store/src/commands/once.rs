@@ -12,7 +12,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::executor::Executor;
 use super::locks::parse_number;
-use super::{CommandError, NO_ROOM, Outcome, Step, parse_count, proxy, refuse};
+use super::step::{KEPT_ROOM, Step};
+use super::{CommandError, NO_ROOM, Outcome, parse_count, proxy, refuse};
 use crate::base::limits::KEPT_REPLY_LENGTH;
 use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
 use crate::commands::table::lookup;
@@ -21,14 +22,6 @@ use crate::keyspace::events::LOST_REPLY;
 use crate::keyspace::scope::Scope;
 use crate::log::entry::User;
 use crate::log::transaction::Serial;
-
-/// The room for a kept reply on any node. No string is left out before the reply is too long to be
-/// kept, so all replicas agree on whether it is.
-const ROOM: usize = 2 * KEPT_REPLY_LENGTH;
-
-/// The least limit for the reply to a read that is kept. Unlike the room, a limit also counts the
-/// header of the last string. With this margin, no node cuts a read that fits the room.
-pub(super) const READ_LIMIT_MIN: usize = ROOM + 32;
 
 impl Serial {
     /// Reads the session and the serial of a request for `SESSION.ONCE`.
@@ -62,14 +55,13 @@ impl CommandSpec {
 
 impl Step<'_, '_, '_> {
     /// Executes `SESSION.ONCE`.
-    pub(super) fn run_once(&mut self) -> Outcome {
+    pub(super) fn run_once(&mut self, executor: &mut Executor) -> Outcome {
         if self.scope.state().undo.is_some() {
             return refuse(CommandSpec::ONCE_QUEUED);
         }
         let serial = Serial::parse(self.request)?;
         let request = Wrapper::inner(self.request);
         let commands = [(self.scope.db, request)];
-        let executor = self.executor.as_deref_mut().expect(super::IN_LOG);
         let spec = executor.commands.check(self.scope.shared, &request)?;
         let (last, words) = admit(self.scope, executor, (spec, request))?;
         if matches!(last.class_of(&words), Class::Connection(_)) {
@@ -84,7 +76,7 @@ impl Step<'_, '_, '_> {
             if last.needs_room(&words) && scope.state().lacks_room_for(need) {
                 return reply.error(NO_ROOM);
             }
-            Step::new(scope, Some(executor), request, reply).run(spec);
+            Step::new(scope, request, reply).run(executor, spec);
         })
     }
 }
@@ -137,11 +129,11 @@ impl Call<'_> {
             return Ok(());
         }
         let mut bytes = Vec::new();
-        let mut aside = reply.aside(&mut bytes, ROOM);
+        let mut aside = reply.aside(&mut bytes, KEPT_ROOM);
         (scope.is_kept, executor.scripts.has_written) = (true, false);
         execute(scope, executor, &mut aside);
         scope.is_kept = false;
-        let is_beyond_room = aside.longest() > ROOM;
+        let is_beyond_room = aside.longest() > KEPT_ROOM;
         let is_short = aside.longest() <= KEPT_REPLY_LENGTH;
         #[expect(clippy::disallowed_methods, reason = "it decides only what the client is sent")]
         let is_lost = aside.is_out_of_bounds();

@@ -22,11 +22,11 @@ use self::pipeline::Run;
 use self::rewrite::is_option;
 use super::args::Args;
 use super::blocking::parse_seconds;
+use super::executor::Executor;
 use super::scan::parse_cursor;
+use super::step::Step;
 use super::streams::reading::Reading;
-use super::{
-    IN_LOG, Outcome, REPLY_TOO_LONG, Step, databases, dump, expiry, sessions, set, to_usize,
-};
+use super::{Outcome, REPLY_TOO_LONG, databases, dump, expiry, sessions, set, to_usize};
 use crate::base::deadline::Deadline;
 use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
 use crate::base::number::parse_double;
@@ -207,16 +207,19 @@ fn string(reply: &[u8]) -> &[u8] {
 
 impl Step<'_, '_, '_> {
     /// Sends the request to the backing Redis, unless it was sent ahead, and replies.
-    pub(crate) fn proxy(&mut self, spec: &CommandSpec) {
+    pub(crate) fn proxy(&mut self, executor: &mut Executor, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
-        let mut run = mem::take(&mut self.executor().pipeline.run);
+        let mut run = mem::take(&mut executor.pipeline.run);
         if self.skips(spec) && run.is_empty() {
             return;
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
-        let outcome =
-            if run.is_empty() { self.proxy_alone(spec) } else { self.take(spec, &mut run) };
-        self.executor().pipeline.run = run;
+        let outcome = if run.is_empty() {
+            self.proxy_alone(executor, spec)
+        } else {
+            self.take(executor, spec, &mut run)
+        };
+        executor.pipeline.run = run;
         if self.scope.is_scripted {
             let work =
                 if spec.is_heavy(&self.request) { HEAVY_EXCHANGE_WORK } else { EXCHANGE_WORK };
@@ -232,8 +235,8 @@ impl Step<'_, '_, '_> {
         }
     }
 
-    fn proxy_alone(&mut self, spec: &CommandSpec) -> Outcome {
-        if let Some(why) = self.executor().commands.refusal(spec) {
+    fn proxy_alone(&mut self, executor: &mut Executor, spec: &CommandSpec) -> Outcome {
+        if let Some(why) = executor.commands.refusal(spec) {
             return Err(Catalog::refused(spec, why));
         }
         let request = self.request;
@@ -249,28 +252,35 @@ impl Step<'_, '_, '_> {
             rewritten.put(3, dump::rewritten(self)?.ok_or_else(refusal)?);
         }
         if compares_deadlines(spec, &request, self.scope.shared.version()) {
-            self.compare_deadlines(spec, &mut rewritten)?;
+            self.compare_deadlines(executor, spec, &mut rewritten)?;
         }
         if spec.class == Class::Write || self.scope.is_reply_shared() {
-            self.refuse_unordered(spec)?;
+            self.refuse_unordered(executor, spec)?;
         }
         let may_wait = !matches!(self.block_mode, BlockMode::Never);
         match (spec.flush, spec.backing.rewrite) {
             (Some(flush), _) => self.proxy_databases(spec, flush),
-            (_, Rewrite::StreamEntry) => self.proxy_xadd(spec, rewritten),
-            (_, Rewrite::StreamRead) if may_wait => self.proxy_xread(spec, &rewritten),
-            _ if may_wait => self.proxy_pop(spec, rewritten),
+            (_, Rewrite::StreamEntry) => self.proxy_xadd(executor, spec, rewritten),
+            (_, Rewrite::StreamRead) if may_wait => self.proxy_xread(executor, spec, &rewritten),
+            _ if may_wait => self.proxy_pop(executor, spec, rewritten),
             _ => {
-                let mut run = self.send(spec, &rewritten);
-                self.take(spec, &mut run)
+                let mut run = self.send(executor, spec, &rewritten);
+                self.take(executor, spec, &mut run)
             }
         }
     }
 
     /// Decides `GT` and `LT` for a key that has a deadline, and leaves a condition that holds or
     /// fails for any deadline.
-    fn compare_deadlines(&self, spec: &CommandSpec, rewritten: &mut Rewritten<'_>) -> Outcome {
-        let Some(old) = integer(&self.ask(&[PROBE, self.arg(1)])).and_then(deadline_of) else {
+    fn compare_deadlines(
+        &self,
+        executor: &Executor,
+        spec: &CommandSpec,
+        rewritten: &mut Rewritten<'_>,
+    ) -> Outcome {
+        let Some(old) = integer(&executor.pipeline.ask(self.scope, &[PROBE, self.arg(1)]))
+            .and_then(deadline_of)
+        else {
             return Ok(());
         };
         let new = rewrite::expiry_of(spec, &self.request).future(self.scope)?;
@@ -283,10 +293,11 @@ impl Step<'_, '_, '_> {
     }
 
     /// Among different scores, where a name is found depends on the chance of each backing Redis.
-    fn refuse_unordered(&self, spec: &CommandSpec) -> Outcome {
+    fn refuse_unordered(&self, executor: &Executor, spec: &CommandSpec) -> Outcome {
         let Some(key) = lexical_source(spec, &self.request) else { return Ok(()) };
         let [first, last] = [&b"0"[..], b"-1"].map(|rank| {
-            let pair = self.ask(&[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
+            let pair =
+                executor.pipeline.ask(self.scope, &[b"ZRANGE", key, rank, rank, b"WITHSCORES"]);
             Frames::split(Frames::body(&pair)).nth(1).and_then(|it| parse_double(string(it)))
         });
         let why = "names have an order only if all scores are equal";
@@ -295,7 +306,7 @@ impl Step<'_, '_, '_> {
 
     /// What happens to whole databases happens to their shadows too.
     fn proxy_databases(&mut self, spec: &CommandSpec, flush: Flush) -> Outcome {
-        self.call(spec)?;
+        self.call(None, spec)?;
         let (mut exchange, own) = (Exchange::default(), self.scope.db);
         match flush {
             Flush::Swap => _ = exchange.push(own, Protocol::Resp2, self.request.args()),
@@ -308,39 +319,51 @@ impl Step<'_, '_, '_> {
     }
 
     /// `XADD`, whose `*` is the date of the log, or that of the last entry if that is later.
-    fn proxy_xadd(&mut self, spec: &CommandSpec, mut rewritten: Rewritten<'_>) -> Outcome {
+    fn proxy_xadd(
+        &mut self,
+        executor: &mut Executor,
+        spec: &CommandSpec,
+        mut rewritten: Rewritten<'_>,
+    ) -> Outcome {
         let place = rewritten.place_of_chosen_id();
         if let Some(place) = place {
             rewritten.put(place, format!("{}-*", self.date_ms()?));
         }
-        let mut run = self.send(spec, &rewritten);
+        let mut run = self.send(executor, spec, &rewritten);
         if let Some(place) = place.filter(|_| gist(run.answer()) == b"-") {
-            let facts = self.ask(&[b"XINFO", b"STREAM", self.arg(1)]);
+            let facts = executor.pipeline.ask(self.scope, &[b"XINFO", b"STREAM", self.arg(1)]);
             let mut facts = Frames::split(Frames::body(&facts)).map(string);
             if let Some(last) = facts.find(|it| it == b"last-generated-id").and(facts.next()) {
                 let last = super::streams::ids::parse_id(last, 0)?;
                 rewritten.put(place, last.next().unwrap_or(last).to_string());
-                run = self.send(spec, &rewritten);
+                run = self.send(executor, spec, &rewritten);
             }
         }
-        self.take(spec, &mut run)
+        self.take(executor, spec, &mut run)
     }
 
     /// `XREAD` and `XREADGROUP` that may wait.
-    fn proxy_xread(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Outcome {
+    fn proxy_xread(
+        &mut self,
+        executor: &mut Executor,
+        spec: &CommandSpec,
+        rewritten: &Rewritten<'_>,
+    ) -> Outcome {
         let reading = Reading::parse(
             Args::new(self.request, 1),
             spec.has(Property::ReadsInGroup),
             self.version(),
         )?;
-        let mut run = self.send(spec, rewritten);
+        let mut run = self.send(executor, spec, rewritten);
         let Some(wait) = reading.wait().filter(|_| gist(run.answer()) == b"_") else {
-            return self.take(spec, &mut run);
+            return self.take(executor, spec, &mut run);
         };
         // What `$` means is decided now.
         let ids = reading.streams.iter().map(|&(key, id)| match id {
             b"$" | b"+" => {
-                let last = self.ask(&[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
+                let last = executor
+                    .pipeline
+                    .ask(self.scope, &[b"XREVRANGE", key, b"+", b"-", b"COUNT", b"1"]);
                 let id = Frames::split(Frames::body(Frames::body(&last))).next();
                 id.map_or(&b"0-0"[..], string).to_vec()
             }
@@ -352,7 +375,12 @@ impl Step<'_, '_, '_> {
     }
 
     /// A pop that may wait. The backing Redis is shown only the keys at which it is its turn.
-    fn proxy_pop(&mut self, spec: &CommandSpec, mut rewritten: Rewritten<'_>) -> Outcome {
+    fn proxy_pop(
+        &mut self,
+        executor: &mut Executor,
+        spec: &CommandSpec,
+        mut rewritten: Rewritten<'_>,
+    ) -> Outcome {
         let wanted = if spec.group == Group::List { Wanted::Element } else { Wanted::Member };
         let (timeout, keys) = rewrite::places_of_pop(spec, &self.request);
         let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
@@ -360,22 +388,23 @@ impl Step<'_, '_, '_> {
         let open: Vec<&[u8]> = names.iter().copied().filter(|name| unreserved(name) > 0).collect();
         if spec.backing.rewrite == Rewrite::CountedPop
             && open.iter().any(|name| unreserved(name) < u64::MAX)
-            && let Some(name) =
-                open.iter().find(|it| integer(&self.ask(&[b"EXISTS", it])) == Some(1))
+            && let Some(name) = open
+                .iter()
+                .find(|it| integer(&executor.pipeline.ask(self.scope, &[b"EXISTS", it])) == Some(1))
         {
             rewritten.limit_count(unreserved(name));
         }
         if names.is_empty() || !open.is_empty() {
             rewritten.keep_keys(spec, keys, &open);
-            let mut run = self.send(spec, &rewritten);
+            let mut run = self.send(executor, spec, &rewritten);
             if gist(run.answer()) != b"_" {
-                return self.take(spec, &mut run);
+                return self.take(executor, spec, &mut run);
             }
         }
         self.wait_at(&names, wanted, parse_seconds(self.arg(timeout))?)
     }
 
-    fn send(&mut self, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Run {
+    fn send(&mut self, executor: &Executor, spec: &CommandSpec, rewritten: &Rewritten<'_>) -> Run {
         // A module may answer otherwise in RESP3, and all replicas must get the same.
         let is_for_caller = !self.scope.is_scripted && (!self.scope.is_kept || spec.is_of_module());
         let caller = self.scope.state().caller.filter(|_| is_for_caller);
@@ -385,16 +414,12 @@ impl Step<'_, '_, '_> {
         )]
         let protocol = caller.map_or(self.reply.protocol(), |caller| caller.protocol);
         let is_new = !matches!(self.block_mode, BlockMode::Retry(_));
-        let is_counted = is_new && self.executor().observation.counts_lookups();
+        let is_counted = is_new && executor.observation.counts_lookups();
         Run::of_one(self.scope, (spec, &self.request), rewritten, (protocol, is_counted))
     }
 
-    fn take(&mut self, spec: &CommandSpec, run: &mut Run) -> Outcome {
-        let pipeline = &mut self.executor.as_mut().expect(IN_LOG).pipeline;
+    fn take(&mut self, executor: &mut Executor, spec: &CommandSpec, run: &mut Run) -> Outcome {
+        let pipeline = &mut executor.pipeline;
         pipeline.conclude(self.scope, run, (spec, &self.request), self.reply)
-    }
-
-    fn ask(&self, words: &[&[u8]]) -> Vec<u8> {
-        self.executor.as_ref().expect(IN_LOG).pipeline.ask(self.scope, words)
     }
 }

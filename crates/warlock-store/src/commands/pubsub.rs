@@ -1,6 +1,7 @@
 //! Commands on channels.
 
-use super::{CommandError, Outcome, SYNTAX, Step, refuse};
+use super::step::Step;
+use super::{CommandError, Outcome, SYNTAX, refuse};
 use crate::base::pattern::Pattern;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Extra, read, write};
@@ -192,7 +193,7 @@ fn send(step: &mut Step<'_, '_, '_>, topic: Topic) -> Outcome {
 fn pubsub(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        return step.help("pubsub");
+        return step.help(COMMANDS);
     }
     // Only the applier has an index of the subscriptions.
     step.scope.decided_clock().ok_or(CommandError::Undecided)?;

@@ -1,6 +1,7 @@
 //! What clients want at random: some of the elements of a value.
 
-use super::{CommandError, Outcome, Step, parse_integer};
+use super::step::Step;
+use super::{CommandError, Outcome, parse_integer};
 
 /// How many elements a client wants.
 #[derive(Clone, Copy, Debug)]

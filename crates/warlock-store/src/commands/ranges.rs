@@ -9,8 +9,9 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::listing::query::{Form, Query};
+use super::step::Step;
 use super::strings::reply_if_string;
-use super::{Outcome, SYNTAX, Step, refuse, to_usize};
+use super::{Outcome, SYNTAX, refuse, to_usize};
 use crate::commands::spec::{CommandSpec, KeyList, Listed, read};
 use crate::keyspace::scope::Scope;
 use crate::keyspace::visibility::KeyVisibility;

@@ -9,10 +9,12 @@ use std::sync::Arc;
 use warlock_lua::Chunk;
 use warlock_resp::{Request, mutant};
 
+use super::executor::Executor;
 use super::script_call::Sha;
 use super::script_host::compile_source;
 use super::spec::{CommandSpec, Flag, ScriptName};
-use super::{CommandError, Outcome, Step, functions, scripting};
+use super::step::Step;
+use super::{CommandError, Outcome, functions, scripting};
 use crate::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
 use crate::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
@@ -160,11 +162,11 @@ impl Stored {
 
 impl Script {
     /// Runs it for the request of `step`. The log answers a request with a wrong number of keys.
-    pub(crate) fn run(&self, step: &mut Step<'_, '_, '_>) -> Outcome {
+    pub(crate) fn run(&self, step: &mut Step<'_, '_, '_>, executor: &mut Executor) -> Outcome {
         let (words, keys) =
             scripting::keys_and_arguments(step).map_err(|_| CommandError::Undecided)?;
         let ((keys, arguments), function) = (words.split_at(keys), self.function.as_deref());
         let invocation = Invocation { chunk: &self.chunk, function, keys, arguments };
-        step.run_script_beside(invocation, &self.name)
+        step.run_script_beside(executor, invocation, &self.name)
     }
 }

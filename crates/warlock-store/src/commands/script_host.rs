@@ -20,9 +20,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::script_call::{Call, Known, Sha};
-use super::{
-    CommandError, IN_LOG, NO_ROOM, OVERFULL, Outcome, Step, refuse, script_server, to_usize,
-};
+use super::step::Step;
+use super::{CommandError, NO_ROOM, OVERFULL, Outcome, refuse, script_server, to_usize};
 use crate::access::{Account, Denial};
 use crate::base::limits::{
     BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
@@ -72,6 +71,22 @@ impl Scripts {
         }
     }
 
+    /// Compiles a source, and keeps its code.
+    pub(crate) fn compile(
+        &mut self,
+        sha: Sha,
+        name: &str,
+        source: &[u8],
+    ) -> Result<Arc<Chunk>, String> {
+        let chunk = compile_source(name, source)?;
+        if self.compiled_bytes > COMPILED_BYTES {
+            (self.compiled, self.compiled_bytes) = (BTreeMap::new(), 0);
+        }
+        self.compiled_bytes += chunk.bytes();
+        self.compiled.insert(sha, Arc::clone(&chunk));
+        Ok(chunk)
+    }
+
     /// Ends a trial without success, if one runs. Returns whether the entry has to come again.
     pub(crate) const fn refuse_trial(&mut self) -> bool {
         self.is_deferred = self.trial.is_some();
@@ -100,8 +115,13 @@ impl Scripts {
 
 impl Step<'_, '_, '_> {
     /// The code of a source that has so many bytes, if it need not be compiled.
-    pub(crate) fn compiled(&mut self, sha: Sha, length: usize) -> Outcome<Option<Arc<Chunk>>> {
-        let scripts = &mut self.executor().scripts;
+    pub(crate) fn compiled(
+        &mut self,
+        executor: &mut Executor,
+        sha: Sha,
+        length: usize,
+    ) -> Outcome<Option<Arc<Chunk>>> {
+        let scripts = &mut executor.scripts;
         // Another replica may have to compile what this one has.
         scripts.spent = scripts.spent.saturating_add(length as u64);
         if scripts.spent > BATCH_FUEL && length as u64 > FUEL_ALWAYS {
@@ -111,31 +131,14 @@ impl Step<'_, '_, '_> {
         if let Some(trial) = scripts.trial.as_mut().filter(|_| chunk.is_none()) {
             match trial.checked_sub((COMPILING_FUEL * length) as u64) {
                 Some(left) => *trial = left,
-                None => return Err(self.defer()),
+                None => return Err(self.defer(executor)),
             }
         }
         Ok(chunk)
     }
 
-    /// Compiles a source, and keeps its code.
-    pub(crate) fn compile(
-        &mut self,
-        sha: Sha,
-        name: &str,
-        source: &[u8],
-    ) -> Result<Arc<Chunk>, String> {
-        let chunk = compile_source(name, source)?;
-        let scripts = &mut self.executor().scripts;
-        if scripts.compiled_bytes > COMPILED_BYTES {
-            (scripts.compiled, scripts.compiled_bytes) = (BTreeMap::new(), 0);
-        }
-        scripts.compiled_bytes += chunk.bytes();
-        scripts.compiled.insert(sha, Arc::clone(&chunk));
-        Ok(chunk)
-    }
-
     /// Runs a script or a function, and replies what it returns.
-    pub(crate) fn run_script(&mut self, call: Call<'_>) -> Outcome {
+    pub(crate) fn run_script(&mut self, executor: &mut Executor, call: Call<'_>) -> Outcome {
         let Call { invocation, name, flags, only_reads } = call;
         let bytes: u64 = invocation.arguments.iter().map(|word| word.len() as u64).sum();
         let is_small = Some(bytes) <= self.scope.state().settings.lock_bytes;
@@ -155,14 +158,19 @@ impl Step<'_, '_, '_> {
             self.scope.state_mut().begin_changes();
         }
         let used_bytes = self.scope.state().stats.used_bytes;
-        let result = self.interpret(only_reads, may_grow, |interpreter, allowance, host, reply| {
-            interpreter.run(invocation, allowance, host, reply)
-        });
+        let result = self.interpret(
+            executor,
+            only_reads,
+            may_grow,
+            |interpreter, allowance, host, reply| {
+                interpreter.run(invocation, allowance, host, reply)
+            },
+        );
         let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
         match (&result, is_alone) {
             (Err(Failure::Exhausted(_)), true) if can_undo => {
                 self.scope.undo_changes();
-                self.executor().scripts.has_written = false;
+                executor.scripts.has_written = false;
             }
             (_, true) => self.scope.state_mut().end_changes(),
             (_, false) => {}
@@ -170,18 +178,24 @@ impl Step<'_, '_, '_> {
         if !is_alone {
             self.note_left(&result, used_bytes);
         }
-        result.map(drop).map_err(|failure| self.error_of(failure, name))
+        result.map(drop).map_err(|failure| self.error_of(executor, failure, name))
     }
 
     /// The same for one that changes nothing, as a trial outside the log.
-    pub(crate) fn run_script_beside(&mut self, invocation: Invocation<'_>, name: &[u8]) -> Outcome {
-        let result = self.interpret(true, false, |interpreter, allowance, host, reply| {
-            interpreter.run(invocation, allowance, host, reply)
-        });
-        result.map(drop).map_err(|failure| self.error_of(failure, name))
+    pub(crate) fn run_script_beside(
+        &mut self,
+        executor: &mut Executor,
+        invocation: Invocation<'_>,
+        name: &[u8],
+    ) -> Outcome {
+        let result =
+            self.interpret(executor, true, false, |interpreter, allowance, host, reply| {
+                interpreter.run(invocation, allowance, host, reply)
+            });
+        result.map(drop).map_err(|failure| self.error_of(executor, failure, name))
     }
 
-    fn error_of(&mut self, failure: Failure, name: &[u8]) -> CommandError {
+    fn error_of(&mut self, executor: &mut Executor, failure: Failure, name: &[u8]) -> CommandError {
         match failure {
             Failure::Error { text, place: None } => CommandError::Refused(text.into()),
             Failure::Error { text, place: Some(place) } => {
@@ -189,7 +203,7 @@ impl Step<'_, '_, '_> {
                 CommandError::Refused(format!("{text} script: {name}, on @{place}.").into())
             }
             Failure::Exhausted(_) if self.scope.is_outside_log() => CommandError::Long,
-            Failure::Exhausted(what) => self.exhausted(what),
+            Failure::Exhausted(what) => self.exhausted(executor, what),
         }
     }
 
@@ -212,8 +226,12 @@ impl Step<'_, '_, '_> {
     }
 
     /// Runs the top level of a library; returns the functions that it registers.
-    pub(crate) fn register(&mut self, chunk: &Arc<Chunk>) -> Outcome<Vec<Registered>> {
-        let result = self.interpret(true, true, |interpreter, allowance, host, _| {
+    pub(crate) fn register(
+        &mut self,
+        executor: &mut Executor,
+        chunk: &Arc<Chunk>,
+    ) -> Outcome<Vec<Registered>> {
+        let result = self.interpret(executor, true, true, |interpreter, allowance, host, _| {
             interpreter.register(chunk, allowance, host)
         });
         result.map_err(|failure| match failure {
@@ -226,6 +244,7 @@ impl Step<'_, '_, '_> {
 
     fn interpret<T>(
         &mut self,
+        executor: &mut Executor,
         only_reads: bool,
         may_grow: bool,
         run: impl FnOnce(
@@ -239,7 +258,6 @@ impl Step<'_, '_, '_> {
         let version = self.scope.shared.version();
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
         let memory = memory.saturating_sub(self.scope.script_bytes);
-        let executor = self.executor.as_deref_mut().expect(IN_LOG);
         let scripts = &mut executor.scripts;
         let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
         let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
@@ -258,7 +276,7 @@ impl Step<'_, '_, '_> {
         if version.has(Feature::SharedScriptMemory) {
             result = result.map_err(|failure| pay_for_error(failure, &mut allowance));
         }
-        let (scripts, used) = (&mut self.executor().scripts, fuel - allowance.fuel);
+        let (scripts, used) = (&mut executor.scripts, fuel - allowance.fuel);
         scripts.interpreter = Some(interpreter);
         scripts.spent = scripts.spent.saturating_add(used);
         scripts.trial = scripts.trial.map(|trial| trial - used);
@@ -269,10 +287,10 @@ impl Step<'_, '_, '_> {
     }
 
     /// The error of a script that has no effect. A transaction around it has none either.
-    fn exhausted(&mut self, what: Exhausted) -> CommandError {
-        let Scripts { trial, spent, .. } = self.executor().scripts;
+    fn exhausted(&mut self, executor: &mut Executor, what: Exhausted) -> CommandError {
+        let Scripts { trial, spent, .. } = executor.scripts;
         if trial.is_some() && !mutant!(TrialIsFinal) {
-            return self.defer();
+            return self.defer(executor);
         }
         let was_cut_short = spent >= BATCH_FUEL;
         self.scope.budget.charge(u64::MAX);
@@ -284,8 +302,8 @@ impl Step<'_, '_, '_> {
         })
     }
 
-    fn defer(&mut self) -> CommandError {
-        self.executor().scripts.is_deferred = true;
+    fn defer(&mut self, executor: &mut Executor) -> CommandError {
+        executor.scripts.is_deferred = true;
         self.scope.budget.charge(u64::MAX);
         CommandError::Long
     }
@@ -437,21 +455,21 @@ impl Dispatcher for Commands<'_, '_> {
         self.scope.seed = self.seed();
         self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
         (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
-        let mut step = Step::new(self.scope, Some(self.executor), request, reply);
+        let mut step = Step::new(self.scope, request, reply);
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
-        let begun = step.begin_observed(spec, Context::Script);
+        let begun = step.begin_observed(self.executor, spec, Context::Script);
         match spec.class_of(&request) {
             Class::Connection(ConnectionCommand::Other) => script_server::answer(&mut step, spec),
             Class::Connection(command) => answer_here(&mut step, command),
             Class::Read | Class::Write
                 if step.scope.shared.redis.is_some() && spec.is_proxied() =>
             {
-                step.proxy(spec);
+                step.proxy(self.executor, spec);
             }
-            Class::Read | Class::Write => step.execute(spec),
+            Class::Read | Class::Write => step.execute(self.executor, spec),
         }
-        step.end_observed(begun);
+        step.end_observed(self.executor, begun);
         if self.scope.budget.is_exhausted() || self.scope.compound.is_obstructed() {
             return Err(Exhausted::Fuel);
         }

@@ -10,10 +10,11 @@ use warlock_errors::texts::script;
 use warlock_lua::Chunk;
 use warlock_resp::Request;
 
-use super::{CommandError, OVERFULL, Outcome, Step, TOO_MANY_KEYS, refuse};
+use super::step::{Host, Step};
+use super::{CommandError, OVERFULL, Outcome, TOO_MANY_KEYS, refuse};
 use crate::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_call::{Call, Known, Sha};
-use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, write};
+use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, hosted};
 use crate::features::scripts::{Flags, Invocation, sha1_hex};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -25,105 +26,105 @@ pub(super) const DEPENDS: &str = "Depends on the script";
 const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded";
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
-    write("eval", -3, |step| evaluate(step, false), RUNS, "scripting")
+    hosted("eval", -3, |step, host| evaluate(step, host, false), RUNS, "scripting")
         .runs(ScriptName::Source)
         .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("2.6.0", DEPENDS, "Execute a Lua script")
         .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
-    write("eval_ro", -3, |step| evaluate(step, true), READS, "scripting")
+    hosted("eval_ro", -3, |step, host| evaluate(step, host, true), READS, "scripting")
         .runs(ScriptName::Source)
         .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Execute a Lua script that changes nothing")
         .usage("script numkeys [key [key ...]] [arg [arg ...]]"),
-    write("evalsha", -3, |step| evaluate_known(step, false), RUNS, "scripting")
+    hosted("evalsha", -3, |step, host| evaluate_known(step, host, false), RUNS, "scripting")
         .runs(ScriptName::Sha)
         .renews(|_| Renewal::Possible)
         .light()
         .keys_counted(2, "RW access update")
         .docs("2.6.0", DEPENDS, "Execute a Lua script that the cluster knows")
         .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
-    write("evalsha_ro", -3, |step| evaluate_known(step, true), READS, "scripting")
+    hosted("evalsha_ro", -3, |step, host| evaluate_known(step, host, true), READS, "scripting")
         .runs(ScriptName::Sha)
         .judged_as("", "read")
         .light()
         .keys_counted(2, "RO access")
         .docs("7.0.0", DEPENDS, "Execute a known Lua script that changes nothing")
         .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
-    write("script", -2, script, "", "scripting")
+    hosted("script", -2, script, "", "scripting")
         .docs("2.6.0", "Depends on the subcommand", "Manage the scripts that the cluster knows")
         .subcommands(&[
-            write("script|debug", 3, script, "noscript", "scripting")
+            hosted("script|debug", 3, script, "noscript", "scripting")
                 .docs("3.2.0", "O(1)", "Refused: a script that waits would stop the cluster")
                 .usage("<YES | SYNC | NO>"),
-            write("script|exists", -3, script, "noscript", "scripting")
+            hosted("script|exists", -3, script, "noscript", "scripting")
                 .tips("request_policy:all_shards response_policy:agg_logical_and")
                 .docs("2.6.0", "O(N) for N scripts", "Find out whether scripts are known")
                 .usage("sha1 [sha1 ...]"),
-            write("script|flush", -2, script, "noscript", "scripting")
+            hosted("script|flush", -2, script, "noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("2.6.0", "O(N) for N scripts", "Forget all scripts")
                 .usage("[ASYNC | SYNC]"),
-            write("script|help", 2, script, "loading stale", "scripting").help_docs("5.0.0"),
-            write("script|kill", 2, script, "noscript allow_busy", "scripting")
+            hosted("script|help", 2, script, "loading stale", "scripting").help_docs("5.0.0"),
+            hosted("script|kill", 2, script, "noscript allow_busy", "scripting")
                 .tips("request_policy:all_shards response_policy:one_succeeded")
                 .docs("2.6.0", "O(1)", "Wait for the script that runs: each ends by itself"),
-            write("script|load", 3, script, "noscript stale", "scripting")
+            hosted("script|load", 3, script, "noscript stale", "scripting")
                 .tips(EVERYWHERE)
                 .docs("2.6.0", "O(N) for N bytes", "Make a script known, and get its SHA-1")
                 .usage("script"),
-            write("script|show", 3, script, "noscript stale", "scripting")
+            hosted("script|show", 3, script, "noscript stale", "scripting")
                 .docs("8.0.0", "O(N) for N bytes", "Get the source of a script")
                 .usage("sha1"),
         ]),
 ];
 
-fn evaluate(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+fn evaluate(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, only_reads: bool) -> Outcome {
     let (source, words) = (step.arg(1), keys_and_arguments(step)?);
-    let (sha, chunk, flags) = prepare(step, source)?;
+    let (sha, chunk, flags) = prepare(step, host, source)?;
     if !step.scope.state().lacks_room() {
         step.scope.within(PARTS, |scope| keep(scope, sha, source, false))?;
     }
-    run(step, (sha, &chunk, flags), &words, only_reads)
+    run(step, host, (sha, &chunk, flags), &words, only_reads)
 }
 
-fn evaluate_known(step: &mut Step<'_, '_, '_>, only_reads: bool) -> Outcome {
+fn evaluate_known(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, only_reads: bool) -> Outcome {
     let sha = parse_sha(step.arg(1)).ok_or(UNKNOWN)?;
     let words = keys_and_arguments(step)?;
-    let Known { length, flags, .. } = look_up(step, sha)?;
-    let chunk = match step.compiled(sha, length)? {
+    let Known { length, flags, .. } = look_up(step, host, sha)?;
+    let chunk = match host.compiled(step, sha, length)? {
         Some(chunk) => chunk,
         None => {
             let source = with_source(step.scope, sha, <[u8]>::to_vec)?.ok_or(UNKNOWN)?;
-            compile(step, sha, &source)?
+            compile(host, sha, &source)?
         }
     };
-    run(step, (sha, &chunk, flags), &words, only_reads)
+    run(step, host, (sha, &chunk, flags), &words, only_reads)
 }
 
-fn look_up(step: &mut Step<'_, '_, '_>, sha: Sha) -> Outcome<Known> {
-    let (executor, scope) = step.executor_and_scope();
-    let (last, digest) = (executor.scripts.last, scope.state().stats.databases[PARTS].digest);
+fn look_up(step: &mut Step<'_, '_, '_>, host: &mut dyn Host, sha: Sha) -> Outcome<Known> {
+    let (last, digest) = (*host.last_script(), step.scope.state().stats.databases[PARTS].digest);
     if let Some(known) = last.filter(|last| last.sha == sha && last.digest == digest) {
         return Ok(known);
     }
-    let found = with_source(scope, sha, |source| (source.len(), parse_flags(source)))?;
+    let found = with_source(step.scope, sha, |source| (source.len(), parse_flags(source)))?;
     let (length, flags) = found.ok_or(UNKNOWN)?;
-    Ok(*executor.scripts.last.insert(Known { sha, digest, length, flags: flags? }))
+    Ok(*host.last_script().insert(Known { sha, digest, length, flags: flags? }))
 }
 
 fn run(
     step: &mut Step<'_, '_, '_>,
+    host: &mut dyn Host,
     (sha, chunk, flags): (Sha, &Arc<Chunk>, Option<Flags>),
     (words, keys): &(Words<'_>, usize),
     only_reads: bool,
 ) -> Outcome {
     let (keys, arguments) = words.split_at(*keys);
     let invocation = Invocation { chunk, function: None, keys, arguments };
-    step.run_script(Call { invocation, name: &sha.0, flags, only_reads })
+    host.run_script(step, Call { invocation, name: &sha.0, flags, only_reads })
 }
 
 type Words<'s> = SmallVec<[&'s [u8]; 8]>;
@@ -138,12 +139,12 @@ pub(super) fn keys_and_arguments<'s>(step: &Step<'s, '_, '_>) -> Outcome<(Words<
     }
 }
 
-fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
+fn script(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     match &step.arg(1).to_ascii_lowercase()[..] {
         b"load" if step.scope.is_overfull() => return refuse(OVERFULL),
         b"load" => {
             let source = step.arg(2);
-            let (sha, ..) = prepare(step, source)?;
+            let (sha, ..) = prepare(step, host, source)?;
             step.scope.within(PARTS, |scope| keep(scope, sha, source, true))?;
             step.reply.bulk(&sha.0);
         }
@@ -171,7 +172,7 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
         b"kill" => return Err(NOT_BUSY),
         b"debug" if step.arg(2).eq_ignore_ascii_case(b"NO") => step.reply.simple("OK"),
         b"debug" => return refuse("ERR scripts cannot be debugged here"),
-        _ => return step.help("script"),
+        _ => return step.help(COMMANDS),
     }
     Ok(())
 }
@@ -179,11 +180,12 @@ fn script(step: &mut Step<'_, '_, '_>) -> Outcome {
 /// The name of a script, its code, and what it says of itself.
 fn prepare(
     step: &mut Step<'_, '_, '_>,
+    host: &mut dyn Host,
     source: &[u8],
 ) -> Outcome<(Sha, Arc<Chunk>, Option<Flags>)> {
     let (sha, flags) = (name_of(source)?, parse_flags(source)?);
-    let chunk = step.compiled(sha, source.len())?;
-    Ok((sha, chunk.map_or_else(|| compile(step, sha, source), Ok)?, flags))
+    let chunk = host.compiled(step, sha, source.len())?;
+    Ok((sha, chunk.map_or_else(|| compile(host, sha, source), Ok)?, flags))
 }
 
 pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
@@ -193,8 +195,8 @@ pub(super) fn name_of(source: &[u8]) -> Outcome<Sha> {
     }
 }
 
-fn compile(step: &mut Step<'_, '_, '_>, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
-    let chunk = step.compile(sha, CHUNK, source);
+fn compile(host: &mut dyn Host, sha: Sha, source: &[u8]) -> Outcome<Arc<Chunk>> {
+    let chunk = host.compile(sha, CHUNK, source);
     Ok(chunk.map_err(|text| format!("{} (new function): {text}", script::NOT_COMPILED))?)
 }
 

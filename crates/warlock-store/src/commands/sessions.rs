@@ -5,11 +5,12 @@ use warlock_resp::ReplyWriter;
 use super::locks::{
     LOGARITHMIC, SINCE, count_after, describe, lasting, parse_number, parse_ttl, sweeping,
 };
-use super::{Outcome, Step, refuse, reply_entry_number};
+use super::step::Step;
+use super::{Outcome, refuse, reply_entry_number};
 use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
 use crate::base::version::Feature;
 use crate::commands::spec::{
-    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, read, write,
+    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, write,
 };
 use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
 use crate::keyspace::visibility::KeyVisibility;
@@ -141,7 +142,7 @@ pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, S
 }
 
 pub(crate) const ONCE: &[CommandSpec] =
-    &[write(CommandSpec::ONCE, -4, |step| step.run_once(), "noscript", "lock")
+    &[hosted(CommandSpec::ONCE, -4, |step, host| host.run_once(step), "noscript", "lock")
         .wraps(Wrapper::Once)
         .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
         .usage("session-id serial command [arg [arg ...]]")];

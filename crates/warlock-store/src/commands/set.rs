@@ -4,8 +4,9 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::expiry::{Expiry, Unit};
+use super::step::Step;
 use super::strings::Comparison;
-use super::{Outcome, SYNTAX, Step, reply_string, sessions};
+use super::{Outcome, SYNTAX, reply_string, sessions};
 use crate::base::deadline::Deadline;
 use crate::base::version::Version;
 use crate::commands::spec::{

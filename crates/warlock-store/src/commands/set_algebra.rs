@@ -3,7 +3,8 @@
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use super::{Outcome, Step};
+use super::Outcome;
+use super::step::Step;
 use crate::base::placement::{Hasher, Key};
 use crate::commands::spec::{Answer, CommandSpec, Growth, read, write};
 use crate::value::set::Set;

@@ -6,7 +6,8 @@ use warlock_resp::{ReplyWriter, Request};
 
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
-use super::{CommandError, Outcome, Step, parse_count, reply_bytes};
+use super::step::Step;
+use super::{CommandError, Outcome, parse_count, reply_bytes};
 use crate::commands::spec::{
     Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, Stored, cost, read, write,
 };

@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step};
+use super::step::Step;
+use super::{CommandError, Outcome, SYNTAX};
 use crate::base::number::parse_double;
 use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, write};
 use crate::keyspace::scope::Scope;

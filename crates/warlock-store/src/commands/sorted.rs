@@ -8,7 +8,8 @@ use super::blocking::parse_seconds;
 use super::random::Sample;
 use super::scan::{self, Begin, CURSOR_END, ScanOptions, Scanned};
 use super::sets::REMOVED;
-use super::{NOT_FLOAT, Outcome, SYNTAX, Step, parse_count, refuse};
+use super::step::Step;
+use super::{NOT_FLOAT, Outcome, SYNTAX, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::commands::spec::{

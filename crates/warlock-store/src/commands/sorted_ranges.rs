@@ -6,7 +6,8 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::sorted::reply_members;
-use super::{Outcome, SYNTAX, Step, parse_integer, positions, refuse};
+use super::step::Step;
+use super::{Outcome, SYNTAX, parse_integer, positions, refuse};
 use crate::base::number::parse_double;
 use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, Stored, read, write};
 use crate::value::sorted::{SortedSet, collected};

@@ -15,9 +15,8 @@ mod trim;
 use self::ids::{parse_end, parse_id, parse_ids, reply_entry, reply_id};
 use self::reading::{Reading, reply_stream, reply_streams};
 use self::trim::{NODE_ENTRIES, TrimOptions};
-use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, Step, refuse, reply_entry_number, to_usize,
-};
+use super::step::Step;
+use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, refuse, reply_entry_number, to_usize};
 use crate::base::deadline::MICROSECONDS;
 use crate::base::version::Feature;
 use crate::commands::spec::{
@@ -361,7 +360,7 @@ const TOO_LOW_FOR_DELETED: CommandError = CommandError::refused(
 fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        return step.help("xinfo");
+        return step.help(COMMANDS);
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;
     step.scope.release()?;

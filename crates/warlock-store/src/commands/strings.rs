@@ -6,7 +6,8 @@ use warlock_resp::Request;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::args::Args;
-use super::{CommandError, Outcome, SYNTAX, Step, TOO_LONG, bits, positions, refuse, reply_string};
+use super::step::Step;
+use super::{CommandError, Outcome, SYNTAX, TOO_LONG, bits, positions, refuse, reply_string};
 use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
 use crate::base::placement::Key;
 use crate::base::version::{Feature, Version};

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::base::version::FEATURE_VERSION;
-use crate::commands::{Outcome, Step};
+use crate::commands::Outcome;
+use crate::commands::step::Step;
 use crate::conformance::{Replica, with_request};
 use crate::keyspace::settings::Policy;
 use crate::log::entry::{Head, Kind};

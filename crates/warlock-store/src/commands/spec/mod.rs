@@ -6,6 +6,7 @@
 mod access;
 mod backing;
 pub(super) mod cost;
+mod help;
 mod need;
 mod properties;
 mod reach;
@@ -16,13 +17,14 @@ mod wrapper;
 
 use warlock_resp::Request;
 
-use crate::commands::Function;
+use crate::commands::step::{Function, HostedFunction};
 use crate::keyspace::notification::Notification;
 
 pub(crate) use access::Extra;
 pub(crate) use backing::{Answer, ChangeSign, NameRange, Proxying, Rewrite};
 pub(crate) use cost::Stored;
 pub use cost::Work;
+pub(crate) use help::help_in;
 pub(crate) use need::replaces_in_place;
 pub use properties::Property;
 pub(crate) use properties::{
@@ -143,6 +145,8 @@ pub struct CommandSpec {
     pub(crate) notification: Notification,
     /// What executes it, if that is a replica.
     pub(crate) function: Option<Function>,
+    /// What executes it instead, if it needs a host.
+    pub(super) hosted: Option<HostedFunction>,
     /// What `COMMAND` says of it: words such as `denyoom` and `fast`.
     pub(super) flags: words::Flags,
     /// ACL categories that do not follow from the rest.
@@ -446,6 +450,22 @@ pub(crate) const fn write(
     command(name, arity, Class::Write, Some(function), flags, group)
 }
 
+/// A write that runs other commands or scripts.
+pub(crate) const fn hosted(
+    name: &'static str,
+    arity: i8,
+    function: HostedFunction,
+    flags: &'static str,
+    group: &'static str,
+) -> CommandSpec {
+    CommandSpec { hosted: Some(function), ..command(name, arity, Class::Write, None, flags, group) }
+}
+
+/// A connection command that the state machine refuses.
+pub(crate) const fn reserved(name: &'static str, arity: i8) -> CommandSpec {
+    CommandSpec::connection(name, arity, "", "connection")
+}
+
 pub(super) const fn command(
     name: &'static str,
     arity: i8,
@@ -461,6 +481,7 @@ pub(super) const fn command(
         arity,
         class,
         function,
+        hosted: None,
         place: 0,
         cost: cost::Cost::new(is_fast),
         returns_value: None,

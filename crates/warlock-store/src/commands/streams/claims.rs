@@ -6,8 +6,9 @@ use super::delivery::reply_given;
 use super::ids::{parse_end, parse_id, reply_id};
 use crate::base::placement::Key;
 use crate::commands::args::Args;
+use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
-use crate::commands::{Outcome, SYNTAX, Step, parse_integer, refuse};
+use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
 use crate::value::stream::{Id, Pending, Stream};
 
 /// What stands behind the ids of `XCLAIM`.

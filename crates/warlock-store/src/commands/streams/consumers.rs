@@ -2,8 +2,9 @@
 
 use crate::base::limits::CONSUMER_NAME_MAX;
 use crate::base::placement::Key;
+use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
-use crate::commands::{Outcome, Step, refuse};
+use crate::commands::{Outcome, refuse};
 use crate::keyspace::notification::Notification;
 use crate::value::stream::{Consumer, Pending, Stream};
 

@@ -8,8 +8,9 @@ use super::reading::{Reading, reply_stream, reply_streams};
 use crate::base::error::OVERFULL;
 use crate::base::placement::Key;
 use crate::base::version::Feature;
+use crate::commands::step::Step;
 use crate::commands::streams::idle::{Ages, Idle};
-use crate::commands::{Outcome, SYNTAX, Step, refuse};
+use crate::commands::{Outcome, SYNTAX, refuse};
 use crate::features::clients::blocked::Wait;
 use crate::value::stream::{Group, Id, Pending, Stream};
 

@@ -10,7 +10,8 @@ use crate::base::placement::Key;
 use crate::commands::spec::{
     ChangeSign, CommandSpec, Counted, Growth, Property, Resp2, Rewrite, read, write,
 };
-use crate::commands::{Outcome, Step, refuse, wrong_subcommand};
+use crate::commands::step::Step;
+use crate::commands::{Outcome, refuse, wrong_subcommand};
 use crate::value::View as _;
 use crate::value::stream::{Group, Head, Id, Stream};
 
@@ -120,7 +121,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 pub(super) fn xgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let word = step.arg(1).to_ascii_lowercase();
     if word == b"help" {
-        return step.help("xgroup");
+        return step.help(COMMANDS);
     }
     let (key, name) = (step.key(2), checked(step.arg(3))?);
     let (creates, read) = match &word[..] {

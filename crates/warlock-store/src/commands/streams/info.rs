@@ -5,8 +5,9 @@ use warlock_resp::ReplyWriter;
 use super::consumers::{no_group, no_group_in};
 use super::ids::{parse_end, reply_id};
 use crate::base::version::{Feature, Version};
+use crate::commands::step::Step;
 use crate::commands::streams::idle::shown_consumers;
-use crate::commands::{Outcome, SYNTAX, Step, refuse, reply_entry_number, reply_number};
+use crate::commands::{Outcome, SYNTAX, refuse, reply_entry_number, reply_number};
 use crate::value::stream::{Group, Id, Pending, Stream};
 
 pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {

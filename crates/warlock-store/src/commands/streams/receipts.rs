@@ -8,7 +8,8 @@ use super::consumers::{given, no_group, text};
 use super::ids::parse_id;
 use crate::commands::args::Args;
 use crate::commands::spec::{ChangeSign, CommandSpec, Counted, Growth, Property, write};
-use crate::commands::{Outcome, SYNTAX, Step, refuse};
+use crate::commands::step::Step;
+use crate::commands::{Outcome, SYNTAX, refuse};
 use crate::keyspace::notification::Notification;
 use crate::value::stream::{Id, Stream};
 

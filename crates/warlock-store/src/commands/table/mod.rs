@@ -8,13 +8,12 @@ mod check;
 mod key_slot;
 mod lookups;
 mod reply;
-pub(super) mod reserved;
+mod reserved;
 
 use warlock_resp::{Request, RequestSpans};
 
 use super::spec::{CommandSpec, Renewal};
 use crate::base::placement::ODD;
-use crate::commands::{self};
 use crate::log::directive::Directive;
 use crate::log::entry::{Entries, Kind};
 
@@ -23,8 +22,8 @@ pub use authorize::{acl_categories, authorize, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
 pub use key_slot::key_slot;
+pub(crate) use reply::command_reply_in;
 pub use reply::{command_reply, help_reply};
-pub(crate) use reply::{command_reply_in, help_in};
 
 impl CommandSpec {
     /// Gives a connection command its place among those of a node, and the class and properties
@@ -64,10 +63,6 @@ impl CommandSpec {
         (spec.renews)(request)
     }
 
-    pub(crate) fn is_built_in(name: &[u8]) -> bool {
-        lookup(name).is_some()
-    }
-
     fn last_wrapped<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
         let inner = self.all_wrapped(request).last()?;
         Some((lookup(inner.name())?, inner))
@@ -76,42 +71,42 @@ impl CommandSpec {
 
 const GROUPS: &[&[CommandSpec]] = &[
     reserved::COMMANDS,
-    commands::bits::COMMANDS,
-    commands::databases::COMMANDS,
-    commands::dump::COMMANDS,
-    commands::etcd::COMMANDS,
-    commands::expiry::COMMANDS,
-    commands::feeds::COMMANDS,
-    commands::functions::COMMANDS,
-    commands::geo::COMMANDS,
-    commands::hash_expiry::COMMANDS,
-    commands::hashes::COMMANDS,
-    commands::hyperloglog::COMMANDS,
-    commands::increx::COMMANDS,
-    commands::keys::COMMANDS,
-    commands::lists::COMMANDS,
-    commands::locks::COMMANDS,
-    commands::lock_pages::COMMANDS,
-    commands::memory::COMMANDS,
-    commands::numbers::COMMANDS,
-    commands::objects::COMMANDS,
-    commands::sessions::ONCE,
-    commands::pubsub::COMMANDS,
-    commands::ranges::COMMANDS,
-    commands::scan::COMMANDS,
-    commands::scripting::COMMANDS,
-    commands::sessions::COMMANDS,
-    commands::set::COMMANDS,
-    commands::set_algebra::COMMANDS,
-    commands::sets::COMMANDS,
-    commands::sort::COMMANDS,
-    commands::sorted::COMMANDS,
-    commands::sorted_algebra::COMMANDS,
-    commands::sorted_ranges::COMMANDS,
-    commands::streams::groups::COMMANDS,
-    commands::streams::receipts::COMMANDS,
-    commands::streams::COMMANDS,
-    commands::strings::COMMANDS,
+    super::bits::COMMANDS,
+    super::databases::COMMANDS,
+    super::dump::COMMANDS,
+    super::etcd::COMMANDS,
+    super::expiry::COMMANDS,
+    super::feeds::COMMANDS,
+    super::functions::COMMANDS,
+    super::geo::COMMANDS,
+    super::hash_expiry::COMMANDS,
+    super::hashes::COMMANDS,
+    super::hyperloglog::COMMANDS,
+    super::increx::COMMANDS,
+    super::keys::COMMANDS,
+    super::lists::COMMANDS,
+    super::locks::COMMANDS,
+    super::lock_pages::COMMANDS,
+    super::memory::COMMANDS,
+    super::numbers::COMMANDS,
+    super::objects::COMMANDS,
+    super::sessions::ONCE,
+    super::pubsub::COMMANDS,
+    super::ranges::COMMANDS,
+    super::scan::COMMANDS,
+    super::scripting::COMMANDS,
+    super::sessions::COMMANDS,
+    super::set::COMMANDS,
+    super::set_algebra::COMMANDS,
+    super::sets::COMMANDS,
+    super::sort::COMMANDS,
+    super::sorted::COMMANDS,
+    super::sorted_algebra::COMMANDS,
+    super::sorted_ranges::COMMANDS,
+    super::streams::groups::COMMANDS,
+    super::streams::receipts::COMMANDS,
+    super::streams::COMMANDS,
+    super::strings::COMMANDS,
 ];
 
 const COUNT: usize = {

@@ -8,7 +8,8 @@ use crate::base::pattern::Pattern;
 use crate::base::version::Version;
 use crate::commands::spec::usage::{Argument, parse};
 use crate::commands::spec::{
-    Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, Property, StoreOption, migrated_keys,
+    Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, Property, StoreOption, help_in,
+    migrated_keys,
 };
 
 /// Answers `COMMAND` and its subcommands but `HELP`, for the commands in `table`. The request must
@@ -67,22 +68,6 @@ const NAMED_MAX: usize = 1000;
 /// Answers the `HELP` subcommand of a family.
 pub fn help_reply(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     help_in(Version::NEWEST, spec, reply);
-}
-
-/// Like [`help_reply`], with the subcommands that `version` has.
-pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
-    let mut lines = vec![format!(
-        "{} <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-        spec.name.to_ascii_uppercase()
-    )];
-    for sub in spec.subcommands.iter().filter(|sub| version.has_command(sub)) {
-        lines.push(sub.short_name().to_ascii_uppercase());
-        lines.push(format!("    {}.", version.summary(sub)));
-    }
-    reply.array(lines.len());
-    for line in &lines {
-        reply.simple(line);
-    }
 }
 
 /// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN pattern]`

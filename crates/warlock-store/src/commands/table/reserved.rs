@@ -6,7 +6,7 @@
 //! and remain unknown commands to the state machine.
 
 use crate::commands::spec::ConnectionCommand::{self, Echo, Ping, Select, Unwatch};
-use crate::commands::spec::{Class, CommandSpec, Property, Renewal};
+use crate::commands::spec::{Class, CommandSpec, Property, Renewal, reserved as name};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[CommandSpec] = &[
@@ -83,11 +83,6 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
         name("warlock|version", 2), name("warlock|help", 2),
     ]),
 ];
-
-/// A command that the state machine refuses.
-pub(crate) const fn name(name: &'static str, arity: i8) -> CommandSpec {
-    CommandSpec::connection(name, arity, "", "connection")
-}
 
 /// A command that the state machine answers in a transaction.
 const fn answered(command: &'static str, arity: i8, how: ConnectionCommand) -> CommandSpec {
