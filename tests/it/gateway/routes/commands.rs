@@ -27,6 +27,23 @@ pub(super) fn replies_keep_their_values(node: &Node) {
     assert_eq!(run(&mut http, json!({"commands": []})).json(), json!({"results": []}));
 }
 
+pub(super) fn renewals_pass_a_pause_in_each_wrapper(node: &Node) {
+    let (mut http, mut client) = (node.gateway(), node.connect());
+    let session = open_session(&mut http);
+    let token = client.text(&["LOCK.ACQUIRE", "blocklist", "me", "PX", "600000"]);
+    client.ok(&["CLIENT", "PAUSE", "600000", "WRITE"]);
+    for command in [
+        json!(["SESSION.RENEW", session]),
+        json!(["SESSION.ONCE", session, 1, "LOCK.EXTEND", "blocklist", token, 600_000]),
+        json!(["LOCK.GUARD", "blocklist", token, "SESSION.RENEW", session]),
+        json!([["SESSION.RENEW", session], ["LOCK.EXTEND", "blocklist", token, 600_000]]),
+    ] {
+        let reply = run(&mut http, command).assert_status(200).json();
+        assert_eq!(reply.get("error"), None);
+    }
+    client.ok(&["CLIENT", "UNPAUSE"]);
+}
+
 pub(super) fn the_status_tells_whether_it_was_executed(node: &Node) {
     let (mut http, mut client) = (node.gateway(), node.connect());
     let script = |end: &str| json!(["EVAL", format!("redis.call('INCR', 'runs') {end}"), 0]);
