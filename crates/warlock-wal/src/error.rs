@@ -32,6 +32,13 @@ impl IoError {
     }
 }
 
+/// Whether a read failed because of what is stored, and not because of the process.
+#[must_use]
+pub fn is_unreadable(error: &io::Error) -> bool {
+    // File systems with checksums also use the last two.
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG | Errno::UCLEAN))
+}
+
 /// Adds to a disk error what was to be done with which file.
 pub(crate) trait Doing<T> {
     fn doing(self, doing: &'static str, file: &str) -> Result<T, IoError>;
@@ -127,4 +134,13 @@ pub enum SnapshotError {
         /// The position of the part that came.
         came: u64,
     },
+}
+
+impl SnapshotError {
+    /// Whether the file has wrong content, or a sector that cannot be read.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Self::Damaged { .. })
+            || matches!(self, Self::Io(error) if is_unreadable(&error.source))
+    }
 }

@@ -23,8 +23,9 @@ mod snapshot;
 
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use disk::fs::{FsDisk, FsFile};
+pub use disk::unreadable::read_lossy;
 pub use disk::{Disk, DiskFile};
-pub use error::{IoError, SnapshotError, WalError};
+pub use error::{IoError, SnapshotError, WalError, is_unreadable};
 pub use identity::bootstrap::InitialState;
 pub use identity::key::{ClusterId, ClusterKey, Secret};
 pub use identity::lineage::{Claim, Lineage, Rivals};

@@ -214,7 +214,9 @@ impl<D: Disk> SnapshotWorker<D> {
     fn probe(&self) -> std::io::Result<()> {
         let file = self.snapshots.disk().open(IDENTITY_FILE)?;
         file.drop_cache()?;
-        file.read_at(&mut [0; PROBE_BYTES], 0).map(drop)
+        // One unreadable page is damage that the file's second copy covers, not a failed disk.
+        let read = |offset| file.read_at(&mut [0; PROBE_BYTES], offset).map(drop);
+        read(0).or_else(|_| read(PROBE_BYTES as u64))
     }
 
     /// Reads a part for a downloader. An unreadable file counts as damaged, unless it was removed.

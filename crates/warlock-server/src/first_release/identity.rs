@@ -1,11 +1,11 @@
 //! The files `identity` and `membership`. Each holds two copies of one block.
 
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
 use bytes::Buf;
 use warlock_paxos::NodeId;
+use warlock_wal::{FsFile, read_lossy};
 
 use super::{ReadError, is_intact, take};
 
@@ -15,7 +15,7 @@ pub(super) const MEMBERSHIP_FILE: &str = "membership";
 /// Blocks start at multiples of this.
 const PAGE: usize = 4096;
 /// More than either file ever held.
-const FILE_BYTES_MAX: u64 = 1 << 20;
+const FILE_BYTES_MAX: usize = 1 << 20;
 /// Magic, checksum, version and length.
 const HEAD_LENGTH: usize = 20;
 
@@ -96,8 +96,9 @@ impl Membership {
 }
 
 fn read_file(path: &Path) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    File::open(path)?.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+    let mut bytes = vec![0; FILE_BYTES_MAX];
+    let filled = read_lossy(&FsFile::open(path)?, &mut bytes, 0)?;
+    bytes.truncate(filled);
     Ok(bytes)
 }
 

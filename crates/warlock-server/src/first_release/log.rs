@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::{Buf, Bytes};
+use warlock_wal::{DiskFile as _, FsFile, read_lossy};
 
 use super::{ReadError, is_intact, number_in};
 
@@ -199,7 +198,7 @@ impl Reader {
 
 struct Segment<'a> {
     name: &'a str,
-    file: File,
+    file: FsFile,
     salt: u64,
     /// Sequence number of the first frame.
     first: u64,
@@ -213,13 +212,13 @@ impl<'a> Segment<'a> {
     fn open(directory: &Path, name: &'a str) -> Result<Self, ReadError> {
         let unreadable = |error| ReadError::Io(name.into(), error);
         let damaged = || ReadError::Header(name.into());
-        let file = File::open(directory.join(name)).map_err(unreadable)?;
-        let size = file.metadata().map_err(unreadable)?.len();
+        let file = FsFile::open(&directory.join(name)).map_err(unreadable)?;
+        let size = file.length().map_err(unreadable)?;
         if size < PAGE as u64 {
             return Err(damaged());
         }
         let mut page = [0; PAGE];
-        file.read_exact_at(&mut page, 0).map_err(unreadable)?;
+        read_lossy(&file, &mut page, 0).map_err(unreadable)?;
         let mut copies = page.chunks(PAGE / 2).map(|half| &half[..SEGMENT_HEADER_LENGTH]);
         let mut from = &copies.find(|it| is_intact(it, b"WLKwalog")).ok_or_else(damaged)?[16..];
         let [salt, first, follows, length] = [(); 4].map(|()| from.get_u64_le());
@@ -233,8 +232,11 @@ impl<'a> Segment<'a> {
     /// The bytes at `position`; fewer than `length` if the segment ends before.
     fn read(&self, position: usize, length: usize) -> Result<Vec<u8>, ReadError> {
         let mut bytes = vec![0; length.min(self.length.saturating_sub(position))];
-        let read = self.file.read_exact_at(&mut bytes, position as u64);
-        read.map(|()| bytes).map_err(|error| ReadError::Io(self.name.into(), error))
+        match read_lossy(&self.file, &mut bytes, position as u64) {
+            Ok(count) if count == bytes.len() => Ok(bytes),
+            Ok(_) => Err(ReadError::Damaged(self.name.into())),
+            Err(error) => Err(ReadError::Io(self.name.into(), error)),
+        }
     }
 
     /// The header or seal at the start of `bytes`, which are at `offset` in the segment.

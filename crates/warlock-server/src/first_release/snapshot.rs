@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use bytes::Buf;
+use warlock_wal::is_unreadable;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::state::{Item, Origin, State};
@@ -37,7 +38,7 @@ pub(super) fn read(directory: &Path, name: &str, slot: u64) -> Result<Snapshot, 
     let read = File::open(directory.join(name)).and_then(|file| decode(BufReader::new(file)));
     match read {
         Ok(Some(snapshot)) if snapshot.state.next_slot == slot => Ok(snapshot),
-        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => {
+        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof && !is_unreadable(&error) => {
             Err(ReadError::Io(name.into(), error))
         }
         Ok(_) | Err(_) => Err(ReadError::Damaged(name.into())),

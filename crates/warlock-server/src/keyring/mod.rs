@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use warlock_wal::{ClusterId, Secret};
+use warlock_wal::{ClusterId, Secret, is_unreadable};
 
 use crate::process::files::{PRIVATE, replace};
 pub(crate) use keys::{Fingerprint, Keys, Standing, fingerprint};
@@ -109,6 +109,9 @@ fn read(path: &Path) -> io::Result<Keys> {
     });
     match read {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Keys::default()),
+        Err(error) if is_unreadable(&error) => {
+            Err(named(path, &io::Error::other(format!("{error}: {}", format::Flaw::Damaged))))
+        }
         Err(error) => Err(named(path, &error)),
         Ok(()) => format::parse(&bytes).map_err(|flaw| named(path, &io::Error::other(flaw))),
     }

@@ -80,6 +80,8 @@ counters! {
     disk_rot,
     /// Parts of files that became zero.
     disk_zeroed,
+    /// Parts of files whose reads fail.
+    disk_unreadable,
     /// Newest snapshots damaged, of nodes that had more to go on from.
     snapshot_spoilt,
     /// Leases that an operator set for the cluster.

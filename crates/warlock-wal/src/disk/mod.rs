@@ -5,6 +5,7 @@ mod direct;
 pub(crate) mod faulty;
 pub(crate) mod fs;
 mod reclaim;
+pub(crate) mod unreadable;
 pub(crate) mod zeros;
 
 use std::fmt::Debug;

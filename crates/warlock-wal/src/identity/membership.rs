@@ -12,6 +12,7 @@ use warlock_paxos::{
 };
 
 use crate::disk::block::{self, HEAD_LENGTH};
+use crate::disk::unreadable::read_lossy;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::layout::MEMBERSHIP_FILE;
@@ -49,7 +50,7 @@ impl StoredMembership {
         };
         let length = file.length().doing("look at", MEMBERSHIP_FILE)?.min(FILE_BYTES_MAX);
         let mut bytes = vec![0; usize::try_from(length).unwrap_or(0)];
-        let filled = file.read_at(&mut bytes, 0).doing("read", MEMBERSHIP_FILE)?;
+        let filled = read_lossy(&file, &mut bytes, 0).doing("read", MEMBERSHIP_FILE)?;
         decode(block::find(&bytes[..filled], MAGIC, FIXED_LENGTH).ok_or(WalError::MembershipLost)?)
     }
 

@@ -14,6 +14,7 @@ use warlock_paxos::{
 };
 
 use self::format::{VERSION, decode};
+use crate::disk::unreadable::read_lossy;
 use crate::disk::{Disk, DiskFile, block};
 use crate::error::{Doing, IoError};
 use crate::identity::key::{ClusterKey, Secret};
@@ -133,7 +134,7 @@ impl<D: Disk> Identity<D> {
         };
         let length = file.length().doing("look at", IDENTITY_FILE)?;
         let mut bytes = vec![0; usize::try_from(length.min(FILE_BYTES_MAX)).unwrap_or(0)];
-        let filled = file.read_at(&mut bytes, 0).doing("read", IDENTITY_FILE)?;
+        let filled = read_lossy(&file, &mut bytes, 0).doing("read", IDENTITY_FILE)?;
         decode(disk, &bytes[..filled]).map(Some)
     }
 

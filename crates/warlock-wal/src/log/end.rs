@@ -10,6 +10,7 @@ use bytes::{Buf, BufMut};
 use warlock_paxos::Boot;
 
 use crate::disk::block::{self, HEAD_LENGTH};
+use crate::disk::unreadable::read_lossy;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::NO_BOOT;
@@ -92,7 +93,7 @@ impl End {
             other => other.doing("open", LOG_END_FILE)?,
         };
         let mut bytes = vec![0; 5 * PAGE];
-        let filled = file.read_at(&mut bytes, 0).doing("read", LOG_END_FILE)?;
+        let filled = read_lossy(&file, &mut bytes, 0).doing("read", LOG_END_FILE)?;
         let mut newest: Option<Self> = None;
         let mut copies = bytes[..filled].chunks(PAGE);
         for copy in copies.by_ref().take(4) {

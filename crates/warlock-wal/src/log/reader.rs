@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 use warlock_paxos::{Batch, Slot};
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
+use crate::disk::unreadable::read_lossy;
 use crate::error::{Doing, IoError};
 use crate::layout::{segment_name, segments_of};
 use crate::limits::{PAGE, PAGE_BYTES};
@@ -123,14 +124,16 @@ impl<D: Disk> LogReader<D> {
     fn take_frame(&mut self, from: Slot) -> Result<bool, IoError> {
         let Some(place) = &mut self.place else { return Ok(false) };
         let mut head = [0; MARK_LENGTH];
-        let filled = place.file.read_at(&mut head, place.position).doing("read", &place.name)?;
+        let filled =
+            read_lossy(&place.file, &mut head, place.position).doing("read", &place.name)?;
         let mark = Mark::decode(&head[..filled], Kind::Header, place.header.salt, place.position)
             .map(|found| found.mark)
             .filter(|mark| mark.sequence == place.sequence + 1);
         let Some(mark) = mark else { return Ok(false) };
         let Ok(length) = usize::try_from(mark.length) else { return Ok(false) };
         let mut bytes = vec![0; length];
-        let filled = place.file.read_at(&mut bytes, place.position).doing("read", &place.name)?;
+        let filled =
+            read_lossy(&place.file, &mut bytes, place.position).doing("read", &place.name)?;
         bytes.truncate(filled);
         let Some(entries) = frame::entries(&bytes.into(), &mark) else { return Ok(false) };
         if entries.iter().any(|entry| entry.batch.is_none()) {
@@ -173,7 +176,7 @@ impl<D: Disk> LogReader<D> {
             other => other.doing("open", &name)?,
         };
         let mut page = vec![0; PAGE];
-        let filled = file.read_at(&mut page, 0).doing("read", &name)?;
+        let filled = read_lossy(&file, &mut page, 0).doing("read", &name)?;
         Ok(match HeaderPage::decode(&page[..filled]) {
             HeaderPage::Header { header, .. } if header.first == first => {
                 Some(Place { file, name, header, position: PAGE_BYTES, sequence: first - 1 })

@@ -8,6 +8,7 @@
 use bytes::Bytes;
 use warlock_paxos::{Slot, SlotRange, mutant};
 
+use crate::disk::unreadable::read_lossy;
 use crate::disk::zeros::is_zero;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
@@ -111,7 +112,7 @@ fn open_segment<D: Disk>(
     let mut page = vec![0; PAGE];
     let (mut header, mut intact) = (None, false);
     for start in [0, length.saturating_sub(PAGE_BYTES)] {
-        let filled = file.read_at(&mut page, start).doing("read", &name)?;
+        let filled = read_lossy(&file, &mut page, start).doing("read", &name)?;
         match HeaderPage::decode(&page[..filled]) {
             // One with another salt was written in another directory.
             HeaderPage::Header { header: found, intact: is_intact }
@@ -402,7 +403,8 @@ impl<F: DiskFile> Reader<'_, F> {
             let bytes = SCAN_BYTES.min(self.length.saturating_sub(offset));
             self.window.resize(to_index(bytes), 0);
             self.window_start = offset;
-            let filled = self.file.read_at(&mut self.window, offset).doing("read", self.name)?;
+            let filled =
+                read_lossy(self.file, &mut self.window, offset).doing("read", self.name)?;
             self.window.truncate(filled);
         }
         let start = to_index(offset - self.window_start).min(self.window.len());
@@ -414,7 +416,7 @@ impl<F: DiskFile> Reader<'_, F> {
     fn frame(&self, found: &Found) -> Result<Bytes, IoError> {
         let end = found.end().min(self.length);
         let mut bytes = vec![0; to_index(end.saturating_sub(found.position))];
-        let filled = self.file.read_at(&mut bytes, found.position).doing("read", self.name)?;
+        let filled = read_lossy(self.file, &mut bytes, found.position).doing("read", self.name)?;
         bytes.truncate(filled);
         Ok(bytes.into())
     }

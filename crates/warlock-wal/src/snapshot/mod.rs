@@ -209,7 +209,7 @@ impl<D: Disk> Snapshots<D> {
     pub fn keep_only(&self, slot: Slot) -> Result<(), SnapshotError> {
         let cluster = Owner::load(&self.disk)?.ended.id;
         match self.verify(&snapshot_name(slot), cluster) {
-            Err(error @ SnapshotError::Damaged { .. }) => {
+            Err(error) if error.is_damage() => {
                 self.set_aside(slot)?;
                 Err(error)
             }

@@ -1,10 +1,13 @@
 //! The medium rots: whatever was acknowledged is there exactly, or unknown.
 
 use warlock_paxos::{Slot, SlotRange};
-use warlock_wal::{DiskImage, Failure, FaultyDisk, Note, Outcome, Recovered, Tail, Wal};
+use warlock_wal::{
+    DiskImage, Failure, FaultyDisk, Note, Outcome, Recovered, Snapshots, Tail, Wal, snapshot_name,
+};
 
 use crate::model::{
-    FIRST_SEGMENT, OPTIONS, Op, Run, accept, ballot, decided, learn, open, promise, write_snapshot,
+    FIRST_SEGMENT, OPTIONS, Op, Run, accept, ballot, decided, learn, open, promise, start,
+    write_snapshot,
 };
 
 const PAGE: u64 = 4096;
@@ -101,6 +104,53 @@ fn every_lost_sector_and_page_is_found() {
             run.check_damaged(&recovered, &format!("{what} of noise at {offset}"));
         }
     }
+}
+
+#[test]
+fn an_unreadable_sector_or_page_costs_what_noise_does_and_the_log_goes_on() {
+    for (last, length) in
+        [Outcome::Kept, Outcome::Lost].into_iter().flat_map(|it| [(it, 512), (it, PAGE)])
+    {
+        let (image, run) = written(&short_log(), last);
+        let whole = FaultyDisk::from_image(&image, 0);
+        for name in warlock_wal::Disk::list(&whole).unwrap() {
+            for offset in (0..whole.content(&name).unwrap().len() as u64).step_by(length as usize) {
+                let story = format!("{length} bytes at {offset} of {name}, {last:?}");
+                let (_, noisy) = damaged(&image, |disk| disk.garble(&name, offset, length));
+                let (disk, found) =
+                    damaged(&image, |disk| disk.break_sectors(&name, offset, length));
+                run.check_damaged(&found, &story);
+                assert_eq!((found.tail, &found.unknown), (noisy.tail, &noisy.unknown), "{story}");
+                let (mut wal, _) = start(&disk.restart(Outcome::Kept)).expect(&story);
+                for round in 3..20 {
+                    wal.append(&promise(round));
+                    wal.sync().expect(&story);
+                }
+                let (_, later) = open(&disk.restart(Outcome::Lost)).unwrap();
+                assert_eq!(later.ballot, ballot(19), "{story}");
+            }
+        }
+    }
+}
+
+#[test]
+fn an_unreadable_last_vote_is_no_clean_end() {
+    let ops = [Op::Append(promise(1)), Op::Sync, Op::Append(promise(2)), Op::Sync];
+    let (image, _) = written(&ops, Outcome::Lost);
+    let (_, found) = damaged(&image, |disk| disk.break_sectors(FIRST_SEGMENT, 2 * PAGE, PAGE));
+    assert_eq!((found.tail, found.state_lost), (Tail::Lost { sequence: 2 }, true));
+}
+
+#[test]
+fn an_unreadable_snapshot_is_set_aside_and_displaces_no_other() {
+    let disk = FaultyDisk::new(1);
+    start(&disk).unwrap();
+    [3, 6].into_iter().for_each(|slot| write_snapshot(&disk, slot, 1).unwrap());
+    disk.break_sectors(&snapshot_name(Slot::new(6)), 0, 1);
+    let snapshots = Snapshots::new(disk);
+    assert_eq!(snapshots.newest().unwrap().snapshot.unwrap().slot, Slot::new(3));
+    assert!(snapshots.keep_only(Slot::new(6)).unwrap_err().is_damage());
+    assert_eq!(snapshots.slots().unwrap(), [Slot::new(3)]);
 }
 
 #[test]

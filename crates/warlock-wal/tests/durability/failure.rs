@@ -176,7 +176,7 @@ fn a_log_without_room_goes_on_when_there_is_some() {
 }
 
 #[test]
-fn a_read_error_stops_the_start() {
+fn a_read_error_that_is_no_damage_stops_the_start() {
     let disk = FaultyDisk::new(1);
     let (mut wal, _) = open(&disk).unwrap();
     wal.append(&promise(1));

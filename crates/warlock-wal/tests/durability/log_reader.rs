@@ -78,13 +78,18 @@ fn the_log_is_read_beyond_a_frame_that_was_never_finished() {
 
 #[test]
 fn the_log_is_read_beyond_damage_and_nothing_that_was_replaced_is_told() {
+    read_beyond(|disk| disk.flip_bit(FIRST_SEGMENT, 8 * (5 * 4096 + 200)));
+    read_beyond(|disk| disk.break_sectors(FIRST_SEGMENT, 5 * 4096, 512));
+}
+
+fn read_beyond(damage: fn(&FaultyDisk)) {
     let disk = FaultyDisk::new(1);
     let (mut wal, _) = open(&disk).unwrap();
     write(&mut wal, 1..5);
     wal.append(&accept(4, 1, 300));
     wal.sync().unwrap();
     write(&mut wal, 5..20);
-    disk.flip_bit(FIRST_SEGMENT, 8 * (5 * 4096 + 200));
+    damage(&disk);
     let mut reader = LogReader::new(disk);
     assert_eq!(reader.read(Slot::FIRST, usize::MAX).unwrap(), expected(1..4));
     assert_eq!(reader.read(Slot::new(4), usize::MAX).unwrap(), []);

@@ -136,9 +136,10 @@ pub(crate) fn restore<D: Disk>(
 /// snapshot may be intact but unusable for this node, which must then not start.
 pub(crate) fn is_damage(error: &RecoveryError) -> bool {
     use RestoreError::{Digest, Incomplete, Malformed};
-    matches!(
-        error,
-        RecoveryError::Snapshot(SnapshotError::Damaged { .. } | SnapshotError::Absent { .. })
-            | RecoveryError::Restore(Malformed(_) | Incomplete | Digest)
-    )
+    matches!(error, RecoveryError::Snapshot(error) if error.is_damage())
+        || matches!(
+            error,
+            RecoveryError::Snapshot(SnapshotError::Absent { .. })
+                | RecoveryError::Restore(Malformed(_) | Incomplete | Digest)
+        )
 }

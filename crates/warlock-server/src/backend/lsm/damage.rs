@@ -14,9 +14,8 @@ use std::time::{Duration, Instant};
 use std::{panic, thread};
 
 use parking_lot::Mutex;
-use rustix::io::Errno;
 use warlock_errors::{DaemonExit, ErrorCode};
-use warlock_wal::FsDisk;
+use warlock_wal::{FsDisk, is_unreadable};
 
 use super::{EngineError, files, list};
 use crate::process::{fatal_entry, log};
@@ -132,9 +131,7 @@ pub(crate) fn is_damage(error: &io::Error) -> bool {
         InvalidData, InvalidInput, IsADirectory, NotADirectory, NotFound, UnexpectedEof,
     };
     let kinds = [InvalidData, InvalidInput, IsADirectory, NotADirectory, NotFound, UnexpectedEof];
-    // File systems with checksums use the last two.
-    kinds.contains(&error.kind())
-        || matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::BADMSG | Errno::UCLEAN))
+    kinds.contains(&error.kind()) || is_unreadable(error)
 }
 
 /// Has the node restart if the error may be damage, and says whether it will.
@@ -156,6 +153,8 @@ pub(super) fn stop(path: &Path, error: io::Error) -> ! {
 
 #[cfg(test)]
 mod tests {
+    use rustix::io::Errno;
+
     use super::*;
     use crate::backend::lsm::tests::written;
 

@@ -13,7 +13,7 @@ use bytes::{Buf as _, BufMut as _};
 use warlock_node::Terms;
 use warlock_paxos::Incarnation;
 use warlock_store::access::Act;
-use warlock_wal::CHARTER_FILE;
+use warlock_wal::{CHARTER_FILE, is_unreadable};
 
 use super::{BootstrapPolicy, Founding};
 use crate::process::files::{PRIVATE, replace};
@@ -27,12 +27,13 @@ pub(in crate::cluster) fn load(
     directory: &Path,
     incarnation: Incarnation,
 ) -> io::Result<Option<BootstrapPolicy>> {
-    let bytes = match fs::read(directory.join(CHARTER_FILE)) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        read => read?,
-    };
     let flaw = |what: &str| io::Error::other(format!("its file {CHARTER_FILE} {what}"));
     let damaged = || flaw("is damaged: if this node has served clients before, delete that file");
+    let bytes = match fs::read(directory.join(CHARTER_FILE)) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if is_unreadable(&error) => return Err(damaged()),
+        read => read?,
+    };
     let (checked, checksum) = bytes.split_last_chunk().ok_or_else(damaged)?;
     let is_whole = crc32c::crc32c(checked) == u32::from_le_bytes(*checksum);
     let mut rest = checked.strip_prefix(MAGIC).filter(|_| is_whole).ok_or_else(damaged)?;

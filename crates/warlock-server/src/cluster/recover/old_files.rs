@@ -2,8 +2,10 @@
 //! a complete data directory itself.
 
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+
+use warlock_wal::{FsFile, read_lossy};
 
 use crate::backend::{lsm, redis};
 
@@ -19,6 +21,9 @@ const LEFT_OUT: [&str; 3] = ["lock", "reserve", REPORT];
 /// A file of this many bytes is linked instead of copied. Only logs, snapshots and the tables of an
 /// engine are that long, and a new cluster writes to none of them.
 const LINKED_BYTES_MIN: u64 = 256 * 1024;
+
+/// Bytes that are copied at a time.
+const COPY_BYTES: usize = 256 * 1024;
 
 /// A copy of the data directory, which is removed again unless it is [kept](Self::keep).
 #[derive(Debug)]
@@ -97,11 +102,23 @@ fn copy_files(from: &Path, to: &Path) -> io::Result<()> {
         }
         let target = to.join(entry.file_name());
         if entry.metadata()?.len() < LINKED_BYTES_MIN || fs::hard_link(&source, &target).is_err() {
-            fs::copy(&source, &target)?;
+            copy(&source, &target)?;
         }
         sync(&target)?;
     }
     sync(to)
+}
+
+/// Copies a file. An unreadable sector becomes a damaged one.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let (source, mut target) = (FsFile::open(from)?, File::create(to)?);
+    target.set_permissions(fs::metadata(from)?.permissions())?;
+    let (mut part, mut offset) = (vec![0; COPY_BYTES], 0);
+    while let count @ 1.. = read_lossy(&source, &mut part, offset)? {
+        target.write_all(&part[..count])?;
+        offset += count as u64;
+    }
+    Ok(())
 }
 
 fn sync(path: &Path) -> io::Result<()> {

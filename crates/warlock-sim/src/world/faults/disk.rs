@@ -191,8 +191,13 @@ impl World {
             let unit = if kind == 1 { 512 } else { 4096 };
             let start = at / unit * unit;
             let count = unit.min(length - start);
-            self.counters.disk_zeroed += 1;
-            node.disk.zero(name, start, count);
+            if at.is_multiple_of(2) {
+                self.counters.disk_zeroed += 1;
+                node.disk.zero(name, start, count);
+            } else {
+                self.counters.disk_unreadable += 1;
+                node.disk.break_sectors(name, start, count);
+            }
         }
         let name = name.to_owned();
         self.trace_node(index, || format!("has damage in {name} at {at} of {length}"));

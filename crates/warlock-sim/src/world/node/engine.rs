@@ -61,7 +61,7 @@ impl FileEngine {
         if exists {
             let file = disk.open(FILE)?;
             let mut bytes = vec![0; usize::try_from(file.length()?).unwrap_or(0)];
-            file.read_at(&mut bytes, 0)?;
+            warlock_wal::read_lossy(&file, &mut bytes, 0)?;
             // Again, as the last rename may have been one whose sync failed.
             engine.write(&mut decode(&bytes).unwrap_or_default().into_iter())?;
         }

@@ -94,7 +94,7 @@ impl FaultyDisk {
         self.state().reserved = 0;
     }
 
-    /// Makes every read of the file called `name` fail, or stops doing so.
+    /// Makes every read of the file called `name` fail, not with `EIO`, or stops doing so.
     pub fn set_unreadable(&self, name: &str, is_unreadable: bool) {
         let mut state = self.state();
         if is_unreadable {
@@ -160,6 +160,12 @@ impl FaultyDisk {
                 *byte = random.next_u64().to_le_bytes()[7] | 1;
             }
         });
+    }
+
+    /// Makes reads of the sectors with these bytes fail with `EIO`, also after a restart, until
+    /// their page is written as a whole. Panics beyond the end of the file.
+    pub fn break_sectors(&self, name: &str, offset: u64, length: u64) {
+        self.state().break_sectors(name, offset, length);
     }
 
     /// Cuts a file to `length` bytes, on the medium. Panics if there is no such file.
@@ -256,7 +262,7 @@ impl DiskFile for FaultyFile {
         if state.unreadable.contains(&self.name) {
             return Err(io::Error::other("cannot read the medium"));
         }
-        Ok(state.read(self.file, buffer, offset))
+        state.read(self.file, buffer, offset)
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -2,14 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
+use std::ops::Range;
 
+use rustix::io::Errno;
 use warlock_paxos::SplitMix64;
 
 use super::faults::{Failure, Outcome};
 use super::pages::Pages;
 use crate::disk::removed;
+use crate::disk::unreadable::FILLER;
 use crate::layout::TEMPORARY_SUFFIX;
-use crate::limits::SECTOR;
+use crate::limits::{PAGE, SECTOR};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FileId(u64);
@@ -51,6 +54,8 @@ pub(super) struct Content {
     pending: Vec<Write>,
     /// Processes see something that will not become durable: a write was lost or went elsewhere.
     is_parted: bool,
+    /// Where the sectors start that cannot be read.
+    broken: BTreeSet<usize>,
 }
 
 #[derive(Clone, Debug)]
@@ -169,6 +174,7 @@ impl State {
         for part in parts {
             bytes.extend_from_slice(part);
         }
+        self.content(file).mend(offset..offset + bytes.len())?;
         let growth = (offset + bytes.len()).saturating_sub(self.content(file).seen.len());
         match self.step() {
             Step::Crash => {
@@ -205,8 +211,10 @@ impl State {
         }
     }
 
-    pub(super) fn read(&self, file: FileId, buffer: &mut [u8], offset: u64) -> usize {
-        self.files[&file].seen.read(as_index(offset), buffer)
+    pub(super) fn read(&self, file: FileId, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let (content, offset) = (&self.files[&file], as_index(offset));
+        let count = content.seen.read(offset, buffer);
+        content.check_readable(offset..offset + count, SECTOR).map(|()| count)
     }
 
     pub(super) fn sync_data(&mut self, file: FileId) -> io::Result<()> {
@@ -252,6 +260,13 @@ impl State {
         content.forget_seen();
     }
 
+    pub(super) fn break_sectors(&mut self, name: &str, offset: u64, length: u64) {
+        // A write that mends them and is then lost must not bring the old content back.
+        self.damage(name, offset, length, |bytes| bytes.fill(FILLER));
+        let bytes = as_index(offset) / SECTOR * SECTOR..as_index(offset + length);
+        self.content_at_rest(name).broken.extend(bytes.step_by(SECTOR));
+    }
+
     /// What the medium holds of a file once everything that waits is written back.
     pub(super) fn at_rest(&mut self, name: &str) -> Vec<u8> {
         self.content_at_rest(name).durable.to_vec()
@@ -260,6 +275,7 @@ impl State {
     pub(super) fn cut(&mut self, name: &str, length: u64) {
         let content = self.content_at_rest(name);
         content.durable.truncate(as_index(length));
+        content.broken.retain(|start| *start < as_index(length));
         content.forget_seen();
     }
 
@@ -409,6 +425,20 @@ impl State {
 }
 
 impl Content {
+    /// Prepares a write. As in a page cache, a page that is written in part has to be read first.
+    fn mend(&mut self, bytes: Range<usize>) -> io::Result<()> {
+        let whole_pages = bytes.start.next_multiple_of(PAGE)..bytes.end / PAGE * PAGE;
+        self.broken.retain(|start| !whole_pages.contains(start));
+        self.check_readable(bytes, PAGE)
+    }
+
+    /// Fails if these bytes, read in multiples of `unit`, include a broken sector.
+    fn check_readable(&self, bytes: Range<usize>, unit: usize) -> io::Result<()> {
+        let read = bytes.start / unit * unit..bytes.end.next_multiple_of(unit);
+        let is_broken = !bytes.is_empty() && self.broken.range(read).next().is_some();
+        if is_broken { Err(Errno::IO.into()) } else { Ok(()) }
+    }
+
     fn write(&mut self, write: Write) {
         write.apply(&mut self.seen);
         self.pending.push(write);
