@@ -21,6 +21,7 @@ pub mod limits;
 mod log;
 mod snapshot;
 
+pub use disk::anchored::{AnchoredPath, Displaced};
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use disk::fs::{FsDisk, FsFile};
 pub use disk::unreadable::read_lossy;

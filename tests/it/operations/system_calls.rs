@@ -63,7 +63,7 @@ fn the_blob_directory_is_synced_before_a_version_names_its_files() {
             creators.insert(thread);
         } else if name == "fsync" && arguments.contains("/blobs>") {
             unsynced.remove(&thread);
-        } else if name.starts_with("rename") && arguments.contains("/engine/current") {
+        } else if name.starts_with("rename") && arguments.contains("/current") {
             assert!(!unsynced.contains(&thread), "thread {thread} commits too early: {arguments}");
         }
     }

@@ -9,9 +9,8 @@ mod files;
 mod list;
 mod merger;
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -24,7 +23,7 @@ use lsm_tree::{
 };
 use parking_lot::{Mutex, RwLock};
 use warlock_store::{Change, DiskOptions, Edition, Engine};
-use warlock_wal::{Disk, FsDisk};
+use warlock_wal::{AnchoredPath, Disk, FsDisk};
 
 use self::blobs::BlobDirectory;
 
@@ -51,15 +50,15 @@ const LOOKS_MAX: usize = 300;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EngineError {
     #[error("cannot read {}: {}. {}", .0.display(), .1, remedy(.1))]
-    Read(PathBuf, io::Error),
+    Read(AnchoredPath, io::Error),
     #[error(
         "{} does not have the data that the log begins with: it is missing, older, or from another \
          node, and this node has no peer to fetch the data from. {LAST_COPY_REMEDY}",
         .0.display()
     )]
-    Lost(PathBuf),
+    Lost(AnchoredPath),
     #[error("cannot empty {}: {}", .0.display(), .1)]
-    Remove(PathBuf, io::Error),
+    Remove(AnchoredPath, io::Error),
     #[error("cannot start the engine's thread: {0}")]
     Thread(io::Error),
 }
@@ -82,7 +81,7 @@ fn remedy(error: &io::Error) -> String {
 }
 
 /// The engine's directory in a data directory.
-pub(crate) fn path(data_dir: &Path) -> PathBuf {
+pub(crate) fn path(data_dir: &AnchoredPath) -> AnchoredPath {
     data_dir.join(DIRECTORY)
 }
 
@@ -106,8 +105,9 @@ pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, EngineErro
     let mut lsm = open()?;
     // What a failed start has left. The next one may fail before a merge could reclaim it.
     if lsm.tree.table_count() > 0 && !options(&lsm).holds_state() {
+        let opened = lsm.directory.clone();
         drop(lsm);
-        remove(disk)?;
+        files::remove(&opened).map_err(|error| EngineError::Remove(opened, error))?;
         lsm = open()?;
     }
     let weak = Arc::downgrade(&lsm);
@@ -119,6 +119,8 @@ pub(crate) fn open(disk: &FsDisk, memory: u64) -> Result<DiskOptions, EngineErro
 struct Lsm {
     tree: AnyTree,
     blobs: BlobDirectory,
+    /// Keeps the paths of the fields above valid, so it is dropped after them.
+    directory: AnchoredPath,
     disk: FsDisk,
     /// The newest change of the tree that is complete.
     visible: SequenceNumberCounter,
@@ -138,14 +140,19 @@ struct Lsm {
 /// The tree as it was at a sequence number.
 struct Moment {
     tree: AnyTree,
+    /// Outlives the tree, which removes files when it is dropped.
+    directory: AnchoredPath,
     sequence: u64,
 }
 
 impl Lsm {
-    fn open(disk: &FsDisk, path: &Path, memory: u64) -> io::Result<Arc<Self>> {
-        files::list(path)?.iter().try_for_each(list::List::verify_doubtful)?;
+    fn open(disk: &FsDisk, path: &AnchoredPath, memory: u64) -> io::Result<Arc<Self>> {
         // To read what is there it needs none.
         let _ = make_room(disk, 1024 * 1024);
+        // It may have a volume of its own.
+        fs::create_dir_all(path)?;
+        let path = &path.anchor()?;
+        files::list(path)?.iter().try_for_each(list::List::verify_doubtful)?;
         let [sequence, visible] = [(); 2].map(|()| SequenceNumberCounter::default());
         let apart = KvSeparationOptions::default().separation_threshold(APART_BYTES);
         let open_files =
@@ -170,11 +177,13 @@ impl Lsm {
         disk.sync_directory()?;
         let next = tree.get_highest_seqno().map_or(1, |highest| highest + 1);
         [&sequence, &visible].into_iter().for_each(|counter| counter.set(next));
-        let first = Arc::new(Moment { tree: tree.clone(), sequence: next });
+        let first =
+            Arc::new(Moment { tree: tree.clone(), directory: path.clone(), sequence: next });
         let (moments, newest) = (Mutex::new(vec![Arc::downgrade(&first)]), RwLock::new(first));
         Ok(Arc::new(Self {
             tree,
             blobs,
+            directory: path.clone(),
             disk: disk.clone(),
             visible,
             newest,
@@ -190,7 +199,8 @@ impl Lsm {
     fn publish(&self) -> u64 {
         let (mut moments, sequence) = (self.moments.lock(), self.visible.get());
         if self.newest.read().sequence < sequence {
-            let moment = Arc::new(Moment { tree: self.tree.clone(), sequence });
+            let (tree, directory) = (self.tree.clone(), self.directory.clone());
+            let moment = Arc::new(Moment { tree, directory, sequence });
             moments.push(Arc::downgrade(&moment));
             *self.newest.write() = moment;
         }
@@ -226,10 +236,6 @@ impl Lsm {
         self.fresh_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         self.publish();
         Ok(())
-    }
-
-    fn path(&self) -> &PathBuf {
-        &self.tree.tree_config().path
     }
 }
 
@@ -288,7 +294,7 @@ impl Edition for Moment {
 impl Moment {
     /// The result of a read. After an error the state is unknown, so the process ends.
     fn certain<T>(&self, read: lsm_tree::Result<T>) -> T {
-        read.unwrap_or_else(|error| damage::stop(&self.tree.tree_config().path, plain(error)))
+        read.unwrap_or_else(|error| damage::stop(&self.directory, plain(error)))
     }
 }
 
@@ -305,7 +311,7 @@ fn plain(error: lsm_tree::Error) -> io::Error {
 
 impl fmt::Debug for Lsm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.path().fmt(f)
+        self.directory.fmt(f)
     }
 }
 
@@ -334,7 +340,7 @@ mod tests {
     }
 
     /// An engine with one key, that nobody uses any more, and its directory.
-    pub(super) fn written() -> (tempfile::TempDir, FsDisk, PathBuf) {
+    pub(super) fn written() -> (tempfile::TempDir, FsDisk, AnchoredPath) {
         let directory = tempfile::tempdir().unwrap();
         let disk = FsDisk::open(directory.path()).unwrap();
         let path = disk.path().join(DIRECTORY);
@@ -347,22 +353,33 @@ mod tests {
     fn every_flipped_bit_in_the_list_of_files_is_noticed() {
         let (_directory, disk, path) = written();
         for name in ["current", "v1"] {
-            let whole = std::fs::read(path.join(name)).unwrap();
+            let whole = fs::read(path.join(name)).unwrap();
             for place in 0..whole.len() {
                 let mut bytes = whole.clone();
                 bytes[place] ^= 1;
-                std::fs::write(path.join(name), bytes).unwrap();
+                fs::write(path.join(name), bytes).unwrap();
                 assert!(exists(&disk).is_err(), "byte {place} of {name}");
             }
-            std::fs::write(path.join(name), whole).unwrap();
+            fs::write(path.join(name), whole).unwrap();
         }
         assert!(exists(&disk).unwrap());
     }
 
     #[test]
+    fn a_directory_that_takes_the_name_of_the_engine_is_not_touched() {
+        let (_directory, disk, path) = written();
+        let lsm = Lsm::open(&disk, &path, 1 << 20).unwrap();
+        fs::rename(&path, disk.path().join("moved")).unwrap();
+        fs::create_dir(&path).unwrap();
+        lsm.write(&mut [(2, Some(vec![8; 1000]))].into_iter()).unwrap();
+        assert_eq!(lsm.edition().keys(0..9, 9), [1, 2]);
+        assert_eq!(fs::read_dir(path).unwrap().count(), 0);
+    }
+
+    #[test]
     fn files_without_their_list_are_not_taken_for_an_empty_engine() {
         let (_directory, disk, path) = written();
-        std::fs::remove_file(path.join("current")).unwrap();
+        fs::remove_file(path.join("current")).unwrap();
         assert!(open(&disk, 1 << 20).unwrap_err().to_string().contains("it is damaged"));
     }
 
@@ -371,14 +388,14 @@ mod tests {
         let (_directory, disk, path) = written();
         let engine = open(&disk, 1 << 20).unwrap().engine;
         assert_eq!(engine.edition().get(1), None);
-        assert_eq!(std::fs::read_dir(path.join("blobs")).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(path.join("blobs")).unwrap().count(), 0);
     }
 
     #[test]
     fn a_removal_that_was_begun_is_completed() {
         let (_directory, disk, path) = written();
-        std::fs::write(path.join(files::OBSOLETE), "").unwrap();
-        std::fs::remove_file(path.join("v1")).unwrap();
+        fs::write(path.join(files::OBSOLETE), "").unwrap();
+        fs::remove_file(path.join("v1")).unwrap();
         assert_eq!((exists(&disk).unwrap(), path.exists()), (false, false));
     }
 }

@@ -7,14 +7,13 @@ mod link;
 mod loading;
 
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use std::{fs, thread};
 
 use tokio::sync::Notify;
 use warlock_store::{RedisBackend, RedisFault};
-use warlock_wal::IDENTITY_FILE;
+use warlock_wal::{AnchoredPath, IDENTITY_FILE};
 
 use self::child::ChildServer;
 use self::error::LinkError;
@@ -47,8 +46,8 @@ static FAULTED: Notify = Notify::const_new();
 
 /// Waits until the server at `backend.address` answers, if that is set. Nothing has been started
 /// yet, so any signal may end the wait.
-pub(crate) fn await_server(settings: &Settings) {
-    if fs::remove_file(settings.data_dir.join(DIRECTORY).join(PAUSE_FILE)).is_ok() {
+pub(crate) fn await_server(settings: &Settings, data_dir: Option<&AnchoredPath>) {
+    if data_dir.is_some_and(|it| fs::remove_file(path(it).join(PAUSE_FILE)).is_ok()) {
         thread::sleep(PAUSE);
     }
     let backend = &settings.backend;
@@ -66,10 +65,10 @@ pub(crate) fn await_server(settings: &Settings) {
 }
 
 /// Delays the next start if this one failed quickly.
-pub(crate) fn pace(settings: &Settings, lasted: Duration) {
+pub(crate) fn pace(data_dir: &AnchoredPath, lasted: Duration) {
     if lasted < PAUSE {
         // Without the file it only starts sooner.
-        let _ = fs::write(settings.data_dir.join(DIRECTORY).join(PAUSE_FILE), "");
+        let _ = fs::write(data_dir.join(DIRECTORY).join(PAUSE_FILE), "");
     }
 }
 
@@ -77,10 +76,13 @@ pub(crate) fn pace(settings: &Settings, lasted: Duration) {
 ///
 /// # Errors
 /// The server is unusable, or the data directory was created for another backend.
-pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<RedisBackend>>, OpenError> {
-    let directory = settings.data_dir.join(DIRECTORY);
+pub(crate) fn open(
+    settings: &Settings,
+    data_dir: &AnchoredPath,
+) -> Result<Option<Arc<RedisBackend>>, OpenError> {
+    let directory = data_dir.join(DIRECTORY);
     let is_wanted = settings.backend.kind == BackendKind::Redis;
-    if settings.data_dir.join(IDENTITY_FILE).exists() && directory.exists() != is_wanted {
+    if data_dir.join(IDENTITY_FILE).exists() && directory.exists() != is_wanted {
         return Err(OpenError::OtherBackend { used_redis: !is_wanted });
     }
     if !is_wanted {
@@ -88,7 +90,8 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<RedisBackend>>, Ope
         let _ = fs::remove_dir_all(&directory);
         return Ok(None);
     }
-    let redis = connect(settings).and_then(|link| Ok(RedisBackend::open(Box::new(link), give_up)?));
+    let redis = connect(settings, data_dir)
+        .and_then(|link| Ok(RedisBackend::open(Box::new(link), give_up)?));
     let redis = redis.map_err(|source| OpenError::Server { server: called(settings), source })?;
     let redis = Arc::new(redis);
     let watched = Arc::downgrade(&redis);
@@ -102,23 +105,24 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<Arc<RedisBackend>>, Ope
 /// As [`open`].
 pub(crate) fn open_for_migration(
     settings: &Settings,
+    data_dir: &AnchoredPath,
 ) -> Result<Option<Arc<RedisBackend>>, OpenError> {
     if settings.backend.kind == BackendKind::Redis {
-        make_directory(&settings.data_dir)?;
+        make_directory(data_dir)?;
     } else {
         // An interrupted migration to the back end redis may have left it.
-        let _ = fs::remove_dir_all(settings.data_dir.join(DIRECTORY));
+        let _ = fs::remove_dir_all(data_dir.join(DIRECTORY));
     }
-    open(settings)
+    open(settings, data_dir)
 }
 
 /// The working directory of the backing Redis.
-pub(crate) fn path(data_dir: &Path) -> PathBuf {
+pub(crate) fn path(data_dir: &AnchoredPath) -> AnchoredPath {
     data_dir.join(DIRECTORY)
 }
 
 /// Marks a data directory as using the `redis` backend.
-pub(crate) fn make_directory(data_dir: &Path) -> io::Result<PathBuf> {
+pub(crate) fn make_directory(data_dir: &AnchoredPath) -> io::Result<AnchoredPath> {
     let directory = data_dir.join(DIRECTORY);
     fs::create_dir_all(&directory)?;
     fs::File::open(data_dir)?.sync_all()?;
@@ -139,8 +143,8 @@ pub(crate) fn called(settings: &Settings) -> String {
     }
 }
 
-fn connect(settings: &Settings) -> Result<Link, LinkError> {
-    let directory = make_directory(&settings.data_dir)?;
+fn connect(settings: &Settings, data_dir: &AnchoredPath) -> Result<Link, LinkError> {
+    let directory = make_directory(data_dir)?;
     let Some(address) = &settings.backend.address else {
         let (server, target) = ChildServer::start(&settings.backend.program, &directory)?;
         let mut link = Link::open(target, Some(server), &directory)?;

@@ -16,6 +16,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use warlock_errors::ErrorCode;
+use warlock_wal::AnchoredPath;
 
 use crate::daemon::RunError;
 use crate::process::{program, systemd};
@@ -29,14 +30,14 @@ pub(super) const STOP_TIME_MAX: Duration = Duration::from_secs(10);
 pub(super) struct NodeProcess {
     process: Child,
     lifeline: UnixStream,
-    log: PathBuf,
+    log: AnchoredPath,
 }
 
 impl NodeProcess {
     /// Starts a node that appends to `log`. Its environment cannot give it a setting that `is_own`.
     pub(super) fn start(
         flags: &[String],
-        log: &Path,
+        log: &AnchoredPath,
         is_own: fn(&str) -> bool,
     ) -> io::Result<Self> {
         let file = File::options().create(true).append(true).open(log)?;
@@ -52,7 +53,7 @@ impl NodeProcess {
             command.env_remove(variable);
         }
         let process = Command::from(command).kill_on_drop(true).spawn()?;
-        Ok(Self { process, lifeline, log: log.to_owned() })
+        Ok(Self { process, lifeline, log: log.clone() })
     }
 
     /// `None` once its exit has been seen.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use rustix::process::{Signal, getpid, kill_process};
 use warlock_errors::DaemonExit;
 use warlock_paxos::Slot;
+use warlock_wal::AnchoredPath;
 
 use super::{Cli, Failure, Flags, child, config};
 use crate::backend::lsm::{self, damage};
@@ -18,7 +19,7 @@ use crate::process::log::Log;
 use crate::process::systemd::Manager;
 use crate::process::watcher::Watcher;
 use crate::process::{program, restarts};
-use crate::settings::{BackendKind, Settings};
+use crate::settings::BackendKind;
 
 /// How long an orderly stop may take after the parent process has ended.
 const ORPHAN_TIME_MAX: Duration = Duration::from_secs(10);
@@ -42,8 +43,9 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
         stop_with_stdin()?;
     }
     let (forget, watcher) = (cli.forget_state.map(|it| Slot::new(it.get())), Watcher::default());
-    watch_engine(&settings, watcher.clone())?;
-    let outcome = daemon::run(settings, cli.config, forget, watcher.clone());
+    let backend = settings.backend.kind;
+    let on_open = |data_dir: &AnchoredPath| watch_engine(backend, data_dir, watcher.clone());
+    let outcome = daemon::run(settings, cli.config, forget, watcher.clone(), on_open);
     drop(log);
     match outcome {
         Ok(()) => Ok(()),
@@ -61,12 +63,12 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
 }
 
 /// Has the node execute itself again when its engine fails, if it has one.
-fn watch_engine(settings: &Settings, watcher: Watcher) -> io::Result<()> {
-    if settings.backend.kind != BackendKind::Disk && !lsm::path(&settings.data_dir).exists() {
+fn watch_engine(backend: BackendKind, data_dir: &AnchoredPath, watcher: Watcher) -> io::Result<()> {
+    if backend != BackendKind::Disk && !lsm::path(data_dir).exists() {
         return Ok(());
     }
     let restarts = std::env::var(ENGINE_RESTARTS).ok().and_then(|it| it.parse().ok());
-    damage::watch(settings.data_dir.clone(), restarts.unwrap_or(0), move |restarts| {
+    damage::watch(data_dir.clone(), restarts.unwrap_or(0), move |restarts| {
         let reason = Restart::Engine(restarts);
         Manager::of_this_process().tell_restarting(&reason);
         watcher.dismiss();

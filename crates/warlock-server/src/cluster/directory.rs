@@ -10,7 +10,7 @@ use warlock_node::{Recovery, RecoveryError, RecoveryOptions, Shared};
 use warlock_paxos::{FeatureVersion, Slot};
 use warlock_store::Backend;
 use warlock_store::limits::SHARDS;
-use warlock_wal::{FsDisk, IdentityError, Secret};
+use warlock_wal::{Displaced, FsDisk, IdentityError, Secret};
 
 use super::join_file;
 use crate::backend::lsm::{self, EngineError, damage};
@@ -41,6 +41,8 @@ pub(crate) enum DirectoryError {
          and add --yes on the one that holds the most"
     )]
     FirstRelease,
+    #[error("{0}. Mount or move the right directory into place, and try again")]
+    Displaced(#[from] Displaced),
     #[error("its identity names no cluster")]
     NoCluster,
     #[error(
@@ -97,10 +99,10 @@ pub(crate) fn watch_applying(manager: &Manager, shared: &Arc<Shared>) -> io::Res
 /// the state below that slot is discarded first. The acceptor state stays.
 pub(crate) fn recover(
     settings: &Settings,
+    disk: FsDisk,
     forget: Option<Slot>,
     manager: &Manager,
 ) -> Result<Recovery<FsDisk>, DirectoryError> {
-    let disk = open(&settings.data_dir, settings.durability)?;
     let _watch = watch_reading(manager, &disk)?;
     join_file::remove_placeholder(disk.path())?;
     let segment_bytes = segment_bytes(settings, &disk);
@@ -178,7 +180,7 @@ pub(crate) fn with_backend<'a>(
     disk: &FsDisk,
 ) -> Result<RecoveryOptions<'a>, DirectoryError> {
     let open = || lsm::open(disk, settings.backend.cache_max);
-    let backend = match (redis::open(settings)?, settings.backend.kind) {
+    let backend = match (redis::open(settings, disk.path())?, settings.backend.kind) {
         (Some(redis), _) => Backend::Redis(redis),
         (None, BackendKind::Ordered) => Backend::Ordered,
         (None, BackendKind::Disk) => Backend::Disk(open()?),
@@ -233,7 +235,7 @@ fn crew(work: &(dyn Fn() + Sync)) {
 }
 
 /// Opens and locks a data directory, creating it if necessary.
-pub(super) fn open(path: &Path, durability: Durability) -> Result<FsDisk, DirectoryError> {
+pub(crate) fn open(path: &Path, durability: Durability) -> Result<FsDisk, DirectoryError> {
     if path.is_file() {
         return Err(DirectoryError::IsFile);
     }

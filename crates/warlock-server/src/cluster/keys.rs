@@ -283,7 +283,9 @@ mod tests {
     #[test]
     fn only_keys_that_fit_what_the_state_names_are_taken() {
         let directories = [(); 3].map(|()| tempfile::tempdir().unwrap());
-        let [own, wrong, right] = directories.each_ref().map(|it| Keyring::open(it.path(), None));
+        let [own, wrong, right] = directories
+            .each_ref()
+            .map(|it| Keyring::open(&warlock_wal::AnchoredPath::plain(it.path()), None));
         let (own, wrong, right) = (own.unwrap(), wrong.unwrap(), right.unwrap());
         let ((authority, key), (_, other_key)) = (authority(1), authority(2));
         wrong.add_authority([1; 32], &other_key).unwrap();

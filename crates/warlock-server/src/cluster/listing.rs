@@ -32,7 +32,7 @@ pub(crate) fn list(
         return Err(OfflineError::Refused(ListingError::NoData(path.display().to_string())));
     }
     let disk = directory::open(path, Durability::Fsync).in_directory(settings)?;
-    let _ownership = offline::BackendOwnership(path);
+    let _ownership = offline::BackendOwnership(disk.path().clone());
     let options = directory::with_backend(settings, &disk).in_directory(settings)?;
     let (history, outliner) = History::open(&disk, &options).in_directory(settings)?;
     let listed = history.visit(outliner, |command| {

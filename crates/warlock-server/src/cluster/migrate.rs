@@ -11,6 +11,7 @@ mod files;
 use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 use std::io;
+use std::path::Path;
 
 use warlock_node::{BootstrapReply, Date};
 use warlock_paxos::{Incarnation, NodeId};
@@ -104,10 +105,11 @@ impl<'a> Migration<'a> {
     pub(crate) fn open(settings: &'a Settings) -> Result<Self, Error> {
         let path = &settings.data_dir;
         // Once before the lock, which would create the directory, and once under it.
-        let identity = || Identity::read(path).ok_or_else(|| unfit(settings, why_not(settings)));
-        identity()?;
+        let identity =
+            |path: &Path| Identity::read(path).ok_or_else(|| unfit(settings, why_not(settings)));
+        identity(path)?;
         let disk = directory::lock(path).in_directory(settings)?;
-        let Identity { cluster, node } = identity()?;
+        let Identity { cluster, node } = identity(disk.path())?;
         if (&cluster, node) != (&settings.cluster.name, settings.node_id) {
             let name = |node, cluster: &str| format!("{node} of cluster {cluster:?}");
             let own = name(settings.node_id, &settings.cluster.name);
@@ -143,6 +145,7 @@ impl<'a> Migration<'a> {
         refuse_running([address], settings)?;
         let kept = files::leave_for(&disk, address).map_err(|it| unfit(settings, it))?;
         give_to_owner(disk.path());
+        disk.path().check().in_directory(settings)?;
         Ok(format!(
             "The old files are kept in {}.\nStart {} as usual: it joins the cluster of {address} \
              and gets the data from there.\n",
@@ -169,8 +172,10 @@ impl Inspected<'_> {
         let members = others.iter().chain([address]).map(String::as_str);
         let former = first_release::cluster_key(&settings.cluster.name);
         let lineage = Lineage::NONE.continued(claim_against(Rivals::Anybody), former, members);
+        let data_dir = disk.path().clone();
         let kept = convert::convert(settings, disk, contents.state, lineage, progress);
-        give_to_owner(&settings.data_dir);
+        give_to_owner(&data_dir);
+        data_dir.check().in_directory(settings)?;
         Ok(format!(
             "{node} is now a cluster of one node with {}. The old files are kept in {}.\n\
              Start it as usual. On each other node, run this and then start it as usual:\n  \

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use warlock_paxos::NodeId;
-use warlock_wal::{Claim, ClusterKey, Rivals};
+use warlock_wal::{AnchoredPath, Claim, ClusterKey, Rivals};
 
 use super::directory::DirectoryError;
 use crate::backend::{lsm, redis};
@@ -61,9 +61,10 @@ pub(super) fn block_on<T, R>(future: impl Future<Output = T>) -> Result<T, Offli
 /// The credentials of the stopped node, whose identity file has `key`.
 pub(super) fn credentials<R>(
     settings: &Settings,
+    data_dir: &AnchoredPath,
     key: Option<&ClusterKey>,
 ) -> Result<Credentials, OfflineError<R>> {
-    let keyring = Keyring::open(&settings.data_dir, key.map(|it| it.id)).in_directory(settings)?;
+    let keyring = Keyring::open(data_dir, key.map(|it| it.id)).in_directory(settings)?;
     let chains = Chains::of(&Current::of_files(&settings.tls)?);
     Ok(Credentials::new(keyring, move || chains.clone()))
 }
@@ -71,12 +72,13 @@ pub(super) fn credentials<R>(
 /// Listens at the node's peer address for running nodes that dial it.
 pub(super) async fn await_callers<R>(
     settings: &Settings,
+    data_dir: &AnchoredPath,
     key: Option<&ClusterKey>,
 ) -> Result<Callers, OfflineError<R>> {
     let address = settings.peer.listen;
     let listener = tokio::net::TcpListener::bind(address).await;
     let listener = listener.map_err(|error| OfflineError::Listen(address, error))?;
-    Ok(peer::await_callers(&listener, &credentials(settings, key)?, key, None).await)
+    Ok(peer::await_callers(&listener, &credentials(settings, data_dir, key)?, key, None).await)
 }
 
 /// The claim of a cluster that starts now from the state of another one.
@@ -121,12 +123,12 @@ pub(super) fn give_to_owner(directory: &Path) {
 /// Gives the files of the backend in a data directory to their owner when it is dropped. Opening a
 /// backend creates files, even for a command that changes no data.
 #[derive(Debug)]
-pub(super) struct BackendOwnership<'a>(pub(super) &'a Path);
+pub(super) struct BackendOwnership(pub(super) AnchoredPath);
 
-impl Drop for BackendOwnership<'_> {
+impl Drop for BackendOwnership {
     fn drop(&mut self) {
-        give_to_owner(&lsm::path(self.0));
-        give_to_owner(&redis::path(self.0));
+        give_to_owner(&lsm::path(&self.0));
+        give_to_owner(&redis::path(&self.0));
     }
 }
 

@@ -9,7 +9,7 @@ use std::{fmt, io};
 
 use warlock_node::{Date, RecoveryError, RecoveryOptions, Survivor, incarnation_of};
 use warlock_paxos::{Member, Membership, NodeId, Seat, Slot};
-use warlock_wal::{FsDisk, Rivals};
+use warlock_wal::{AnchoredPath, FsDisk, Rivals};
 
 use self::old_files::OldFiles;
 use super::bootstrap_policy::{self, BootstrapPolicy};
@@ -123,7 +123,7 @@ pub(crate) struct Survey<'a> {
     /// A member of any kind that has dialed this node.
     caller: Option<NodeId>,
     old_files: Option<OldFiles>,
-    _ownership: BackendOwnership<'a>,
+    _ownership: BackendOwnership,
 }
 
 /// Another voter of the old cluster.
@@ -150,10 +150,11 @@ impl<'a> Survey<'a> {
             return Err(Error::Refused(Objection::NoDirectory(path.display().to_string())));
         }
         let disk = directory::open(path, Durability::Fsync).in_directory(settings)?;
+        let path = &disk.path().clone();
         let old_files = (before.is_some() && is_confirmed).then(|| OldFiles::stage(path));
         let old_files =
             old_files.transpose().map_err(Objection::OldFiles).map_err(Error::Refused)?;
-        let _ownership = BackendOwnership(path);
+        let _ownership = BackendOwnership(path.clone());
         let options = directory::with_backend(settings, &disk).in_directory(settings)?;
         let tracker = EntryTracker::offline(path);
         let survivor = match before {
@@ -200,15 +201,18 @@ impl<'a> Survey<'a> {
     /// error, the directory is unchanged or completely recovered.
     pub(crate) fn recover(mut self, beside: &[String]) -> Result<String, Error> {
         let (settings, node) = (self.settings, self.survivor.identity.node());
+        let data_dir = self.survivor.identity.disk().path().clone();
+        data_dir.check().in_directory(settings)?;
         let rivals = if beside.is_empty() { Rivals::Anybody } else { Rivals::Former };
         let (address, claim) = (&settings.peer.advertise, offline::claim_against(rivals));
         let is_secured = self.survivor.access().version > 0;
         assert_eq!(self.old_files.is_some(), self.survivor.dropped.is_some(), "it is confirmed");
         let kept = self.old_files.take().map(|files| files.keep(&self.to_string())).transpose();
         let kept = kept.map_err(Objection::OldFiles).map_err(Error::Refused)?;
-        self.write_policy().in_directory(settings)?;
+        self.write_policy(&data_dir).in_directory(settings)?;
         self.survivor.refound(&self.options, address, claim).in_directory(settings)?;
-        offline::give_to_owner(&settings.data_dir);
+        offline::give_to_owner(&data_dir);
+        data_dir.check().in_directory(settings)?;
         let mut steps = offline::next_steps(settings, node);
         if is_secured {
             steps += offline::NEW_TOKENS;
@@ -226,9 +230,8 @@ impl<'a> Survey<'a> {
 
     /// The new cluster gets a new secret and no tokens. If the old one ended before it had applied
     /// the settings of its founders, the new one applies them.
-    fn write_policy(&mut self) -> io::Result<()> {
-        let (directory, incarnation) =
-            (&self.settings.data_dir, incarnation_of(&self.options.seed));
+    fn write_policy(&mut self, directory: &AnchoredPath) -> io::Result<()> {
+        let incarnation = incarnation_of(&self.options.seed);
         let former = bootstrap_policy::load(directory, self.survivor.identity.incarnation())?;
         let has_etcd = self.survivor.has_etcd_keys();
         let access = self.survivor.access();
@@ -247,7 +250,8 @@ impl<'a> Survey<'a> {
         let (own, membership) = (identity.node(), &self.survivor.membership);
         let key = identity.key().ok_or(DirectoryError::NoCluster).in_directory(settings)?;
         let local = local_identity(settings, identity.incarnation());
-        let credentials = offline::credentials(settings, Some(key))?;
+        let data_dir = identity.disk().path();
+        let credentials = offline::credentials(settings, data_dir, Some(key))?;
         let is_asked = |it: &&Member| it.node != own && (it.seat == Seat::Voter || it.voted);
         for member in membership.members().iter().filter(is_asked).cloned() {
             let answer = probe_member(&member.address, &local, &credentials, key).await;
@@ -273,7 +277,8 @@ impl<'a> Survey<'a> {
                 Err(error) => self.unanswered.push(error),
             }
         }
-        for (node, (from, report)) in offline::await_callers(settings, Some(key)).await?.members {
+        let callers = offline::await_callers(settings, data_dir, Some(key)).await?;
+        for (node, (from, report)) in callers.members {
             self.caller = Some(node);
             if let Some(voter) = self.voters.iter_mut().find(|it| it.member.node == node) {
                 voter.calls = Some(from);

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use warlock_node::{Backup, BootstrapReply, Date, incarnation_of, lineage_after};
 use warlock_paxos::Incarnation;
 use warlock_store::RestoreError;
-use warlock_wal::{Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader, open_backup};
+use warlock_wal::{
+    AnchoredPath, Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader, open_backup,
+};
 
 use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
@@ -85,20 +87,21 @@ pub(crate) fn restore(
     let tokens = if is_ahead { DATED_AHEAD } else { "" };
     let claim = if is_copy { Claim::NONE } else { offline::claim_against(Rivals::Anybody) };
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
+    let data_dir = disk.path().clone();
     // A directory that is in use is refused below, and must keep its own bootstrap policy.
     let is_secured = backup.contents.has_access;
     let has_policy = is_secured || backup.contents.etcd_keys.is_some();
-    if has_policy && !settings.data_dir.join(IDENTITY_FILE).exists() {
+    if has_policy && !data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
         let policy = BootstrapPolicy::Inherit(incarnation.bits());
-        bootstrap_policy::store(&settings.data_dir, incarnation, Some(&policy))
-            .in_directory(settings)?;
+        bootstrap_policy::store(&data_dir, incarnation, Some(&policy)).in_directory(settings)?;
     }
     warlock_node::restore(disk, &options, address, reader, claim).in_directory(settings)?;
     if has_redis {
-        redis::make_directory(&settings.data_dir).in_directory(settings)?;
+        redis::make_directory(&data_dir).in_directory(settings)?;
     }
-    offline::give_to_owner(&settings.data_dir);
+    offline::give_to_owner(&data_dir);
+    data_dir.check().in_directory(settings)?;
     let keys =
         backup.contents.keys.map(|it| format!(": {}", offline::keys(it))).unwrap_or_default();
     let etcd = backup.contents.etcd_keys.filter(|keys| *keys > 0);
@@ -163,6 +166,8 @@ async fn refuse_running(
             Ok(_) | Err(_) => {}
         }
     }
-    let callers = offline::await_callers(settings, None).await?;
+    // It is only read, and may not exist yet.
+    let data_dir = AnchoredPath::plain(&settings.data_dir);
+    let callers = offline::await_callers(settings, &data_dir, None).await?;
     callers.foreign.into_values().next().map_or(Ok(()), |from| refuse(Refusal::Calling(from)))
 }

@@ -60,6 +60,8 @@ pub(crate) enum Restart {
     Recompute,
     #[error("the node starts again with the id that its cluster assigned")]
     Renamed,
+    #[error("the node starts again with the directory that data_dir names now")]
+    Directory,
     /// For this many times in a row.
     #[error("the node starts again and verifies its engine")]
     Engine(u32),
@@ -108,6 +110,7 @@ fn directory_code(error: &DirectoryError) -> ErrorCode {
         }
         DirectoryError::SecurityFile(_) => ErrorCode::NotAdmitted,
         DirectoryError::IsFile
+        | DirectoryError::Displaced(_)
         | DirectoryError::NoCluster
         | DirectoryError::NoMembers
         | DirectoryError::Io(_)

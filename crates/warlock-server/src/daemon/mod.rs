@@ -1,20 +1,23 @@
 //! The lifecycle of a node: recover, start, run until a signal or a fatal error, stop.
 
+mod data_dir;
 mod error;
 mod listeners;
 mod options;
 mod running;
 
+use std::io;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use tokio::sync::mpsc::Receiver;
 use warlock_node::Fatal;
 use warlock_paxos::Slot;
 use warlock_store::RedisFault;
-use warlock_wal::{FsDisk, Identity};
+use warlock_wal::{AnchoredPath, Displaced, FsDisk, Identity};
 
 use crate::backend::{lsm, redis};
 use crate::cluster::bootstrap_policy::Protection;
@@ -35,17 +38,19 @@ use listeners::{
 use running::Running;
 
 /// Runs a node until it is told to stop. With `forget`, it discards its state below that slot.
+/// `on_open` gets the data directory once it is locked, before it is read.
 pub(crate) fn run(
     settings: Settings,
     settings_file: Option<PathBuf>,
     forget: Option<Slot>,
     watcher: Watcher,
+    on_open: impl FnOnce(&AnchoredPath) -> io::Result<()>,
 ) -> Result<(), RunError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build_local(tokio::runtime::LocalOptions::default())?;
     let manager = Manager::of_this_process();
-    let node = run_node(settings, settings_file, forget, watcher, &manager);
+    let node = run_node(settings, settings_file, forget, watcher, on_open, &manager);
     let outcome = runtime.block_on(node);
     match &outcome {
         Err(RunError::Restart(reason)) => manager.tell_restarting(reason),
@@ -60,8 +65,10 @@ async fn run_node(
     settings_file: Option<PathBuf>,
     forget: Option<Slot>,
     mut watcher: Watcher,
+    on_open: impl FnOnce(&AnchoredPath) -> io::Result<()>,
     manager: &Manager,
 ) -> Result<(), RunError> {
+    let seen = AnchoredPath::open(&settings.data_dir).ok();
     let tls = Certificates::start(&settings, Files::open(&settings.tls)?)?;
     // Liveness probes must get an answer however long the steps below take.
     let bind = async |address| TcpListener::bind(address);
@@ -69,7 +76,7 @@ async fn run_node(
     let http = http::start(http, Arc::clone(&tls))?;
     let gateway = start_gateway(&settings, &tls, &http).await?;
     http.show_backend_wait(settings.backend.address.is_some());
-    redis::await_server(&settings);
+    redis::await_server(&settings, seen.as_ref());
     http.show_backend_wait(false);
     let shutdown = Shutdown::install()?.without_terminal()?;
     let client = listen_for_clients(&settings.client).await?;
@@ -79,8 +86,12 @@ async fn run_node(
     let socket = listen_locally(&settings, false).await?;
     let path = settings.data_dir.clone();
     let unusable = |error| RunError::Directory(path.clone(), error);
-    let mut recovery = directory::recover(&settings, forget, manager).map_err(unusable)?;
+    let disk = data_dir::open(&settings, seen)?;
     let client = resp::Listeners::new(client, socket.or(listen_locally(&settings, true).await?))?;
+    let data_dir = disk.path().clone();
+    on_open(&data_dir)?;
+    let mut displaced = data_dir::watch(data_dir.clone())?;
+    let mut recovery = directory::recover(&settings, disk, forget, manager).map_err(unusable)?;
     let listeners = Listeners { client, peer, http, gateway, etcd, certificates: Arc::clone(&tls) };
     settings.backend.name = recovery.reader.backend();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
@@ -89,26 +100,46 @@ async fn run_node(
         start::refuse_own_cluster(&settings, &access.0, identity, membership).await?;
         rivals::check(&settings, &listeners.peer, &access.0, identity, membership).await
     };
-    checks.await.map_err(unusable)?;
+    let mut requested = std::pin::pin!(shutdown.requested());
+    tokio::select! {
+        biased;
+        Some(how) = displaced.recv() => {
+            return unless_stopped(Err(data_dir::leave(&settings, how)), requested, manager).await;
+        }
+        checked = checks => checked.map_err(unusable)?,
+    }
     // The cluster may have assigned another id than the settings asked for.
     settings.node_id = recovery.identity.node();
     crate::process::log::name(settings.node_id);
     watcher.start(recovery.snapshots.disk().slow_to_close());
     let (file, is_reset) = (settings_file, forget.is_some());
-    let mut node = Running::start(&settings, file, listeners, access, recovery, is_reset, manager)?;
+    let node = Running::start(&settings, file, listeners, access, recovery, is_reset, manager)?;
     node.router.transport.set_watcher(watcher);
+    let outcome = serve(node, &settings, &data_dir, displaced, &mut requested, manager).await;
+    unless_stopped(outcome, requested, manager).await
+}
+
+/// Waits until a stop is `requested` or the node cannot continue, and stops it.
+async fn serve(
+    mut node: Running,
+    settings: &Settings,
+    data_dir: &AnchoredPath,
+    mut displaced: Receiver<Displaced>,
+    requested: impl Future<Output = ()>,
+    manager: &Manager,
+) -> Result<(), RunError> {
     let (node_removed, began) = (node.removed.take(), tokio::time::Instant::now());
-    let mut requested = std::pin::pin!(shutdown.requested());
     let (orderly, outcome) = tokio::select! {
-        () = &mut requested => (true, Ok(())),
+        () = requested => (true, Ok(())),
+        Some(how) = displaced.recv() => (false, Err(data_dir::leave(settings, how))),
         Some(fatal) = node.fatals.recv() => {
             let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute);
-            (orderly, outcome_of(fatal, &settings, node_removed))
+            (orderly, outcome_of(fatal, settings, data_dir, node_removed))
         }
         fault = redis::fault() => {
-            redis::pace(&settings, began.elapsed());
+            redis::pace(data_dir, began.elapsed());
             node.shared.recovered.store(false, Ordering::Release);
-            (true, Err(error_of(fault, &settings)))
+            (true, Err(error_of(fault, settings)))
         }
     };
     match &outcome {
@@ -116,7 +147,19 @@ async fn run_node(
         Ok(()) | Err(_) => manager.tell_stopping(),
     }
     node.stop(orderly).await;
-    // A signal that arrived meanwhile would be lost when the process executes itself.
+    if matches!(outcome, Err(RunError::Restart(Restart::Reset(_)))) {
+        // The state of another directory must not be discarded.
+        data_dir.check().map_err(|how| data_dir::leave(settings, how))?;
+    }
+    outcome
+}
+
+/// Cancels a restart if a signal has arrived, which would be lost when the process executes itself.
+async fn unless_stopped(
+    outcome: Result<(), RunError>,
+    requested: impl Future<Output = ()>,
+    manager: &Manager,
+) -> Result<(), RunError> {
     if matches!(outcome, Err(RunError::Restart(_)))
         && tokio::time::timeout(Duration::ZERO, requested).await.is_ok()
     {
@@ -133,7 +176,7 @@ fn read_security(
     is_member: bool,
     certificates: Arc<Certificates>,
 ) -> Result<(Credentials, Protection), directory::DirectoryError> {
-    let keyring = Keyring::open(&settings.data_dir, identity.key().map(|key| key.id))?;
+    let keyring = Keyring::open(identity.disk().path(), identity.key().map(|key| key.id))?;
     let credentials = Credentials::new(keyring, move || Chains::of(&certificates.current()));
     let protection = Protection::read(settings, identity, is_member)?;
     Ok((credentials.with_founders_token(protection.token.clone()), protection))
@@ -141,7 +184,12 @@ fn read_security(
 
 /// The result of a run that `fatal` ends. `removed` is set if the node was removed before it
 /// started.
-fn outcome_of(fatal: Fatal, settings: &Settings, removed: Option<String>) -> Result<(), RunError> {
+fn outcome_of(
+    fatal: Fatal,
+    settings: &Settings,
+    data_dir: &AnchoredPath,
+    removed: Option<String>,
+) -> Result<(), RunError> {
     let path = settings.data_dir.clone();
     Err(match fatal {
         Fatal::Retired => return removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
@@ -150,7 +198,7 @@ fn outcome_of(fatal: Fatal, settings: &Settings, removed: Option<String>) -> Res
         Fatal::Recompute => {
             // A file that was replaced by another has a right checksum in each of its parts.
             if settings.backend.kind == BackendKind::Disk {
-                let _ = lsm::damage::suspect(&path);
+                let _ = lsm::damage::suspect(data_dir);
             }
             Restart::Recompute.into()
         }

@@ -14,7 +14,7 @@ use warlock_node::assembly::{Embedder, assemble};
 use warlock_node::client::Identity;
 use warlock_node::{Control, Fatal, Machine, Recovery, Shared, StartRegister, ToLeader, ToReplica};
 use warlock_paxos::{BootReport, Membership, Slot, Span};
-use warlock_wal::FsDisk;
+use warlock_wal::{AnchoredPath, FsDisk};
 
 use super::RunError;
 use super::listeners::Listeners;
@@ -84,13 +84,14 @@ impl Running {
         follows_reset: bool,
         manager: &Manager,
     ) -> Result<Self, RunError> {
-        let (recorded, backend) = (recovery.membership.as_ref(), settings.backend.name);
+        let recorded = recovery.membership.as_ref();
         let bootstrap = start::bootstrap(settings, recorded, &recovery.identity)
             .map_err(|error| RunError::Directory(settings.data_dir.clone(), error))?;
         let removed = start::removal(recorded, &recovery.identity);
         let membership = recorded.cloned().unwrap_or_else(Membership::unknown);
         let shared = Arc::new(shared(&recovery, settings, &membership));
-        let hints = secure(settings, &shared, &listeners, (&credentials, &protection))?;
+        let data_dir = &recovery.identity.disk().path().clone();
+        let hints = secure(settings, data_dir, &shared, &listeners, (&credentials, &protection))?;
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, ask_queue), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -113,12 +114,12 @@ impl Running {
         );
         let log = disk::start_log(wal, &boots, disk_inbox.clone(), &metrics, &shared)?;
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
-        let shown = front_identity(settings, settings_file, incarnation);
-        let Listeners { client, gateway, etcd, certificates: tls, .. } = listeners;
-        let (front, apis) = serve(settings, client, (gateway, etcd), shown, &shared, tls, asks)?;
-        listeners.http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
+        let own = (front_identity(settings, settings_file, incarnation), data_dir);
+        let Listeners { client, gateway, etcd, http, certificates: tls, .. } = listeners;
+        let (front, apis) = serve(settings, client, (gateway, etcd), own, &shared, tls, asks)?;
+        http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
-        let machine = equipped(machine, settings, recovery.recorded);
+        let machine = equipped(machine, settings, data_dir, recovery.recorded);
         let (ballot, timing, now) = (roles.leader.ballot, timing(settings), clock::now());
         let (applying, applied) = ApplyThread::start(shared.store.clone())?;
         let (host, roles) = assemble(options, Arc::clone(&shared), machine, roles, timing, now);
@@ -140,9 +141,7 @@ impl Running {
         spawn_local(tasks::run_grants(Rc::clone(&router)));
         spawn_local(tasks::run_disk(Rc::clone(&router), disk_events));
         spawn_local(tasks::run_ticks(Rc::clone(&router), metrics, manager.listens()));
-        let (clients, data, http) = (front.address, settings.data_dir.display(), listeners.http);
-        tracing::info!(version = VERSION, %clients, %data, backend, "started");
-        spawn_local(announce_readiness(Arc::clone(&shared), clients));
+        announce(settings, &shared, front.address);
         Ok(Self { shared, router, front, http, apis, fatals, hand_overs, removed, _watch })
     }
 
@@ -198,7 +197,7 @@ fn serve(
     settings: &Settings,
     port: resp::Listeners,
     (gateway, etcd): (Option<GatewayServer>, Option<std::net::TcpListener>),
-    shown: Identity,
+    (shown, data_dir): (Identity, &AnchoredPath),
     shared: &Arc<Shared>,
     tls: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
@@ -208,11 +207,26 @@ fn serve(
     let etcd = etcd.map(|listener| EtcdPort::new(listener, settings, room));
     let room = room.saturating_sub(etcd.as_ref().map_or(0, EtcdPort::files));
     let (workers, limits) = (settings.client.workers, front_limits(settings, room));
-    let front =
-        resp::start(port, workers, limits, shown, Arc::clone(shared), Arc::clone(&tls), asks)?;
+    let front = resp::start(
+        port,
+        workers,
+        limits,
+        shown,
+        data_dir,
+        Arc::clone(shared),
+        Arc::clone(&tls),
+        asks,
+    )?;
     let gateway = gateway.map(|it| it.open(Arc::clone(shared), &front));
     let etcd = etcd.map(|it| it.serve(settings, Arc::clone(shared), &front, tls)).transpose()?;
     Ok((front, gateway.into_iter().chain(etcd).collect()))
+}
+
+/// Logs that the node has started and, later, that it is ready.
+fn announce(settings: &Settings, shared: &Arc<Shared>, clients: std::net::SocketAddr) {
+    let (data, backend) = (settings.data_dir.display(), settings.backend.name);
+    tracing::info!(version = VERSION, %clients, %data, backend, "started");
+    spawn_local(announce_readiness(Arc::clone(shared), clients));
 }
 
 /// Returns when a stopping gateway has answered its requests, or after `patience`.
@@ -226,6 +240,7 @@ async fn finish(apis: &[ApiThread], patience: Duration) {
 /// Closes the node if it must be, and gives it its certificates and secrets, before it has clients.
 fn secure(
     settings: &Settings,
+    data_dir: &AnchoredPath,
     shared: &Arc<Shared>,
     listeners: &Listeners,
     (credentials, protection): (&Credentials, &Protection),
@@ -233,8 +248,16 @@ fn secure(
     shared.opening.set(protection.closure);
     shared.opening.require_password(settings.security.password.is_some());
     let keyring = Arc::clone(credentials.keyring());
-    listeners.certificates.follow(Arc::clone(shared), move |it| keyring.authority_key(it));
-    security::start(settings, shared, Arc::clone(credentials.keyring()), &listeners.certificates)?;
+    listeners
+        .certificates
+        .follow(Arc::clone(shared), data_dir, move |it| keyring.authority_key(it));
+    security::start(
+        settings,
+        data_dir,
+        shared,
+        Arc::clone(credentials.keyring()),
+        &listeners.certificates,
+    )?;
     let has_token = settings.cluster.token_file.is_some();
     Ok(SecurityHints { has_token, keyring: Arc::clone(credentials.keyring()) })
 }
@@ -315,8 +338,13 @@ fn shared(recovery: &Recovery<FsDisk>, settings: &Settings, membership: &Members
 }
 
 /// Gives the state machine what is local to this node, whose log has the slots below `recorded`.
-fn equipped(mut machine: Machine, settings: &Settings, recorded: Slot) -> Machine {
-    machine.track_by(EntryTracker::of_node(&settings.data_dir, recorded));
+fn equipped(
+    mut machine: Machine,
+    settings: &Settings,
+    data_dir: &AnchoredPath,
+    recorded: Slot,
+) -> Machine {
+    machine.track_by(EntryTracker::of_node(data_dir, recorded));
     machine.limit_replies(reply_limits(settings));
     machine.time_by(clock::now);
     machine

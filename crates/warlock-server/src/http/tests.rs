@@ -94,7 +94,7 @@ impl Node {
 
     /// Ends the start, and returns the keyring.
     fn show(&self, directory: &std::path::Path, has_token: bool) -> Arc<Keyring> {
-        let keyring = Keyring::open(directory, None).unwrap();
+        let keyring = Keyring::open(&warlock_wal::AnchoredPath::plain(directory), None).unwrap();
         let hints = SecurityHints { has_token, keyring: Arc::clone(&keyring) };
         let metrics = Arc::new(Metrics::new([NodeId::new(2)]));
         self.server.show_node(Arc::clone(&self.shared), metrics, hints);

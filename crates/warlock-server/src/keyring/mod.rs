@@ -9,12 +9,11 @@ mod keys;
 
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use warlock_wal::{ClusterId, Secret, is_unreadable};
+use warlock_wal::{AnchoredPath, ClusterId, Secret, is_unreadable};
 
 use crate::process::files::{PRIVATE, replace};
 pub(crate) use keys::{Fingerprint, Keys, Standing, fingerprint};
@@ -30,7 +29,7 @@ const FILE_BYTES_MAX: u64 = 64 * 1024;
 /// for the disk.
 #[derive(Debug)]
 pub(crate) struct Keyring {
-    directory: PathBuf,
+    directory: AnchoredPath,
     keys: watch::Sender<Arc<Keys>>,
     /// Held during a change.
     writing: Mutex<()>,
@@ -38,10 +37,13 @@ pub(crate) struct Keyring {
 
 impl Keyring {
     /// Reads the keyring of a data directory that belongs to `cluster`, or to none yet.
-    pub(crate) fn open(directory: &Path, cluster: Option<ClusterId>) -> io::Result<Arc<Self>> {
+    pub(crate) fn open(
+        directory: &AnchoredPath,
+        cluster: Option<ClusterId>,
+    ) -> io::Result<Arc<Self>> {
         let mut keys = read(&directory.join(FILE))?;
         keys.move_to(cluster);
-        let (directory, keys) = (directory.to_owned(), watch::Sender::new(Arc::new(keys)));
+        let (directory, keys) = (directory.clone(), watch::Sender::new(Arc::new(keys)));
         Ok(Arc::new(Self { directory, keys, writing: Mutex::default() }))
     }
 
@@ -100,7 +102,7 @@ impl Keyring {
     }
 }
 
-fn read(path: &Path) -> io::Result<Keys> {
+fn read(path: &AnchoredPath) -> io::Result<Keys> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| {
         (&file).take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
@@ -117,7 +119,7 @@ fn read(path: &Path) -> io::Result<Keys> {
     }
 }
 
-fn named(path: &Path, error: &io::Error) -> io::Error {
+fn named(path: &AnchoredPath, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 

@@ -29,8 +29,10 @@ fn accepted(keyring: &Keyring) -> Vec<u8> {
 #[test]
 fn keys_survive_a_restart_in_a_file_that_only_the_owner_reads() {
     let directory = tempfile::tempdir().unwrap();
-    let (keyring, path) =
-        (Keyring::open(directory.path(), CLUSTER).unwrap(), directory.path().join(FILE));
+    let (keyring, path) = (
+        Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap(),
+        directory.path().join(FILE),
+    );
     keyring.follow(&Standing { cluster: CLUSTER, version: 3, ..Standing::default() }).unwrap();
     assert!(!path.exists(), "a cluster without keys has no keyring");
     let name = keyring.add_secret(secret(1)).unwrap();
@@ -39,7 +41,7 @@ fn keys_survive_a_restart_in_a_file_that_only_the_owner_reads() {
     keyring.follow(&standing(4, 0, 1)).unwrap();
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
 
-    let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap();
     assert_eq!(keyring.keys().secret(&name).unwrap().expose(), &[1; 32]);
     assert_eq!(keyring.authority_key(&[7; 32]).unwrap().len(), KEY_BYTES_MAX);
     assert_eq!(*keyring.keys().standing(), standing(4, 0, 1));
@@ -48,7 +50,7 @@ fn keys_survive_a_restart_in_a_file_that_only_the_owner_reads() {
 #[test]
 fn a_retired_secret_is_forgotten_and_no_replay_brings_it_back() {
     let directory = tempfile::tempdir().unwrap();
-    let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap();
     let names = [1, 2, 3].map(|number| keyring.add_secret(secret(number)).unwrap());
     assert_eq!(accepted(&keyring), [0]);
     let history = [(0, 1, &[0, 1][..]), (1, 0, &[1]), (1, 2, &[1, 2]), (2, 0, &[2])];
@@ -56,7 +58,7 @@ fn a_retired_secret_is_forgotten_and_no_replay_brings_it_back() {
         keyring.follow(&standing(version, current, next)).unwrap();
         assert_eq!(accepted(&keyring), expected);
     }
-    let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap();
     for (version, (current, next, _)) in (1..).zip(history) {
         keyring.follow(&standing(version, current, next)).unwrap();
         assert_eq!(accepted(&keyring), [2]);
@@ -68,7 +70,7 @@ fn a_retired_secret_is_forgotten_and_no_replay_brings_it_back() {
 #[test]
 fn a_secret_that_is_lacking_replaces_nothing_until_it_comes() {
     let directory = tempfile::tempdir().unwrap();
-    let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap();
     keyring.follow(&standing(2, 1, 0)).unwrap();
     assert_eq!(accepted(&keyring), [0]);
     keyring.add_secret(secret(1)).unwrap();
@@ -80,7 +82,7 @@ fn a_secret_that_is_lacking_replaces_nothing_until_it_comes() {
 #[test]
 fn refused_announcements_push_out_no_key_in_force() {
     let directory = tempfile::tempdir().unwrap();
-    let keyring = Keyring::open(directory.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap();
     keyring.add_secret(secret(1)).unwrap();
     keyring.follow(&standing(1, 1, 0)).unwrap();
     (2..20).for_each(|number| _ = keyring.add_secret(secret(number)).unwrap());
@@ -90,21 +92,25 @@ fn refused_announcements_push_out_no_key_in_force() {
 #[test]
 fn a_recovered_cluster_keeps_the_keys_and_can_prove_where_it_comes_from() {
     let [old, joiner] = [(); 2].map(|()| tempfile::tempdir().unwrap());
-    let keyring = Keyring::open(old.path(), CLUSTER).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(old.path()), CLUSTER).unwrap();
     keyring.add_secret(secret(1)).unwrap();
     keyring.follow(&standing(9, 1, 0)).unwrap();
     let (former, recovered) = (ClusterId::new(5), Some(ClusterId::new(6)));
     let original = keyring.keys();
     assert!(original.warrants(former).is_empty());
 
-    let keys = Keyring::open(old.path(), recovered).unwrap().keys();
-    Keyring::open(joiner.path(), None).unwrap().adopt(&keys).unwrap();
-    let keyring = Keyring::open(joiner.path(), recovered).unwrap();
+    let keys = Keyring::open(&AnchoredPath::plain(old.path()), recovered).unwrap().keys();
+    Keyring::open(&AnchoredPath::plain(joiner.path()), None).unwrap().adopt(&keys).unwrap();
+    let keyring = Keyring::open(&AnchoredPath::plain(joiner.path()), recovered).unwrap();
     assert!(original.yields_to(former, &keyring.keys().warrants(former)));
     let of_backups = ClusterKey { id: former, secret: secret(0) }.ended().secret;
     assert!(!original.yields_to(former, &[of_backups]) && Keys::default().yields_to(former, &[]));
     assert_eq!((accepted(&keyring), keyring.keys().standing().version), (vec![1], 0));
-    assert_eq!(accepted(&Keyring::open(joiner.path(), None).unwrap()), [0], "it had not joined");
+    assert_eq!(
+        accepted(&Keyring::open(&AnchoredPath::plain(joiner.path()), None).unwrap()),
+        [0],
+        "it had not joined"
+    );
 }
 
 #[test]

@@ -124,7 +124,9 @@ impl Node {
         let (local, streams) = (identity(number), Streams::start().expect("a thread"));
         let directory = tempfile::tempdir().unwrap();
         let boots = boot_book(&local, directory.path(), inbox.clone());
-        let keyring = Keyring::open(directory.path(), Some(key().id)).unwrap();
+        let keyring =
+            Keyring::open(&warlock_wal::AnchoredPath::plain(directory.path()), Some(key().id))
+                .unwrap();
         let credentials = Credentials::new(Arc::clone(&keyring), move || chains.clone());
         let (key, store) = ((Some(key()), credentials), warlock_store::new(1).1);
         let transport =

@@ -13,11 +13,11 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::panic;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use warlock_node::apply::tracker::{Position, Tracker};
 use warlock_paxos::{Batch, Slot};
+use warlock_wal::AnchoredPath;
 
 use crate::process::log;
 
@@ -94,12 +94,12 @@ pub(crate) struct EntryTracker {
 
 impl EntryTracker {
     /// For a node whose log on disk has the slots below `end`.
-    pub(crate) fn of_node(directory: &Path, end: Slot) -> Box<Self> {
+    pub(crate) fn of_node(directory: &AnchoredPath, end: Slot) -> Box<Self> {
         Box::new(Self { slot: Slot::FIRST, replay: Some(Replay::new(directory, end)) })
     }
 
     /// For a command that replays the log of a stopped node. It also shows the progress.
-    pub(crate) fn offline(directory: &Path) -> Box<Self> {
+    pub(crate) fn offline(directory: &AnchoredPath) -> Box<Self> {
         let mut replay = Replay::new(directory, Slot::new(u64::MAX));
         replay.progress_shown = Some(Instant::now());
         Box::new(Self { slot: Slot::FIRST, replay: Some(replay) })
@@ -144,7 +144,7 @@ impl Tracker for EntryTracker {
 /// Keeps the [`REPLAY_FILE`]. The file only serves diagnosis, so errors are ignored.
 #[derive(Debug)]
 struct Replay {
-    path: PathBuf,
+    path: AnchoredPath,
     file: Option<File>,
     /// The first slot that is not replayed.
     end: Slot,
@@ -155,7 +155,7 @@ struct Replay {
 }
 
 impl Replay {
-    fn new(directory: &Path, end: Slot) -> Self {
+    fn new(directory: &AnchoredPath, end: Slot) -> Self {
         let path = directory.join(REPLAY_FILE);
         let found = fs::read(&path).ok().and_then(|bytes| bytes.try_into().ok());
         let suspect = found.map(u64::from_le_bytes).filter(|it| *it > 0).map(Slot::new);
@@ -202,7 +202,7 @@ mod tests {
     /// Makes the test the process that panics, with this data directory.
     const CHILD: &str = "FATAL_ENTRY_DIRECTORY";
 
-    fn panic_in_second_command(directory: &Path) {
+    fn panic_in_second_command(directory: &AnchoredPath) {
         let mut commands = Vec::new();
         for name in ["SET", "APPEND", "LPUSH"] {
             let words = [name, "secret", "secret"].map(str::as_bytes);
@@ -225,7 +225,7 @@ mod tests {
     #[test]
     fn a_panic_names_the_command_that_its_thread_is_applying() {
         if let Some(directory) = env::var_os(CHILD) {
-            return panic_in_second_command(Path::new(&directory));
+            return panic_in_second_command(&AnchoredPath::plain(directory.as_ref()));
         }
         let directory = tempfile::tempdir().unwrap();
         let mut child = Command::new(env::current_exe().unwrap());

@@ -41,6 +41,7 @@ use warlock_node::api::worker::WorkerRequest;
 use warlock_node::client::limits::Limits;
 use warlock_node::client::{Front, Identity, Turn};
 use warlock_paxos::{Instant, Span};
+use warlock_wal::AnchoredPath;
 
 use crate::process::clock;
 use crate::tls::Certificates;
@@ -88,6 +89,7 @@ pub(crate) fn start(
     workers: usize,
     limits: Limits,
     identity: Identity,
+    data_dir: &AnchoredPath,
     shared: Arc<Shared>,
     certificates: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
@@ -103,6 +105,7 @@ pub(crate) fn start(
             turn,
             Arc::clone(&halt),
             Arc::clone(&certificates),
+            data_dir.clone(),
             asks.clone(),
         )?);
     }

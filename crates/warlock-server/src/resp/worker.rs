@@ -20,6 +20,7 @@ use warlock_node::api::worker::{Answer, WorkerRequest};
 use warlock_node::client::{Admission, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
+use warlock_wal::AnchoredPath;
 
 use super::answers::{AnswerQueue, Arrival};
 use super::gathering::Gathering;
@@ -44,6 +45,7 @@ pub(super) struct Worker {
     pub(super) queue: Arc<AnswerQueue>,
     halt: Arc<Halt>,
     certificates: Arc<Certificates>,
+    data_dir: AnchoredPath,
     asks: UnboundedSender<WorkerRequest>,
     /// The thread that runs reads on the backing Redis, if there is one.
     passer: Option<Sender<Reads>>,
@@ -73,6 +75,7 @@ impl Worker {
         turn: Turn,
         halt: Arc<Halt>,
         certificates: Arc<Certificates>,
+        data_dir: AnchoredPath,
         asks: UnboundedSender<WorkerRequest>,
     ) -> io::Result<Self> {
         let poll = Poll::new()?;
@@ -88,6 +91,7 @@ impl Worker {
             queue,
             halt,
             certificates,
+            data_dir,
             asks,
             sockets: Sockets::default(),
             turn,
@@ -459,7 +463,8 @@ impl Worker {
             return self.close(place, None);
         }
         if let Some(job) = socket.connection.take_job() {
-            socket.leash.take(job, (socket.connection.id(), &self.queue), &self.turn);
+            let line = (socket.connection.id(), &self.queue);
+            socket.leash.take(job, line, &self.turn, &self.data_dir);
         }
         socket.connection.publish();
         let has_unsent = socket.connection.unsent() > 0;

@@ -3,12 +3,13 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use serde::Deserialize;
 use warlock_node::access::status::AuditLine;
 use warlock_store::Reader;
 use warlock_store::access::AuditRecord;
+use warlock_wal::AnchoredPath;
 
 /// The last complete line begins within so many bytes of the end.
 const TAIL_LENGTH: u64 = 64 * 1024;
@@ -17,7 +18,7 @@ const TAIL_LENGTH: u64 = 64 * 1024;
 /// later, also after a restart.
 #[derive(Debug)]
 pub(super) struct AuditFile {
-    path: PathBuf,
+    path: AnchoredPath,
     /// The last line that the file had at the start.
     resumed: Position,
     /// The number of the last record that was dealt with.
@@ -32,14 +33,14 @@ struct Position {
 }
 
 impl AuditFile {
-    pub(super) fn open(path: &Path) -> io::Result<Self> {
+    pub(super) fn open(path: &AnchoredPath) -> io::Result<Self> {
         let tail = open(path).and_then(|mut file| tail(&mut file)).map_err(|error| {
             let text = format!("cannot open audit.file {}: {error}", path.display());
             io::Error::new(error.kind(), text)
         })?;
         let mut lines = tail.rsplit(|byte| *byte == b'\n');
         let resumed = lines.find_map(|line| serde_json::from_slice(line).ok()).unwrap_or_default();
-        Ok(Self { path: path.to_owned(), resumed, done: 0, is_failing: false })
+        Ok(Self { path: path.clone(), resumed, done: 0, is_failing: false })
     }
 
     /// Writes the records that are new.
@@ -112,7 +113,7 @@ mod tests {
     #[test]
     fn each_record_is_one_line_through_restarts_torn_writes_restores_and_rotation() {
         let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("audit.jsonl");
+        let path = AnchoredPath::plain(directory.path()).join("audit.jsonl");
         AuditFile::open(&path).unwrap().write(&records(1..=2, 5)).unwrap();
         open(&path).unwrap().write_all(b"{\"number\":3,").unwrap();
         AuditFile::open(&path).unwrap().write(&records(1..=3, 5)).unwrap();
@@ -127,7 +128,9 @@ mod tests {
 
     #[test]
     fn a_file_that_cannot_be_opened_is_named() {
-        let error = AuditFile::open(Path::new("/nonexistent/audit")).unwrap_err().to_string();
+        let error = AuditFile::open(&AnchoredPath::plain(Path::new("/nonexistent/audit")))
+            .unwrap_err()
+            .to_string();
         assert!(error.contains("audit.file /nonexistent/audit"), "{error}");
     }
 }

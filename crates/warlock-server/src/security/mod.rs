@@ -12,6 +12,7 @@ use std::{io, thread};
 
 use warlock_node::Shared;
 use warlock_node::access::openness::{Exposure, Port};
+use warlock_wal::AnchoredPath;
 
 use self::audit_file::AuditFile;
 use self::reset_admin::Requests;
@@ -28,6 +29,7 @@ const PERIOD: Duration = Duration::from_millis(200);
 /// Gives the node its secrets, and starts the thread `security`, which ends with the node.
 pub(crate) fn start(
     settings: &Settings,
+    data_dir: &AnchoredPath,
     shared: &Arc<Shared>,
     keyring: Arc<Keyring>,
     certificates: &Arc<Certificates>,
@@ -35,8 +37,9 @@ pub(crate) fn start(
     shared.exposure.get_or_init(|| exposure(settings));
     let secrets = NodeSecrets::new(settings, keyring, Arc::downgrade(certificates));
     shared.secrets.get_or_init(|| Box::new(secrets));
-    let audit = settings.audit.file.as_deref().map(AuditFile::open).transpose()?;
-    let (shared, requests) = (Arc::downgrade(shared), Requests::new(&settings.data_dir));
+    let audit = settings.audit.file.as_deref().map(|path| data_dir.adopt(path));
+    let audit = audit.as_ref().map(AuditFile::open).transpose()?;
+    let (shared, requests) = (Arc::downgrade(shared), Requests::new(data_dir));
     let thread = thread::Builder::new().name("security".to_owned());
     thread.spawn(move || run(&shared, audit, requests)).map(drop)
 }

@@ -8,13 +8,14 @@
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use sha2::{Digest, Sha256};
 use warlock_node::Shared;
 use warlock_store::access::{Act, Change, Users, UsersChange};
+use warlock_wal::AnchoredPath;
 
 use super::secrets::random;
 
@@ -36,6 +37,9 @@ pub(crate) fn request(directory: &Path, user: &str) -> Result<String, String> {
     {
         return Err(format!("a name has 1 to {NAME_LENGTH_MAX} ASCII characters, and no spaces"));
     }
+    // If it cannot be opened, writing the request fails and says why.
+    let directory =
+        &AnchoredPath::open(directory).unwrap_or_else(|_| AnchoredPath::plain(directory));
     let (password, path) = (hex::encode(random()?), directory.join(FILE));
     // Certificates have whole seconds. Within this one, earlier and later ones look alike.
     let date = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -85,12 +89,12 @@ fn read_if_locked(path: &Path) -> Option<String> {
 /// The node's side.
 #[derive(Debug)]
 pub(super) struct Requests {
-    path: PathBuf,
+    path: AnchoredPath,
     proposed: Option<Instant>,
 }
 
 impl Requests {
-    pub(super) fn new(directory: &Path) -> Self {
+    pub(super) fn new(directory: &AnchoredPath) -> Self {
         Self { path: directory.join(FILE), proposed: None }
     }
 

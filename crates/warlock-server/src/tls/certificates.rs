@@ -10,6 +10,7 @@ use rustls::sign::CertifiedKey;
 use warlock_node::access::status::CertificateNotice;
 use warlock_node::{LogThrottle, Shared};
 use warlock_store::access::{Authority, Fingerprint, Trust};
+use warlock_wal::AnchoredPath;
 
 use super::files::{Files, Loaded};
 use super::hosts::Hosts;
@@ -26,6 +27,8 @@ type KeyOf = dyn Fn(&Fingerprint) -> Option<String> + Send + Sync;
 pub(crate) struct Certificates {
     /// Set once the node has read its disk.
     node: OnceLock<(Arc<Shared>, Box<KeyOf>)>,
+    /// Set at the same time.
+    pub(super) data_dir: OnceLock<AnchoredPath>,
     state: Mutex<State>,
     failures: Mutex<LogThrottle>,
 }
@@ -53,8 +56,12 @@ impl Certificates {
     pub(crate) fn start(settings: &Settings, files: Files) -> io::Result<Arc<Self>> {
         let hosts = Hosts::of(settings);
         let state = Mutex::new(State::new(files.loaded.clone(), hosts.list()));
-        let certificates =
-            Arc::new(Self { node: OnceLock::new(), state, failures: Mutex::default() });
+        let certificates = Arc::new(Self {
+            node: OnceLock::new(),
+            data_dir: OnceLock::new(),
+            state,
+            failures: Mutex::default(),
+        });
         let (upkeep, weak) = (Upkeep::new(files, hosts, settings), Arc::downgrade(&certificates));
         std::thread::Builder::new().name("certificates".into()).spawn(move || upkeep.run(&weak))?;
         Ok(certificates)
@@ -64,8 +71,10 @@ impl Certificates {
     pub(crate) fn follow(
         &self,
         shared: Arc<Shared>,
+        data_dir: &AnchoredPath,
         key_of: impl Fn(&Fingerprint) -> Option<String> + Send + Sync + 'static,
     ) {
+        self.data_dir.get_or_init(|| data_dir.clone());
         self.node.get_or_init(|| (shared, Box::new(key_of)));
     }
 

@@ -18,6 +18,7 @@ use warlock_node::Shared;
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::access::{Act, Authority, Change, Fingerprint, TrustChange};
 use warlock_store::{Applier, Directive, entry};
+use warlock_wal::AnchoredPath;
 
 use super::files::Files;
 use super::{Certificates, authority, provider};
@@ -46,12 +47,13 @@ pub(crate) struct Fixture {
 impl Fixture {
     pub(crate) fn new(shared: &Arc<Shared>, flags: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let settings = Settings { data_dir: directory.path().to_owned(), ..settings(flags) };
+        let settings = settings(flags);
+        let data_dir = AnchoredPath::open(directory.path()).unwrap();
         let files = Files::open(&settings.tls).unwrap();
         let certificates = Certificates::start(&settings, files).unwrap();
         let keys = Arc::new(Mutex::new(BTreeMap::new()));
         let held = Arc::clone(&keys);
-        certificates.follow(Arc::clone(shared), move |it| held.lock().get(it).cloned());
+        certificates.follow(Arc::clone(shared), &data_dir, move |it| held.lock().get(it).cloned());
         Self { certificates, directory, shared: Arc::clone(shared), keys }
     }
 

@@ -1,6 +1,5 @@
 //! The thread that does the file I/O for [`Certificates`], which may block.
 
-use std::path::PathBuf;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -8,6 +7,7 @@ use std::{fs, thread};
 
 use warlock_node::LogThrottle;
 use warlock_node::access::status::CertificateNotice;
+use warlock_wal::AnchoredPath;
 
 use super::Certificates;
 use super::files::Files;
@@ -32,18 +32,16 @@ pub(super) struct Upkeep {
     advertised: [String; 2],
     /// The notices that the log has, and since when.
     told: (Vec<CertificateNotice>, Instant),
-    bundle_file: PathBuf,
-    /// What that file is known to hold.
+    /// What [`BUNDLE_FILE`] is known to hold.
     bundle: String,
     failures: LogThrottle,
 }
 
 impl Upkeep {
     pub(super) fn new(files: Files, hosts: Hosts, settings: &Settings) -> Self {
-        let bundle_file = settings.data_dir.join(BUNDLE_FILE);
         let (advertised, told) = (settings.advertised_hosts(), (Vec::new(), Instant::now()));
         let (bundle, failures) = Default::default();
-        Self { files, hosts, advertised, told, bundle_file, bundle, failures }
+        Self { files, hosts, advertised, told, bundle, failures }
     }
 
     /// Runs until the certificates are dropped.
@@ -57,8 +55,8 @@ impl Upkeep {
             }
             // While the log is replayed, the state may name authorities that are long gone.
             let shared = certificates.shared().filter(|it| it.recovered.load(Ordering::Acquire));
-            if let Some(shared) = shared {
-                self.write_bundle(shared.store.access().trust.bundle());
+            if let Some((shared, data_dir)) = shared.zip(certificates.data_dir.get()) {
+                self.write_bundle(data_dir, shared.store.access().trust.bundle());
             }
         }
     }
@@ -85,11 +83,11 @@ impl Upkeep {
         }
     }
 
-    fn write_bundle(&mut self, bundle: String) {
+    fn write_bundle(&mut self, data_dir: &AnchoredPath, bundle: String) {
         if bundle == self.bundle {
             return;
         }
-        let path = &self.bundle_file;
+        let path = &data_dir.join(BUNDLE_FILE);
         let written = match fs::read_to_string(path).is_ok_and(|found| found == bundle) {
             true => Ok(()),
             false => replace(path, bundle.as_bytes(), 0o644),

@@ -4,13 +4,14 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, IoSlice};
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustix::fs::{Advice, AtFlags, FallocateFlags, FlockOperation, OFlags, StatxFlags};
 use rustix::io::{Errno, retry_on_intr};
 
+use crate::disk::anchored::AnchoredPath;
 use crate::disk::direct::{Part, is_misaligned, is_past_cache, use_cache};
 use crate::disk::reclaim::Reclaimer;
 use crate::disk::{Disk, DiskFile, removed};
@@ -35,7 +36,7 @@ pub struct FsDisk {
 
 #[derive(Debug)]
 struct Directory {
-    path: PathBuf,
+    path: AnchoredPath,
     handle: File,
     _lock: File,
 }
@@ -58,6 +59,7 @@ impl FsDisk {
     /// `WouldBlock` if another process has it open; otherwise what the file system reports.
     pub fn open(path: &Path) -> io::Result<Self> {
         fs::create_dir_all(path)?;
+        let path = &AnchoredPath::open(path)?;
         if fs::read_dir(path)?.next().is_none() {
             sync_above(path)?;
         }
@@ -73,7 +75,7 @@ impl FsDisk {
             }
             other => other?,
         }
-        let directory = Directory { path: path.to_owned(), handle: File::open(path)?, _lock: lock };
+        let directory = Directory { path: path.clone(), handle: File::open(path)?, _lock: lock };
         Ok(Self {
             directory: Arc::new(directory),
             bytes_read: Arc::default(),
@@ -109,15 +111,15 @@ impl FsDisk {
         self
     }
 
-    /// Where the directory is.
+    /// The way to the directory that is locked, for all other files in it.
     #[must_use]
-    pub fn path(&self) -> &Path {
+    pub fn path(&self) -> &AnchoredPath {
         &self.directory.path
     }
 
     /// Size of the file system that the directory is on, in bytes.
     pub fn size(&self) -> io::Result<u64> {
-        let space = rustix::fs::statvfs(&*self.directory.path)?;
+        let space = rustix::fs::fstatvfs(&self.directory.handle)?;
         Ok(space.f_blocks.saturating_mul(space.f_frsize))
     }
 
@@ -158,7 +160,7 @@ impl FsDisk {
         }
     }
 
-    fn file_path(&self, name: &str) -> PathBuf {
+    fn file_path(&self, name: &str) -> AnchoredPath {
         self.directory.path.join(name)
     }
 }

@@ -1,5 +1,6 @@
 //! The [`Disk`] trait: one flat directory of files, with explicit durability.
 
+pub(crate) mod anchored;
 pub(crate) mod block;
 mod direct;
 pub(crate) mod faulty;

@@ -14,8 +14,9 @@ use std::mem::MaybeUninit;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
+use crate::disk::anchored::AnchoredPath;
 use crate::layout::TEMPORARY_SUFFIX;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
@@ -33,8 +34,8 @@ const PRESENT_MAX: usize = 32;
 /// Tracks the files that are safe to truncate, and the directory's reserve of space.
 #[derive(Debug, Default)]
 pub(crate) struct Reclaimer {
-    /// Where space is set aside.
-    place: PathBuf,
+    /// Where space is set aside; nowhere for a file outside a data directory.
+    place: Option<AnchoredPath>,
     reserve: Option<File>,
     /// Bytes that temporary files must find room for.
     kept: u64,
@@ -66,9 +67,9 @@ impl Untouched {
 
 impl Reclaimer {
     /// Adopts the reserve that an earlier process left in the file at `place`, if any.
-    pub(crate) fn new(place: PathBuf) -> Self {
+    pub(crate) fn new(place: AnchoredPath) -> Self {
         let reserve = OpenOptions::new().write(true).open(&place).ok();
-        Self { place, reserve, ..Self::default() }
+        Self { place: Some(place), reserve, ..Self::default() }
     }
 
     /// Watches a file that was just created at `path`. If that fails, it will be freed at once.
@@ -141,7 +142,8 @@ impl Reclaimer {
     /// What temporary files have already.
     fn temporary_bytes(&self) -> io::Result<u64> {
         let mut bytes = 0;
-        for entry in fs::read_dir(self.place.parent().unwrap_or(&self.place))? {
+        let Some(directory) = self.place.as_deref().and_then(Path::parent) else { return Ok(0) };
+        for entry in fs::read_dir(directory)? {
             let entry = entry?;
             if entry.file_name().as_bytes().ends_with(TEMPORARY_SUFFIX.as_bytes()) {
                 // Another thread may give it its name or remove it.
@@ -153,12 +155,11 @@ impl Reclaimer {
 
     /// Sets space aside, as [`Disk::reserve`](crate::Disk::reserve) says.
     pub(crate) fn reserve(&mut self, length: u64, kept: u64) -> io::Result<u64> {
+        let Some(place) = &self.place else { return Ok(0) };
         self.kept = kept;
         let file = match self.reserve.take() {
             Some(file) => file,
-            None => {
-                OpenOptions::new().create(true).truncate(false).write(true).open(&self.place)?
-            }
+            None => OpenOptions::new().create(true).truncate(false).write(true).open(place)?,
         };
         let file = self.reserve.insert(file);
         let present = file.metadata()?.len();

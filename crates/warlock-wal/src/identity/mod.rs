@@ -138,6 +138,12 @@ impl<D: Disk> Identity<D> {
         decode(disk, &bytes[..filled]).map(Some)
     }
 
+    /// The disk that it is on.
+    #[must_use]
+    pub const fn disk(&self) -> &D {
+        &self.disk
+    }
+
     /// Stores the identity of a new directory, which has not been started yet.
     ///
     /// # Panics

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, IoSlice};
 use std::os::unix::fs::FileExt;
 
 use warlock_paxos::Slot;
-use warlock_wal::{Disk, DiskFile, FsDisk, Tail, Wal, WalOptions};
+use warlock_wal::{Disk, DiskFile, Displaced, FsDisk, Tail, Wal, WalOptions};
 
 use crate::model::{OPTIONS, Run, accept, chunks, read_snapshot, workload, write_snapshot};
 
@@ -58,11 +58,30 @@ fn truncation_frees_space() {
 }
 
 #[test]
+fn a_directory_that_takes_the_name_is_not_touched() {
+    let directory = tempfile::tempdir().unwrap();
+    let [path, moved] = ["data", "moved"].map(|name| directory.path().join(name));
+    let disk = FsDisk::open(&path).unwrap().freeing_slowly();
+    assert_eq!(disk.path().check(), Ok(()));
+    fs::rename(&path, &moved).unwrap();
+    assert_eq!(disk.path().check(), Err(Displaced::Gone));
+    fs::create_dir(&path).unwrap();
+    assert_eq!(disk.path().check(), Err(Displaced::Replaced));
+    disk.reserve(4096, 4096).unwrap();
+    assert!(Run::new().perform(&disk, &workload(5)).is_some());
+    let file = disk.path().adopt(&path.join("audit"));
+    drop(disk);
+    fs::write(file, "").unwrap();
+    assert_eq!(fs::read_dir(path).unwrap().count(), 0);
+    assert!(["identity", "reserve", "audit"].iter().all(|name| moved.join(name).exists()));
+}
+
+#[test]
 fn a_directory_serves_one_process_at_a_time() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("data");
     let disk = FsDisk::open(&path).unwrap();
-    assert_eq!(disk.path(), path);
+    assert_eq!(disk.path().display().to_string(), path.display().to_string());
     let error = FsDisk::open(&path).unwrap_err();
     assert_eq!(error.kind(), ErrorKind::WouldBlock);
     assert!(error.to_string().contains("in use"), "{error}");

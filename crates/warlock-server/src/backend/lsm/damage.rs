@@ -7,7 +7,6 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Sender, channel};
 use std::time::{Duration, Instant};
@@ -15,7 +14,7 @@ use std::{panic, thread};
 
 use parking_lot::Mutex;
 use warlock_errors::{DaemonExit, ErrorCode};
-use warlock_wal::{FsDisk, is_unreadable};
+use warlock_wal::{AnchoredPath, FsDisk, is_unreadable};
 
 use super::{EngineError, files, list};
 use crate::process::{fatal_entry, log};
@@ -39,7 +38,7 @@ static REPORTS: Mutex<Option<Sender<String>>> = Mutex::new(None);
 /// `restart` gets the new count. The thread for it has normal priority, which the new process
 /// inherits, and holds no lock.
 pub(crate) fn watch(
-    data_dir: PathBuf,
+    data_dir: AnchoredPath,
     restarts: u32,
     restart: impl FnOnce(u32) -> io::Error + Send + 'static,
 ) -> io::Result<()> {
@@ -76,7 +75,7 @@ pub(crate) fn watch(
 }
 
 /// Has the next start verify the engine.
-pub(crate) fn suspect(data_dir: &Path) -> io::Result<()> {
+pub(crate) fn suspect(data_dir: &AnchoredPath) -> io::Result<()> {
     // If the power takes it, the damage is found again.
     File::create(data_dir.join(SUSPECT)).map(drop)
 }
@@ -104,7 +103,7 @@ pub(crate) fn verified_bytes() -> u64 {
 }
 
 /// Leaves an empty engine in the place of a damaged one. Returns where the files are now.
-pub(crate) fn set_aside(disk: &FsDisk, damage: &io::Error) -> Result<PathBuf, EngineError> {
+pub(crate) fn set_aside(disk: &FsDisk, damage: &io::Error) -> Result<AnchoredPath, EngineError> {
     let path = super::path(disk.path());
     let aside = files::set_aside(&path, damage).map_err(|it| EngineError::Remove(path, it))?;
     acquit(disk).map(|()| aside)
@@ -140,14 +139,14 @@ pub(super) fn report(error: &io::Error) -> bool {
 }
 
 /// Ends the process, in one way or the other, after a failed read of the engine at `path`.
-pub(super) fn stop(path: &Path, error: io::Error) -> ! {
+pub(super) fn stop(path: &AnchoredPath, error: io::Error) -> ! {
     fatal_entry::report();
     if report(&error) {
         loop {
             thread::park();
         }
     }
-    let (error, code) = (EngineError::Read(path.to_owned(), error), ErrorCode::EngineUnreadable);
+    let (error, code) = (EngineError::Read(path.clone(), error), ErrorCode::EngineUnreadable);
     log::fatal(&format!("{error} [{code}]"))
 }
 
@@ -192,7 +191,7 @@ mod tests {
         let aside = set_aside(&disk, &files::damaged("first")).unwrap();
         assert!(aside.join("blobs/0").exists() && !crate::backend::lsm::exists(&disk).unwrap());
         drop(crate::backend::lsm::Lsm::open(&disk, &path, 1 << 20).unwrap());
-        assert_eq!(set_aside(&disk, &files::damaged("second")).unwrap(), aside);
+        assert_eq!(*set_aside(&disk, &files::damaged("second")).unwrap(), *aside);
         assert!(aside.join("current").exists() && !aside.join("blobs/0").exists());
         assert_eq!(fs::read_dir(path).unwrap().count(), 1);
     }

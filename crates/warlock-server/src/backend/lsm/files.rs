@@ -2,7 +2,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use warlock_wal::AnchoredPath;
 
 use super::list::{CURRENT, List};
 
@@ -29,7 +31,7 @@ pub(super) fn list(path: &Path) -> io::Result<Option<List>> {
 
 /// Moves the files into a directory, which it returns, in the place of those that were set aside
 /// before. Whenever the process ends, the engine is whole, empty or found to be damaged.
-pub(super) fn set_aside(path: &Path, reason: &io::Error) -> io::Result<PathBuf> {
+pub(super) fn set_aside(path: &AnchoredPath, reason: &io::Error) -> io::Result<AnchoredPath> {
     let (aside, entries) = (path.join(DAMAGED), own_entries(path)?);
     if aside.join(REASON).exists() && !entries.is_empty() {
         fs::remove_dir_all(&aside)?;

@@ -170,8 +170,12 @@ fn unknown_layout() -> io::Error {
     io::Error::other("a file has an unknown layout")
 }
 
+/// Names the file within the engine. The start of its path means nothing to an operator.
 fn fault(path: &Path, what: &str) -> io::Error {
-    damaged(&format!("{} {what}", path.display()))
+    let is_inner = |it: &&Path| it.ends_with("tables") || it.ends_with("blobs");
+    let engine = path.ancestors().skip(1).find(|it| !is_inner(it));
+    let name = engine.and_then(|it| path.strip_prefix(it).ok()).unwrap_or(path);
+    damaged(&format!("{} {what}", name.display()))
 }
 
 /// Has an error name the file, if that is absent.

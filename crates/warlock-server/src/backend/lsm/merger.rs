@@ -67,6 +67,7 @@ pub(super) fn run(lsm: &Weak<Lsm>) {
 }
 
 fn patrol(lsm: &Lsm, sentry: &mut Sentry) -> io::Result<()> {
+    lsm.directory.check().map_err(|how| io::Error::new(io::ErrorKind::NotFound, how))?;
     // It keeps its files from being removed.
     let version = lsm.tree.current_version();
     let tables = version.iter_tables().map(|it| (it.path.as_path(), it.checksum()));
@@ -78,7 +79,7 @@ impl Merger {
     /// Merges what is worth it, and says whether the tree has changed.
     fn merge_some(&mut self, lsm: &Lsm) -> io::Result<bool> {
         let (tree, oldest, before) = (&lsm.tree, lsm.publish(), lsm.visible.get());
-        let history = tree.get_version_history_lock().maintenance(lsm.path(), oldest);
+        let history = tree.get_version_history_lock().maintenance(&lsm.directory, oldest);
         history.map_err(plain)?;
         self.looks += 1;
         // Ever more rarely: a write-back does not help if a snapshot holds the old moment.
@@ -142,7 +143,7 @@ mod tests {
     }
 
     fn blob_bytes(lsm: &Lsm) -> u64 {
-        let files = std::fs::read_dir(lsm.path().join("blobs")).unwrap();
+        let files = std::fs::read_dir(&lsm.directory.join("blobs")).unwrap();
         files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
     }
 

@@ -6,13 +6,13 @@ use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
 use rustix::net::sockopt::{self, Timeout};
 use warlock_resp::{Frames, encode_request};
 use warlock_store::RedisConnection;
+use warlock_wal::AnchoredPath;
 
 use super::child::ChildServer;
 use super::error::LinkError;
@@ -114,7 +114,7 @@ impl Link {
     pub(super) fn open(
         target: Target,
         server: Option<ChildServer>,
-        directory: &Path,
+        directory: &AnchoredPath,
     ) -> Result<Self, LinkError> {
         let (mut socket, own_address) = target.connect()?;
         let info = socket.call(&["INFO", "server"])?;

@@ -1,7 +1,8 @@
 //! What a node does and says when its backing Redis does not load a snapshot.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+
+use warlock_wal::AnchoredPath;
 
 /// In the directory of the backing Redis. It has a byte for each crash.
 const CRASHES_FILE: &str = "crashes";
@@ -11,10 +12,10 @@ const CRASHES_MAX: usize = 3;
 /// Counts how often in a row the server has vanished while it loaded a snapshot. The node restarts
 /// each time, so the count is kept in a file.
 #[derive(Debug)]
-pub(super) struct Crashes(PathBuf);
+pub(super) struct Crashes(AnchoredPath);
 
 impl Crashes {
-    pub(super) fn in_directory(directory: &Path) -> Self {
+    pub(super) fn in_directory(directory: &AnchoredPath) -> Self {
         Self(directory.join(CRASHES_FILE))
     }
 
@@ -67,7 +68,7 @@ mod tests {
     #[test]
     fn the_third_crash_in_a_row_is_the_last() {
         let directory = tempfile::tempdir().unwrap();
-        let crashes = || Crashes::in_directory(directory.path());
+        let crashes = || Crashes::in_directory(&AnchoredPath::plain(directory.path()));
         assert_eq!([(); 3].map(|()| crashes().allow_another()), [true, true, false]);
         crashes().forget();
         assert!(crashes().allow_another());

@@ -16,8 +16,9 @@ fn a_side_server_conforms() {
     let directories = Mutex::new(Vec::new());
     conformance::check_all(|| {
         let directory = tempfile::tempdir().unwrap();
-        let (server, target) = ChildServer::start(&program, directory.path()).unwrap();
-        let mut link = Link::open(target, Some(server), directory.path()).unwrap();
+        let path = AnchoredPath::open(directory.path()).unwrap();
+        let (server, target) = ChildServer::start(&program, &path).unwrap();
+        let mut link = Link::open(target, Some(server), &path).unwrap();
         directories.lock().push(directory);
         link.set_up().unwrap();
         Backend::Redis(Arc::new(

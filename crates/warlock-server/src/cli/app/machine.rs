@@ -10,11 +10,12 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use serde::{Deserialize, Serialize};
 use warlock_node::{JoinToken, TokenFile};
+use warlock_wal::AnchoredPath;
 
 use super::AppOptions;
 use crate::cli::Failure;
@@ -31,7 +32,7 @@ pub(super) const INVITATION_TIME: Duration = Duration::from_secs(12 * 3600);
 
 pub(super) struct Machine {
     name: String,
-    home: PathBuf,
+    home: AnchoredPath,
     memory: Memory,
     /// The tokens that are yet to be tried, the next one last.
     tokens: Vec<JoinToken>,
@@ -62,9 +63,10 @@ impl Machine {
         let home = home.ok_or_else(|| Failure::usage("HOME is not set: pass --data-dir"))?;
         let unusable = |error| format!("cannot use {}: {error}; pass --data-dir", home.display());
         let opened = open_data_directory(&home, 0o700).map_err(unusable)?;
-        let (lock, home) = (File::open(&opened).map_err(unusable)?, opened);
+        let home = AnchoredPath::open(&opened).map_err(unusable)?;
+        let lock = File::open(&home).map_err(unusable)?;
         let served = options.directory.as_ref().and_then(|it| it.canonicalize().ok());
-        if served.is_some_and(|served| home.starts_with(served)) {
+        if served.is_some_and(|served| opened.starts_with(served)) {
             return Err(Failure::usage("--data-dir is inside DIR, whose files anybody can read"));
         } else if lock.try_lock().is_err() {
             return Err(format!("this app is running already, with {}", home.display()).into());
@@ -130,7 +132,7 @@ impl Machine {
     }
 
     /// Writes the token to try into a file for the node, and returns its path.
-    pub(super) fn token_file(&self) -> io::Result<PathBuf> {
+    pub(super) fn token_file(&self) -> io::Result<AnchoredPath> {
         self.write("token", &self.tokens.last().map(JoinToken::expose).unwrap_or_default())
     }
 
@@ -189,15 +191,15 @@ impl Machine {
         &self.name
     }
 
-    pub(super) fn home(&self) -> &Path {
+    pub(super) fn home(&self) -> &AnchoredPath {
         &self.home
     }
 
-    pub(super) fn credentials_file(&self) -> PathBuf {
+    pub(super) fn credentials_file(&self) -> AnchoredPath {
         self.home.join("credentials")
     }
 
-    pub(super) fn data_dir(&self) -> PathBuf {
+    pub(super) fn data_dir(&self) -> AnchoredPath {
         self.home.join("node")
     }
 
@@ -213,13 +215,13 @@ impl Machine {
     }
 
     /// Replaces a file in one step. Only its owner can read it.
-    fn write(&self, name: &str, text: &str) -> io::Result<PathBuf> {
+    fn write(&self, name: &str, text: &str) -> io::Result<AnchoredPath> {
         let path = self.home.join(name);
         replace(&path, format!("{text}\n").as_bytes(), PRIVATE).map(|()| path)
     }
 }
 
-fn read_memory(path: &Path) -> Result<Memory, String> {
+fn read_memory(path: &AnchoredPath) -> Result<Memory, String> {
     let memory = match fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Memory::default()),
         bytes => bytes.and_then(|bytes| Ok(serde_json::from_slice(&bytes)?)),

@@ -12,6 +12,7 @@ use std::{fmt, io};
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::Instant;
 use warlock_errors::DaemonExit;
+use warlock_wal::AnchoredPath;
 
 use super::apis::{APIS, Api};
 use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
@@ -141,7 +142,7 @@ impl Child {
 /// Starts a node. It goes without an API from now on if its port is taken.
 fn launch(node: u16, arguments: &mut Vec<String>, log: &Path) -> Result<NodeProcess, DevError> {
     APIS.into_iter().for_each(|api| api.drop_if_taken(node, arguments));
-    NodeProcess::start(arguments, log, |path| OWN_SETTINGS.contains(&path))
+    NodeProcess::start(arguments, &AnchoredPath::plain(log), |path| OWN_SETTINGS.contains(&path))
         .map_err(|error| DevError::System(format!("cannot start node {node}"), error))
 }
 

@@ -11,14 +11,13 @@ mod founding;
 mod presets;
 
 use std::io;
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use warlock_node::access::opening::{Closure, Until};
 use warlock_node::{Shared, Terms};
 use warlock_paxos::Incarnation;
-use warlock_wal::{FsDisk, Identity, Secret};
+use warlock_wal::{AnchoredPath, FsDisk, Identity, Secret};
 
 pub(super) use self::enact::KeyGenerator;
 pub(super) use self::file::{load, store};
@@ -52,7 +51,7 @@ impl BootstrapPolicy {
 /// What the directory and the settings of a starting node say about the protection of its cluster.
 #[derive(Debug)]
 pub(crate) struct Protection {
-    directory: PathBuf,
+    directory: AnchoredPath,
     incarnation: Incarnation,
     policy: Option<BootstrapPolicy>,
     /// What this node founds a cluster with, or has.
@@ -72,7 +71,7 @@ impl Protection {
         identity: &Identity<FsDisk>,
         is_in_force: bool,
     ) -> Result<Self, DirectoryError> {
-        let (directory, incarnation) = (settings.data_dir.clone(), identity.incarnation());
+        let (directory, incarnation) = (identity.disk().path().clone(), identity.incarnation());
         let is_new = identity.key().is_none();
         let policy = if is_new { None } else { load(&directory, incarnation)? };
         let joins = matches!(settings.cluster.start, ClusterStart::Join { .. });

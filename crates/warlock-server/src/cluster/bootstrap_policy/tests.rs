@@ -164,7 +164,7 @@ fn a_check_only_notes_the_faults_of_files_that_the_node_does_not_need() {
 fn a_successor_replaces_the_secret_and_an_authority_whose_key_it_lacks() {
     for has_key in [false, true] {
         let place = tempfile::tempdir().unwrap();
-        let keyring = Keyring::open(place.path(), None).unwrap();
+        let keyring = Keyring::open(&AnchoredPath::plain(place.path()), None).unwrap();
         let (old, key_pem) = crate::tls::authority::generate().unwrap();
         if has_key {
             keyring.add_authority(old.fingerprint, &key_pem).unwrap();

@@ -1,7 +1,6 @@
 //! Writes the keys of the first release as the initial snapshot of a new cluster.
 
 use std::error::Error;
-use std::path::PathBuf;
 
 use warlock_node::{Bootstrap, RecoveryOptions, incarnation_of};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, Slot};
@@ -10,7 +9,7 @@ use warlock_store::entry::Head;
 use warlock_store::limits::STRING_LENGTH_MAX;
 use warlock_store::{Applier, Audit, Backend, SnapshotStep};
 use warlock_wal::{
-    FsDisk, Identity, InitialState, Lineage, SnapshotMeta, SnapshotWriter, Snapshots,
+    AnchoredPath, FsDisk, Identity, InitialState, Lineage, SnapshotMeta, SnapshotWriter, Snapshots,
 };
 
 use super::files::keep_old_files;
@@ -31,10 +30,11 @@ pub(super) fn convert(
     state: State,
     lineage: Lineage,
     progress: &dyn Fn(&str),
-) -> Result<PathBuf, Box<dyn Error>> {
+) -> Result<AnchoredPath, Box<dyn Error>> {
     let RecoveryOptions { cluster, node, seed, shards, entropy, .. } = recovery_options(settings)?;
     // The backends memory, ordered and disk all start from the same snapshot.
-    let backend = redis::open_for_migration(settings)?.map_or(Backend::Memory, Backend::Redis);
+    let backend =
+        redis::open_for_migration(settings, disk.path())?.map_or(Backend::Memory, Backend::Redis);
     let mut applier = warlock_store::with_backend(shards, backend).0;
     // The new cluster raises its feature version as any other does.
     applier.request_feature_version(FeatureVersion::FIRST.number());

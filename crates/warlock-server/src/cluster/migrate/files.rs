@@ -3,9 +3,9 @@
 use std::fs::{self, DirBuilder, File};
 use std::io::{self};
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use warlock_wal::{FsDisk, IDENTITY_FILE};
+use warlock_wal::{AnchoredPath, FsDisk, IDENTITY_FILE};
 
 use super::Unfit;
 use crate::cluster::join_file::{JOIN_FILE, PLACEHOLDER};
@@ -16,7 +16,7 @@ use crate::process::files::replace;
 const KEPT_DIRECTORY: &str = "pre-migration";
 /// Links the files of the first release into a subdirectory, durably, and returns its path. The
 /// subdirectory gets its name only when it is complete.
-pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, Unfit> {
+pub(super) fn keep_old_files(disk: &FsDisk) -> Result<AnchoredPath, Unfit> {
     let directory = disk.path();
     let names = first_release::file_names(directory).map_err(Unfit::Unreadable)?;
     let identity = |directory: &Path| fs::read(directory.join(IDENTITY_FILE)).ok();
@@ -52,7 +52,7 @@ pub(super) fn keep_old_files(disk: &FsDisk) -> Result<PathBuf, Unfit> {
 }
 
 /// Moves the old files aside and records `address` as the node to join. Returns where they are.
-pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<PathBuf, Unfit> {
+pub(super) fn leave_for(disk: &FsDisk, address: &str) -> Result<AnchoredPath, Unfit> {
     let directory = disk.path();
     let kept = keep_old_files(disk)?;
     let names = first_release::file_names(directory).map_err(Unfit::Unreadable)?;

@@ -3,9 +3,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use warlock_wal::{FsFile, read_lossy};
+use warlock_wal::{AnchoredPath, FsFile, read_lossy};
 
 use crate::backend::{lsm, redis};
 
@@ -28,19 +28,19 @@ const COPY_BYTES: usize = 256 * 1024;
 /// A copy of the data directory, which is removed again unless it is [kept](Self::keep).
 #[derive(Debug)]
 pub(super) struct OldFiles {
-    data_dir: PathBuf,
-    staged: PathBuf,
+    data_dir: AnchoredPath,
+    staged: AnchoredPath,
 }
 
 impl OldFiles {
     /// Makes the copy. The directory must be locked, and its engine must not be open: an open
     /// engine replaces files at any time.
-    pub(super) fn stage(data_dir: &Path) -> io::Result<Self> {
+    pub(super) fn stage(data_dir: &AnchoredPath) -> io::Result<Self> {
         let staged = data_dir.join(format!("{PREFIX}incomplete"));
         if staged.exists() {
             fs::remove_dir_all(&staged)?;
         }
-        let files = Self { data_dir: data_dir.to_owned(), staged };
+        let files = Self { data_dir: data_dir.clone(), staged };
         copy_files(data_dir, &files.staged)?;
         if lsm::path(data_dir).exists() {
             copy_tree(&lsm::path(data_dir), &lsm::path(&files.staged))?;
@@ -53,7 +53,7 @@ impl OldFiles {
     }
 
     /// Durably gives the copy a name that no earlier one has, and returns its path.
-    pub(super) fn keep(self, report: &str) -> io::Result<PathBuf> {
+    pub(super) fn keep(self, report: &str) -> io::Result<AnchoredPath> {
         fs::write(self.staged.join(REPORT), report)?;
         let mut paths = (1..=u32::MAX).map(|it| self.data_dir.join(format!("{PREFIX}{it}")));
         let path = paths.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
@@ -71,7 +71,7 @@ impl Drop for OldFiles {
 }
 
 /// The files that the latest `recover --before` has kept in this directory.
-pub(super) fn latest(data_dir: &Path) -> Option<PathBuf> {
+pub(super) fn latest(data_dir: &AnchoredPath) -> Option<AnchoredPath> {
     let names = fs::read_dir(data_dir).ok()?.flatten().map(|entry| entry.file_name());
     let numbers = names.filter_map(|it| it.to_str()?.strip_prefix(PREFIX)?.parse::<u32>().ok());
     Some(data_dir.join(format!("{PREFIX}{}", numbers.max()?)))

@@ -34,7 +34,8 @@ fn follow(keyring: &Keyring, current: u8, next: u8, is_required: bool) {
 /// secret 5 is that of the identity files.
 fn credentials(current: u8, chains: Chains) -> (Credentials, TempDir) {
     let directory = tempfile::tempdir().unwrap();
-    let keyring = Keyring::open(directory.path(), Some(key().id)).unwrap();
+    let keyring =
+        Keyring::open(&warlock_wal::AnchoredPath::plain(directory.path()), Some(key().id)).unwrap();
     if current > 0 {
         follow(&keyring, current, 0, false);
     }

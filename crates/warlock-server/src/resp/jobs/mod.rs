@@ -14,6 +14,7 @@ use std::{io, thread};
 use warlock_node::api::jobs::{BackgroundJob, Report};
 use warlock_node::api::worker::{Answer, ConnectionId};
 use warlock_node::client::Turn;
+use warlock_wal::AnchoredPath;
 
 use super::answers::AnswerQueue;
 
@@ -35,6 +36,7 @@ impl CancelGuard {
         job: BackgroundJob,
         (connection, queue): (ConnectionId, &Arc<AnswerQueue>),
         turn: &Turn,
+        data_dir: &AnchoredPath,
     ) {
         let mut line = || {
             let (tx, more) = channel();
@@ -49,8 +51,7 @@ impl CancelGuard {
                 None
             }
             BackgroundJob::Export(job) => {
-                let (shared, directory) =
-                    (Arc::clone(&turn.shared), turn.front.identity.data_dir.clone());
+                let (shared, directory) = (Arc::clone(&turn.shared), data_dir.clone());
                 let work = move |line: &Line| export::run(job, &directory, &shared, line);
                 let started = line().serve("export", work);
                 started.err().map(|error| Report::Exported(Err(refusal(error))))

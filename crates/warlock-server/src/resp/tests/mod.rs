@@ -26,6 +26,7 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use warlock_paxos::{LogTime, Span};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::{Applier, Reader, entry};
+use warlock_wal::AnchoredPath;
 
 use crate::process::clock;
 use crate::resp::AnswerQueue;
@@ -190,10 +191,19 @@ impl Node {
         };
         let (asks, receiver) = unbounded_channel();
         let tls = Fixture::new(&shared, &[]);
+        let data_dir = AnchoredPath::plain(&identity.data_dir);
         let certificates = Arc::clone(&tls.certificates);
-        let front =
-            start(listener, workers, limits, identity, Arc::clone(&shared), certificates, asks)
-                .unwrap();
+        let front = start(
+            listener,
+            workers,
+            limits,
+            identity,
+            &data_dir,
+            Arc::clone(&shared),
+            certificates,
+            asks,
+        )
+        .unwrap();
         let core = Arc::new(Mutex::new(Core {
             applier,
             reader: shared.store.clone(),
