@@ -19,7 +19,7 @@ catalogue! {
         /// The disk or the memory of the named nodes is full. The command was not executed.
         OutOfMemory = "OOM" => "Free disk space or memory on the nodes that are full."
             see "operating/troubleshooting/storage.md#disks-and-memory",
-        /// Scripts before this one took too long. It had no effect.
+        /// Earlier scripts took too long, under feature version 3 or lower. It had no effect.
         Busy = "BUSY" => "Retry.",
         /// The token does not hold the lock.
         Fenced = "FENCED" => "Stop the protected work.",

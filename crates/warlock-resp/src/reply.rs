@@ -7,6 +7,10 @@ use crate::Protocol;
 use crate::decimal::{self, DIGITS_MAX};
 use crate::encode::append_header;
 
+/// Strings of up to so many bytes add nothing to the [volume](ReplyWriter::volume).
+const SHORT_STRING: usize = 64;
+const _: () = assert!(DOUBLE_TEXT_LENGTH_MAX <= SHORT_STRING);
+
 /// Appends replies to a connection's output buffer.
 ///
 /// One call writes one value. An aggregate (array, map, set, push) writes its header only: the
@@ -25,6 +29,7 @@ pub struct ReplyWriter<'a> {
     is_out_of_bounds: bool,
     /// The furthest that a string has reached in `out`, or would have.
     longest: usize,
+    volume: usize,
 }
 
 impl<'a> ReplyWriter<'a> {
@@ -40,6 +45,7 @@ impl<'a> ReplyWriter<'a> {
             end,
             is_out_of_bounds: false,
             longest: 0,
+            volume: 0,
         }
     }
 
@@ -56,6 +62,22 @@ impl<'a> ReplyWriter<'a> {
     #[must_use]
     pub fn longest(&self) -> usize {
         self.longest.max(self.out.len())
+    }
+
+    /// The bytes of the long bulk strings that it was given, even if they were left out or taken
+    /// back. No number is long, so this depends neither on its protocol nor on its limits.
+    #[must_use]
+    #[inline]
+    pub const fn volume(&self) -> usize {
+        self.volume
+    }
+
+    /// Adds `bytes` to the [volume](Self::volume), whatever `write` writes.
+    #[inline]
+    pub fn with_volume(&mut self, bytes: usize, write: impl FnOnce(&mut Self)) {
+        let volume = self.volume.saturating_add(bytes);
+        write(self);
+        self.volume = volume;
     }
 
     /// Leaves strings out once all replies together would be longer than `room` bytes, whatever
@@ -177,6 +199,9 @@ impl<'a> ReplyWriter<'a> {
 
     /// Writes a string of so many bytes, which come in parts.
     pub fn bulk_of<'p>(&mut self, length: usize, parts: impl Iterator<Item = &'p [u8]>) {
+        if length > SHORT_STRING {
+            self.volume = self.volume.saturating_add(length);
+        }
         if self.admits(length) {
             append_header(b'$', length, self.out);
             parts.for_each(|part| self.out.extend_from_slice(part));
@@ -275,7 +300,7 @@ impl<'a> ReplyWriter<'a> {
     /// Writes a floating point number of which these are the digits. RESP2: a bulk string.
     pub fn long_double(&mut self, digits: &str) {
         match self.protocol {
-            Protocol::Resp2 => self.bulk(digits.as_bytes()),
+            Protocol::Resp2 => self.with_volume(0, |it| it.bulk(digits.as_bytes())),
             Protocol::Resp3 => self.line(b',', digits),
         }
     }
@@ -299,7 +324,7 @@ impl<'a> ReplyWriter<'a> {
     /// one padded. RESP2: a bulk string without the format.
     pub fn verbatim(&mut self, format: &str, text: &[u8]) {
         if self.protocol == Protocol::Resp2 {
-            return self.bulk(text);
+            return self.with_volume(0, |it| it.bulk(text));
         }
         let mut prefix = *b"   :";
         for (slot, byte) in prefix[..3].iter_mut().zip(format.bytes()) {
@@ -314,7 +339,7 @@ impl<'a> ReplyWriter<'a> {
     /// Writes an integer of any size, given in decimal. RESP2: a bulk string.
     pub fn big_number(&mut self, digits: &str) {
         match self.protocol {
-            Protocol::Resp2 => self.bulk(digits.as_bytes()),
+            Protocol::Resp2 => self.with_volume(0, |it| it.bulk(digits.as_bytes())),
             Protocol::Resp3 => self.line(b'(', digits),
         }
     }

@@ -43,7 +43,10 @@ mod value;
 
 pub use apply::applier::Applier;
 pub use apply::applier::history::Outliner;
+pub use apply::applier::postponing::Applied;
+pub use apply::applier::resuming::DueEntry;
 pub use apply::backend::{Backend, new, with_backend};
+pub use apply::budget::EntryCost;
 pub use apply::compound::{Asking, Compound, CompoundReader};
 pub use apply::fetch::Fetch;
 pub use apply::forecast::{Forecast, Pending};

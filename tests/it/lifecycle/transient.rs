@@ -1,14 +1,16 @@
 //! State that lasts too briefly to be caught in a running cluster, restored in one process.
 
-use warlock_resp::Protocol;
-use warlock_store::conformance::{MapEngine, Replica, state_kinds_in};
+use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::conformance::{MapEngine, Replica, state_kinds_in, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
-use warlock_store::{Backend, Directive, Process, with_backend};
+use warlock_store::{Applied, Backend, Directive, Process, with_backend};
 
 /// The kinds that this test covers instead of the clusters.
-pub(super) const KINDS: [&str; 7] = [
+pub(super) const KINDS: [&str; 9] = [
     "client: blocked on a sweep",
+    "client: hold of postponed entries",
     "client: offer",
+    "client: postponed entry",
     "clients of a sweep",
     "forced locks",
     "postponed lock queues",
@@ -31,6 +33,7 @@ fn transient_state_survives_a_restore_on_each_back_end() {
         source.apply_entry(Head { caller, ..Head::command(0) }, &[&b"BLPOP"[..], b"q", b"0"]);
         source.applier.begin_proposal(local, false);
         apply(&mut source, "RPUSH q offered");
+        postpone_push(&mut source);
         // More waiters than two steps may admit.
         let name = "n".repeat(1000);
         apply(&mut source, &format!("LOCK.ACQUIRE {name} first PX 100000"));
@@ -68,7 +71,32 @@ fn transient_state_survives_a_restore_on_each_back_end() {
             replica.applier.begin_proposal(remote, false);
             replica.apply_entry(Head::of(Kind::Directive), &Directive::Alive(&slot).words());
             assert_eq!(apply(replica, "LLEN q"), b":0\r\n");
+            assert_eq!(resume(replica), b":1\r\n");
         }
         assert_eq!(copy.reader.checkpoint(), source.reader.checkpoint());
     }
+}
+
+/// Sends a push that has to wait for the offer at `q`.
+fn postpone_push(replica: &mut Replica) {
+    let caller = Some(Caller { connection: ConnectionId(2), protocol: Protocol::Resp2 });
+    let (head, mut out) = (Head { caller, ..Head::command(0) }, Vec::new());
+    let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
+    replica.batch(|applier| {
+        let words = ["RPUSH", "q", "postponed"].map(str::as_bytes);
+        let applied = with_request(&words, |it| applier.apply_or_postpone(head, it, reply, None));
+        assert!(matches!(applied, Applied::Postponed(_)));
+    });
+}
+
+/// The replies to the postponed entries that are due.
+fn resume(replica: &mut Replica) -> Vec<u8> {
+    let mut out = Vec::new();
+    replica.batch(|applier| {
+        applier.find_due();
+        while let Some(due) = applier.next_due() {
+            _ = applier.resume(due, &mut ReplyWriter::new(&mut out, Protocol::Resp2));
+        }
+    });
+    out
 }

@@ -7,9 +7,6 @@ pub(crate) const NO_MASTER: &str = "CLUSTERDOWN no master with a quorum can be r
 pub(crate) const UNKNOWN: &str = "UNKNOWN the command was proposed but not confirmed in time; it \
     may or may not take effect";
 
-/// The reply to a read when the replies before it have used up the memory for replies.
-pub(crate) const TOO_MANY_REPLIES: &str = "ERR the replies before this one are too long: ask again";
-
 /// The reply to a command that was certainly not executed. Clients retry it by themselves.
 pub(crate) const NOT_EXECUTED: &str =
     "CLUSTERDOWN no master with a quorum could be reached in time; the command was not executed";

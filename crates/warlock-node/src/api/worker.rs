@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use warlock_paxos::{Instant, Slot};
-use warlock_store::entry::{self, Arrival, Head, Kind};
+use warlock_store::entry::{self, Arrival, EntryId, Head, Kind};
 use warlock_store::{Directive, Event};
 
 pub use warlock_store::entry::{Caller, ConnectionId};
@@ -118,6 +118,8 @@ pub enum WorkerRequest {
     },
     /// Unblock and unsubscribe this connection in the state, after all commands that it has sent.
     Cancel(ConnectionId),
+    /// Answers [`Answer::Postponed`]: these paused connections have room for more replies.
+    Resume(Vec<ConnectionId>),
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
     /// The connection has closed: drop its [`Self::Wait`], [`Self::Operate`] or [`Self::Query`].
@@ -134,6 +136,9 @@ pub enum WorkerRequest {
 pub enum Answer {
     /// Answers [`WorkerRequest::Write`], and tells the events of the same steps.
     Replies(Replies),
+    /// The state keeps postponed commands of these connections. Each comes with whether it is
+    /// paused, and needs a [`WorkerRequest::Resume`].
+    Postponed(Vec<(ConnectionId, bool)>),
     /// News for all workers.
     Told(Arc<[Bulletin]>),
     /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads under the ticket may now run on
@@ -227,9 +232,20 @@ pub struct Replies {
     events: Option<Arc<Events>>,
     /// Places of replies, each with the number of events that come before it.
     marks: Vec<(usize, usize)>,
+    /// Places of the replies that concern postponed commands.
+    postponements: Vec<(usize, Postponement)>,
     /// On these commands, or on those of replies that came a moment earlier.
     pub(crate) reports: Vec<CommandReport>,
     undelivered: Undelivered,
+}
+
+/// What a reply says of a postponed command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Postponement {
+    /// The oldest command without an answer is postponed under this id. The reply is empty.
+    Begins(EntryId),
+    /// This is the reply to the command that was postponed under this id.
+    Ends(EntryId),
 }
 
 /// One thing for a worker to pass on.
@@ -237,6 +253,8 @@ pub struct Replies {
 pub enum Delivery<'a> {
     /// The reply to the oldest command of a connection; no bytes if that is parked.
     Reply(ConnectionId, &'a [u8]),
+    /// News of a postponed command.
+    Postponed(ConnectionId, Postponement, &'a [u8]),
     /// An event.
     Event(&'a Event),
 }
@@ -247,12 +265,18 @@ impl Replies {
     pub fn new(bytes: Vec<u8>, ends: Vec<(ConnectionId, u32)>, undelivered: &Undelivered) -> Self {
         undelivered.0.fetch_add(bytes.capacity(), Ordering::Relaxed);
         let (marks, reports, undelivered) = (Vec::new(), Vec::new(), undelivered.clone());
-        Self { bytes, ends, events: None, marks, reports, undelivered }
+        Self { bytes, ends, events: None, marks, postponements: Vec::new(), reports, undelivered }
     }
 
     /// The same with these reports.
     pub(crate) fn with_reports(mut self, reports: Vec<CommandReport>) -> Self {
         self.reports = reports;
+        self
+    }
+
+    /// The same, where the replies at these places concern postponed commands.
+    pub(crate) fn with_postponements(mut self, places: Vec<(usize, Postponement)>) -> Self {
+        self.postponements = places;
         self
     }
 
@@ -267,6 +291,7 @@ impl Replies {
     pub fn deliver<'a>(&'a self, mut take: impl FnMut(Delivery<'a>)) {
         let events = self.events.as_ref().map_or(&[][..], |events| &events.list);
         let (mut marks, mut told) = (self.marks.iter().peekable(), 0);
+        let mut postponements = self.postponements.iter().peekable();
         let follows = |event: &&Event| !matches!(event, Event::Glimpsed { .. });
         for (place, (connection, bytes)) in self.iter().enumerate() {
             if let Some((_, before)) = marks.next_if(|(marked, _)| *marked == place) {
@@ -278,15 +303,19 @@ impl Replies {
             {
                 take(Delivery::Event(event));
             }
-            take(Delivery::Reply(connection, bytes));
+            take(match postponements.next_if(|(marked, _)| *marked == place) {
+                None => Delivery::Reply(connection, bytes),
+                Some((_, news)) => Delivery::Postponed(connection, *news, bytes),
+            });
         }
         events[told..].iter().filter(follows).for_each(|event| take(Delivery::Event(event)));
     }
 
-    /// How many there are.
+    /// How many commands they answer for the first time.
     #[must_use]
     pub fn count(&self) -> usize {
-        self.ends.len()
+        let late = self.postponements.iter().filter(|it| matches!(it.1, Postponement::Ends(_)));
+        self.ends.len() - late.count()
     }
 
     /// Each reply, and who gets it.

@@ -5,25 +5,27 @@
 
 mod executor;
 mod outboxes;
+mod owed;
 pub(crate) mod recorder;
+mod resuming;
 
-use std::convert::Infallible;
 use std::mem;
 use std::sync::Arc;
 
-use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Slot, mutant};
+use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Slot};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::entry::{Entries, GroupSpans, Kind};
 use warlock_store::limits::LOOKED_AHEAD;
 use warlock_store::{
-    Addressee, Applier, Directive, Event, Fetch, Observer as _, Pressure, Process, Reader,
-    WriteBack,
+    Addressee, Applied, Applier, Directive, Event, Feature, Fetch, Observer as _, Pressure,
+    Process, Reader, Version, WriteBack,
 };
 
 use self::executor::{Executor, MALFORMED};
 pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
+use self::owed::OwedReplies;
 use self::recorder::Recorder;
 use crate::api::worker::{Answer, Bulletin, Caller, Chunk};
 use crate::apply::tracker::{Position, Tracker};
@@ -112,6 +114,7 @@ pub(crate) struct Progress {
 pub struct Machine {
     executor: Executor,
     outboxes: Outboxes,
+    owed: OwedReplies,
     spans: RequestSpans,
     group_spans: GroupSpans,
     /// Empty; kept to reuse its allocation.
@@ -130,6 +133,7 @@ impl Machine {
         Self {
             executor: Executor::new(applier, log_time),
             outboxes: Outboxes::new(workers),
+            owed: OwedReplies::default(),
             spans: RequestSpans::default(),
             group_spans: GroupSpans::default(),
             spare_answers: Vec::new(),
@@ -190,8 +194,9 @@ impl Machine {
         self.executor.tracker.begin(*slot, batch);
         if progress.next.is_none() {
             progress.engine_error = self.make_room().err().map(|error| error.to_string());
-            self.executor.applier.limit_events(self.outboxes.begin_batch());
             let before = self.feature_version();
+            let has_budget = Version::new(before.number()).has(Feature::Postponement);
+            self.executor.applier.limit_events(self.outboxes.begin_batch(has_budget));
             self.executor.begin_batch(*slot, batch);
             if self.feature_version() > before && !self.is_repeating {
                 tracing::info!(%slot, "{} is in force", self.feature_version());
@@ -216,6 +221,15 @@ impl Machine {
             }
         }
         self.executor.tracker.reach(Position::Upkeep);
+        if self.executor.applier.has_postponed() && self.executor.applier.find_due() {
+            // Nothing in the batch shows how long they take.
+            if progress.fuel.is_some() {
+                progress.next = Some((usize::MAX, 0));
+                self.executor.tracker.end();
+                return false;
+            }
+            self.resume_due(out);
+        }
         self.executor.applier.end_batch();
         if self.chooses_victims {
             progress.victims = self.executor.applier.choose_victims();
@@ -300,24 +314,24 @@ impl Machine {
                 self.executor.tracker.reach(Position::At(number, index));
                 let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
                 let is_asked = directive.is_none_or(Directive::is_answered);
-                let refusable =
-                    Some(&request).filter(|_| directive.is_none() && head.caller.is_none());
                 let recipient = calls.as_mut().filter(|_| is_asked).and_then(|(worker, calls)| {
-                    Some(Recipient { worker: *worker, caller: *calls.next()?, refusable })
+                    Some(Recipient { worker: *worker, caller: *calls.next()?, postponed_as: None })
                 });
                 if index < skipped {
                     continue;
                 }
-                let is_left_out = mutant!(RefusedReadLeftOut)
-                    && recipient.is_some_and(|it| self.outboxes.refuses(it));
                 let (entry, fuel) = ((origin, head, &request), progress.fuel.as_mut());
-                let executed = self.answer(recipient, out, |executor, reply| match is_left_out {
-                    true => Ok(()),
-                    false => executor.execute(entry, fuel, reply),
-                });
-                if executed.is_err() {
-                    self.recorder().take_back();
-                    return Some(index);
+                match self.answer(recipient, out, |it, reply| it.execute(entry, fuel, reply)) {
+                    Applied::Done => {}
+                    Applied::OutOfFuel => {
+                        self.recorder().take_back();
+                        return Some(index);
+                    }
+                    Applied::Postponed(id) => {
+                        if let Some((recipient, chunk)) = recipient.zip(chunk) {
+                            self.owed.insert(id, recipient, &chunk.remarks);
+                        }
+                    }
                 }
                 progress.commands += u64::from(is_asked);
             }
@@ -335,30 +349,34 @@ impl Machine {
             self.outboxes.report(worker, report);
         }
         for &caller in lost {
-            let recipient = Recipient { worker, caller, refusable: None };
-            let Ok(()) = self.answer(Some(recipient), out, |_, reply| {
-                reply.error(MALFORMED);
-                Ok::<(), Infallible>(())
-            });
+            self.refuse(Recipient { worker, caller, postponed_as: None }, MALFORMED, out);
         }
     }
 
+    fn refuse(&mut self, recipient: Recipient, error: &str, out: &mut Answers) {
+        _ = self.answer(Some(recipient), out, |_, reply| {
+            reply.error(error);
+            Applied::Done
+        });
+    }
+
     /// Runs an entry, and gives its reply to the client of this node that waits for it, if any.
-    fn answer<E>(
+    fn answer(
         &mut self,
-        recipient: Option<Recipient<'_>>,
+        recipient: Option<Recipient>,
         out: &mut Answers,
-        run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Result<(), E>,
-    ) -> Result<(), E> {
+        run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Applied,
+    ) -> Applied {
         let events = self.executor.applier.events();
         let addressee =
             recipient.map(|it| Addressee { worker: it.worker, connection: it.caller.connection });
         self.executor.applier.begin_entry(addressee);
-        self.outboxes.collect(recipient, events, |reply| run(&mut self.executor, reply))?;
+        let applied =
+            self.outboxes.collect(recipient, events, |reply| run(&mut self.executor, reply));
         if recipient.is_some_and(|it| self.outboxes.is_full(it.worker)) {
             self.hand_over(out);
         }
-        Ok(())
+        applied
     }
 
     fn recorder(&mut self) -> &mut Recorder {
@@ -374,6 +392,8 @@ impl Machine {
         for event in events.iter().filter(|_| !self.is_repeating) {
             if let Event::Logged(line) | Event::Audited(_, line) = event {
                 tracing::warn!(slot = self.executor.applier.slot(), "{line}");
+            } else if let Event::Dropped { connection, entry, .. } = event {
+                self.owed.take(*connection, *entry);
             }
         }
         self.outboxes.hand_over(events, out);
@@ -482,8 +502,8 @@ mod tests {
             remote.replay(Slot::new(slot), batch.clone());
 
             let mut limit = || draw.one(&[1, 10, 100, usize::MAX]);
-            let [batch_bytes, undelivered_bytes, always_bytes] = [limit(), limit(), limit()];
-            local.limit_replies(ReplyLimits { batch_bytes, undelivered_bytes, always_bytes });
+            let [undelivered_bytes, always_bytes] = [limit(), limit()];
+            local.limit_replies(ReplyLimits { undelivered_bytes, always_bytes });
             local_state.limit_replies(limit());
             local.monitor(draw.one(&[false, true]));
             let protocol = draw.one(&[Protocol::Resp2, Protocol::Resp3]);
@@ -528,7 +548,7 @@ mod tests {
         replies.deliver(|delivery| match delivery {
             Delivery::Reply(id, bytes) => delivered.push((id.0, bytes[0])),
             Delivery::Event(Event::Denied(it)) => delivered.push((it.addressee.connection.0, b'!')),
-            Delivery::Event(other) => panic!("{other:?}"),
+            other @ (Delivery::Event(_) | Delivery::Postponed(..)) => panic!("{other:?}"),
         });
         assert_eq!((delivered, reader.keys(0)), (vec![(1, b'+'), (2, b'-'), (2, b'!')], 0));
     }

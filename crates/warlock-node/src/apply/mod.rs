@@ -7,6 +7,7 @@ pub(crate) mod liveness;
 pub(crate) mod machine;
 pub(crate) mod pauses;
 pub(crate) mod proposer;
+pub(crate) mod resumer;
 pub(crate) mod runner;
 pub(crate) mod samples;
 pub mod tracker;

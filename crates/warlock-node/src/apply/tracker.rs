@@ -19,7 +19,8 @@ pub trait Tracker: Debug + Send {
     /// The thread has moved on. This is called for every command, so it must be cheap.
     fn reach(&mut self, position: Position);
 
-    /// The current entry executes a command that has arrived in parts, and has these names.
+    /// The current entry executes a command with these names, which was stored: in parts, or
+    /// because it was postponed.
     fn reach_assembled(&mut self, names: BTreeSet<String>);
 
     /// The thread has completed the batch, or leaves the rest to another thread.

@@ -237,6 +237,16 @@ pub const HEAVY_REPLY: usize = 64 * 1024;
 /// For so long after a reply that did not fit into memory, no long one is begun.
 pub const ROOM_PAUSE: Span = Span::from_millis(100);
 
+/// For so long a paused connection waits while other connections hold much memory.
+pub(crate) const STARVED_MAX: Span = Span::from_millis(500);
+
+/// Bytes by which replies of the log may exceed the limits of a connection and of a worker, as long
+/// as their client reads them. Their commands were executed, so they cannot be asked for again.
+pub(crate) const DRAINING_EXCESS: usize = 512 * MIB;
+
+/// A client that takes no byte for so long is not reading them.
+pub(crate) const DRAINING_STALL_MAX: Span = Span::from_millis(3000);
+
 /// A client that reads nothing for this long is assumed to send its whole pipeline first.
 pub const SENDS_FIRST_MIN: Span = Span::from_millis(500);
 

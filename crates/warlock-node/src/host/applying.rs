@@ -59,7 +59,9 @@ impl Host {
         machine.spare_answers = answers;
         self.workers.announce_access(out);
         self.follow_placement(now, out);
-        if let Some(since) = self.runner.finish(machine, decided.slot) {
+        let busy_since = self.runner.finish(machine, decided.slot);
+        self.follow_postponed(now, &decided.tickets, busy_since, out);
+        if let Some(since) = busy_since {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
             let is_long = took > SLOW_BATCH || store.has_engine() || store.has_redis();
@@ -175,6 +177,8 @@ impl Host {
         self.workers.announce_access(out);
         self.follow_placement(now, out);
         self.proposing.liveness.note_state(now, self.runner.machine());
+        answer_all(self.runner.machine().give_up_postponed(), out);
+        self.proposing.resumer.note_state(self.runner.machine().postponed());
         let blocked = self.runner.machine().applier().own_blocked();
         if !mutant!(SkippedStepsUntold) {
             self.workers.interrupt(SKIPPED, blocked, out);
@@ -183,6 +187,22 @@ impl Host {
         count(&self.shared.counters.snapshots, 1);
         tracing::info!(%slot, "installed a snapshot of a peer");
         out.push(Effect::Installed { slot, log_time: meta.log_time });
+    }
+
+    /// Follows a batch with these tickets, which may have postponed or resumed commands.
+    fn follow_postponed(
+        &mut self,
+        now: Instant,
+        tickets: &[(usize, u64)],
+        busy_since: Option<Instant>,
+        out: &mut Vec<Effect>,
+    ) {
+        let (resumer, took) = (&mut self.proposing.resumer, now.since(busy_since.unwrap_or(now)));
+        tickets.iter().for_each(|(_, ticket)| resumer.note_resolved(now, *ticket, took));
+        if !resumer.is_idle() || self.runner.machine().applier().has_postponed() {
+            resumer.note_state(self.runner.machine().postponed());
+            self.proposing.resume(now, &self.health.overview, false, out);
+        }
     }
 
     /// Follows a batch, after which the master may have chosen `victims`. They pass the commands

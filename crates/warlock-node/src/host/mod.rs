@@ -143,6 +143,10 @@ impl Host {
             WorkerRequest::Cancel(connection) => {
                 self.enqueue(now, cancellation(vec![connection]), out);
             }
+            WorkerRequest::Resume(connections) => {
+                self.proposing.resumer.note_room(connections);
+                self.proposing.resume(now, &self.health.overview, false, out);
+            }
             WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
             WorkerRequest::Index { worker, ticket, needs } => {
                 let asks_master = self.shared.read_lease.held(|| now).is_none();
@@ -192,7 +196,7 @@ impl Host {
         match notice {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
             Notice::Failed { ticket, fate } => {
-                self.proposing.handle_failed(ticket, fate, out);
+                self.proposing.handle_failed(now, ticket, fate, out);
                 self.propose(now, out);
                 self.proposing.upload(now, out);
             }
@@ -292,6 +296,11 @@ impl Host {
         self.report_stall(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
+        // A node whose backend has stalled does not keep its clients waiting either.
+        let is_recent = |since| now.since(since) < self.proposing.proposer.timeout();
+        if self.runner.busy_since().is_none_or(is_recent) {
+            self.proposing.resume(now, &self.health.overview, true, out);
+        }
         if self.proposing.is_cut_off(now, &self.health.overview) {
             self.workers.interrupt(CUT_OFF, Vec::new(), out);
         }

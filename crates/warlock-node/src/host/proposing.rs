@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Fate, Instant, NodeId};
+use warlock_paxos::{Fate, Instant, NodeId, Span};
 use warlock_store::{Directive, Feature};
 
 use super::{Effect, HostOptions, answer_all, count};
@@ -13,6 +13,7 @@ use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::liveness::ClientLiveness;
 use crate::apply::machine::refusal;
 use crate::apply::proposer::Proposer;
+use crate::apply::resumer::Resumer;
 use crate::apply::uploads::Uploads;
 use crate::apply::waits::{ReadTickets, Replication};
 use crate::health::overview::Overview;
@@ -29,6 +30,7 @@ pub(super) struct Proposing {
     pub(super) reads: ReadTickets,
     pub(super) replication: Replication,
     pub(super) liveness: ClientLiveness,
+    pub(super) resumer: Resumer,
 }
 
 impl Proposing {
@@ -41,6 +43,7 @@ impl Proposing {
             reads: ReadTickets::default(),
             replication: Replication::default(),
             liveness: ClientLiveness::default(),
+            resumer: Resumer::default(),
         }
     }
 
@@ -51,7 +54,13 @@ impl Proposing {
     }
 
     /// Answers the clients whose commands were not applied on this node.
-    pub(super) fn handle_failed(&mut self, ticket: u64, fate: Fate, out: &mut Vec<Effect>) {
+    pub(super) fn handle_failed(
+        &mut self,
+        now: Instant,
+        ticket: u64,
+        fate: Fate,
+        out: &mut Vec<Effect>,
+    ) {
         let not_executed = self.not_executed();
         let error = match fate {
             Fate::NotExecuted => &not_executed,
@@ -63,7 +72,26 @@ impl Proposing {
         let chunk = self.proposer.resolve(ticket);
         self.liveness.note_failure(&chunk);
         answer_all(refusal(&chunk, error), out);
+        self.resumer.note_resolved(now, ticket, Span::ZERO);
         self.uploads.failed(ticket);
+    }
+
+    /// Continues with the postponed commands of this node. Without a master, their workers hear
+    /// nothing, and time them out.
+    pub(super) fn resume(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        is_tick: bool,
+        out: &mut Vec<Effect>,
+    ) {
+        if self.resumer.is_idle() || overview.master().is_none() {
+            return;
+        }
+        answer_all(self.resumer.questions(is_tick), out);
+        if let Some(chunk) = self.resumer.next_directive(now, self.proposer.next_ticket()) {
+            self.submit(now, chunk, out);
+        }
     }
 
     /// Submits the administrative acts of this node itself.

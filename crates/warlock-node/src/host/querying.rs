@@ -28,7 +28,8 @@ impl Host {
             heard: members.filter(|node| self.health.overview.answers(now, *node)).collect(),
             round_trip: self.health.overview.round_trips().longest(),
             chunks: self.proposing.proposer.progress(),
-            is_uploading: !self.proposing.uploads.is_idle(),
+            has_uncounted: !self.proposing.uploads.is_idle()
+                || self.proposing.resumer.has_running(),
         };
         let Actions { notes, answers } = act(&mut self.operating.queries, &situation);
         for (to, body) in notes {

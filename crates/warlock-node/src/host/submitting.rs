@@ -52,7 +52,8 @@ impl Host {
 
     /// Submits the reports that are due on nodes with blocked or subscribed clients.
     pub(super) fn report_liveness(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        let has_audience = self.shared.has_audience.load(Ordering::Relaxed);
+        let has_audience =
+            self.shared.has_audience.load(Ordering::Relaxed) || !self.proposing.resumer.is_idle();
         if let Some(nodes) = self.proposing.liveness.changed_listeners(now) {
             out.push(Effect::Leader(ToLeader::Listeners(nodes)));
         }

@@ -20,11 +20,10 @@ pub(super) fn start(
     let (sender, all) = channel::<Reads>();
     thread::Builder::new().name("side-reader".to_owned()).spawn(move || {
         for reads in all {
-            match reads.run(&shared, crate::process::clock::now) {
-                Ok(answer) => queue.push(answer),
-                // Without a core the process is ending.
-                Err(ask) => _ = asks.send(ask),
-            }
+            let (answer, rest) = reads.run(&shared, crate::process::clock::now);
+            answer.into_iter().for_each(|answer| queue.push(answer));
+            // Without a core the process is ending.
+            rest.into_iter().for_each(|ask| _ = asks.send(ask));
         }
     })?;
     Ok(sender)

@@ -115,7 +115,15 @@ impl Sockets {
         if !turn.note_memory(self.memory) {
             return None;
         }
-        let rank = |it: &Entry| (it.socket.connection.is_stuck(turn), it.memory);
+        let draining = |it: &Entry| it.socket.connection.draining(turn).min(it.memory);
+        let all = self.entries.iter().flatten().map(|it| draining(it)).sum();
+        if !turn.must_free_memory(self.memory, all) {
+            return None;
+        }
+        // Replies that are being read do not count while other memory is too much by itself.
+        let is_spared = turn.must_free_memory(self.memory - all, 0);
+        let held = |it: &Entry| it.memory - if is_spared { draining(it) } else { 0 };
+        let rank = |it: &Entry| (it.socket.connection.is_stuck(turn), held(it));
         self.places().max_by_key(|place| self.entries[*place].as_deref().map(rank))
     }
 

@@ -468,7 +468,7 @@ impl Worker {
         }
         socket.connection.publish();
         let has_unsent = socket.connection.unsent() > 0;
-        let awaits_login = socket.connection.awaits_login();
+        let must_retry = socket.connection.awaits_login() || socket.connection.awaits_room();
         let excess = has_unsent.then(|| socket.connection.excess(&self.turn)).flatten();
         // No further event announces the bytes that arrived before it began to linger.
         // Nor does any announce room that a write has left.
@@ -476,7 +476,7 @@ impl Worker {
             self.sockets.list(Work::Serve, place);
         }
         self.sockets.resume(place, &self.turn);
-        if is_done || has_unsent || awaits_login {
+        if is_done || has_unsent || must_retry {
             self.plan_sweep();
         }
         if excess.is_some() {
@@ -488,6 +488,10 @@ impl Worker {
     /// Counts the memory of a connection, and closes connections while all hold too much.
     fn count(&mut self, place: usize) {
         self.sockets.count(place);
+        self.free_memory();
+    }
+
+    fn free_memory(&mut self) {
         while let Some(place) = self.sockets.victim(&mut self.turn) {
             self.close(place, Some("client.memory_max is used up, and it has most of it"));
         }
@@ -519,12 +523,15 @@ impl Worker {
             watch |= socket.connection.unsent() > 0 || socket.is_leaving();
             watch |= socket.connection.is_spare() || socket.connection.awaits_log();
             watch |= socket.connection.awaits_login() || socket.stream.is_shaking();
+            watch |= socket.connection.awaits_room();
             if excess.is_some() || socket.has_left(self.turn.now) {
                 self.close(place, excess);
             } else if socket.stream.is_overdue(self.turn.now) {
                 self.sockets.list(Work::Handshake, place);
             }
         }
+        // A client may have stopped reading replies that were spared.
+        self.free_memory();
         if watch {
             self.plan_sweep();
         }

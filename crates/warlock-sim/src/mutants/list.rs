@@ -75,6 +75,7 @@ const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const COMPOUNDS: &[&str] = &["--test", "store", "readers::compound::"];
 const PENDING: &[&str] = &["--test", "store", "readers::pending::"];
+const POSTPONED: &[&str] = &["--test", "store", "postponed::"];
 const OFFERS: &[&str] = &["--test", "store", "offers::"];
 const WATCHES: &[&str] = &["--test", "store", "transactions::watches::"];
 const MESSAGES: &[&str] = &["--test", "store", "messages::"];
@@ -171,7 +172,6 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("replica", "SnapshotWithoutRename", "an incomplete snapshot has its final name"),
     simulated("replica", "RulesOfMaster", "a feature version that some members lack is used"),
     simulated("replica", "ManualUpgradeIgnored", "the feature version rises without an operator"),
-    simulated("replica", "RefusedReadLeftOut", "a node does not count a read that it refuses"),
     tested(
         "replica",
         "ConflictMissed",
@@ -474,6 +474,8 @@ pub const MUTANTS: &[Mutant] = &[
     ),
     stored("blocking", "DeadNodeServed", "a client needs no sign of life of its node", OFFERS),
     stored("blocking", "OldAnswerCounts", "a sign of life counts for later elements", OFFERS),
+    stored("blocking", "OfferedElementSeen", "a command does not wait for an offer", POSTPONED),
+    stored("blocking", "PostponedOvertaken", "a command passes a postponed one", POSTPONED),
     simulated("blocking", "OfferTimesOut", "a client times out while it has an offer"),
     simulated("blocking", "ServedStaysParked", "a served client stays in the queue"),
     simulated("blocking", "LastComeFirstServed", "the newest blocked client is served first"),

@@ -86,6 +86,8 @@ counters! {
     snapshot_spoilt,
     /// Leases that an operator set for the cluster.
     lease_set,
+    /// Small values of `batch-budget` that were proposed.
+    budget_set,
     /// Starts with an edited lease in the settings.
     lease_edited,
     /// Records of another longest grant.

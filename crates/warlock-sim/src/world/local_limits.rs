@@ -1,11 +1,13 @@
 //! Gives each process its own limits on replies and on long batches. None of them may change what
-//! a batch does, which the comparison of digests checks.
+//! a batch does, which the comparison of digests checks. The same runs have small budgets for their
+//! batches, so that commands are postponed.
 
 use warlock_node::{Machine, ReplyLimits};
 use warlock_paxos::LogTime;
 use warlock_store::{Applier, Reader};
 
 use super::World;
+use super::queue::NodeIndex;
 
 impl World {
     /// The state machine of a process that starts.
@@ -15,7 +17,6 @@ impl World {
             return machine;
         }
         let mut limits = ReplyLimits::DEFAULT;
-        limits.batch_bytes = self.random.pick(&[0, 0, 10, 300, limits.batch_bytes]);
         // The checks of clients that wait and listen allow no reply to be lost.
         if self.actors.is_empty() {
             limits.undelivered_bytes = self.random.pick(&[0, 100, usize::MAX]);
@@ -32,6 +33,16 @@ impl World {
         match self.profile.has_local_limits {
             true => self.random.pick(&[0, 100, 1_000, usize::MAX]),
             false => self.profile.long_batch,
+        }
+    }
+
+    /// Now and then, has a node that is awake propose another `batch-budget`.
+    pub(super) fn vary_batch_budget(&mut self, index: NodeIndex) {
+        let may_vary = self.profile.has_local_limits && !self.is_calm;
+        if may_vary && self.nodes[index].is_awake(self.time) && self.random.chance(20) {
+            self.counters.budget_set += 1;
+            let budget = self.random.pick(&[1, 20, 300, 5000]);
+            self.configure(index, "batch-budget", budget);
         }
     }
 

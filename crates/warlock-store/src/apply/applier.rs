@@ -3,6 +3,8 @@
 pub(crate) mod history;
 mod memory;
 mod observing;
+pub(crate) mod postponing;
+pub(crate) mod resuming;
 mod saving;
 mod status;
 mod stops;
@@ -11,19 +13,22 @@ use std::sync::Arc;
 
 use warlock_resp::{ReplyWriter, Request, mutant};
 
+use self::resuming::DueQueues;
+use super::budget::BatchBudget;
 use super::transaction::transact;
 use super::{admin, rights};
 use crate::access::Access;
-use crate::base::deadline::Clock;
+use crate::base::deadline::{Clock, MICROSECONDS};
 use crate::base::limits::{
-    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, TABLES,
+    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, POSTPONED_RENEWAL_MS,
+    TABLES,
 };
 use crate::base::placement::ODD;
 use crate::base::version::{FEATURE_VERSION, Feature};
 use crate::commands::executor::{CommandSet, Executor};
 use crate::features::clients::blocked::{self, BlockMode};
 use crate::features::clients::offers::{self, Living};
-use crate::features::clients::{self, queues, subscriptions};
+use crate::features::clients::{self, queues, subscriptions, unsettled};
 use crate::features::eviction::chooser::Chooser;
 use crate::features::locks::{self, Delay, LockSummary};
 use crate::features::{audit, etcd, feeds, parts, pins, settings, watches};
@@ -37,7 +42,7 @@ use crate::keyspace::state::Replaced;
 use crate::keyspace::{Keyspace, prefetch};
 use crate::log::FIRST_SLOT;
 use crate::log::directive::Directive;
-use crate::log::entry::{Entries, EntryGroup, Head, Kind, User};
+use crate::log::entry::{EntryGroup, Head, Kind, User};
 use crate::snapshot::write_back::WriteBack;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
@@ -58,6 +63,8 @@ pub struct Applier {
     /// Of the next batch.
     delay: Delay,
     batch: Option<Batch>,
+    budget: BatchBudget,
+    due: DueQueues,
     /// Of the client of the next entry, if a directive has told it.
     address: Vec<u8>,
     /// As of the end of the last batch.
@@ -96,6 +103,8 @@ impl Applier {
             has_new_master: false,
             delay: Delay::default(),
             batch: None,
+            budget: BatchBudget::default(),
+            due: DueQueues::default(),
             address: Vec::new(),
             locks: LockSummary::default(),
             is_evicting: false,
@@ -166,8 +175,7 @@ impl Applier {
         self.keyspace.state.slot = slot;
         self.keyspace.state.lock_tally.changes.clear();
         self.keyspace.state.locking.work = 0;
-        let delay =
-            Delay { has_new_master: self.has_new_master, ..std::mem::take(&mut self.delay) };
+        let delay = self.take_delay();
         if locks::weigh_delay(&mut self.keyspace, &self.locks, last.log_time_us, delay) {
             self.locks = LockSummary::of(&self.keyspace);
         }
@@ -177,6 +185,7 @@ impl Applier {
         }
         self.keyspace.shared.publish_clock(clock);
         self.raise_version(slot);
+        self.executor.meter.is_on = self.keyspace.shared.has(Feature::Postponement);
         self.executor.scripts.begin_batch(self.keyspace.shared.version());
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);
@@ -191,6 +200,17 @@ impl Applier {
         }
         self.serve_blocked(Living::Nobody);
         self.keyspace.state.locking.work = 0;
+        self.keyspace.state.clients.find_unsettled(self.keyspace.shared.hasher());
+        self.budget = BatchBudget::new(&self.keyspace.state);
+    }
+
+    /// What the batch that begins shows of commands that have waited, and so do postponed renewals.
+    fn take_delay(&mut self) -> Delay {
+        let (state, delay) = (&self.keyspace.state, std::mem::take(&mut self.delay));
+        let since_us = state.clock.log_time_us.saturating_sub(POSTPONED_RENEWAL_MS * MICROSECONDS);
+        let renewal_us = state.clients.postponed.oldest_renewal_us(since_us);
+        let oldest_us = delay.oldest_us.into_iter().chain(renewal_us).min();
+        Delay { has_new_master: self.has_new_master, oldest_us, ..delay }
     }
 
     /// Sets the process whose entries come next, and whether it is the process of this replica.
@@ -211,14 +231,6 @@ impl Applier {
         self.keyspace.shared.redis.is_some() && self.executor.pipeline.is_empty()
     }
 
-    /// Sends the first of these entries to the backing Redis, as many as it can execute together.
-    /// Each part comes with whether a client waits for its replies. They must be applied next.
-    /// Panics unless it [may](Self::may_send_ahead).
-    pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
-        assert!(self.batch.is_some(), "{IN_BATCH}");
-        self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None);
-    }
-
     /// Prefetches the keys of the next entries. They must stay where they are until the batch ends.
     pub fn look_ahead(&mut self, group: EntryGroup<'_, '_>) {
         let (Keyspace { shared, state }, hashed) = (&self.keyspace, &mut self.executor.hashed);
@@ -235,7 +247,7 @@ impl Applier {
     /// gets an error.
     pub fn apply(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         self.execute(head, request, reply);
-        self.serve_after_entry();
+        self.serve_after_entry(Living::Proposer(self.keyspace.state.clients.origin()));
     }
 
     /// Like [`apply`](Self::apply), but scripts draw on `fuel`. If that is not enough, it returns
@@ -248,14 +260,29 @@ impl Applier {
         reply: &mut ReplyWriter<'_>,
         fuel: &mut u64,
     ) -> bool {
+        let living = Living::Proposer(self.keyspace.state.clients.origin());
+        self.attempt((head, request), reply, Some(fuel), living)
+    }
+
+    /// Executes an entry, and returns whether it has taken effect.
+    #[inline]
+    fn attempt(
+        &mut self,
+        (head, request): (Head, &Request<'_>),
+        reply: &mut ReplyWriter<'_>,
+        fuel: Option<&mut u64>,
+        living: Living,
+    ) -> bool {
         let (batch, seed, position) = (self.batch, self.executor.seed, reply.position());
         let locking = self.keyspace.state.locking;
-        self.executor.scripts.begin_trial(*fuel);
+        self.executor.scripts.begin_trial(fuel.as_deref().copied());
         self.execute(head, request, reply);
-        let is_applied;
-        (*fuel, is_applied) = self.executor.scripts.end_trial();
+        let (left, is_applied) = self.executor.scripts.end_trial();
+        if let Some(fuel) = fuel {
+            *fuel = left;
+        }
         if is_applied {
-            self.serve_after_entry();
+            self.serve_after_entry(living);
         } else {
             // The entry gets the same place and seed when it comes again.
             (self.batch, self.executor.seed) = (batch, seed);
@@ -270,6 +297,9 @@ impl Applier {
     fn execute(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
         let batch = self.batch.as_mut().expect("P5: apply inside a batch");
         batch.commands += 1;
+        if self.executor.meter.is_on {
+            (self.executor.meter.bytes, self.executor.scripts.spent) = (0, 0);
+        }
         self.executor.seed = batch.seed ^ batch.commands.wrapping_mul(ODD);
         (self.keyspace.state.caller, self.keyspace.state.user) = (head.caller, head.user);
         self.keyspace.state.locking.arrival = head.arrival;
@@ -322,8 +352,8 @@ impl Applier {
     }
 
     #[inline]
-    fn serve_after_entry(&mut self) {
-        self.serve_blocked(Living::Proposer(self.keyspace.state.clients.origin()));
+    fn serve_after_entry(&mut self, living: Living) {
+        self.serve_blocked(living);
         self.free_memory_after_entry();
     }
 
@@ -369,6 +399,7 @@ impl Applier {
             (Directive::TimeOut(id), _) => clients::unblock(keyspace, id, None, reply),
             (Directive::Unblock(id), _) => clients::unblock(keyspace, id, Some(UNBLOCKED), reply),
             (Directive::Cancel(connections), _) => clients::cancel(keyspace, connections),
+            (Directive::Resume(connections), _) => self.note_resumed(connections),
             (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
             (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
@@ -446,6 +477,7 @@ impl Applier {
     /// Ends the batch: from here on its slot counts as applied.
     pub fn end_batch(&mut self) {
         let batch = self.batch.expect("P5: a batch ends that began");
+        self.end_resuming();
         etcd::end_batch(&mut self.keyspace);
         let is_unpinning = pins::continue_pass(&mut self.keyspace);
         self.is_evicting = self.free_memory(batch) || is_unpinning;
@@ -461,6 +493,9 @@ impl Applier {
         self.address.clear();
         self.next_slot = batch.slot.checked_add(1).expect("fewer than 2^64 slots");
         self.publish_counts();
+        if self.executor.meter.is_on {
+            unsettled::publish(&self.keyspace);
+        }
         self.keyspace.shared.publish_mean_deadlines(&self.keyspace.state);
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
     }

@@ -189,7 +189,7 @@ impl Runner {
         }
         executor.observation.client = Some(asking.client);
         executor.scripts.begin_batch(version);
-        executor.scripts.begin_trial(COMPOUND_FUEL);
+        executor.scripts.begin_trial(Some(COMPOUND_FUEL));
     }
 
     fn attempt(

@@ -115,6 +115,11 @@ impl Forecast {
             spread_us @ ..=DATE_SPREAD_US_MAX => time_us = time_us.saturating_add(spread_us),
             _ => marks.raise_area(Area::Data, end),
         }
+        if applier.has_postponed() {
+            let mut footprint = Footprint::new((&self.reader, marks), None, end);
+            footprint.add_postponed(applier.keyspace());
+            growth = growth.saturating_add(footprint.growth());
+        }
         if !mutant!(IndirectEffectsIgnored) {
             Prospect { applier, marks, settled, end, time_us, growth }.mark();
         }

@@ -3,7 +3,9 @@
 mod admin;
 pub(crate) mod applier;
 pub(crate) mod backend;
+pub(crate) mod budget;
 pub(crate) mod compound;
+mod contents;
 pub(crate) mod fetch;
 pub(crate) mod forecast;
 pub(crate) mod outline;

@@ -29,6 +29,7 @@ use crate::keyspace::shared::memory_use::MemoryUse;
 use crate::keyspace::shared::usage::{self, Sampler};
 use crate::keyspace::state::Checkpoint;
 use crate::log::entry::{Entries, Kind, User};
+use crate::log::transaction::Transaction;
 use crate::storage::redis::exchange::Exchange;
 use crate::storage::uses::Ranking;
 use crate::value::item::Item;
@@ -103,6 +104,32 @@ impl Reader {
         lookups: &mut Lookups,
     ) -> ReadOutcome {
         self.read_beside(spec, asker, request, (now_us, None), reply, lookups)
+    }
+
+    /// Whether a read names a key that depends on an offer. It has to wait for that in the log.
+    #[must_use]
+    #[inline]
+    pub fn meets_offer(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
+        let (unsettled, mut is_met) = (&self.shared.unsettled, false);
+        if !unsettled.is_empty() {
+            spec.visit_keys(request, |key, _| is_met |= unsettled.contains(self.hash(key)));
+        }
+        is_met
+    }
+
+    /// The same for a transaction of reads.
+    #[must_use]
+    pub fn transaction_meets_offer(&self, transaction: &Transaction) -> bool {
+        let parts = transaction.unwatched().filter(|_| !self.shared.unsettled.is_empty());
+        let (Some((_, mut entries)), mut spans) = (parts, RequestSpans::default()) else {
+            return false;
+        };
+        while let Some(Ok((_, request))) = entries.next(&mut spans) {
+            if self.lookup(request.name()).is_some_and(|spec| self.meets_offer(spec, request)) {
+                return true;
+            }
+        }
+        false
     }
 
     /// The batches below `horizon` that are [pending](crate::Forecast), if there are any.

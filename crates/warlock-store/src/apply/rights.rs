@@ -52,6 +52,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         | Directive::Limit(_)
         | Directive::Modules(_)
         | Directive::Cancel(_)
+        | Directive::Resume(_)
         | Directive::Present
         | Directive::Relayed
         | Directive::Alive(_)

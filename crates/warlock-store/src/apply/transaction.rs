@@ -189,7 +189,7 @@ fn run<'s>(
             let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
             let protocol =
                 step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
-            executor.send_ahead(step.scope, [rest].into_iter(), Some(protocol));
+            executor.send_ahead(step.scope, [rest].into_iter(), Some(protocol), |_, _, _| false);
         }
         step.request = request;
         step.scope.select(usize::from(db));

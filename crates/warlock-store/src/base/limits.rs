@@ -203,6 +203,34 @@ pub(crate) const RESERVING_CLIENTS_MAX: usize = 256;
 /// The nodes of so many clients at the front of a queue are asked for a sign of life at once.
 pub(crate) const ASKED_AHEAD: usize = 32;
 
+/// Milliseconds for which one command waits for offers. A single offer is settled sooner.
+pub const OFFER_WAIT_MS: u64 = 5000;
+
+/// Keys that count as unsettled by one offer, and keys at which one command keeps its position.
+pub(crate) const UNSETTLED_KEYS_MAX: usize = 1024;
+
+/// Milliseconds for which a postponed renewal delays the end of leases.
+pub(crate) const POSTPONED_RENEWAL_MS: u64 = 5000;
+
+/// Postponed entries whose keys the holder of a read lease marks, and the bytes of each. Beyond
+/// that, its reads wait for all pending batches.
+pub(crate) const POSTPONED_MARKED_MAX: usize = 256;
+pub(crate) const POSTPONED_MARKED_LENGTH: usize = 16 * 1024;
+
+/// The default and the highest value of `batch-budget`: what one connection may use of a batch.
+pub(crate) const BATCH_BUDGET: u64 = 2 * 1024 * 1024;
+pub(crate) const BATCH_BUDGET_MAX: u64 = 64 * 1024 * 1024;
+
+/// All connections together may use so many times that budget.
+pub(crate) const BUDGETS_PER_BATCH: u64 = 8;
+
+/// The bytes of that budget that an element of work takes, and the fuel that takes one byte.
+pub(crate) const BUDGET_PER_WORK: u64 = 16;
+pub(crate) const FUEL_PER_BUDGET: u64 = 10;
+
+/// A reply that replicas cannot measure alike takes one part in so many of that budget.
+pub(crate) const UNMEASURED_PER_BUDGET: u64 = 32;
+
 /// Bytes of the name of a channel, or of a pattern, that a client may subscribe to.
 pub const CHANNEL_LENGTH_MAX: usize = 16 * 1024;
 
@@ -228,9 +256,9 @@ pub const EVALUATED_KEPT: u64 = 1000;
 /// What one script may cost, in the simplest instructions of Lua: about a second.
 pub const SCRIPT_FUEL: u64 = 200_000_000;
 
-/// What all scripts of a batch may cost. Those behind them get [`FUEL_ALWAYS`], which is enough for
-/// a lock: so a pipeline of endless loops keeps nobody waiting for minutes.
-pub(crate) const BATCH_FUEL: u64 = SCRIPT_FUEL + SCRIPT_FUEL / 2;
+/// What all scripts of a transaction may cost, and before feature version 4 those of a batch. Later
+/// ones get [`FUEL_ALWAYS`], which is enough for a lock.
+pub(crate) const SHARED_FUEL: u64 = SCRIPT_FUEL + SCRIPT_FUEL / 2;
 pub(crate) const FUEL_ALWAYS: u64 = 100_000;
 
 /// What it costs a script that a command looks at an element.
@@ -402,6 +430,11 @@ pub const SEGMENT_KEYS_FULL: usize = 896;
 /// no further one.
 pub(crate) const RUN_COMMANDS: usize = 2048;
 pub(crate) const RUN_BYTES: usize = 1024 * 1024;
+
+/// Commands with values in their replies that the first such run of a batch has. Each later run may
+/// have so many times as many while the replies are short, up to a maximum.
+pub(crate) const RUN_VALUES_FIRST: u64 = 8;
+pub(crate) const RUN_VALUES_MAX: u64 = 128;
 
 /// Bytes of the cluster setting `module-commands`.
 pub(crate) const MODULE_COMMANDS_LENGTH: usize = 64 * 1024;

@@ -167,6 +167,9 @@ features! {
     OperatorRelay since 3,
     /// The file `log-end` stands in for the seal of the log until the log is idle.
     LateSeals since 3,
+    /// A command is postponed while its result depends on an offer, or its batch has used up a
+    /// budget. Before, it sees offered elements, and the scripts of a batch share their fuel.
+    Postponement since 4,
 }
 
 #[cfg(test)]

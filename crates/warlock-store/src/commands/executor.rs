@@ -7,6 +7,7 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::REPLY_TOO_LONG;
 use super::args::parse_database;
+use super::meter::Meter;
 use super::observer::{Begun, Observation};
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
@@ -90,6 +91,7 @@ pub(crate) struct Executor {
     pub(crate) commands: CommandSet,
     pub(crate) scripts: Scripts,
     pub(crate) pipeline: Pipeline,
+    pub(crate) meter: Meter,
     pub(crate) observation: Observation,
     pub(crate) hashed: HashedKeys,
     /// The last command that passed its check. Pipelines often repeat one.
@@ -175,6 +177,9 @@ impl<'s> Step<'s, '_, '_> {
         }
         let is_read = spec.class == Class::Read;
         self.is_read = is_read;
+        if is_read && executor.meter.is_on {
+            executor.meter.measure_read(self, spec);
+        }
         if self.skips(spec) {
             return;
         }
@@ -186,6 +191,7 @@ impl<'s> Step<'s, '_, '_> {
         if is_read {
             mem::swap(&mut self.scope.budget, &mut self.reads);
         }
+        let before = self.usage();
         // Each of many reads in a transaction may be long.
         match is_read && self.scope.budget.is_exhausted() && !mutant!(AnyAmountOfWork) {
             true => self.reply.error(&TOO_MUCH.text(spec.name)),
@@ -199,6 +205,8 @@ impl<'s> Step<'s, '_, '_> {
                 self.reply.refuse_if_cut(REPLY_TOO_LONG);
             }
             mem::swap(&mut self.scope.budget, &mut self.reads);
+        } else if spec.wrapper.is_none() && !spec.runs_script() {
+            executor.meter.add(self.usage().wrapping_sub(before));
         }
     }
 

@@ -108,8 +108,8 @@ static EARLIER: &[Differences] = &[
     Differences {
         version: 3,
         missing_commands: &[],
-        missing_directives: &[],
-        missing_settings: &[],
+        missing_directives: &["RESUME"],
+        missing_settings: &["batch-budget"],
         functions: &[],
         lengths: &[],
         summaries: &[],

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::base::placement::Key;
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Property, Resp2, Rewrite, Stored, cost, read, write,
+    ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, Stored, cost, read, write,
 };
 use crate::features::clients::blocked::BlockMode;
 use crate::keyspace::clients::blocked::Wanted;
@@ -22,20 +22,24 @@ const EACH_COST: &str = "O(1) for each element";
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("lpush", -3, |step| push(step, End::Left, true), "denyoom fast", "list")
         .key("RW insert")
+        .offered(Offered::Kept)
         .docs("1.0.0", EACH_COST, "Put elements in front of a list")
         .usage("key element [element ...]"),
     write("rpush", -3, |step| push(step, End::Right, true), "denyoom fast", "list")
         .key("RW insert")
+        .offered(Offered::Kept)
         .docs("1.0.0", EACH_COST, "Put elements at the end of a list")
         .usage("key element [element ...]"),
     write("lpushx", -3, |step| push(step, End::Left, false), "denyoom fast", "list")
         .notifies("lpush")
         .key("RW insert")
+        .offered(Offered::Kept)
         .docs("2.2.0", EACH_COST, "Put elements in front of a list, only if it exists")
         .usage("key element [element ...]"),
     write("rpushx", -3, |step| push(step, End::Right, false), "denyoom fast", "list")
         .notifies("rpush")
         .key("RW insert")
+        .offered(Offered::Kept)
         .docs("2.2.0", EACH_COST, "Put elements at the end of a list, only if it exists")
         .usage("key element [element ...]"),
     write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
@@ -44,6 +48,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
+        .offered(Offered::Popped)
         .docs("1.0.0", "O(N) for N elements returned", "Remove and get the first elements")
         .usage("key [count]"),
     write("rpop", -2, |step| pop(step, End::Right), "fast", "list")
@@ -52,6 +57,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
+        .offered(Offered::Popped)
         .docs("1.0.0", "O(N) for N elements returned", "Remove and get the last elements")
         .usage("key [count]"),
     read("llen", 2, llen, "fast", "list")
@@ -97,6 +103,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("linsert", 5, linsert, "denyoom", "list")
         .searches(|request, stored| Ok(searched_bytes(stored, &request[3], 1)))
         .key("RW insert")
+        .offered(Offered::Kept)
         .docs("2.2.0", "O(N) to find the pivot", "Put an element before or behind another one")
         .usage("key <BEFORE | AFTER> pivot element"),
     read("lpos", -3, lpos, "", "list")
@@ -108,6 +115,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .returning_value("")
         .key("RW access delete")
         .key_at(2, "RW insert")
+        .offered(Offered::Popped)
         .docs("6.2.0", "O(1)", "Move an element from one end of a list to one of another")
         .usage("source destination <LEFT | RIGHT> <LEFT | RIGHT>"),
     write("rpoplpush", 3, |step| move_element(step, End::Right, End::Left), "denyoom", "list")
@@ -115,6 +123,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .returning_value("")
         .key("RW access delete")
         .key_at(2, "RW insert")
+        .offered(Offered::Popped)
         .docs("1.2.0", "O(1)", "Move the last element of a list in front of another one")
         .usage("source destination"),
     write("lmpop", -4, lmpop, "movablekeys", "list")
@@ -124,6 +133,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
+        .offered(Offered::Popped)
         .docs(
             "7.0.0",
             "O(N+M) for N keys and M elements returned",

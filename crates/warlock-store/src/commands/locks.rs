@@ -13,9 +13,10 @@ use crate::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
 };
 use crate::base::pattern::Pattern;
+use crate::base::version::Feature;
 use crate::commands::spec::{
-    Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Property, Renewal, Wrapper,
-    hosted, read, write,
+    Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Offered, Property, Renewal,
+    Wrapper, hosted, read, write,
 };
 use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
 use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
@@ -65,6 +66,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .judged_as("", "write")
         .categories("admin dangerous")
         .sweeps()
+        .offered(Offered::Lock)
         .docs(SINCE, CLAIMS, "Take a lock from all who hold it, or from one, and log why")
         .usage("name reason [TOKEN token]"),
     hosted("lock.guard", -4, guard, "noscript", "lock")
@@ -78,6 +80,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("name token"),
     read("lock.info", 2, info, "", "lock")
         .targets(LockTarget::Lock)
+        .offered(Offered::Lock)
         .docs(SINCE, CLAIMS, "Describe who holds a lock, and who waits")
         .usage("name"),
     read("lock.list", -1, list, "", "lock")
@@ -398,6 +401,14 @@ fn check_token(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let name = step.arg(1);
     let [holders, waiters] = Locks::with(step.scope, |locks| claims(locks, name))?;
+    // In the log, the command waits until the blocked client has its lock.
+    let is_offered = |(_, claim): &(u64, Claim)| claim.missing == Some(0) && claim.client.is_some();
+    if step.scope.is_outside_log()
+        && step.scope.shared.has(Feature::Postponement)
+        && waiters.iter().any(is_offered)
+    {
+        return Err(CommandError::Undecided);
+    }
     step.reply.map(2);
     step.reply.bulk(b"holders");
     describe(step, &holders)?;

@@ -31,6 +31,7 @@ pub(crate) mod lists;
 pub(crate) mod lock_pages;
 pub(crate) mod locks;
 pub(crate) mod memory;
+pub(crate) mod meter;
 pub(crate) mod numbers;
 pub(crate) mod objects;
 pub(crate) mod observer;

@@ -126,6 +126,7 @@ impl Call<'_> {
         let (id, fingerprint) = (self.serial.session(), self.fingerprint(scope));
         if let Some(kept) = Locks::with(scope, |locks| self.look_up(locks, fingerprint))? {
             protocols::write(&kept, self, reply);
+            executor.meter.add(kept.len() as u64);
             return Ok(());
         }
         let mut bytes = Vec::new();

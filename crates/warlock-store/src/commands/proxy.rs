@@ -18,6 +18,7 @@ use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
 pub(crate) use self::rewrite::{Rewritten, admit_kept, rewrite};
 
 use self::catalog::Catalog;
+use self::fingerprint::{is_comparable, volume};
 use self::pipeline::Run;
 use self::rewrite::is_option;
 use super::args::Args;
@@ -53,6 +54,14 @@ pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Versi
         || compares_deadlines(spec, request, version)
         || (spec.class == Class::Write && lexical_source(spec, request).is_some());
     !needs_more && spec.is_proxied() && spec.bond(request).is_none()
+}
+
+/// Whether all replicas execute a command of the log, and get replies of the same [`volume`].
+fn is_measured(spec: &CommandSpec, request: &Request<'_>, scope: &Scope<'_>) -> bool {
+    let is_alike = || admit_kept(spec, request, scope).is_ok() && !spec.is_listing();
+    scope.shared.has(Feature::Postponement)
+        && is_comparable(spec, false)
+        && (spec.class == Class::Write || (is_alike() && lexical_source(spec, request).is_none()))
 }
 
 /// Whether a command compares its deadline with that of its key. The backing Redis cannot do that
@@ -210,7 +219,12 @@ impl Step<'_, '_, '_> {
     pub(crate) fn proxy(&mut self, executor: &mut Executor, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
         let mut run = mem::take(&mut executor.pipeline.run);
-        if self.skips(spec) && run.is_empty() {
+        let is_unmeasured =
+            !self.scope.is_scripted && !is_measured(spec, &self.request, self.scope);
+        if is_unmeasured && spec.may_be_costly(&self.request) {
+            executor.meter.add_unmeasured(self.scope);
+        }
+        if is_unmeasured && self.skips(spec) && run.is_empty() {
             return;
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
@@ -420,6 +434,11 @@ impl Step<'_, '_, '_> {
 
     fn take(&mut self, executor: &mut Executor, spec: &CommandSpec, run: &mut Run) -> Outcome {
         let pipeline = &mut executor.pipeline;
+        if !self.scope.is_scripted && is_measured(spec, &self.request, self.scope) {
+            let bytes = volume(run.answer());
+            executor.meter.add(bytes);
+            pipeline.longest_reply = pipeline.longest_reply.max(bytes);
+        }
         pipeline.conclude(self.scope, run, (spec, &self.request), self.reply)
     }
 }

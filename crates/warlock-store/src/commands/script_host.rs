@@ -24,19 +24,22 @@ use super::step::Step;
 use super::{CommandError, NO_ROOM, OVERFULL, Outcome, refuse, script_server, to_usize};
 use crate::access::{Account, Denial};
 use crate::base::limits::{
-    BATCH_FUEL, COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
-    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, TRANSACTION_WORK_MAX,
+    COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
+    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, SHARED_FUEL, TRANSACTION_WORK_MAX,
 };
 use crate::base::placement::ODD;
 use crate::base::version::{Feature, Version};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::table::{check, check_version};
+use crate::features::clients::unsettled;
 use crate::features::scripts::{Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered};
+use crate::keyspace::clients::postponed::Cause;
 use crate::keyspace::events::Event;
 use crate::keyspace::refusals::Context;
 use crate::keyspace::room::Need;
 use crate::keyspace::scope::compound::Obstacle;
 use crate::keyspace::scope::{Budget, Scope};
+use crate::log::entry::EntryId;
 
 /// The interpreter, compiled scripts and fuel counters of a replica.
 #[derive(Debug, Default)]
@@ -50,8 +53,8 @@ pub(crate) struct Scripts {
     pub(super) last: Option<Known>,
     /// Outside the log, for a client that tracks keys: the hashes of those that were read.
     pub(crate) read_keys: Option<Vec<u64>>,
-    /// What the scripts of this batch have cost.
-    spent: u64,
+    /// What the scripts of this entry have cost; before feature version 4, those of this batch.
+    pub(crate) spent: u64,
     spent_before_trial: u64,
     /// While an entry is only tried: the fuel that is left for that.
     trial: Option<u64>,
@@ -59,6 +62,10 @@ pub(crate) struct Scripts {
     is_deferred: bool,
     /// A script has called a write since this was cleared, and was not taken back.
     pub(super) has_written: bool,
+    /// The current entry, if it may be taken back in order to wait for an offer.
+    postponable: Option<EntryId>,
+    /// What it has to wait for.
+    awaited: Option<Cause>,
 }
 
 impl Scripts {
@@ -87,6 +94,17 @@ impl Scripts {
         Ok(chunk)
     }
 
+    /// Has the scripts of the next entry stop at a key where that has to wait for an offer.
+    pub(crate) const fn watch_offers(&mut self, id: EntryId) {
+        (self.postponable, self.has_written) = (Some(id), false);
+    }
+
+    /// Ends that. Returns what the entry has to wait for, if it was taken back.
+    pub(crate) fn take_awaited(&mut self) -> Option<Cause> {
+        self.postponable = None;
+        self.awaited.take()
+    }
+
     /// Ends a trial without success, if one runs. Returns whether the entry has to come again.
     pub(crate) const fn refuse_trial(&mut self) -> bool {
         self.is_deferred = self.trial.is_some();
@@ -98,9 +116,9 @@ impl Scripts {
         self.is_deferred
     }
 
-    /// Limits the scripts of the next entry to `fuel`.
-    pub(crate) const fn begin_trial(&mut self, fuel: u64) {
-        (self.trial, self.spent_before_trial) = (Some(fuel), self.spent);
+    /// Limits the scripts of the next entry to `fuel`, if there is any.
+    pub(crate) const fn begin_trial(&mut self, fuel: Option<u64>) {
+        (self.trial, self.spent_before_trial) = (fuel, self.spent);
     }
 
     /// Returns the fuel that is left, and whether the entry has taken effect.
@@ -124,7 +142,7 @@ impl Step<'_, '_, '_> {
         let scripts = &mut executor.scripts;
         // Another replica may have to compile what this one has.
         scripts.spent = scripts.spent.saturating_add(length as u64);
-        if scripts.spent > BATCH_FUEL && length as u64 > FUEL_ALWAYS {
+        if scripts.spent > SHARED_FUEL && length as u64 > FUEL_ALWAYS {
             return refuse(BUSY);
         }
         let chunk = scripts.compiled.get(&sha).cloned();
@@ -166,6 +184,11 @@ impl Step<'_, '_, '_> {
                 interpreter.run(invocation, allowance, host, reply)
             },
         );
+        executor.meter.add(match &result {
+            Ok(bytes) => *bytes as u64,
+            Err(Failure::Error { text, .. }) => text.len() as u64,
+            Err(Failure::Exhausted(_)) => 0,
+        });
         let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
         match (&result, is_alone) {
             (Err(Failure::Exhausted(_)), true) if can_undo => {
@@ -259,7 +282,7 @@ impl Step<'_, '_, '_> {
         let memory = self.scope.shared.work_max() * MEMORY_PER_SCRIPT_WORK;
         let memory = memory.saturating_sub(self.scope.script_bytes);
         let scripts = &mut executor.scripts;
-        let full = BATCH_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
+        let full = SHARED_FUEL.saturating_sub(scripts.spent).clamp(FUEL_ALWAYS, SCRIPT_FUEL);
         let (is_tried, fuel) = (scripts.trial.is_some(), scripts.trial.unwrap_or(full).min(full));
         let mut allowance = Allowance { fuel, memory: to_usize(memory) };
         let mut interpreter = scripts
@@ -292,7 +315,7 @@ impl Step<'_, '_, '_> {
         if trial.is_some() && !mutant!(TrialIsFinal) {
             return self.defer(executor);
         }
-        let was_cut_short = spent >= BATCH_FUEL;
+        let was_cut_short = spent >= SHARED_FUEL;
         self.scope.budget.charge(u64::MAX);
         CommandError::refused(match what {
             _ if self.scope.shared.redis.is_some() => STOPPED,
@@ -417,6 +440,22 @@ impl Commands<'_, '_> {
         }
     }
 
+    /// Whether the script has to be taken back, and to wait for an offer at a key that it has not
+    /// declared. The writes to a backing Redis cannot be taken back.
+    fn meets_offer(&mut self, spec: &CommandSpec, request: Request<'_>, had_written: bool) -> bool {
+        let can_undo = !had_written || self.scope.shared.redis.is_none();
+        let Some(id) = self.executor.scripts.postponable.filter(|_| can_undo) else { return false };
+        let (state, patience, mut keys) = (self.scope.state(), spec.patience(&request), Vec::new());
+        spec.contested_keys(
+            (self.scope.db, request),
+            (&state.clients, self.scope.hasher),
+            &mut keys,
+        );
+        let Some(cause) = unsettled::cause(state, keys, patience, id) else { return false };
+        (self.executor.scripts.awaited, self.executor.scripts.is_deferred) = (Some(cause), true);
+        true
+    }
+
     /// Whether an admitted command ends the trial that the script is in.
     fn ends_trial(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
         match self.scope.is_outside_log() {
@@ -436,6 +475,7 @@ impl Dispatcher for Commands<'_, '_> {
         reply: &mut ReplyWriter<'_>,
         fuel: u64,
     ) -> Result<u64, Exhausted> {
+        let had_written = self.executor.scripts.has_written;
         let spec = match self.admit(request) {
             Ok(spec) => spec,
             Err(text) => {
@@ -445,7 +485,7 @@ impl Dispatcher for Commands<'_, '_> {
                 return Ok(FUEL_PER_WORK);
             }
         };
-        if self.ends_trial(spec, request) {
+        if self.meets_offer(spec, request, had_written) || self.ends_trial(spec, request) {
             return Err(Exhausted::Fuel);
         }
         if spec.class_of(&request) == Class::Read {

@@ -13,7 +13,8 @@ use super::{NOT_FLOAT, Outcome, SYNTAX, parse_count, refuse};
 use crate::base::number::parse_double;
 use crate::base::placement::Key;
 use crate::commands::spec::{
-    Answer, ChangeSign, CommandSpec, Listed, Property, Resp2, Rewrite, Stored, cost, read, write,
+    Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, Stored, cost, read,
+    write,
 };
 use crate::keyspace::clients::blocked::Wanted;
 use crate::value::sorted::{SortedSet, score_of};
@@ -25,10 +26,12 @@ const FIRST_POPPED_COST: &str = "O(K+M*log(N)) for K keys and M members returned
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("zadd", -4, zadd, "denyoom fast", "sorted-set")
         .key("RW update")
+        .offered(Offered::Kept)
         .docs("1.2.0", EACH_COST, "Add members to a sorted set, or change their scores")
         .usage("key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]"),
     write("zincrby", 4, zincrby, "denyoom fast", "sorted-set")
         .key("RW access update")
+        .offered(Offered::Kept)
         .docs("1.2.0", "O(log(N))", "Add to the score of a member")
         .usage("key increment member"),
     write("zrem", -3, zrem, "fast", "sorted-set")
@@ -64,6 +67,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
+        .offered(Offered::Popped)
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the lowest scores")
         .usage("key [count]"),
     write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
@@ -72,6 +76,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
+        .offered(Offered::Popped)
         .docs("5.0.0", POPPED_COST, "Remove and get the members with the highest scores")
         .usage("key [count]"),
     write("zmpop", -4, zmpop, "movablekeys", "sorted-set")
@@ -81,6 +86,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
+        .offered(Offered::Popped)
         .docs(
             "7.0.0",
             FIRST_POPPED_COST,

@@ -20,7 +20,7 @@ use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, refuse, reply_entry_numb
 use crate::base::deadline::MICROSECONDS;
 use crate::base::version::Feature;
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Counted, Property, Resp2, Rewrite, read, write,
+    ChangeSign, CommandSpec, Counted, Offered, Property, Resp2, Rewrite, read, write,
 };
 use crate::features::clients::blocked::Wait;
 use crate::keyspace::notification::Notification;
@@ -34,6 +34,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .rewrites(Rewrite::StreamEntry)
         .key("RW update")
         .tips("nondeterministic_output")
+        .offered(Offered::KeptWithoutOptions)
         .docs("5.0.0", "O(log(N))", "Append an entry to a stream")
         .usage(
             "key [NOMKSTREAM] [KEEPREF | DELREF | ACKED] [<MAXLEN | MINID> [= | ~] threshold \

@@ -16,9 +16,11 @@
 pub(crate) mod blocked;
 mod grants;
 pub(crate) mod offers;
+pub(crate) mod postponed;
 pub(crate) mod queues;
 pub(crate) mod reservations;
 pub(crate) mod subscriptions;
+pub(crate) mod unsettled;
 
 use warlock_resp::{ReplyWriter, mutant};
 
@@ -61,11 +63,16 @@ pub(crate) fn note_present(keyspace: &mut Keyspace) {
     }
 }
 
-/// Forgets the clients of the node with this id.
-pub(crate) fn note_absent(keyspace: &mut Keyspace, node: &[u8]) {
-    if let Ok(node) = node.try_into().map(u16::from_le_bytes) {
-        forget_node(&mut keyspace.scope(CLIENTS), node);
-    }
+/// Forgets the clients of the node with this id. Its postponed entries stay while it is in doubt:
+/// a node that the master does not hear may still answer through a relay.
+pub(crate) fn note_absent(keyspace: &mut Keyspace, id: &[u8]) {
+    let Ok(id) = id.try_into().map(u16::from_le_bytes) else { return };
+    let (clients, end_us) = (&keyspace.state.clients, patience_end_us(&keyspace.state));
+    let kept = clients.node(id).filter(|_| clients.postponed.clients(id).next().is_some());
+    let scope = &mut keyspace.scope(CLIENTS);
+    forget_clients(scope, id);
+    let doubted = |it: Node| Node { patience_end_us: it.patience_end_us.or(Some(end_us)), ..it };
+    put_node(scope, id, kept.map(doubted));
 }
 
 /// Gives the node with this id its full time again for the answers that it owes.
@@ -87,6 +94,7 @@ pub(crate) fn cancel(keyspace: &mut Keyspace, connections: &[u8]) {
     for id in connections.as_chunks().0 {
         let client = keyspace.state.clients.client(ConnectionId(u64::from_le_bytes(*id)));
         forget(&mut keyspace.scope(CLIENTS), client, CANCELLED);
+        postponed::cancel(&mut keyspace.scope(CLIENTS), client, CANCELLED);
     }
 }
 
@@ -139,10 +147,17 @@ pub(crate) fn enter(scope: &mut Scope<'_>, caller: Caller) -> Client {
 }
 
 fn forget_node(scope: &mut Scope<'_>, node: u16) {
+    forget_clients(scope, node);
+    for client in scope.state().clients.postponed.clients(node).collect::<Vec<_>>() {
+        postponed::drop_all(scope, client, UNHEARD);
+    }
+    put_node(scope, node, None);
+}
+
+fn forget_clients(scope: &mut Scope<'_>, node: u16) {
     for client in scope.state().clients.of_node(node).collect::<Vec<_>>() {
         forget(scope, client, UNHEARD);
     }
-    put_node(scope, node, None);
 }
 
 /// Ends the wait and the subscriptions of a client.

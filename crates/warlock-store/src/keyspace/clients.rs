@@ -4,6 +4,8 @@
 //! accounting need no special case. The index is rebuilt after a snapshot is installed.
 //!
 //! ```text
+//! 'E' node (2) connection (8) `EntryId`        an `Envelope`, and a postponed entry
+//! 'H' node (2) connection (8)                  a `Hold`
 //! 'N' node (2)                                 a `Node`
 //! 'O' `Subject` group                          an `Offer`
 //! 'P' node (2) connection (8)                  a `Waiter`
@@ -13,7 +15,9 @@
 
 pub(crate) mod blocked;
 pub(crate) mod offers;
+pub(crate) mod postponed;
 pub(crate) mod topics;
+pub(crate) mod unsettled;
 pub(crate) mod watches;
 
 use std::collections::BTreeMap;
@@ -23,12 +27,14 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use self::blocked::{BlockedClients, Waiter};
 use self::offers::Offers;
+use self::postponed::{Envelope, PostponedEntries};
 use self::topics::{Topic, Topics, decode_user};
+use self::unsettled::UnsettledKeys;
 use self::watches::Watches;
 use super::Keyspace;
 use crate::base::deadline::MICROSECONDS;
 use crate::base::limits::{CLIENTS, CROWD, PRESENCE_LATE_MS, PRESENCE_PATIENCE_MS};
-use crate::base::placement::Hasher;
+use crate::base::placement::{Hasher, Key};
 use crate::log::entry::{Caller, ConnectionId};
 use crate::value::View as _;
 use crate::value::string::Text;
@@ -42,7 +48,7 @@ pub struct Process {
     pub start: u64,
 }
 
-/// The record of a node that has or had blocked or subscribed clients.
+/// The record of a node that has or had blocked or subscribed clients, or postponed entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Presence {
     /// The start that they belong to.
@@ -96,6 +102,8 @@ pub(crate) struct Clients {
     nodes: BTreeMap<u16, Node>,
     pub(crate) blocked: BlockedClients,
     pub(crate) offers: Offers,
+    pub(crate) unsettled: UnsettledKeys,
+    pub(crate) postponed: PostponedEntries,
     pub(crate) topics: Topics,
     pub(crate) watches: Watches,
 }
@@ -198,7 +206,7 @@ impl Clients {
         self.nodes.iter().map(|(&node, known)| Presence {
             process: Process { node, start: known.start },
             is_in_doubt: known.patience_end_us.is_some(),
-            has_clients: self.of_node(node).next().is_some(),
+            has_clients: self.of_node(node).chain(self.postponed.clients(node)).next().is_some(),
             asked_slot: known.question.map(|question| question.slot),
         })
     }
@@ -238,7 +246,8 @@ impl Clients {
     /// The log time, in microseconds, at which a wait or the patience with a node ends next.
     pub(crate) fn next_deadline_us(&self, now_us: u64) -> Option<u64> {
         let nodes = self.nodes.values().filter_map(Node::end_us).chain(self.next_late_us(now_us));
-        nodes.chain(self.blocked.first_deadline().map(|(us, _)| us)).min()
+        let blocked = self.blocked.first_deadline().map(|(us, _)| us);
+        nodes.chain(blocked).chain(self.postponed.next_end_us(now_us)).min()
     }
 
     pub(crate) fn client_counts(&self) -> ClientCounts {
@@ -267,6 +276,23 @@ impl Clients {
         self.nodes.get(&node).is_some_and(|node| node.patience_end_us.is_some())
     }
 
+    /// Whether a node has owed an answer for too long at this log time.
+    pub(crate) fn is_late(&self, node: u16, now_us: u64) -> bool {
+        self.nodes.get(&node).and_then(Node::late_us).is_some_and(|us| us <= now_us)
+    }
+
+    /// Whether a blocked client may change this key.
+    pub(crate) fn is_contested(&self, db: usize, key: Key<'_>) -> bool {
+        self.blocked.is_awaited(db, key) || self.unsettled.nodes(key.hash).next().is_some()
+    }
+
+    /// Derives the unsettled keys from the offers and the blocked clients.
+    pub(crate) fn find_unsettled(&mut self, hasher: Hasher) {
+        for (subject, offers) in self.offers.at_keys() {
+            self.unsettled.set(subject, offers, &self.blocked, hasher);
+        }
+    }
+
     pub(crate) fn of_node(&self, node: u16) -> impl Iterator<Item = Client> {
         self.blocked.clients(node).chain(self.topics.clients(node))
     }
@@ -290,6 +316,11 @@ impl Clients {
         let client = Client { node, connection: ConnectionId(u64::from_le_bytes(*id)) };
         match kind {
             BLOCKED => self.blocked.insert(client, Waiter::decode(value)?, hasher),
+            HOLD => self.postponed.set_hold(client, wincode::deserialize_exact(value).ok()),
+            POSTPONED => {
+                let id = wincode::deserialize_exact(rest).ok()?;
+                self.postponed.insert(client, id, Envelope::open(value)?.0);
+            }
             _ => {
                 let (topic, name) = rest.split_first()?;
                 let topic = *Topic::ALL.get(usize::from(*topic))?;
@@ -300,6 +331,8 @@ impl Clients {
     }
 }
 
+pub(crate) const POSTPONED: u8 = b'E';
+pub(crate) const HOLD: u8 = b'H';
 pub(crate) const NODE: u8 = b'N';
 pub(crate) const OFFER: u8 = b'O';
 pub(crate) const BLOCKED: u8 = b'P';

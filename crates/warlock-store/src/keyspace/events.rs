@@ -13,7 +13,7 @@ use super::refusals::{Addressee, Context, Refusal};
 use super::settings::Settings;
 use crate::access::{Access, Denial};
 use crate::base::limits::{DATABASES, DENIALS_PER_ENTRY, LOGGED_LENGTH, WOKEN_ALWAYS};
-use crate::log::entry::ConnectionId;
+use crate::log::entry::{ConnectionId, EntryId};
 
 /// A notification for clients of this node.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -30,6 +30,15 @@ pub enum Event {
     Forgotten {
         /// The client.
         connection: ConnectionId,
+        /// Why.
+        reason: &'static str,
+    },
+    /// A postponed entry was dropped together with its node or its connection, and not executed.
+    Dropped {
+        /// The client.
+        connection: ConnectionId,
+        /// The entry.
+        entry: EntryId,
         /// Why.
         reason: &'static str,
     },
@@ -123,6 +132,7 @@ impl Event {
                 Self::Live(change) => change.length(),
                 Self::Denied(_) => size_of::<Refusal>() + LOGGED_LENGTH,
                 Self::Forgotten { .. }
+                | Self::Dropped { .. }
                 | Self::Subscribed { .. }
                 | Self::Read { .. }
                 | Self::Flushed

@@ -41,6 +41,8 @@ pub(crate) const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Prefixed(OBJECT_CLIENTS_PREFIX), OBJECT_CLIENTS),
     (PARTS, Keys::Prefixed(OBJECT_HISTORY_PREFIX), OBJECT_HISTORY),
     (PARTS, Keys::Temporary, "command part"),
+    (CLIENTS, Keys::Tagged(b'E'), "client: postponed entry"),
+    (CLIENTS, Keys::Tagged(b'H'), "client: hold of postponed entries"),
     (CLIENTS, Keys::Tagged(b'N'), "client: node"),
     (CLIENTS, Keys::Tagged(b'O'), "client: offer"),
     (CLIENTS, Keys::Tagged(b'P'), WAITER),

@@ -9,7 +9,8 @@ use warlock_resp::units::{parse_duration, parse_size};
 
 use super::notification::Classes;
 use crate::base::limits::{
-    ETCD_HISTORY_BYTES, ETCD_HISTORY_LEAST, LEASE_MS, MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH,
+    BATCH_BUDGET, BATCH_BUDGET_MAX, ETCD_HISTORY_BYTES, ETCD_HISTORY_LEAST, LEASE_MS,
+    MODULE_COMMANDS_LENGTH, REMEMBERED_LENGTH,
 };
 use crate::storage::uses::Ranking;
 
@@ -29,11 +30,13 @@ pub struct Settings {
     pub(crate) lease_ms: Option<u64>,
     /// `None` stands for the default.
     pub(crate) etcd_history: Option<u64>,
+    /// `None` stands for the default.
+    pub(crate) budget: Option<u64>,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 11] = [
+    pub const NAMES: [&str; 12] = [
         NOTIFIED,
         EVICTION,
         MEMORY_MAX,
@@ -45,6 +48,7 @@ impl Settings {
         Self::REMEMBERED,
         Self::LEASE,
         ETCD_HISTORY,
+        BUDGET,
     ];
 
     /// The setting that holds the length of the master lease. No step depends on it.
@@ -68,6 +72,7 @@ impl Settings {
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
             ETCD_HISTORY => self.etcd_history_bytes().to_string(),
+            BUDGET => self.batch_budget().to_string(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
             Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
             LOCK_BYTES => self.lock_bytes.map_or(UNLIMITED.to_owned(), |it| it.to_string()),
@@ -95,6 +100,7 @@ impl Settings {
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
             ETCD_HISTORY => self.etcd_history = parse_etcd_history(value)?,
+            BUDGET => self.budget = parse_budget(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
             Self::LEASE => self.lease_ms = parse_lease(value)?,
@@ -117,6 +123,12 @@ impl Settings {
 
     pub(crate) fn etcd_history_bytes(&self) -> u64 {
         self.etcd_history.unwrap_or(ETCD_HISTORY_BYTES)
+    }
+
+    /// What one connection may use of a batch, in bytes of replies.
+    #[inline]
+    pub(crate) fn batch_budget(&self) -> u64 {
+        self.budget.unwrap_or(BATCH_BUDGET)
     }
 
     /// Whether locks get memory beyond the limit when nothing is left to evict.
@@ -205,6 +217,14 @@ fn parse_etcd_history(text: &[u8]) -> Result<Option<u64>, &'static str> {
         Ok(ETCD_HISTORY_BYTES) => Ok(None),
         Ok(bytes @ ETCD_HISTORY_LEAST..=MEMORY_MAX_MOST) => Ok(Some(bytes)),
         _ => Err("argument must be a size from 64kb to 64tb, such as 128mb"),
+    }
+}
+
+fn parse_budget(text: &[u8]) -> Result<Option<u64>, &'static str> {
+    match parse_size(text) {
+        Ok(BATCH_BUDGET) => Ok(None),
+        Ok(bytes @ 1..=BATCH_BUDGET_MAX) => Ok(Some(bytes)),
+        _ => Err("argument must be a size from 1 byte to 64mb, such as 2mb"),
     }
 }
 
@@ -384,6 +404,7 @@ const MEMORY_MAX: &str = "maxmemory";
 pub(crate) const LOCK_BYTES: &str = "maxmemory-lock-bytes";
 pub(crate) const MODULE_COMMANDS: &str = "module-commands";
 
+pub(crate) const BUDGET: &str = "batch-budget";
 pub(crate) const ETCD_HISTORY: &str = "etcd-history-bytes";
 const UNLIMITED: &str = "unlimited";
 const MIB: u64 = 1 << 20;

@@ -3,6 +3,7 @@
 
 pub(crate) mod memory_use;
 pub(crate) mod passes;
+mod unsettled;
 pub(crate) mod usage;
 
 use std::collections::VecDeque;
@@ -13,6 +14,7 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
 
 use self::memory_use::MemoryUse;
+use self::unsettled::UnsettledHashes;
 use self::usage::Usage;
 use crate::access::{Access, AuditRecord, Placement};
 use crate::base::deadline::Clock;
@@ -69,6 +71,7 @@ pub(crate) struct Shared {
     /// Those of the listings under way; no part of the state.
     pub(crate) read_views: ReadViews,
     pub(crate) usage: Usage,
+    pub(crate) unsettled: UnsettledHashes,
     /// Made when the first batch is pending; no part of the state.
     pub(crate) pending: OnceLock<Marks>,
 }
@@ -183,6 +186,7 @@ impl Shared {
             long_reads: RwLock::new(()),
             read_views: ReadViews::default(),
             usage: Usage::default(),
+            unsettled: UnsettledHashes::default(),
             pending: OnceLock::new(),
             reply_max: AtomicUsize::new(REPLY_LENGTH_MAX),
         };

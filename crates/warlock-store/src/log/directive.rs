@@ -36,6 +36,8 @@ pub enum Directive<'a> {
     Unblock(&'a [u8]),
     /// The connections with these ids wait and listen no more.
     Cancel(&'a [u8]),
+    /// The paused connections with these ids have room for replies: execute their postponed entries.
+    Resume(&'a [u8]),
     /// The node that proposes this runs, and has cancelled its connections that are gone.
     Present,
     /// The same from a node that does not reach the master but by way of others.
@@ -72,6 +74,7 @@ impl<'a> Directive<'a> {
             b"TIMEOUT" => Self::TimeOut(content),
             b"UNBLOCK" => Self::Unblock(content),
             b"CANCEL" => Self::Cancel(content),
+            b"RESUME" => Self::Resume(content),
             b"PRESENT" => Self::Present,
             b"RELAYED" => Self::Relayed,
             b"ALIVE" => Self::Alive(content),
@@ -100,6 +103,7 @@ impl<'a> Directive<'a> {
             Self::TimeOut(content) => [b"TIMEOUT", content],
             Self::Unblock(content) => [b"UNBLOCK", content],
             Self::Cancel(content) => [b"CANCEL", content],
+            Self::Resume(content) => [b"RESUME", content],
             Self::Present => [b"PRESENT", b""],
             Self::Relayed => [b"RELAYED", b""],
             Self::Alive(content) => [b"ALIVE", content],
@@ -149,7 +153,7 @@ mod tests {
     fn every_directive_comes_back() {
         let with_content = [
             Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
-            Watch, Evict, Awaited,
+            Watch, Evict, Awaited, Resume,
         ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];

@@ -80,6 +80,13 @@ impl User {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, SchemaRead, SchemaWrite)]
 pub struct ConnectionId(pub u64);
 
+/// A position in the log: a slot, and the number of a step in its batch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, SchemaRead, SchemaWrite)]
+pub struct EntryId {
+    pub(crate) slot: u64,
+    pub(crate) step: u64,
+}
+
 /// Who waits for the reply to a command.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Caller {
@@ -200,7 +207,9 @@ impl<'a> Entries<'a> {
         self.rest.is_empty()
     }
 
-    pub(crate) const fn rest(&self) -> &'a [u8] {
+    /// The encoding of the entries that are left.
+    #[must_use]
+    pub const fn rest(&self) -> &'a [u8] {
         self.rest
     }
 

@@ -17,6 +17,7 @@ mod model;
 mod objects;
 mod offers;
 mod oracle;
+mod postponed;
 mod readers;
 mod replay;
 mod rights;

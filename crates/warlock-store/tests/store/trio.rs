@@ -146,6 +146,7 @@ impl Trio {
             Event::Woken { connection, reply } => {
                 vec![format!("{} {}", connection.0, show(&reply))]
             }
+            Event::Dropped { connection, .. } => vec![format!("{} dropped", connection.0)],
             Event::Forgotten { connection, .. } => vec![format!("{} -UNBLOCKED", connection.0)],
             Event::Message { to, push } => {
                 to.iter().map(|to| format!("{} {}", to.0, show(&push))).collect()
@@ -197,7 +198,7 @@ impl Trio {
 }
 
 /// The first reply in these bytes.
-fn show(bytes: &[u8]) -> String {
+pub(crate) fn show(bytes: &[u8]) -> String {
     fn text(value: &Value) -> String {
         match value {
             Value::Simple(text) => text.clone(),

@@ -6,7 +6,7 @@
 use warlock_paxos::{Batch, LogTime, NodeId, Origin, Slot};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 use warlock_store::entry::{Entries, Head, Kind};
-use warlock_store::{Applier, Directive};
+use warlock_store::{Applied, Applier, Directive};
 
 use crate::apply::tracker::{Tracker, Untracked, command_names};
 use crate::apply::uploads::{NAME_LENGTH, name_of};
@@ -21,10 +21,6 @@ const PARTS_LOST: &str = "ERR the command took too long to arrive; it was not ex
 /// A batch with so many bytes of commands may have had no room for the next proposal. This is part
 /// of the feature version, and therefore not derived from the master's limit.
 const FULL_BYTES: usize = 120 * 1024;
-
-/// A script needs more fuel than the attempt had. Nothing has changed; the entry must be rerun.
-#[derive(Debug)]
-pub(super) struct OutOfFuel;
 
 /// The replicated state, with what directives have asked of the nodes.
 #[derive(Debug)]
@@ -70,26 +66,28 @@ impl Executor {
         (origin, head, request): (Origin, Head, &Request<'_>),
         fuel: Option<&mut u64>,
         reply: &mut ReplyWriter<'_>,
-    ) -> Result<(), OutOfFuel> {
-        if head.kind == Kind::Directive && self.follow(request, origin, reply) {
-            return Ok(());
-        }
-        match fuel {
-            Some(fuel) => {
-                if !self.applier.try_apply(head, request, reply, fuel) {
-                    return Err(OutOfFuel);
-                }
+    ) -> Applied {
+        if head.kind == Kind::Directive {
+            let directive = self.applier.directive(request);
+            if let Directive::Run(names) = directive {
+                return self.run_parts(names, reply);
             }
-            None => self.applier.apply(head, request, reply),
+            if self.follow(directive, origin, reply) {
+                return Applied::Done;
+            }
         }
-        Ok(())
+        self.applier.apply_or_postpone(head, request, reply, fuel)
     }
 
     /// Does what a directive wants of the node; says whether that is all.
-    fn follow(&mut self, request: &Request<'_>, from: Origin, reply: &mut ReplyWriter<'_>) -> bool {
-        match self.applier.directive(request) {
+    fn follow(
+        &mut self,
+        directive: Directive<'_>,
+        from: Origin,
+        reply: &mut ReplyWriter<'_>,
+    ) -> bool {
+        match directive {
             Directive::Keep(part) => self.applier.keep_part(&name_of(from), part),
-            Directive::Run(names) => self.run_parts(names, reply),
             Directive::Drop(names) => {
                 drop(self.applier.take_parts(names.chunks_exact(NAME_LENGTH)));
             }
@@ -115,6 +113,8 @@ impl Executor {
             | Directive::TimeOut(_)
             | Directive::Unblock(_)
             | Directive::Cancel(_)
+            | Directive::Resume(_)
+            | Directive::Run(_)
             | Directive::Alive(_)
             | Directive::Awaited(_)
             | Directive::Present => return false,
@@ -123,17 +123,17 @@ impl Executor {
     }
 
     /// Executes a command that came in parts with these names.
-    fn run_parts(&mut self, names: &[u8], reply: &mut ReplyWriter<'_>) {
-        let Some(whole) = self.applier.take_parts(names.chunks_exact(NAME_LENGTH)) else {
-            return reply.error(PARTS_LOST);
-        };
+    fn run_parts(&mut self, names: &[u8], reply: &mut ReplyWriter<'_>) -> Applied {
+        let whole = self.applier.take_parts(names.chunks_exact(NAME_LENGTH));
         let mut spans = RequestSpans::default();
-        match Entries::new(&whole).next(&mut spans) {
-            Some(Ok((head, request))) => {
+        match whole.as_ref().map(|whole| Entries::new(whole).next(&mut spans)) {
+            Some(Some(Ok((head, request)))) => {
                 self.tracker.reach_assembled(command_names(head, request));
-                self.applier.apply(head, &request, reply);
+                return self.applier.apply_or_postpone(head, &request, reply, None);
             }
-            _ => reply.error(MALFORMED),
+            Some(_) => reply.error(MALFORMED),
+            None => reply.error(PARTS_LOST),
         }
+        Applied::Done
     }
 }

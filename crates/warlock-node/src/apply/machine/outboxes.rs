@@ -7,12 +7,14 @@
 use std::mem;
 use std::sync::Arc;
 
-use warlock_resp::{Protocol, ReplyWriter, Request};
-use warlock_store::{Class, Event, LOST_REPLY};
+use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::entry::EntryId;
+use warlock_store::{Applied, Event, LOST_REPLY};
 
 use super::Answers;
-use crate::api::replies::TOO_MANY_REPLIES;
-use crate::api::worker::{Answer, Caller, Chunk, ConnectionId, Events, Replies, Undelivered};
+use crate::api::worker::{
+    Answer, Caller, Chunk, ConnectionId, Events, Postponement, Replies, Undelivered,
+};
 use crate::limits::REPLY_ALWAYS;
 use crate::statistics::CommandReport;
 
@@ -22,10 +24,8 @@ const REPLIES_BYTES: usize = 4 * 1024 * 1024;
 /// How much memory a node spends on replies from the log.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyLimits {
-    /// Bytes of replies to one batch, after which reads in it are refused. A write behind them does
-    /// not wait for their turn, so they are all executed at once.
-    pub batch_bytes: usize,
-    /// Bytes of replies that may be on their way to all clients together.
+    /// Bytes of one reply, and of the events that are on their way to clients. Before feature
+    /// version 4 no budget bounds a batch, so it is also the limit of all such replies together.
     pub undelivered_bytes: usize,
     /// A reply of so many bytes is sent even if there is no room.
     pub always_bytes: usize,
@@ -33,20 +33,16 @@ pub struct ReplyLimits {
 
 impl ReplyLimits {
     /// Those of a node without a memory limit for clients.
-    pub const DEFAULT: Self = Self {
-        batch_bytes: 64 * 1024 * 1024,
-        undelivered_bytes: usize::MAX,
-        always_bytes: REPLY_ALWAYS,
-    };
+    pub const DEFAULT: Self = Self { undelivered_bytes: usize::MAX, always_bytes: REPLY_ALWAYS };
 }
 
 /// A client of this node that waits for the reply to an entry.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Recipient<'a> {
+pub(super) struct Recipient {
     pub(super) worker: usize,
     pub(super) caller: Caller,
-    /// The command, if it cannot block: the reply to a read may then be refused.
-    pub(super) refusable: Option<&'a Request<'a>>,
+    /// The id of the entry, if it was postponed.
+    pub(super) postponed_as: Option<EntryId>,
 }
 
 /// The replies to all workers.
@@ -56,11 +52,10 @@ pub(super) struct Outboxes {
     workers: Vec<Outbox>,
     /// Takes the replies that no client of this node gets.
     discarded: Vec<u8>,
-    /// Bytes of replies to the commands of this batch.
-    replied: usize,
-    /// Bytes that they may have together.
+    /// Bytes that the further replies of this batch may have together.
     room: usize,
     undelivered: Undelivered,
+    undelivered_events: Undelivered,
 }
 
 impl Outboxes {
@@ -71,9 +66,9 @@ impl Outboxes {
             limits: ReplyLimits::DEFAULT,
             workers: (0..workers).map(outbox).collect(),
             discarded: Vec::new(),
-            replied: 0,
             room: usize::MAX,
             undelivered,
+            undelivered_events: Undelivered::default(),
         }
     }
 
@@ -81,11 +76,12 @@ impl Outboxes {
         self.workers.len()
     }
 
-    /// Starts a batch; gives the bytes that its events may take.
-    pub(super) fn begin_batch(&mut self) -> usize {
-        self.replied = 0;
-        self.room = self.limits.undelivered_bytes.saturating_sub(self.undelivered.bytes());
-        self.room.max(self.limits.always_bytes)
+    /// Starts a batch, whose replies may have a budget. Returns the bytes that its events may take.
+    pub(super) fn begin_batch(&mut self, has_budget: bool) -> usize {
+        let room = self.limits.undelivered_bytes.saturating_sub(self.undelivered_events.bytes());
+        self.room =
+            if has_budget { usize::MAX } else { room.saturating_sub(self.undelivered.bytes()) };
+        room.min(self.room).max(self.limits.always_bytes)
     }
 
     /// Makes room for the replies to a chunk at once, instead of growing ten times.
@@ -96,45 +92,39 @@ impl Outboxes {
         outbox.ends.reserve(chunk.calls.len());
     }
 
-    /// Runs an entry and keeps its reply, which follows `events` events. An error writes no reply.
-    pub(super) fn collect<E>(
+    /// Runs an entry and keeps its reply, which follows `events` events.
+    pub(super) fn collect(
         &mut self,
-        recipient: Option<Recipient<'_>>,
+        recipient: Option<Recipient>,
         events: usize,
-        run: impl FnOnce(&mut ReplyWriter<'_>) -> Result<(), E>,
-    ) -> Result<(), E> {
+        run: impl FnOnce(&mut ReplyWriter<'_>) -> Applied,
+    ) -> Applied {
         let Some(recipient) = recipient else { return run(&mut discarding(&mut self.discarded)) };
-        let is_refused = self.refuses(recipient);
         let outbox = &mut self.workers[recipient.worker];
         let before = outbox.bytes.len();
         let mut reply = ReplyWriter::new(&mut outbox.bytes, recipient.caller.protocol);
-        if is_refused {
-            run(&mut discarding(&mut self.discarded))?;
-            reply.error(TOO_MANY_REPLIES);
-        } else {
-            reply.bound(self.room.saturating_sub(self.replied).max(self.limits.always_bytes));
-            run(&mut reply)?;
-        }
+        reply.bound(self.room.min(self.limits.undelivered_bytes).max(self.limits.always_bytes));
+        let applied = run(&mut reply);
+        let postponement = match (applied, recipient.postponed_as) {
+            (Applied::Done, id) => id.map(Postponement::Ends),
+            (Applied::Postponed(id), None) => Some(Postponement::Begins(id)),
+            (Applied::Postponed(_), Some(_)) | (Applied::OutOfFuel, _) => return applied,
+        };
         if reply.is_out_of_bounds() {
             reply.take_back_to(before);
             reply.error(LOST_REPLY);
         }
-        self.replied += outbox.bytes.len() - before;
+        self.room = self.room.saturating_sub(outbox.bytes.len() - before);
+        if let Some(postponement) = postponement {
+            outbox.postponements.push((outbox.ends.len(), postponement));
+        }
         outbox.note_reply(recipient.caller.connection, events);
-        Ok(())
+        applied
     }
 
     /// Adds a report to the replies of a worker.
     pub(super) fn report(&mut self, worker: usize, report: CommandReport) {
         self.workers[worker].reports.push(report);
-    }
-
-    /// Whether the recipient gets an error in the place of the reply to its read.
-    pub(super) fn refuses(&self, recipient: Recipient<'_>) -> bool {
-        let is_read = |request: &Request<'_>| {
-            warlock_store::lookup(request.name()).is_some_and(|spec| spec.class == Class::Read)
-        };
-        self.replied > self.limits.batch_bytes && recipient.refusable.is_some_and(is_read)
     }
 
     /// Whether a worker has to get its replies before the batch ends.
@@ -145,7 +135,7 @@ impl Outboxes {
     /// Gives each worker its replies, with the events between them.
     pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Answers) {
         let events = Some(events).filter(|events| !events.is_empty());
-        let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered)));
+        let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered_events)));
         for (worker, outbox) in self.workers.iter_mut().enumerate() {
             out.extend(outbox.take(events.clone()).map(|answer| (worker, answer)));
         }
@@ -167,6 +157,7 @@ struct Outbox {
     ends: Vec<(ConnectionId, u32)>,
     /// Places of replies, each with the number of events that come before it.
     marks: Vec<(usize, usize)>,
+    postponements: Vec<(usize, Postponement)>,
     reports: Vec<CommandReport>,
     undelivered: Undelivered,
 }
@@ -187,6 +178,7 @@ impl Outbox {
             let (bytes, ends) = (mem::take(&mut self.bytes), mem::take(&mut self.ends));
             let replies = Replies::new(bytes, ends, &self.undelivered);
             let replies = replies.with_reports(mem::take(&mut self.reports));
+            let replies = replies.with_postponements(mem::take(&mut self.postponements));
             Answer::Replies(replies.among(events, mem::take(&mut self.marks)))
         })
     }

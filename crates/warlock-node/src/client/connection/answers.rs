@@ -7,7 +7,7 @@ use super::Connection;
 use super::pipeline::Pipeline;
 use super::pushes::Pushes;
 use super::recording::note_denial;
-use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery};
+use crate::api::worker::{Answer, Bulletin, ConnectionId, Delivery, WorkerRequest};
 use crate::client::commands::{NodeView, configure_node, maintenance_notice};
 use crate::client::state::tracking::Disclosure;
 use crate::client::worker::Turn;
@@ -46,10 +46,15 @@ impl Turn {
                             None => courier.turn.take_stray_reply(id, bytes),
                         }
                     }
+                    Delivery::Postponed(id, news, bytes) => {
+                        courier.invalidate_gathered(&mut gathered, Some(id));
+                        courier.answer(id, |it, turn| it.on_postponement(news, bytes, turn));
+                    }
                     Delivery::Event(event) => courier.event(event, &mut gathered),
                 });
                 courier.invalidate_gathered(&mut gathered, None);
             }
+            Answer::Postponed(queues) => courier.postponed(queues),
             Answer::Asked { id, query, at } => courier.turn.serve((id, &query, at), configure_node),
             Answer::Told(bulletins) => bulletins.iter().for_each(|it| courier.bulletin(it)),
             Answer::Indexed { ticket, allowed } => courier.indexed(ticket, allowed),
@@ -99,6 +104,22 @@ impl<C: Connections> Courier<'_, C> {
     fn wake(&mut self, id: ConnectionId, take: impl FnOnce(&mut Pipeline, &mut Turn)) {
         if let Some(connection) = self.connections.touch(id, false) {
             take(&mut connection.pipeline, self.turn);
+        }
+    }
+
+    /// Has the paused connections resumed that have room, and the closed ones cancelled.
+    fn postponed(&mut self, queues: Vec<(ConnectionId, bool)>) {
+        let mut ready = Vec::new();
+        for (id, is_paused) in queues {
+            let connection = self.connections.touch(id, true);
+            match connection.map(|it| it.pipeline.has_room_for_postponed(self.turn)) {
+                Some(true) if is_paused => ready.push(id),
+                None if is_paused => self.turn.batcher.ask(|_| WorkerRequest::Cancel(id)),
+                Some(_) | None => {}
+            }
+        }
+        if !ready.is_empty() {
+            self.turn.batcher.ask(|_| WorkerRequest::Resume(ready));
         }
     }
 
@@ -175,6 +196,9 @@ impl<C: Connections> Courier<'_, C> {
             }
             Event::Forgotten { connection, reason } => {
                 self.wake(*connection, |it, turn| it.on_forgotten(reason, turn));
+            }
+            Event::Dropped { connection, entry, reason } => {
+                self.answer(*connection, |it, turn| it.on_dropped(*entry, reason, turn));
             }
             Event::Message { to, push } => {
                 for id in to.iter() {

@@ -300,6 +300,12 @@ impl Connection {
         !login.is_let_in() || login.retry_at().is_some()
     }
 
+    /// Whether a read waits for memory. The owner then checks [`Self::may_resume`] periodically.
+    #[must_use]
+    pub const fn awaits_room(&self) -> bool {
+        self.pipeline.output.retry_at.is_some()
+    }
+
     /// Bytes of unsent replies.
     #[must_use]
     pub fn unsent(&self) -> usize {
@@ -311,6 +317,12 @@ impl Connection {
     pub fn memory(&self) -> usize {
         let requests = self.input.capacity() + self.pipeline.buffered_bytes();
         requests + self.parser.memory() + self.pipeline.ongoing.memory().1 + self.unsent()
+    }
+
+    /// The part of that memory which holds replies of the log that the client is reading.
+    #[must_use]
+    pub fn draining(&self, turn: &Turn) -> usize {
+        if self.pipeline.output.is_draining(turn.now) { self.unsent() } else { 0 }
     }
 
     /// Whether the client stopped sending in the middle of a request.
@@ -348,12 +360,13 @@ impl Connection {
     #[must_use]
     pub fn excess(&self, turn: &Turn) -> Option<&'static str> {
         let (limits, pipeline) = (&turn.front.limits, &self.pipeline);
-        if pipeline.output.exceeds(limits.output_hard) {
+        if pipeline.output.exceeds(limits.output_hard, turn.now) {
             return Some("its unsent replies are past client.output_bytes_max");
         }
         let stalled = pipeline.output.stalled_for(turn.now);
+        // A client that still sends will read when its pipeline has ended.
         if pipeline.output.is_over_soft_limit(&pipeline.state.login, turn)
-            && stalled > limits.output_stall
+            && stalled.min(turn.now.since(self.client().seen())) > limits.output_stall
         {
             return Some("it does not read its replies");
         }

@@ -10,6 +10,7 @@ mod exec;
 mod jobs;
 mod local;
 mod order;
+mod postponement;
 mod replies;
 mod request;
 mod rights;
@@ -27,6 +28,7 @@ use super::pushes::Pushes;
 use super::queues::deferred::Deferred;
 use super::queues::in_flight::InFlight;
 use super::queues::output::Output;
+use super::queues::postponed::Postponed;
 use super::read_grant::ReadGrant;
 use super::reader::LocalReader;
 use super::sender::Sender;
@@ -49,6 +51,7 @@ pub(crate) struct Pipeline {
     pub(super) output: Output,
     pub(super) arrivals: Arrivals,
     in_flight: InFlight,
+    postponed: Postponed,
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
     pub(super) read_grant: ReadGrant,
@@ -73,6 +76,7 @@ impl Pipeline {
             output: Output::new(now),
             arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
+            postponed: Postponed::default(),
             deferred: None,
             read_grant: ReadGrant::new(connected),
             scripts_following: 0,
@@ -195,6 +199,7 @@ impl Pipeline {
     pub(super) fn is_stalled(&self, turn: &Turn) -> bool {
         let depth = self.in_flight.all() + self.in_flight.queued_count() + self.deferred_count();
         let deferred_bytes = self.deferred.as_ref().map_or(0, |deferred| deferred.bytes());
+        let waiting_bytes = deferred_bytes + self.postponed.bytes();
         !self.closing.takes_requests()
             || (self.in_flight.is_long()
                 && (self.deferred_count() > 0 || !self.in_flight.has_room_for_long(turn)))
@@ -203,13 +208,14 @@ impl Pipeline {
             || turn.stopping
             || turn.flooded()
             || depth >= turn.front.limits.pipeline_depth
-            || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), deferred_bytes)
+            || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), waiting_bytes)
             || self.output.is_full(&self.state.login, turn)
     }
 
     /// Whether deferred requests could run without an answer of the host.
     pub(super) fn is_interrupted(&self, now: Instant) -> bool {
-        self.is_interrupted || self.state.login.retry_at().is_some_and(|at| at <= now)
+        let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
+        self.is_interrupted || is_due(self.state.login.retry_at()) || is_due(self.output.retry_at)
     }
 
     /// Whether no reply is owed or unsent.

@@ -99,7 +99,12 @@ impl Pushes<'_> {
 
     /// Tracks a key that a script has read in the log. The reply of the script has come.
     pub(super) fn on_read(&self, hash: u64, turn: &mut Turn) {
-        if self.state.tracking.as_ref().is_some_and(|it| it.mode != Mode::Broadcast) {
+        if self
+            .state
+            .tracking
+            .as_ref()
+            .is_some_and(|it| it.mode != Mode::Broadcast && !it.ignores_script)
+        {
             turn.tracked.remember([hash], self.state.id);
         }
     }

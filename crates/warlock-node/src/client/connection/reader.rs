@@ -6,7 +6,7 @@ use std::mem;
 
 use warlock_paxos::{Slot, mutant};
 use warlock_resp::{ReplyWriter, Request, glance};
-use warlock_store::{CommandSpec, Feature, Lookups, ReadOutcome};
+use warlock_store::{Class, CommandSpec, Feature, Lookups, ReadOutcome};
 
 use super::ongoing::Ongoing;
 use super::ongoing::listing::{Slice, SlicedListing};
@@ -41,7 +41,7 @@ pub(crate) enum Verdict {
 pub(super) fn look_ahead(state: &ConnectionState, input: &[u8], turn: &mut Turn) {
     let (next, store, database) = (glance(input), &turn.shared.store, state.database);
     let looks = |[name, ..]: [&[u8]; 3]| {
-        warlock_store::lookup(name).is_some_and(|it| it.is_looked_up(store.has_long(database)))
+        warlock_store::lookup(name).is_some_and(|it| it.class == Class::Read)
     };
     if next.clone().next().is_some_and(looks) {
         store.look_ahead(database, next, &mut turn.hashed);
@@ -79,7 +79,7 @@ impl LocalReader<'_> {
             }
         }
         let (store, start) = (self.state.reader(&turn.shared.store), self.output.buffer().len());
-        let mut lookups = Lookups::default();
+        let (mut lookups, mut is_starved) = (Lookups::default(), false);
         let mut read_at = |permit: &Permit<'_>, now_us| {
             let asker = (self.state.login.user(), self.state.database);
             let mut reply = ReplyWriter::new(self.output.buffer(), self.state.protocol);
@@ -87,6 +87,7 @@ impl LocalReader<'_> {
             let (words, at) = ((&request, &mut turn.hashed), (now_us, permit.outlook()));
             let outcome = store.read_hashed(spec, asker, words, at, &mut reply, &mut lookups);
             if reply.is_cut() {
+                is_starved = turn.memory.is_scarce(&turn.front.limits, turn.now);
                 turn.memory.note_cut(&turn.front.limits, turn.now);
                 self.output.trim();
             }
@@ -100,7 +101,8 @@ impl LocalReader<'_> {
         if let Some(obstacle) = permit.obstacle() {
             return self.await_pending(obstacle, turn);
         }
-        if is_answered && self.must_read_again(turn) {
+        let waits = self.output.waits_for_room(is_starved, turn.now, turn.front.limits.answer);
+        if waits || (is_answered && self.must_read_again(turn)) {
             self.output.buffer().truncate(start);
             return Verdict::Unanswered(Step::Blocked);
         }

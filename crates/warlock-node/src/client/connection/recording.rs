@@ -79,7 +79,7 @@ pub(super) fn track_reads(
     // An invalidation that is pushed before the reply must not end the tracking of its key.
     match number.filter(|_| !mutant!(TrackedTooEarly)) {
         None => turn.tracked.remember(tracking.queued.drain(..), state.id),
-        Some(_) if tracking.queued.is_empty() => {}
+        Some(_) if tracking.queued.is_empty() && !tracking.tracks_next() => {}
         Some(number) => tracking.in_log.push_back((number, mem::take(&mut tracking.queued))),
     }
     tracking.is_exception &= spec.has(Property::KeepsCaching);

@@ -3,7 +3,7 @@
 use warlock_resp::Request;
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, Head, Kind};
-use warlock_store::{Bond, CommandSpec, Directive, Property, Transaction};
+use warlock_store::{Bond, CommandSpec, Directive, Feature, Property, Transaction};
 
 use super::arrivals::Arrivals;
 use super::queues::in_flight::{Entry, InFlight};
@@ -181,11 +181,13 @@ impl Sender<'_> {
 
     /// The head of a log entry. It names the caller only if the state machine needs that.
     fn head(&self, kind: Kind, needs_caller: bool, turn: &Turn) -> Head {
-        // It tells a tracking client of its own changes, and of the keys that its scripts read.
-        let tracks =
-            self.state.tracking.as_ref().is_some_and(|it| it.skips_own || it.tracks_next());
-        // Every backing Redis must answer in the client's protocol.
-        let is_named = needs_caller || tracks || turn.shared.store.has_redis();
+        // It keeps the order of a connection's entries when it postpones one. It tells a tracking
+        // client of its own changes, and of the keys that its scripts read. Every backing Redis
+        // must answer in the client's protocol.
+        let is_named = turn.shared.store.has(Feature::Postponement)
+            || needs_caller
+            || self.state.tracking.as_ref().is_some_and(|it| it.skips_own || it.tracks_next())
+            || turn.shared.store.has_redis();
         Head {
             kind,
             user: self.state.login.user(),

@@ -1,7 +1,7 @@
 //! What a command or a transaction asks of the log, as far as this node can tell beforehand.
 
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Reader, Work};
+use warlock_store::{Class, CommandSpec, Feature, Reader, Work};
 
 /// The load of one entry of the log. That of a transaction is the sum of its commands.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,7 +26,8 @@ pub(crate) enum Effect {
     Unknown,
 }
 
-/// Commands in flight are executed together, so all their replies are in memory at once.
+/// Before feature version 4, commands in flight are executed together however long their replies
+/// are. From then on the state pauses the connection, and every reply counts as short.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ReplySize {
     #[default]
@@ -37,7 +38,7 @@ pub(crate) enum ReplySize {
 }
 
 impl Load {
-    /// The load of a request by itself. Only this node executes a read, so that counts as no work.
+    /// The load of a request by itself. A read counts as no work.
     #[inline]
     pub(crate) fn of(spec: &CommandSpec, request: Request<'_>, db: u8, store: &Reader) -> Self {
         let is_write = |spec: &CommandSpec| spec.class_of(&request) == Class::Write;
@@ -51,11 +52,7 @@ impl Load {
         db: u8,
         store: &Reader,
     ) -> Self {
-        let mut load = Self::estimate(spec, request, db, store, true);
-        if spec.class == Class::Read && names_long_value(spec, request, db, store) {
-            load.reply = ReplySize::Long;
-        }
-        load
+        Self::estimate(spec, request, db, store, true)
     }
 
     /// The load of an entry that is no command on data.
@@ -92,10 +89,13 @@ impl Load {
             true => Effect::Scripted,
             false => Effect::Known,
         };
-        let reply = match spec.returns_value(&request) {
-            true if names_long_value(spec, request, db, store) => ReplySize::Long,
-            true => ReplySize::OfValue,
-            false => ReplySize::Short,
+        let is_long = || names_long_value(spec, request, db, store);
+        let reply = match () {
+            () if store.has(Feature::Postponement) => ReplySize::Short,
+            () if spec.class == Class::Read && is_long() => ReplySize::Long,
+            () if !spec.returns_value(&request) => ReplySize::Short,
+            () if is_long() => ReplySize::Long,
+            () => ReplySize::OfValue,
         };
         Self { length, heavy_commands: is_heavy.into(), work, effect, reply }
     }

@@ -20,6 +20,8 @@ pub(crate) struct Tracking {
     pub(crate) prefixes: Vec<Vec<u8>>,
     /// `CLIENT CACHING` inverts the mode for the next command or transaction.
     pub(crate) is_exception: bool,
+    /// The last command that the log has answered is not tracked, nor is what its scripts read.
+    pub(crate) ignores_script: bool,
     /// Hashes of the keys that the open transaction reads.
     pub(crate) queued: Vec<u64>,
     /// Hashes of the keys that commands in the log read, each with its command's sequence number.

@@ -135,7 +135,7 @@ impl Cluster {
         let (now, local, membership) = (desk.turn.front.now(), node(index), &self.membership);
         let (round_trip, chunks) = (Span::from_millis(2 * self.delay), *chunks);
         let at =
-            Situation { now, local, membership, heard, round_trip, chunks, is_uploading: false };
+            Situation { now, local, membership, heard, round_trip, chunks, has_uncounted: false };
         let Actions { notes, answers } = act(queries, &at);
         self.notes
             .extend(notes.into_iter().map(|(to, it)| (index, usize::from(to.number()) - 1, it)));

@@ -2,7 +2,7 @@
 
 use warlock_paxos::Instant;
 
-use crate::client::limits::{BUFFER_RETAINED, Limits, ROOM_PAUSE};
+use crate::client::limits::{BUFFER_RETAINED, DRAINING_EXCESS, Limits, ROOM_PAUSE};
 use crate::limits::REPLY_ALWAYS;
 
 /// Decides whether a reply or a push fits into the memory of a worker. All sizes are in bytes.
@@ -34,6 +34,17 @@ impl MemoryBudget {
         used > self.limit
     }
 
+    /// Whether the connections hold too much, apart from replies that their clients are reading.
+    pub(super) fn is_exceeded(&self, used: usize, draining: usize) -> bool {
+        let spared = draining.min(self.limit.saturating_mul(2)).min(DRAINING_EXCESS);
+        used.saturating_sub(spared) > self.limit
+    }
+
+    /// Whether a reply that does not fit now may fit once other replies are sent.
+    pub(crate) fn is_scarce(&self, limits: &Limits, now: Instant) -> bool {
+        self.reply_limit(now) < (self.limit / 2).min(limits.output_hard)
+    }
+
     /// Reserves room for a push to a connection with `pending` unsent bytes, if there is any. One
     /// message may go to thousands of subscribers before memory is counted again.
     pub(crate) const fn reserve_push(&mut self, pending: usize, length: usize) -> bool {
@@ -50,8 +61,8 @@ impl MemoryBudget {
     }
 
     /// Records that a reply was cut, unless the limit of its connection was the cause.
-    pub(crate) const fn note_cut(&mut self, limits: &Limits, now: Instant) {
-        if self.reply_room < limits.output_hard {
+    pub(crate) fn note_cut(&mut self, limits: &Limits, now: Instant) {
+        if self.reply_room < limits.output_hard && self.reply_limit(now) == self.reply_room {
             self.exhausted = Some(now);
         }
     }

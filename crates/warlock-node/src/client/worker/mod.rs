@@ -208,6 +208,13 @@ impl Turn {
         self.memory.note_used(memory)
     }
 
+    /// Whether a connection has to be closed, if [so many](super::Connection::draining) of the
+    /// bytes that they hold are about to be freed.
+    #[must_use]
+    pub fn must_free_memory(&self, memory: usize, draining: usize) -> bool {
+        self.memory.is_exceeded(memory, draining)
+    }
+
     /// Whether an order was issued since [`Self::follow_orders`], so all workers must be woken.
     #[must_use]
     pub fn has_new_orders(&self) -> bool {

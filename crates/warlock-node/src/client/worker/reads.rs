@@ -4,11 +4,10 @@
 //! other commands wait for them. So nothing is overtaken if the batch must go through the log.
 
 use warlock_paxos::{Instant, Span};
-use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
-use warlock_store::Lookups;
+use warlock_resp::{Request, RequestSpans};
 use warlock_store::entry::{self, Entries, Head, Kind, User};
+use warlock_store::{Lookups, Reader};
 
-use crate::api::replies::TOO_MANY_REPLIES;
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, Caller, Chunk, Replies, Undelivered, WorkerRequest};
 use crate::statistics::words::slow_words;
@@ -61,37 +60,62 @@ impl Reads {
         self.chunk.calls.len()
     }
 
-    /// Waits for the backing Redis, and returns the answer for the worker.
+    /// Waits for the backing Redis. Returns the answer for the worker, and then a request for the
+    /// host with the reads that are left.
     ///
-    /// # Errors
-    /// The lease ended meanwhile (L3), or the users changed (A2). The caller sends this request to
-    /// the host instead.
-    #[expect(clippy::result_large_err, reason = "once for a round trip to the backing Redis")]
+    /// All are left if the lease has ended meanwhile (L3), or the users have changed (A2). Those
+    /// behind very long replies are left too, because the log executes them as their clients read.
     pub fn run(
-        self,
+        mut self,
         shared: &Shared,
         clock: impl Fn() -> Instant,
-    ) -> Result<Answer, WorkerRequest> {
-        let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
+    ) -> (Option<Answer>, Option<WorkerRequest>) {
         let began = clock();
-        let lookups = shared.store.proxy(&self.chunk.entries, self.now_us, |reply| {
-            match bytes.len() > REPLIED_MAX {
-                true => ReplyWriter::new(&mut bytes, Protocol::Resp2).error(TOO_MANY_REPLIES),
-                false => bytes.extend_from_slice(reply),
-            }
-            let end = u32::try_from(bytes.len()).expect("replies have a limit");
-            ends.extend(calls.next().map(|call| (call.connection, end)));
-        });
+        let (replies, lookups) = self.ask(&shared.store);
         let took = clock().since(began);
         let has_lost_lease = self.needs_lease && shared.lease.held(clock).is_none();
         if has_lost_lease || shared.store.access_version() != self.access_version {
-            return Err(WorkerRequest::Write(self.chunk));
+            return (None, Some(WorkerRequest::Write(self.chunk)));
         }
-        let replies = Replies::new(bytes, ends, &Undelivered::default());
-        Ok(Answer::Replies(replies.with_reports(vec![self.report(took, lookups)])))
+        let rest = self.split_off(replies.count()).map(WorkerRequest::Write);
+        (Some(Answer::Replies(replies.with_reports(vec![self.report(took, lookups)]))), rest)
     }
 
-    /// The reads have taken one exchange, of which each gets an equal share.
+    /// The replies to the first reads. Each exchange has as many as are likely to fit.
+    fn ask(&self, store: &Reader) -> (Replies, Lookups) {
+        let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
+        let (mut lookups, mut longest) = (Lookups::default(), 1);
+        let (mut rest, mut count) = (&self.chunk.entries[..], FIRST_READS);
+        while !rest.is_empty() && bytes.len() < REPLIED_MAX {
+            let part;
+            (part, rest) = if count < calls.len() { split(rest, count) } else { (rest, &[][..]) };
+            lookups.include(store.proxy(part, self.now_us, |reply| {
+                if bytes.len() < REPLIED_MAX {
+                    longest = reply.len().max(longest);
+                    bytes.extend_from_slice(reply);
+                    let end = u32::try_from(bytes.len()).expect("replies have a limit");
+                    ends.extend(calls.next().map(|call| (call.connection, end)));
+                }
+            }));
+            count = REPLIED_MAX.saturating_sub(bytes.len()).div_ceil(longest);
+        }
+        (Replies::new(bytes, ends, &Undelivered::default()), lookups)
+    }
+
+    /// Removes the reads behind the first `count`, if there are any.
+    fn split_off(&mut self, count: usize) -> Option<Chunk> {
+        let Chunk { worker, entries, calls, remarks, .. } = &mut self.chunk;
+        self.names.truncate(count);
+        (count < calls.len()).then(|| Chunk {
+            worker: *worker,
+            entries: split(entries, count).1.to_vec(),
+            calls: calls.split_off(count),
+            remarks: remarks.clone(),
+            ..Chunk::default()
+        })
+    }
+
+    /// Each read gets an equal share of the time that all have taken.
     fn report(&self, took: Span, lookups: Lookups) -> CommandReport {
         let took = Span::from_nanos(took.nanos() / self.names.len().max(1) as u64);
         let mut report = CommandReport::default();
@@ -111,5 +135,15 @@ impl Reads {
     }
 }
 
-/// Bytes of replies after which further reads of the same turn are refused.
-const REPLIED_MAX: usize = 256 * 1024 * 1024;
+/// The first `count` of these entries, and the others.
+fn split(entries: &[u8], count: usize) -> (&[u8], &[u8]) {
+    let (mut walk, mut spans) = (Entries::new(entries), RequestSpans::default());
+    (0..count).for_each(|_| _ = walk.next(&mut spans));
+    entries.split_at(entries.len() - walk.rest().len())
+}
+
+/// The reads of the first exchange, whose replies show how long the others may be.
+const FIRST_READS: usize = 64;
+
+/// Bytes of replies after which the further reads of a turn go to the log.
+const REPLIED_MAX: usize = 16 * 1024 * 1024;

@@ -89,7 +89,7 @@ impl Shares {
 
     /// Records the answer to the oldest command.
     #[inline]
-    pub(super) fn note_answer(&mut self, bytes: usize, now: Instant) {
+    pub(crate) fn note_answer(&mut self, bytes: usize, now: Instant) {
         self.in_flight -= bytes;
         self.answered += bytes as u64;
         while let Some(chunk) = self.chunks.pop_front_if(|chunk| chunk.end <= self.answered) {

@@ -40,8 +40,8 @@ pub(crate) struct Situation<'a> {
     pub(crate) round_trip: Span,
     /// How many chunks this node has taken for the log, and how many of those have their answer.
     pub(crate) chunks: (u64, u64),
-    /// A long command is on its way into the log, and not counted among the chunks.
-    pub(crate) is_uploading: bool,
+    /// A long or postponed command is about to be executed, and not counted among the chunks.
+    pub(crate) has_uncounted: bool,
 }
 
 impl Situation<'_> {

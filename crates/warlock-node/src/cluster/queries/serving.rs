@@ -93,7 +93,7 @@ impl Serving {
     pub(super) fn settle(&mut self, at: &Situation<'_>, outbox: &mut Outbox) {
         let (taken, answered) = at.chunks;
         let is_settled = |id: &QueryId, chunks: &mut u64| {
-            let must_wait = at.is_uploading && self.entries.get(id).is_some_and(|it| it.is_pause);
+            let must_wait = at.has_uncounted && self.entries.get(id).is_some_and(|it| it.is_pause);
             if must_wait {
                 *chunks = taken;
             }

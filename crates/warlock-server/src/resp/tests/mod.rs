@@ -78,6 +78,7 @@ impl Core {
             WorkerRequest::Operate { .. }
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
+            | WorkerRequest::Resume(_)
             | WorkerRequest::Served { .. } => {}
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
                 self.forgotten += 1;
@@ -90,6 +91,7 @@ impl Core {
             WorkerRequest::Operate { .. }
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
+            | WorkerRequest::Resume(_)
             | WorkerRequest::Served { .. }
             | WorkerRequest::Forget { .. } => false,
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) => false,
@@ -117,6 +119,7 @@ impl Core {
             WorkerRequest::HungUp { .. }
             | WorkerRequest::Forget { .. }
             | WorkerRequest::Query { .. }
+            | WorkerRequest::Resume(_)
             | WorkerRequest::Served { .. }
             | WorkerRequest::Cancel(_)
             | WorkerRequest::Tell(_) => {}

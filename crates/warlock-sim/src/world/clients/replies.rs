@@ -217,6 +217,5 @@ fn has_no_room(reply: &Value) -> bool {
     if let Value::Array(items) = reply {
         return items.iter().any(has_no_room);
     }
-    let phrases = ["ERR the replies before this one are too long", "ERR the reply is longer"];
-    matches!(reply, Value::Error(text) if phrases.iter().any(|phrase| text.starts_with(phrase)))
+    matches!(reply, Value::Error(text) if text.starts_with("ERR the reply is longer"))
 }

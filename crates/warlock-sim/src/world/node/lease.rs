@@ -23,7 +23,12 @@ impl World {
         }
         self.counters.lease_set += 1;
         self.trace_node(index, || format!("is asked for a lease of {length} ms"));
-        let (changes, mut chunk) = (format!("{}\n{length}\n", Settings::LEASE), Chunk::default());
+        self.configure(index, Settings::LEASE, length);
+    }
+
+    /// Has a node propose a cluster setting.
+    pub(in super::super) fn configure(&mut self, index: NodeIndex, name: &str, value: u64) {
+        let (changes, mut chunk) = (format!("{name}\n{value}\n"), Chunk::default());
         Directive::Configure(changes.as_bytes()).encode(&mut chunk.entries);
         let request = WorkerRequest::Write(chunk);
         self.embedded(index).with_host(|host, now, out| host.handle_ask(now, request, out));

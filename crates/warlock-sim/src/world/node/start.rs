@@ -230,6 +230,7 @@ impl World {
         }
         self.settle(index);
         self.found(index);
+        self.vary_batch_budget(index);
         let at = self.time + warlock_node::TICK.nanos();
         self.queue.push(at, Event::Tick { node: index, start });
     }

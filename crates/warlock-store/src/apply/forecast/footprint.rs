@@ -5,11 +5,15 @@
 use warlock_resp::{Request, RequestSpans, decimal};
 
 use crate::apply::reader::Reader;
-use crate::base::limits::{KEPT_REPLY_LENGTH, PARTS};
+use crate::base::limits::{
+    KEPT_REPLY_LENGTH, PARTS, POSTPONED_MARKED_LENGTH, POSTPONED_MARKED_MAX,
+};
 use crate::base::placement::Hasher;
 use crate::commands::spec::{Class, CommandSpec, Group, Growth, LockTarget, ScriptName, Wrapper};
+use crate::features::clients::postponed;
 use crate::features::eviction::victims;
 use crate::keyspace::Keyspace;
+use crate::keyspace::clients::postponed::Cause;
 use crate::keyspace::pending::{Area, Marks, Name};
 use crate::log::directive::Directive;
 use crate::log::entry::{self, Entries, Head, Kind};
@@ -47,6 +51,21 @@ impl<'a> Footprint<'a> {
         }
     }
 
+    /// Adds the postponed entries that any batch may execute: those that are not paused.
+    pub(super) fn add_postponed(&mut self, keyspace: &Keyspace) {
+        let (all, mut spans) = (&keyspace.state.clients.postponed, RequestSpans::default());
+        let waiting = all.holds().filter(|(_, hold)| hold.cause != Cause::Paused);
+        let entries = waiting.flat_map(|(client, _)| all.of(client).map(move |it| (client, it.0)));
+        for (count, entry) in entries.enumerate() {
+            let stored = postponed::read(keyspace, entry, POSTPONED_MARKED_LENGTH);
+            let encoded = stored.as_ref().filter(|_| count < POSTPONED_MARKED_MAX);
+            match encoded.and_then(|(_, bytes)| Entries::new(bytes).next(&mut spans)) {
+                Some(Ok((head, request))) => self.add(head, request, 0),
+                Some(Err(_)) | None => return self.area(Area::Rules),
+            }
+        }
+    }
+
     /// The most bytes that the entries add to the data, apart from feeds and blocked clients.
     pub(super) const fn growth(&self) -> u64 {
         self.growth
@@ -57,6 +76,7 @@ impl<'a> Footprint<'a> {
             Directive::Limit(_)
             | Directive::Configure(_)
             | Directive::Admin(_)
+            | Directive::Resume(_)
             | Directive::Modules(_) => self.area(Area::Rules),
             Directive::Evict(named) => {
                 victims::decode(named).for_each(|((_, hash), _)| self.name(Name::Key(hash)));

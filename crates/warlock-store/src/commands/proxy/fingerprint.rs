@@ -29,28 +29,43 @@ pub(super) const fn sample(key: &[u8]) -> [&[u8]; 4] {
 
 /// A hash of the strings and numbers in a reply. It depends neither on their order, nor on the
 /// protocol, nor on how a number is written, nor on the words of an error.
-pub(super) fn fingerprint(mut answer: &[u8]) -> u64 {
-    /// No server writes a number with more bytes.
-    const NUMBER_LENGTH_MAX: usize = 32;
-    let mut sum = 0_u64;
-    while let Some(kind) = answer.first() {
-        if matches!(kind, b'*' | b'~' | b'%' | b'>' | b'|') {
-            answer = Frames::body(answer);
-            continue;
-        }
-        let Some(leaf) = Frames::split(answer).next() else { break };
-        answer = &answer[leaf.len()..];
-        let line = match kind {
-            b'$' => Frames::body(leaf),
-            b'+' | b':' | b',' => &leaf[1..],
-            _ => continue,
-        };
-        let Some(text) = line.strip_suffix(b"\r\n") else { continue };
+pub(super) fn fingerprint(answer: &[u8]) -> u64 {
+    let hash = |text: &[u8]| {
         let number = Some(text).filter(|it| it.len() <= NUMBER_LENGTH_MAX).and_then(parse_double);
-        let hash = number.map_or_else(|| xxh3_64(text), |it| xxh3_64(&it.to_le_bytes()));
-        sum = sum.wrapping_add(hash);
-    }
-    sum
+        number.map_or_else(|| xxh3_64(text), |it| xxh3_64(&it.to_le_bytes()))
+    };
+    contents(answer).map(hash).fold(0, u64::wrapping_add)
+}
+
+/// About the length of a reply. Replies with equal fingerprints have equal volumes.
+pub(super) fn volume(answer: &[u8]) -> u64 {
+    contents(answer).map(|text| text.len().max(NUMBER_LENGTH_MAX) as u64).sum()
+}
+
+/// No server writes a number with more bytes.
+const NUMBER_LENGTH_MAX: usize = 32;
+
+/// The strings and numbers in a reply.
+fn contents(mut answer: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        loop {
+            let kind = answer.first()?;
+            if matches!(kind, b'*' | b'~' | b'%' | b'>' | b'|') {
+                answer = Frames::body(answer);
+                continue;
+            }
+            let leaf = Frames::split(answer).next()?;
+            answer = &answer[leaf.len()..];
+            let line = match kind {
+                b'$' => Frames::body(leaf),
+                b'+' | b':' | b',' => &leaf[1..],
+                _ => continue,
+            };
+            if let Some(text) = line.strip_suffix(b"\r\n") {
+                return Some(text);
+            }
+        }
+    })
 }
 
 #[cfg(test)]

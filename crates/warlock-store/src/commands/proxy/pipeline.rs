@@ -15,7 +15,10 @@ use super::fingerprint::{fingerprint, is_comparable, sample};
 use super::lookups::Evidence;
 use super::witness::{Witness, may_change_any_key};
 use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::{DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS};
+use crate::base::limits::{
+    DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS, RUN_VALUES_FIRST, RUN_VALUES_MAX,
+    UNMEASURED_PER_BUDGET,
+};
 use crate::base::version::Feature;
 use crate::commands::executor::Executor;
 use crate::commands::proxy::{self, Rewritten};
@@ -25,6 +28,7 @@ use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
 use crate::keyspace::Keyspace;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
+use crate::keyspace::state::State;
 use crate::keyspace::stats::Deadlines;
 use crate::log::entry::{Entries, Head, Kind};
 use crate::storage::redis::ClosedGate;
@@ -37,6 +41,10 @@ pub(crate) struct Pipeline {
     pub(super) run: Run,
     /// Of the answers in this batch that all replicas get.
     sum: u64,
+    /// How many commands with values in their replies this batch has sent ahead.
+    values_sent: u64,
+    /// The highest volume of a reply in this batch.
+    pub(super) longest_reply: u64,
 }
 
 /// Commands that are sent together.
@@ -192,6 +200,7 @@ impl Pipeline {
     pub(crate) fn begin_batch(&mut self, keyspace: &mut Keyspace) {
         let Some(redis) = &keyspace.shared.redis else { return };
         self.gate = Some(redis.close_gate());
+        (self.values_sent, self.longest_reply) = (0, 0);
         let clock = keyspace.state.clock;
         let (first, is_due) = (|all: &Deadlines| all.first(clock), |it| clock.is_due(it));
         while shadows::expire(&mut keyspace.scope(0), RUN_COMMANDS, first, is_due) > 0 {}
@@ -258,6 +267,13 @@ impl Pipeline {
         outcome
     }
 
+    /// How many commands with values in their replies the next run may have. All replies of a run
+    /// are in memory at once, and none of its commands can be postponed.
+    fn values_max(&self, state: &State) -> u64 {
+        let proven = (self.values_sent * RUN_VALUES_FIRST).clamp(RUN_VALUES_FIRST, RUN_VALUES_MAX);
+        proven.min(state.settings.batch_budget() / self.longest_reply.max(1)).max(1)
+    }
+
     /// Whether the backing Redis has executed nothing ahead of the current step.
     pub(crate) fn is_empty(&self) -> bool {
         self.run.is_empty()
@@ -275,19 +291,24 @@ impl Pipeline {
 impl Executor {
     /// Sends a run of the first entries. If they are the commands of a transaction, that has been
     /// judged, and gives its protocol. Others are judged here: users change only by a directive,
-    /// which ends the run, so their steps come to the same verdict (A2).
+    /// which ends the run, so their steps come to the same verdict (A2). The run ends before an
+    /// entry that `may_wait`.
     pub(crate) fn send_ahead<'e>(
         &mut self,
         scope: &mut Scope<'_>,
         parts: impl Iterator<Item = (Entries<'e>, bool)>,
         transaction: Option<Protocol>,
+        may_wait: impl Fn(&State, Head, Request<'_>) -> bool,
     ) {
         assert!(self.pipeline.is_empty(), "one run at a time");
         let (mut run, mut spans, mut bytes) = (Run::default(), RequestSpans::default(), 0);
         let user_of_step = scope.state().user;
+        let values_end = self.pipeline.values_sent + self.pipeline.values_max(scope.state());
+        let limits_values = self.meter.is_on && transaction.is_none();
         'run: for (mut entries, is_heard) in parts {
             while let Some(entry) = entries.next(&mut spans) {
-                let Ok((Head { kind: Kind::Command(db), user, caller, .. }, request)) = entry
+                let Ok((head @ Head { kind: Kind::Command(db), user, caller, .. }, request)) =
+                    entry
                 else {
                     break 'run;
                 };
@@ -301,13 +322,16 @@ impl Executor {
                 };
                 if transaction.is_none() {
                     scope.state_mut().user = user;
-                    if self.commands.judge(scope.state(), (spec, &request), db).is_err() {
+                    if self.commands.judge(scope.state(), (spec, &request), db).is_err()
+                        || may_wait(scope.state(), head, request)
+                    {
                         break 'run;
                     }
                 }
                 scope.select(db);
+                let is_measured = proxy::is_measured(spec, &request, scope);
                 match proxy::rewrite(spec, &request, scope) {
-                    _ if spec.class == Class::Read && !is_heard => {
+                    _ if spec.class == Class::Read && !is_heard && !is_measured => {
                         run.calls.push_back(Call::Unheard);
                     }
                     Ok(rewritten) => {
@@ -316,7 +340,13 @@ impl Executor {
                     Err(error) => run.calls.push_back(Call::Refused(error)),
                 }
                 bytes += request.args().map(<[u8]>::len).sum::<usize>();
-                let is_full = run.calls.len() >= RUN_COMMANDS || bytes >= RUN_BYTES;
+                if limits_values && spec.may_be_costly(&request) {
+                    self.pipeline.values_sent +=
+                        if is_measured { 1 } else { RUN_VALUES_MAX / UNMEASURED_PER_BUDGET };
+                }
+                let is_full = run.calls.len() >= RUN_COMMANDS
+                    || bytes >= RUN_BYTES
+                    || self.pipeline.values_sent >= values_end;
                 if is_full || is_awaited(scope, spec, &request) {
                     break 'run;
                 }

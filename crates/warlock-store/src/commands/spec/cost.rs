@@ -3,7 +3,7 @@
 
 use warlock_resp::{Request, decimal};
 
-use super::CommandSpec;
+use super::{Class, CommandSpec, Flag};
 use crate::base::error::{CommandError, Outcome};
 use crate::base::placement::Hasher;
 use crate::value::View;
@@ -149,6 +149,16 @@ impl CommandSpec {
             Some((spec, request)) => spec.wrapper.is_none() && spec.is_heavy_itself(&request),
             None => self.is_heavy_itself(request),
         }
+    }
+
+    /// Whether `request` may use much of a batch's budget.
+    pub(crate) fn may_be_costly(&self, request: &Request<'_>) -> bool {
+        self.class == Class::Read
+            || self.runs_script()
+            || self.moves_value()
+            || (self.has_flag(Flag::Blocking) && self.may_name_keys())
+            || self.returns_value(request)
+            || self.is_heavy_itself(request)
     }
 
     #[inline]

@@ -8,6 +8,7 @@ mod backing;
 pub(super) mod cost;
 mod help;
 mod need;
+mod offers;
 mod properties;
 mod reach;
 mod renewal;
@@ -26,6 +27,7 @@ pub(crate) use cost::Stored;
 pub use cost::Work;
 pub(crate) use help::help_in;
 pub(crate) use need::replaces_in_place;
+pub(crate) use offers::Offered;
 pub use properties::Property;
 pub(crate) use properties::{
     Counted, Flush, Growth, KeyList, KeyLock, Listed, LockList, LockTarget, Resp2, ScriptName,
@@ -136,6 +138,7 @@ pub struct CommandSpec {
     pub(super) resp2: Resp2,
     pub(super) backing: backing::Backing,
     pub(super) extra: Extra,
+    pub(crate) offered: Offered,
     pub(super) judged_as: Option<(&'static str, &'static str)>,
     /// Scripts may not call it. One that blocks they may: it finds something at once, or nothing.
     pub(crate) is_unscriptable: bool,
@@ -357,13 +360,6 @@ impl CommandSpec {
         matches!(self.bond, Some((Bond::Listens, _)))
     }
 
-    /// Whether the node that is asked looks at the key: to answer, or to see how long the reply may
-    /// become, if its database `has_long` values.
-    #[must_use]
-    pub fn is_looked_up(&self, has_long: bool) -> bool {
-        self.class == Class::Read || (has_long && self.returns_value == Some(""))
-    }
-
     /// Whether `request` changes a key and replies what that was.
     #[must_use]
     pub fn returns_value(&self, request: &Request<'_>) -> bool {
@@ -502,6 +498,7 @@ pub(super) const fn command(
         resp2: Resp2::Same,
         backing: backing::Backing::of(class, group),
         extra: Extra::None,
+        offered: Offered::Discarded,
         judged_as: None,
         is_unscriptable: flags.contain(Flag::NoScript) && !flags.contain(Flag::Blocking),
         is_unhurried: false,

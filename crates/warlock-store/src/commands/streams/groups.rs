@@ -8,7 +8,7 @@ use super::ids::{parse_id, parse_ids};
 use super::info::xpending;
 use crate::base::placement::Key;
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Counted, Growth, Property, Resp2, Rewrite, read, write,
+    ChangeSign, CommandSpec, Counted, Growth, Offered, Property, Resp2, Rewrite, read, write,
 };
 use crate::commands::step::Step;
 use crate::commands::{Outcome, refuse, wrong_subcommand};
@@ -59,6 +59,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .silent()
         .keys_behind("STREAMS", "RO access")
         .waits("BLOCK")
+        .offered(Offered::Kept)
         .docs("5.0.0", "O(M) for M entries returned", "Get entries as a member of a consumer group")
         .usage(
             "GROUP group consumer [COUNT count] [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] \
@@ -70,6 +71,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .change_sign(ChangeSign::Never)
         .silent()
         .key("RW update")
+        .offered(Offered::Kept)
         .docs("5.0.0", "O(log(N)) for each entry", "Confirm that entries were processed")
         .usage("key group id [id ...]"),
     read("xpending", -3, xpending, "", "stream")
@@ -93,6 +95,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .silent()
         .key("RW update")
         .tips("nondeterministic_output")
+        .offered(Offered::Kept)
         .docs("5.0.0", "O(log(N)) for each entry", "Take entries over from another consumer")
         .usage(
             "key group consumer min-idle-time id [id ...] [IDLE ms] [TIME \
@@ -110,6 +113,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_from(6)
         .key("RW delete")
         .tips("nondeterministic_output")
+        .offered(Offered::Kept)
         .docs(
             "6.2.0",
             "O(M) for M entries looked at",

@@ -69,13 +69,15 @@ pub(crate) fn reply_entry_with(
     numbers: &[u64],
     reply: &mut ReplyWriter<'_>,
 ) {
-    if reply.is_for_nobody() || reply.is_cut() {
-        // One of very many fields may be named very often.
-        return;
-    }
-    reply.array(2 + numbers.len());
-    reply_id(id, reply);
-    reply.array(words.iter().count());
-    words.iter().for_each(|word| reply.bulk(word));
-    numbers.iter().for_each(|number| reply.integer(number.cast_signed()));
+    reply.with_volume(words.bytes(), |reply| {
+        if reply.is_for_nobody() || reply.is_cut() {
+            // One of very many fields may be named very often.
+            return;
+        }
+        reply.array(2 + numbers.len());
+        reply_id(id, reply);
+        reply.array(words.iter().count());
+        words.iter().for_each(|word| reply.bulk(word));
+        numbers.iter().for_each(|number| reply.integer(number.cast_signed()));
+    });
 }

@@ -23,6 +23,8 @@ pub(crate) enum Living {
     All,
     /// The process that proposed it.
     Proposer(Process),
+    /// The same for an entry that was postponed, and the nodes that have answered since this slot.
+    Since(Process, u64),
     /// None, because it is a part of every batch.
     Nobody,
 }
@@ -32,6 +34,10 @@ impl Living {
     pub(super) fn has(self, state: &State, node: u16) -> bool {
         match self {
             Self::Proposer(it) if it.node == node && state.clients.is_known(it) => true,
+            Self::Since(proposer, slot) => {
+                Self::Proposer(proposer).has(state, node)
+                    || state.clients.node(node).is_some_and(|it| it.reached_slot > slot)
+            }
             Self::Proposer(_) | Self::Nobody => mutant!(DeadNodeServed),
             Self::All => true,
         }
@@ -151,5 +157,7 @@ pub(super) fn put_offers(scope: &mut Scope<'_>, subject: Subject, offers: ByGrou
         let value = offer.map(|offer| wincode::serialize(offer).expect(SMALL));
         put_record(scope, &[vec![OFFER], name].concat(), value.as_deref());
     }
-    scope.state_mut().clients.offers.extend(subject, offers);
+    let (hasher, clients) = (scope.hasher, &mut scope.state_mut().clients);
+    clients.unsettled.set(&subject, &offers, &clients.blocked, hasher);
+    clients.offers.extend(subject, offers);
 }

@@ -314,6 +314,10 @@ impl BlockedClients {
         self.keys[1] > 0
     }
 
+    pub(super) fn link(&self, client: Client) -> Option<&Link> {
+        self.links.get(&client)
+    }
+
     pub(crate) fn links(&self) -> impl ExactSizeIterator<Item = &Link> + Clone {
         self.links.values()
     }

@@ -108,6 +108,11 @@ impl Offers {
         all.filter(move |(_, offers)| offers.values().any(|it| it.node == node)).map(|(it, _)| it)
     }
 
+    /// The offers at keys. Their subjects come before those of locks.
+    pub(super) fn at_keys(&self) -> impl Iterator<Item = (&Subject, &ByGroup)> {
+        self.by_subject.iter().take_while(|(subject, _)| matches!(subject, Subject::Queue { .. }))
+    }
+
     pub(crate) fn subjects(&self) -> impl Iterator<Item = &Subject> {
         self.by_subject.keys()
     }

@@ -119,6 +119,11 @@ pub(crate) struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
+    /// Their length as they are stored.
+    pub(crate) const fn bytes(self) -> usize {
+        self.names.len() + self.own.len()
+    }
+
     pub(crate) fn iter(self) -> impl Iterator<Item = &'a [u8]> {
         let alternates = !self.names.is_empty();
         let (mut next, mut other) = (if alternates { self.names } else { self.own }, self.own);

@@ -13,7 +13,7 @@ use warlock_resp::Frames;
 use warlock_store::{Applier, Backend, Reader, RedisBackend, RedisConnection};
 
 /// A store whose backing Redis has no additional module.
-pub(super) fn plain() -> (Applier, Reader) {
+pub(crate) fn plain() -> (Applier, Reader) {
     start(new_directory(), &[])
 }
 

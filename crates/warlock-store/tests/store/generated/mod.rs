@@ -1,6 +1,6 @@
 //! Tests that are generated from the command table, and send each command in every wrapper.
 
-mod backing;
+pub(crate) mod backing;
 mod forecasts;
 mod node;
 mod odd_replies;

@@ -3,7 +3,7 @@
 use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_store::conformance::Replica;
 use warlock_store::entry::{ConnectionId, Entries};
-use warlock_store::{Addressee, Applier, Lookups, Observed, Observer, Process, Reader};
+use warlock_store::{Addressee, Applier, Feature, Lookups, Observed, Observer, Process, Reader};
 
 /// Applies batches of encoded entries, and returns the replies that their client gets.
 pub(super) trait Log {
@@ -108,7 +108,8 @@ impl Log for Twins {
             node.replica.log_time_us += 1000;
             let reply = node.apply(entries);
             let reader = &node.replica.reader;
-            (reply, (reader.checkpoint(), reader.used_bytes()))
+            let cost = reader.has(Feature::Postponement).then(|| node.replica.applier.last_cost());
+            (reply, (reader.checkpoint(), reader.used_bytes(), cost))
         });
         assert_eq!(own, other, "{} gave {}", entries.escape_ascii(), reply.escape_ascii());
         reply

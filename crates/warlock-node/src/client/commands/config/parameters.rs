@@ -32,6 +32,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ("acllog-max-len", |front| front.denials.length_max().to_string(), Node(local::acl_log_length)),
     ("appendfsync", |_| "always".to_owned(), Setting("durability.mode")),
     ("appendonly", |_| "yes".to_owned(), Never("every write goes into the log")),
+    ("batch-budget", |_| String::new(), Cluster),
     (
         "client-output-buffer-limit",
         |front| {

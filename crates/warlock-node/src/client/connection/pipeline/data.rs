@@ -12,6 +12,7 @@ use crate::client::connection::reader::Verdict;
 use crate::client::connection::step::Step;
 use crate::client::front::registry::Mark;
 use crate::client::limits::SCRIPTS_FOLLOWING;
+use crate::client::state::ReadLevel;
 use crate::client::state::load::Load;
 use crate::client::worker::Turn;
 
@@ -111,9 +112,11 @@ impl Pipeline {
     /// Runs `EXEC`, by itself or under `SESSION.ONCE`.
     pub(super) fn execute(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
         let transaction = &self.state.transaction;
+        let meets_offer =
+            |it| turn.shared.store.transaction_meets_offer(it) && self.waits_for_offers();
         // A serial is used in the log, also by a transaction of reads.
-        let is_read =
-            exec.spec.has(Property::ExecutesTransaction) && transaction.as_read().is_some();
+        let is_read = exec.spec.has(Property::ExecutesTransaction)
+            && transaction.as_read().is_some_and(|it| !meets_offer(it));
         let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
         let entry = load.map(|load| self.in_flight.entry(load, turn));
         if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
@@ -123,6 +126,11 @@ impl Pipeline {
         } else {
             self.run_here(exec, Needs::Transaction, request, turn)
         }
+    }
+
+    /// Whether a read of an offered key goes to the log. One that may be stale need not.
+    pub(super) fn waits_for_offers(&self) -> bool {
+        self.state.reads == ReadLevel::Linearizable
     }
 
     /// Whether a read that holds up a write goes to the log instead of waiting. They then cost one

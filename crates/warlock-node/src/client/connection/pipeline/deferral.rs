@@ -44,6 +44,7 @@ impl Pipeline {
             self.pursue_migration(turn);
         }
         self.state.login.delay(None);
+        self.output.retry_at = None;
         if self.ongoing.is_transaction() && !self.complete_execution(turn) {
             return;
         }

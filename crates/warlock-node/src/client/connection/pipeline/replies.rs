@@ -6,6 +6,7 @@ use super::Pipeline;
 use crate::api::replies::UNKNOWN;
 use crate::client::connection::ongoing::Ongoing;
 use crate::client::connection::queues::in_flight::Due;
+use crate::client::connection::queues::postponed::Reply;
 use crate::client::connection::subscriptions::Conclusion;
 use crate::client::connection::wait::Awaiting;
 use crate::client::worker::Turn;
@@ -16,6 +17,14 @@ impl Pipeline {
     /// # Panics
     /// If no command is in flight: the host answers each command once.
     pub(crate) fn on_reply(&mut self, reply: &[u8], turn: &mut Turn) {
+        match self.postponed.len() {
+            0 => self.answer_oldest(reply, turn),
+            _ => self.set_aside(Reply::Early(reply.to_vec()), turn),
+        }
+    }
+
+    #[inline]
+    pub(super) fn answer_oldest(&mut self, reply: &[u8], turn: &mut Turn) {
         let revealed = self.in_flight.take_revealed(reply);
         let (due, is_awaited) = self.in_flight.pop(turn);
         if is_awaited {
@@ -142,8 +151,10 @@ impl Pipeline {
         }
         if let Some(tracking) = &mut self.state.tracking {
             let answered = self.in_flight.answered();
+            tracking.ignores_script = !self.ongoing.is_transaction();
             while let Some((_, keys)) = tracking.in_log.pop_front_if(|(it, _)| *it <= answered) {
                 turn.tracked.remember(keys, self.state.id);
+                tracking.ignores_script = false;
             }
         }
     }

@@ -182,6 +182,11 @@ impl Pipeline {
             Route::Log if !self.is_reading_script(spec, request, turn) => {
                 self.write(spec, request, turn)
             }
+            Route::Read | Route::Log
+                if turn.shared.store.meets_offer(spec, request) && self.waits_for_offers() =>
+            {
+                self.write(spec, request, turn)
+            }
             Route::Read
                 if turn.shared.store.has_redis()
                     && self.may_start(Start::Proxy, turn)

@@ -315,6 +315,23 @@ impl InFlight {
         (Due { spec, followers }, is_awaited)
     }
 
+    /// Takes the command at `index` out of the worker's window, because the log has dealt with it.
+    /// Returns its bytes.
+    pub(crate) fn leave_window(&mut self, index: usize, turn: &mut Turn) -> usize {
+        self.heard = turn.now;
+        let sent = &mut self.commands[index];
+        if std::mem::take(&mut sent.is_shared) {
+            self.shared_bytes -= sent.bytes;
+            turn.batcher.shares.note_answer(sent.bytes, turn.now);
+        }
+        sent.bytes
+    }
+
+    /// Records that the commands wait in the state, and not for a silent log.
+    pub(crate) const fn note_heard(&mut self, now: Instant) {
+        self.heard = now;
+    }
+
     /// Takes the commands of a closed connection out of the worker's accounts.
     pub(crate) fn abandon(&self, batcher: &mut Batcher) {
         batcher.abandon(self.bytes, self.shared_bytes);

@@ -4,3 +4,4 @@
 pub(super) mod deferred;
 pub(super) mod in_flight;
 pub(super) mod output;
+pub(super) mod postponed;

@@ -4,7 +4,10 @@ use std::io::{self, ErrorKind, Write};
 
 use warlock_paxos::{Instant, Span, mutant};
 
-use crate::client::limits::{BUFFER_RETAINED, REPLIES_PER_TURN, SENDS_FIRST_MIN};
+use crate::client::limits::{
+    BUFFER_RETAINED, DRAINING_EXCESS, DRAINING_STALL_MAX, REPLIES_PER_TURN, ROOM_PAUSE,
+    SENDS_FIRST_MIN,
+};
 use crate::client::state::login::Login;
 use crate::client::worker::Turn;
 
@@ -25,6 +28,10 @@ pub(crate) struct Output {
     last_sent: Instant,
     /// The client reads nothing, perhaps because it sends its whole pipeline first.
     sends_first: bool,
+    /// Since when reads have found no room for their replies in the worker's memory.
+    starved_since: Option<Instant>,
+    /// When such a read is tried again.
+    pub(crate) retry_at: Option<Instant>,
 }
 
 impl Output {
@@ -37,6 +44,8 @@ impl Output {
             progress: now,
             last_sent: now,
             sends_first: false,
+            starved_since: None,
+            retry_at: None,
         }
     }
 
@@ -86,8 +95,14 @@ impl Output {
         self.pending() >= soft && !mutant!(OutputUnbounded)
     }
 
-    pub(crate) fn exceeds(&self, hard_limit: usize) -> bool {
-        self.pending() > hard_limit + self.newest_reply
+    pub(crate) fn exceeds(&self, hard_limit: usize, now: Instant) -> bool {
+        let excess = self.pending().saturating_sub(hard_limit + self.newest_reply);
+        excess > 0 && (excess > DRAINING_EXCESS || !self.is_draining(now))
+    }
+
+    /// Whether the client is reading replies of the log.
+    pub(crate) fn is_draining(&self, now: Instant) -> bool {
+        self.newest_reply > 0 && self.pending() > 0 && self.stalled_for(now) <= DRAINING_STALL_MAX
     }
 
     /// Where to append replies.
@@ -98,6 +113,23 @@ impl Output {
     /// Bytes that have not been sent.
     pub(crate) fn pending(&self) -> usize {
         self.bytes.len() - self.sent
+    }
+
+    /// Records whether a read `is_starved` of room by other replies. Returns whether it waits for
+    /// them to be sent, which it does for at most `patience`.
+    #[inline]
+    pub(crate) fn waits_for_room(
+        &mut self,
+        is_starved: bool,
+        now: Instant,
+        patience: Span,
+    ) -> bool {
+        self.starved_since = is_starved.then(|| self.starved_since.unwrap_or(now));
+        let waits = self.starved_since.is_some_and(|since| now.since(since) < patience);
+        if waits {
+            self.retry_at = Some(now.after(ROOM_PAUSE));
+        }
+        waits
     }
 
     /// Frees the memory of a reply that was cut.

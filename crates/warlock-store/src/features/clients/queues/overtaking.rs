@@ -59,7 +59,6 @@ impl<D: Dispatcher> Queues<'_, D> {
 
     fn is_late(&self, node: u16) -> bool {
         let state = &self.keyspace.state;
-        let late_us = state.clients.node(node).and_then(|node| node.late_us());
-        late_us.is_some_and(|us| us <= state.clock.log_time_us)
+        state.clients.is_late(node, state.clock.log_time_us)
     }
 }

@@ -1,0 +1,211 @@
+//! Postpones the entries that cannot have their result yet (B1).
+//!
+//! An entry is postponed if its result depends on an offer, if the [budget](crate::apply::budget)
+//! of its batch is used up, or if an earlier entry of its connection is postponed. The state keeps
+//! it until a later batch [resumes](super::resuming) it.
+
+use std::mem;
+
+use warlock_resp::{ReplyWriter, Request, mutant};
+
+use super::{Applier, IN_BATCH};
+use crate::apply::budget::EntryCost;
+use crate::apply::contents::EntryContents;
+use crate::base::limits::{AUDIT_TEXT_LENGTH, CLIENTS};
+use crate::features::clients::offers::Living;
+use crate::features::clients::{self, postponed, unsettled};
+use crate::keyspace::clients::Client;
+use crate::keyspace::clients::postponed::{Cause, Hold};
+use crate::keyspace::state::State;
+use crate::log::entry::{Caller, Entries, EntryId, Head, Kind};
+
+/// What has become of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use]
+pub enum Applied {
+    /// It has its reply, or its client is blocked.
+    Done,
+    /// Its scripts need more fuel than they were given. It is still to be applied.
+    OutOfFuel,
+    /// It has no reply yet. It will be [due](Applier::next_due) under this id, or be
+    /// [dropped](crate::Event::Dropped).
+    Postponed(EntryId),
+}
+
+impl Applier {
+    /// [Applies](Self::apply) an entry, or postpones it if it names its caller and cannot have its
+    /// result yet. With `fuel`, it is only [tried](Self::try_apply).
+    #[inline]
+    pub fn apply_or_postpone(
+        &mut self,
+        head: Head,
+        request: &Request<'_>,
+        reply: &mut ReplyWriter<'_>,
+        fuel: Option<&mut u64>,
+    ) -> Applied {
+        let caller = head.caller.filter(|_| self.executor.meter.is_on);
+        let living = Living::Proposer(self.keyspace.state.clients.origin());
+        let is_applied = match caller {
+            Some(caller) if self.may_postpone() => {
+                let (client, id) = (self.client(caller), self.next_id());
+                if is_behind(&self.keyspace.state, client) {
+                    return self.postpone(caller, None, head, request);
+                }
+                let outcome = match self.obstacle(client, Some(id), head, request) {
+                    Some(cause) => Err(cause),
+                    None => self.attempt_beside_offers(id, (head, request), reply, fuel, living),
+                };
+                match outcome {
+                    Ok(is_applied) => is_applied,
+                    Err(cause) => return self.postpone(caller, Some(cause), head, request),
+                }
+            }
+            Some(_) | None => self.attempt((head, request), reply, fuel, living),
+        };
+        if !is_applied {
+            return Applied::OutOfFuel;
+        }
+        if let Some(caller) = caller {
+            self.charge(self.client(caller), head, request);
+        }
+        Applied::Done
+    }
+
+    /// What the last entry has used of its batch.
+    #[must_use]
+    #[inline]
+    pub const fn last_cost(&self) -> EntryCost {
+        EntryCost { bytes: self.executor.meter.bytes, fuel: self.executor.scripts.spent }
+    }
+
+    /// Sends the first of these entries to the backing Redis, as many as it can execute together.
+    /// Each part is a proposal, and comes with whether a client waits for its replies. They must be
+    /// applied next. Panics unless it [may](Self::may_send_ahead).
+    pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
+        let (id, may_postpone) = (self.next_id(), self.executor.meter.is_on && self.may_postpone());
+        let (commands, hasher) = (&self.executor.commands.clone(), self.keyspace.shared.hasher());
+        let may_wait = |state: &State, head: Head, request: Request<'_>| {
+            let Some(caller) = head.caller.filter(|_| may_postpone) else { return false };
+            let client = state.clients.client(caller.connection);
+            let entry = EntryContents { commands, head, request };
+            is_behind(state, client)
+                || self.budget.pauses(state, client, entry)
+                || entry.awaited_keys(state, hasher, id).is_some()
+        };
+        // Only the node of the current proposal is known.
+        let parts = parts.take(if may_postpone { 1 } else { usize::MAX });
+        self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None, may_wait);
+    }
+
+    /// Why the first entry of a client has to wait. It waits for offers only under an `id`.
+    pub(super) fn obstacle(
+        &self,
+        client: Client,
+        id: Option<EntryId>,
+        head: Head,
+        request: &Request<'_>,
+    ) -> Option<Cause> {
+        let (state, entry) = (&self.keyspace.state, self.contents(head, request));
+        if self.budget.pauses(state, client, entry) {
+            return Some(Cause::Paused);
+        }
+        let awaited = entry.awaited_keys(state, self.keyspace.shared.hasher(), id?);
+        awaited.or_else(|| entry.awaited_locks(&self.keyspace))
+    }
+
+    /// Like [`attempt`](Self::attempt). The entry is taken back if one of its scripts meets an
+    /// offer at a key that it has not declared.
+    pub(super) fn attempt_beside_offers(
+        &mut self,
+        id: EntryId,
+        (head, request): (Head, &Request<'_>),
+        reply: &mut ReplyWriter<'_>,
+        fuel: Option<&mut u64>,
+        living: Living,
+    ) -> Result<bool, Cause> {
+        // A transaction cannot get its watches back, or undo what a backing Redis has done.
+        let can_undo = head.kind != Kind::Transaction
+            || (request.len() <= 2 && self.keyspace.shared.redis.is_none());
+        if can_undo && unsettled::has_any(&self.keyspace.state) {
+            self.executor.scripts.watch_offers(id);
+        }
+        let is_applied = self.attempt((head, request), reply, fuel, living);
+        let Some(cause) = self.executor.scripts.take_awaited() else { return Ok(is_applied) };
+        self.executor.is_resuming = false;
+        self.executor.observation.take_back();
+        Err(cause)
+    }
+
+    /// Charges the budget of the batch for the entry that was just applied.
+    #[inline]
+    pub(super) fn charge(&mut self, client: Client, head: Head, request: &Request<'_>) {
+        let cost = self.last_cost();
+        if self.budget.counts(cost) {
+            let commands = &self.executor.commands;
+            self.budget.charge(client, cost, EntryContents { commands, head, request: *request });
+        }
+    }
+
+    pub(super) const fn contents<'a>(
+        &'a self,
+        head: Head,
+        request: &Request<'a>,
+    ) -> EntryContents<'a> {
+        EntryContents { commands: &self.executor.commands, head, request: *request }
+    }
+
+    /// The position of the next step.
+    pub(super) fn next_id(&self) -> EntryId {
+        let batch = self.batch.expect(IN_BATCH);
+        EntryId { slot: batch.slot, step: batch.commands + 1 }
+    }
+
+    /// Whether the next entry may have to wait. One that was sent ahead is executed already.
+    #[inline]
+    fn may_postpone(&self) -> bool {
+        let state = &self.keyspace.state;
+        let is_calm = state.clients.postponed.is_empty()
+            && state.clients.offers.is_empty()
+            && !self.budget.is_low(state);
+        !is_calm && self.executor.pipeline.is_empty()
+    }
+
+    #[inline]
+    fn client(&self, caller: Caller) -> Client {
+        self.keyspace.state.clients.client(caller.connection)
+    }
+
+    /// Appends an entry to the queue of its connection. The first of a queue has a `cause`.
+    #[cold]
+    fn postpone(
+        &mut self,
+        caller: Caller,
+        cause: Option<Cause>,
+        head: Head,
+        request: &Request<'_>,
+    ) -> Applied {
+        let (id, mut address) = (self.next_id(), mem::take(&mut self.address));
+        self.batch.as_mut().expect(IN_BATCH).commands = id.step;
+        address.truncate(AUDIT_TEXT_LENGTH);
+        let envelope = self.contents(head, request).envelope(address);
+        let mut scope = self.keyspace.scope(CLIENTS);
+        let client = clients::enter(&mut scope, caller);
+        postponed::push(&mut scope, (client, id), envelope, (head, request));
+        if let Some(cause) = cause {
+            let hold = Hold { rank: id, resumed_slot: 0, cause };
+            postponed::put_hold(&mut scope, client, Some(hold));
+        }
+        drop(scope);
+        // The first entry of a process ends the waits of the last one.
+        self.serve_blocked(Living::Nobody);
+        Applied::Postponed(id)
+    }
+}
+
+/// Whether a client of the current proposal has postponed entries.
+fn is_behind(state: &State, client: Client) -> bool {
+    let clients = &state.clients;
+    clients.postponed.first(client).is_some()
+        && clients.is_known(clients.origin())
+        && !mutant!(PostponedOvertaken)
+}
