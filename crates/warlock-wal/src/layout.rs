@@ -11,6 +11,10 @@ pub(crate) const LOG_END_FILE: &str = "log-end";
 /// The initial state of a new cluster, until it is installed as a snapshot.
 pub(crate) const INITIAL_STATE_FILE: &str = "foundation.tmp";
 
+/// The start of the names of all files that are kept to undo a flush.
+const UNDO_PREFIX: &str = "undo-";
+pub(crate) const UNDO_POINTS_FILE: &str = "undo-points";
+
 /// Suffix of files that are not complete yet; opening the directory removes them.
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// Suffix of snapshots that failed verification.
@@ -49,6 +53,31 @@ pub(crate) fn snapshot_slot(file: &str) -> Option<Slot> {
     let digits = file.strip_prefix("snapshot-")?.strip_suffix(".snap")?;
     let slot = Slot::new(u64::from_str_radix(digits, 16).ok()?);
     (snapshot_name(slot) == file).then_some(slot)
+}
+
+/// The name of a snapshot that only an undo point needs.
+pub(crate) fn undo_state_name(slot: Slot) -> String {
+    format!("{UNDO_PREFIX}{:016x}.state", slot.position())
+}
+
+/// The name of a segment that only an undo point needs.
+pub(crate) fn undo_segment_name(first: u64) -> String {
+    format!("{UNDO_PREFIX}{first:016x}.wal")
+}
+
+/// The sequence number of the first frame, if `file` is such a name.
+pub(crate) fn undo_segment_first(file: &str) -> Option<u64> {
+    undo_number(file, ".wal")
+}
+
+/// Whether `file` is the list of undo points, or is kept for one.
+pub(crate) fn is_for_undo(file: &str) -> bool {
+    file == UNDO_POINTS_FILE || undo_segment_first(file).or(undo_number(file, ".state")).is_some()
+}
+
+fn undo_number(file: &str, suffix: &str) -> Option<u64> {
+    let digits = file.strip_prefix(UNDO_PREFIX)?.strip_suffix(suffix)?;
+    u64::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 16)
 }
 
 /// Whether a file of this name shows that a node has run in the directory.

@@ -10,8 +10,8 @@
 //! All access goes through the [`Disk`] trait: [`FsDisk`] is a real directory, [`FaultyDisk`] the
 //! double in memory that loses power, tears and reorders writes, and fails on demand.
 //!
-//! The modules are layers, highest first: `log`, `snapshot`, `identity`, `disk`, `error`, `layout`
-//! and `limits`. `docs/internals/format.md` describes the files.
+//! The modules are layers, highest first: `log`, `snapshot`, `undo`, `identity`, `disk`, `error`,
+//! `layout` and `limits`. `docs/internals/format.md` describes the files.
 
 mod disk;
 mod error;
@@ -20,6 +20,7 @@ mod layout;
 pub mod limits;
 mod log;
 mod snapshot;
+mod undo;
 
 pub use disk::anchored::{AnchoredPath, Displaced};
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
@@ -38,3 +39,4 @@ pub use snapshot::{
     AnySnapshot, NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource,
     SnapshotWriter, Snapshots, open_backup,
 };
+pub use undo::{Flush, Flushes, UndoFiles, UndoPoint};

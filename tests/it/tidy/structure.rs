@@ -31,7 +31,7 @@ const LAYERS: &[(&str, &str)] = &[
         "store",
         "conformance apply commands features snapshot keyspace storage access log value base",
     ),
-    ("wal", "log snapshot identity disk error layout limits"),
+    ("wal", "log snapshot undo identity disk error layout limits"),
 ];
 
 /// Sibling modules that may import each other.

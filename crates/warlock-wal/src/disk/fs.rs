@@ -223,6 +223,10 @@ impl Disk for FsDisk {
         locked(&self.freeing).reserve(length, kept)
     }
 
+    fn spare_bytes(&self) -> io::Result<u64> {
+        self.free()
+    }
+
     fn sync_directory(&self) -> io::Result<()> {
         if self.syncs { self.directory.handle.sync_all() } else { Ok(()) }
     }

@@ -47,6 +47,9 @@ pub trait Disk: Clone + Debug + Send + Sync + 'static {
     /// [`DiskFile::allocate`] leaves room for a temporary file of `kept` bytes.
     fn reserve(&self, length: u64, kept: u64) -> io::Result<u64>;
 
+    /// Bytes that are free beside the reserve.
+    fn spare_bytes(&self) -> io::Result<u64>;
+
     /// Makes all creations, renames and removals durable. After an error, their state is unknown.
     fn sync_directory(&self) -> io::Result<()>;
 

@@ -101,6 +101,7 @@ impl Reclaimer {
 
     /// Takes over files that have no name any more, if they are large.
     pub(crate) fn note_removed(&mut self) {
+        self.heed_signs();
         let removed = self.present.extract_if(.., |file| !file.has_name());
         self.removed.extend(removed.filter(|it| length(&it.file) > SMALL_BYTES));
     }

@@ -13,7 +13,8 @@ use crate::identity::lineage::Lineage;
 use crate::identity::membership::StoredMembership;
 use crate::identity::{Identity, IdentityError};
 use crate::layout::{
-    DAMAGED_SUFFIX, INITIAL_STATE_FILE, LOG_END_FILE, TEMPORARY_SUFFIX, shows_use, snapshot_name,
+    DAMAGED_SUFFIX, INITIAL_STATE_FILE, LOG_END_FILE, TEMPORARY_SUFFIX, is_for_undo, shows_use,
+    snapshot_name,
 };
 
 /// What a new one-node cluster starts with.
@@ -73,7 +74,11 @@ impl<D: Disk> Identity<D> {
         let is_old = |name: &&String| {
             let is_aside = name.ends_with(DAMAGED_SUFFIX);
             let is_unfinished = name.ends_with(TEMPORARY_SUFFIX) && *name != INITIAL_STATE_FILE;
-            shows_use(name) || *name == LOG_END_FILE || is_aside || is_unfinished
+            shows_use(name)
+                || *name == LOG_END_FILE
+                || is_aside
+                || is_unfinished
+                || is_for_undo(name)
         };
         for name in names.iter().filter(is_old) {
             disk.remove(name).doing("remove", name)?;

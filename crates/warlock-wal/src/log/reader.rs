@@ -12,16 +12,19 @@ use warlock_paxos::{Batch, Slot};
 use crate::disk::Disk;
 use crate::disk::unreadable::read_lossy;
 use crate::error::{Doing, IoError};
-use crate::layout::{segment_name, segments_of};
+use crate::layout::{segment_name, segments_of, undo_segment_first};
 use crate::limits::{PAGE, PAGE_BYTES};
 use crate::log::frame::{self, Entry};
 use crate::log::mark::{Kind, MARK_LENGTH, Mark};
 use crate::log::segment::{HeaderPage, SegmentHeader};
+use crate::undo::UndoFiles;
 
 /// A reader of the log of one data directory, which resumes where it stopped.
 #[derive(Debug)]
 pub struct LogReader<D: Disk> {
     disk: D,
+    /// It also reads the segments of undo points, which are below the start of the log.
+    is_for_undo: bool,
     place: Option<Place<D::File>>,
     /// Read but not given yet, the newest record of each slot.
     held: BTreeMap<Slot, Batch>,
@@ -46,7 +49,32 @@ impl<D: Disk> LogReader<D> {
     /// A reader of the log on `disk`.
     #[must_use]
     pub const fn new(disk: D) -> Self {
-        Self { disk, place: None, held: BTreeMap::new(), decided: Slot::FIRST, next: Slot::FIRST }
+        let (decided, next) = (Slot::FIRST, Slot::FIRST);
+        Self { disk, is_for_undo: false, place: None, held: BTreeMap::new(), decided, next }
+    }
+
+    /// A reader that may begin at the base of an [`UndoPoint`](crate::UndoPoint).
+    #[must_use]
+    pub fn for_undo(disk: D) -> Self {
+        Self { is_for_undo: true, ..Self::new(disk) }
+    }
+
+    /// The first frame of the segment in which reading from this slot on would begin.
+    pub fn segment_with(&mut self, slot: Slot) -> Result<Option<u64>, IoError> {
+        self.seek(slot)?;
+        Ok(self.place.take().map(|place| place.header.first))
+    }
+
+    /// The first frame of the oldest segment after `segment` that says nothing new about the slots
+    /// up to `last`.
+    pub fn segment_after(&self, segment: u64, last: Slot) -> Result<Option<u64>, IoError> {
+        for first in self.segments()?.into_iter().filter(|first| *first > segment) {
+            let before = self.open(first)?.map(|place| place.header.summary);
+            if before.is_some_and(|before| before.decided.max(before.floor) > last) {
+                return Ok(Some(first));
+            }
+        }
+        Ok(None)
     }
 
     /// Reads about `bytes` of consecutive decided batches from `from` on; at least one if the log
@@ -147,6 +175,11 @@ impl<D: Disk> LogReader<D> {
         }
         place.position += mark.length;
         place.sequence = mark.sequence;
+        if self.is_for_undo && mark.summary.floor > decided {
+            // A snapshot has brought these slots, so their records may be of ballots that lost.
+            self.held.retain(|slot, _| !(decided..mark.summary.floor).contains(slot));
+            self.decided = mark.summary.floor;
+        }
         self.decided = self.decided.max(mark.summary.decided);
         Ok(true)
     }
@@ -165,13 +198,19 @@ impl<D: Disk> LogReader<D> {
     }
 
     fn segments(&self) -> Result<Vec<u64>, IoError> {
-        Ok(segments_of(&self.disk.list().doing("list", ".")?))
+        let names = self.disk.list().doing("list", ".")?;
+        let mut firsts = segments_of(&names);
+        if self.is_for_undo {
+            firsts.extend(names.iter().filter_map(|name| undo_segment_first(name)));
+            firsts.sort_unstable();
+        }
+        Ok(firsts)
     }
 
     /// A segment at its first frame; `None` if its header cannot be read or it is just gone.
     fn open(&self, first: u64) -> Result<Option<Place<D::File>>, IoError> {
         let name = segment_name(first);
-        let file = match self.disk.open(&name) {
+        let file = match UndoFiles(&self.disk).open_segment(first) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             other => other.doing("open", &name)?,
         };

@@ -17,6 +17,7 @@ use crate::log::open::FoundLog;
 use crate::log::prepared::Prepared;
 use crate::log::recovered::{Recovered, before};
 use crate::log::segment::{self, Closed, SegmentHeader};
+use crate::undo::UndoFiles;
 
 /// How to keep the log.
 #[derive(Clone, Copy, Debug)]
@@ -273,7 +274,7 @@ impl<D: Disk> Wal<D> {
                 && oldest.highest.is_none_or(|highest| highest < slot)
             {
                 let name = segment_name(oldest.first);
-                wal.disk.remove(&name).doing("remove", &name)?;
+                UndoFiles(&wal.disk).retire(&name).doing("remove", &name)?;
                 // One by one: what is left must never have a hole.
                 wal.disk.sync_directory().doing("sync", ".")?;
                 wal.closed.pop_front();

@@ -17,6 +17,7 @@ use crate::identity::key::{ClusterId, ClusterKey};
 use crate::identity::lineage::Lineage;
 use crate::layout::{DAMAGED_SUFFIX, snapshot_name, snapshot_slot};
 use crate::limits::SNAPSHOTS_KEPT;
+use crate::undo::UndoFiles;
 
 pub use input::open_backup;
 pub use read::{AnySnapshot, SnapshotReader, SnapshotSource};
@@ -88,8 +89,9 @@ impl<D: Disk> Snapshots<D> {
         &self.disk
     }
 
-    /// Removes every snapshot, durably; the log must not count on any of them.
+    /// Removes every snapshot and undo point, durably; the log must not count on any of them.
     pub fn remove_all(&self) -> Result<(), SnapshotError> {
+        UndoFiles(&self.disk).remove_unused(&[])?;
         for slot in self.slots()? {
             let file = snapshot_name(slot);
             self.disk.remove(&file).doing("remove", &file)?;
@@ -98,10 +100,10 @@ impl<D: Disk> Snapshots<D> {
         Ok(())
     }
 
-    /// Opens the snapshot of the slots below `slot`.
+    /// Opens the snapshot of the slots below `slot`, even if only an undo point has it.
     pub fn open(&self, slot: Slot) -> Result<SnapshotReader<D::File>, SnapshotError> {
         let name = snapshot_name(slot);
-        Self::reader(self.disk.open(&name), &name)
+        Self::reader(UndoFiles(&self.disk).open_state(slot), &name)
     }
 
     /// The same, to be read for a peer part by part, which hardly delays the log.
@@ -223,7 +225,7 @@ impl<D: Disk> Snapshots<D> {
             name.ends_with(DAMAGED_SUFFIX) || snapshot_slot(name).is_some_and(|other| other < slot)
         };
         for name in self.disk.list().doing("list", ".")?.into_iter().filter(is_dropped) {
-            match self.disk.remove(&name) {
+            match UndoFiles(&self.disk).retire(&name) {
                 // Another thread was faster.
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
                 other => other.doing("remove", &name)?,

@@ -13,7 +13,7 @@ use crate::error::{Doing, IoError};
 use crate::identity::Owner;
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
-use crate::layout::{INITIAL_STATE_FILE, TEMPORARY_SUFFIX, snapshot_name};
+use crate::layout::{INITIAL_STATE_FILE, TEMPORARY_SUFFIX, snapshot_name, undo_state_name};
 use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
 
 impl<D: Disk> Snapshots<D> {
@@ -37,6 +37,14 @@ impl<D: Disk> Snapshots<D> {
     ) -> Result<SnapshotWriter<D>, SnapshotError> {
         let temporary = Temporary::create(self.clone(), Origin::InitialState, meta.slot)?;
         SnapshotWriter::write_header(temporary, meta, &key.ended(), lineage)
+    }
+
+    /// Like [`begin`](Self::begin), for a state that only an undo point needs. It ends with
+    /// [`SnapshotWriter::finish_for_undo`].
+    pub fn begin_for_undo(&self, meta: &SnapshotMeta) -> Result<SnapshotWriter<D>, SnapshotError> {
+        let Owner { ended, lineage, .. } = Owner::load(self.disk())?;
+        let temporary = Temporary::create(self.clone(), Origin::Undo, meta.slot)?;
+        SnapshotWriter::write_header(temporary, meta, &ended, &lineage)
     }
 
     /// Begins to receive a peer's snapshot of `length` bytes. Fails if there is no space for it.
@@ -90,6 +98,16 @@ impl<D: Disk> SnapshotWriter<D> {
     pub fn finish(mut self) -> Result<(), SnapshotError> {
         self.write_end()?;
         self.temporary.install(self.slot)
+    }
+
+    /// Like [`finish`](Self::finish), but no start and no peer will use the state.
+    pub fn finish_for_undo(mut self) -> Result<(), SnapshotError> {
+        self.write_end()?;
+        self.temporary.sync()?;
+        let (disk, name) = (self.temporary.snapshots.disk(), &self.temporary.name);
+        disk.rename(name, &undo_state_name(self.slot)).doing("rename", name)?;
+        self.temporary.is_installed = true;
+        Ok(disk.sync_directory().doing("sync", ".")?)
     }
 
     /// Makes a state that was [laid](Snapshots::begin_initial) durable, and leaves it where it is.
@@ -205,6 +223,8 @@ enum Origin {
     Own,
     /// What a cluster shall be founded with.
     InitialState,
+    /// This node's from before a flush.
+    Undo,
     /// A peer's: nobody will read the file soon, and it comes as fast as it can.
     Peer,
 }
@@ -224,11 +244,12 @@ impl<D: Disk> Temporary<D> {
         let name = match origin {
             _ if mutant!(SnapshotWithoutRename) => name,
             Origin::Own => format!("{name}.own{TEMPORARY_SUFFIX}"),
+            Origin::Undo => format!("{}{TEMPORARY_SUFFIX}", undo_state_name(slot)),
             Origin::InitialState => INITIAL_STATE_FILE.to_owned(),
             Origin::Peer => format!("{name}.peer{TEMPORARY_SUFFIX}"),
         };
         let created = match origin {
-            Origin::Own | Origin::InitialState => snapshots.disk.create(&name),
+            Origin::Own | Origin::InitialState | Origin::Undo => snapshots.disk.create(&name),
             Origin::Peer => snapshots.disk.create_past_cache(&name),
         };
         let file = created.doing("create", &name)?;

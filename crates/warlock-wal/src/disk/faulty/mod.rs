@@ -229,6 +229,11 @@ impl Disk for FaultyDisk {
         Ok(self.running()?.reserve(length, kept))
     }
 
+    fn spare_bytes(&self) -> io::Result<u64> {
+        let state = self.running()?;
+        Ok(state.capacity.unwrap_or(u64::MAX).saturating_sub(state.taken()))
+    }
+
     fn sync_directory(&self) -> io::Result<()> {
         self.running()?.sync_directory()
     }
