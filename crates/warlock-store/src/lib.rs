@@ -70,7 +70,7 @@ pub use commands::table::{
 };
 pub use commands::{Args, parse_database};
 pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};
-pub use features::locks::rewind::LockClaim;
+pub use features::locks::rewind::{IssuedTokens, LockClaim};
 pub use keyspace::clients::{ClientCounts, Presence, Process};
 pub use keyspace::counts::{EtcdCounts, LockChange, LockCounts, Lookups, Removals};
 pub use keyspace::events::live::{LiveChange, Subject};
@@ -88,6 +88,7 @@ pub use log::entry;
 pub use log::transaction::{Serial, Stop, Transaction};
 pub use snapshot::install::Restored;
 pub use snapshot::restore::{Audit, Contents, Restore};
+pub use snapshot::stored::{EngineReader, StoredState};
 pub use snapshot::write::{SnapshotStep, SnapshotStream};
 pub use snapshot::write_back::{Sweep, WriteBack};
 pub use storage::disk::{DiskOptions, Pressure};

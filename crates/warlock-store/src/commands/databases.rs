@@ -74,6 +74,9 @@ fn flush(step: &mut Step<'_, '_, '_>, first: usize, last: usize) -> Outcome {
     let _ = args.takes("ASYNC") || args.takes("SYNC");
     args.end()?;
     (first..=last).for_each(|db| note_replacement(step.scope, db, None));
+    let keys = (0..).zip(key_counts(step.scope).map(|(keys, _)| keys));
+    let emptied = keys.take(last + 1).skip(first).filter(|(_, keys)| *keys > 0);
+    step.scope.state_mut().saving.emptied.extend(emptied);
     step.scope.clear(first, last);
     match first == last {
         true => audit(step.scope, "FLUSHDB", format!("database {first} was emptied")),

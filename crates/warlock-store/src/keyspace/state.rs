@@ -77,6 +77,8 @@ pub(crate) struct Saving {
     pub(crate) grown_bytes: u64,
     /// What `FLUSHALL` and `FLUSHDB` took out of the state.
     pub(crate) replaced: Option<Replaced>,
+    /// The databases that they emptied, each with the number of keys that it had.
+    pub(crate) emptied: Vec<(u8, u64)>,
 }
 
 /// Where a [pass over all keys](crate::features::pins) continues.
@@ -105,6 +107,8 @@ pub(crate) struct Undo {
     pub(crate) watched_changes: usize,
     /// How many newcomers there were.
     pub(crate) newcomers: usize,
+    /// How many databases had been emptied.
+    pub(crate) emptied: usize,
     pub(crate) lock_tally: LockTallyMark,
     /// Keys that were changed, before their database was emptied if it was.
     pub(crate) keys: Past,
@@ -239,6 +243,7 @@ impl State {
             events: self.events.len(),
             watched_changes: self.clients.watches.changes(),
             newcomers: self.newcomers.len(),
+            emptied: self.saving.emptied.len(),
             lock_tally: self.lock_tally.mark(),
             keys: std::mem::take(&mut self.spare),
             flushed: Vec::new(),

@@ -2,5 +2,6 @@
 
 pub(crate) mod install;
 pub(crate) mod restore;
+pub(crate) mod stored;
 pub(crate) mod write;
 pub(crate) mod write_back;

@@ -144,6 +144,11 @@ impl Disk {
         })
     }
 
+    /// A view of what the engine holds now, without a cache.
+    pub(crate) fn read_only(&self) -> Arc<Self> {
+        Self::new(DiskOptions { engine: Arc::new(ReadOnly(self.edition())), changed_bytes: 0 })
+    }
+
     pub(crate) const fn changed_bytes(&self) -> u64 {
         self.options.changed_bytes
     }
@@ -184,6 +189,20 @@ impl Disk {
     fn write(&self, mut changes: impl Iterator<Item = Change>) -> std::io::Result<()> {
         let _alone = self.writing.lock();
         self.options.engine.write(&mut changes)
+    }
+}
+
+/// An engine that consists of one edition.
+#[derive(Debug)]
+struct ReadOnly(Arc<dyn Edition>);
+
+impl Engine for ReadOnly {
+    fn edition(&self) -> Arc<dyn Edition> {
+        Arc::clone(&self.0)
+    }
+
+    fn write(&self, _: &mut dyn Iterator<Item = Change>) -> std::io::Result<()> {
+        Err(std::io::ErrorKind::ReadOnlyFilesystem.into())
     }
 }
 

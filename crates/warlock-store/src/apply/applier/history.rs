@@ -10,7 +10,7 @@ use crate::access::Account;
 use crate::apply::outline::{self, Impact, Outline};
 use crate::apply::{admin, backend};
 use crate::commands::executor::CommandSet;
-use crate::features::locks::rewind::{self, LockClaim};
+use crate::features::locks::rewind::{self, IssuedTokens, LockClaim};
 use crate::log::FIRST_SLOT;
 use crate::log::directive::Directive;
 use crate::log::entry::{Head, Kind, User};
@@ -45,6 +45,22 @@ impl Applier {
     /// which a new cluster is founded.
     pub fn skip_tokens(&mut self, stamps: &[(u64, u64)]) -> u64 {
         rewind::skip_numbers(&mut self.keyspace, stamps)
+    }
+
+    /// How far its fencing tokens and session ids have come.
+    #[must_use]
+    pub fn issued_tokens(&mut self) -> IssuedTokens {
+        rewind::issued(&mut self.keyspace)
+    }
+
+    /// Like [`skip_tokens`](Self::skip_tokens), for those that a later state has issued.
+    pub fn skip_issued_tokens(&mut self, issued: IssuedTokens) {
+        rewind::skip_issued(&mut self.keyspace, issued);
+    }
+
+    /// Makes `slot` the next one to apply. This too is only for founding a new cluster.
+    pub fn skip_slots_below(&mut self, slot: u64) {
+        self.next_slot = self.next_slot.max(slot);
     }
 }
 

@@ -13,6 +13,7 @@ use crate::keyspace::clients::Clients;
 use crate::keyspace::state::Replaced;
 use crate::snapshot::install::Restored;
 use crate::snapshot::restore::Restore;
+use crate::snapshot::stored::EngineReader;
 use crate::snapshot::write::SnapshotStream;
 use crate::snapshot::write_back::{Sweep, WriteBack};
 use crate::storage::disk::{Disk, Pressure};
@@ -92,6 +93,19 @@ impl Applier {
         self.is_evicting |= eviction::awaits_victims(&self.keyspace);
         self.sizing.complete(&self.keyspace.shared);
         replaced
+    }
+
+    /// The databases that `FLUSHALL` and `FLUSHDB` have emptied since the last call, each with the
+    /// number of keys that it lost.
+    pub fn take_emptied(&mut self) -> Vec<(u8, u64)> {
+        std::mem::take(&mut self.keyspace.state.saving.emptied)
+    }
+
+    /// A reader of the state in the engine, if the backend has one.
+    #[must_use]
+    pub fn engine_reader(&self) -> Option<EngineReader> {
+        let shard_bits = self.keyspace.shared.hasher().shard_bits;
+        self.disk().map(|disk| EngineReader { disk, shard_bits })
     }
 
     /// How urgent it is to write back.

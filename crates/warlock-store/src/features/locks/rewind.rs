@@ -21,6 +21,29 @@ pub struct LockClaim {
     pub token: Option<u64>,
 }
 
+/// How far the fencing tokens and session ids of a state have come.
+#[derive(Clone, Copy, Debug)]
+pub struct IssuedTokens {
+    last_number: u64,
+    lead_us: u64,
+}
+
+pub(crate) fn issued(keyspace: &mut Keyspace) -> IssuedTokens {
+    let counters = Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.counters()).expect(WHOLE);
+    IssuedTokens { last_number: counters.last_number, lead_us: counters.lead_us }
+}
+
+pub(crate) fn skip_issued(keyspace: &mut Keyspace, issued: IssuedTokens) {
+    Locks::with(&mut keyspace.scope(LOCKS), |locks| {
+        let mut counters = locks.counters()?;
+        counters.last_number = counters.last_number.max(issued.last_number);
+        counters.lead_us = counters.lead_us.max(issued.lead_us);
+        locks.put(&[COUNTERS], &counters);
+        Outcome::Ok(())
+    })
+    .expect(WHOLE);
+}
+
 pub(crate) fn claims(keyspace: &mut Keyspace) -> Vec<LockClaim> {
     Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.all_claims()).expect(WHOLE)
 }

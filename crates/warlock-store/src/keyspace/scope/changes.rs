@@ -262,6 +262,7 @@ impl Scope<'_> {
         let Undo { order, events, watched_changes, newcomers, keys, flushed, .. } = undo;
         self.state_mut().feeds.index = undo.feeds;
         self.state_mut().newcomers.truncate(newcomers);
+        self.state_mut().saving.emptied.truncate(undo.emptied);
         self.state_mut().lock_tally.take_back_to(undo.lock_tally);
         self.state_mut().clients.watches.take_back_to(watched_changes);
         self.state_mut().restore_subscriptions(undo.subscriptions);

@@ -38,6 +38,8 @@ pub(super) struct Root {
     label: Vec<u8>,
 }
 
+type Opened = (Header, Vec<Shard>, [Sum; TABLES]);
+
 pub(super) const ROOT: u128 = 0;
 
 impl Root {
@@ -93,10 +95,26 @@ impl Disk {
     }
 
     /// Opens the stored state. It reads no item.
-    pub(crate) fn open(
+    pub(crate) fn open(&self, shard_bits: u32) -> Result<Opened, RestoreError> {
+        self.open_with(shard_bits, |space, sum, next_series| {
+            load_deadlines(&*self.edition(), space, sum);
+            // Nodes left by a write-back that never finished.
+            let first = space.key(Kind::Nodes, next_series << u32::BITS);
+            while self.remove(std::iter::once(first..space.key(Kind::Deadlines, 0)))? {}
+            Ok(())
+        })
+    }
+
+    /// The same without the index of deadlines, and without a write.
+    pub(crate) fn open_for_reading(&self, shard_bits: u32) -> Result<Opened, RestoreError> {
+        self.open_with(shard_bits, |_, _, _| Ok(()))
+    }
+
+    fn open_with(
         &self,
         shard_bits: u32,
-    ) -> Result<(Header, Vec<Shard>, [Sum; TABLES]), RestoreError> {
+        prepare: impl Fn(&Space, &mut Sum, u64) -> io::Result<()>,
+    ) -> Result<Opened, RestoreError> {
         let root = self.root()?.ok_or(RestoreError::Incomplete)?;
         if root.header.shard_bits != shard_bits || root.tables.len() != TABLES {
             return Err(RestoreError::Foreign);
@@ -105,10 +123,7 @@ impl Disk {
         for (sum, (number, totals)) in sums.iter_mut().zip(root.tables) {
             let space = self.register(&mut self.spaces.lock(), number, totals[0] > 0);
             [sum.keys, sum.long, sum.digest, sum.bytes] = totals;
-            load_deadlines(&*self.edition(), &space, sum);
-            // Nodes left by a write-back that never finished.
-            let first = space.key(Kind::Nodes, root.next_series << u32::BITS);
-            while self.remove(std::iter::once(first..space.key(Kind::Deadlines, 0)))? {}
+            prepare(&space, sum, root.next_series)?;
             databases.push(self.tables(&space, 1 << shard_bits));
         }
         Ok((root.header, Shard::all_of(databases), sums))
