@@ -69,6 +69,7 @@ pub use snapshot::backup::{Backup, BackupError, NewerBackup, VerifiedBackup};
 pub use snapshot::export::{Export, ExportError};
 pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
 pub use snapshot::policy::LogUse;
+pub use snapshot::undo::order::{UndoLimits, UndoOrder, UndoReport, UndoTerms};
 pub use snapshot::worker::SnapshotWorker;
 pub use statistics::counters::Counters;
 pub use statistics::histogram::{Distribution, Histogram};

@@ -170,3 +170,6 @@ pub const LISTS_KEPT_MAX: usize = 8 * LISTS_GATHERED_MAX;
 
 /// Pauses of the cluster that a member remembers. Those that end first are forgotten first.
 pub const PAUSES_MAX: usize = 1024;
+
+/// Undo points that a node keeps beside the newest one.
+pub const UNDO_POINTS_MAX: usize = 7;

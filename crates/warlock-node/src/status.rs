@@ -5,6 +5,7 @@ mod etcd;
 mod lease;
 mod membership;
 mod memory;
+mod rollback;
 
 use std::fmt;
 
@@ -17,6 +18,7 @@ pub use self::etcd::EtcdStatus;
 pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
 pub use self::membership::MembershipFacts;
 pub use self::memory::{FeedStatus, MemoryStatus};
+pub use self::rollback::{FlushStatus, RollbackStatus};
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -28,7 +28,7 @@ mod upgrade;
 use std::collections::BTreeMap;
 
 use warlock_node::incarnation_of;
-use warlock_paxos::{FeatureVersion, Membership, NodeId, Slot};
+use warlock_paxos::{Batch, FeatureVersion, Membership, NodeId, Slot};
 use warlock_wal::FaultyDisk;
 
 use crate::check::{
@@ -94,6 +94,8 @@ pub(crate) struct World {
 /// What watches every event.
 struct Checks {
     agreement: Agreement,
+    /// The decided batches, from which a wrong state can be repaired.
+    log: BTreeMap<Slot, Batch>,
     immutability: Immutability,
     ballots: Ballots,
     accepts: Accepts,
@@ -119,6 +121,7 @@ impl Checks {
             lower_views: LowerViews::default(),
             held: Held::default(),
             agreement: Agreement::default(),
+            log: BTreeMap::new(),
             immutability: Immutability::default(),
             ballots: Ballots::default(),
             accepts: Accepts::default(),

@@ -111,6 +111,44 @@ fn a_mistaken_flushall_is_undone() {
     });
 }
 
+#[test]
+fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
+    needs!("redis-server");
+    on_every_backend(|node, _| {
+        let mut client = start(node);
+        let large = "x".repeat(600_000);
+        let write_on = |client: &mut Client| {
+            // This also makes the `disk` backend write back.
+            for key in ["a", "b", "c"] {
+                client.ok(&["SET", key, &large]);
+            }
+            client.ok(&["SAVE"]);
+            client.ok(&["DEL", "a", "b", "c"]);
+        };
+        client.ok(&["SET", "page", "secret"]);
+        write_on(&mut client);
+        client.ok(&["FLUSHDB"]);
+        client.ok(&["ACL", "SETUSER", "bob", "on", ">secret"]);
+        let dropped = token(node, "web1");
+        client.ok(&["SAVE"]);
+        node.kill();
+        let mut client = start(node);
+        let slot = eventually("the log begins after the flush", || {
+            write_on(&mut client);
+            let reach = node.status()?["rollback"].take();
+            let slot = reach["flushes"][0]["slot"].as_u64();
+            slot.filter(|_| slot < reach["oldest_slot"].as_u64()).ok_or_else(|| reach.to_string())
+        });
+        node.terminate();
+
+        assert_eq!(find(&run(node, &["log", "--json"], 0), "FLUSHDB")["slot"], slot);
+        let report = run(node, &["recover", "--before", &slot.to_string(), "--yes"], 0);
+        assert_says(&report, &["1 FLUSHDB", "Repeat them"]);
+        assert_eq!(start(node).text(&["GET", "page"]), "secret");
+        assert!(token(node, "web2") > dropped);
+    });
+}
+
 /// The command needs more memory than the node, or its backing Redis, may allocate.
 #[test]
 fn a_command_that_stops_every_start_is_named_and_dropped() {

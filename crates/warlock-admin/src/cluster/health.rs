@@ -49,6 +49,11 @@ impl Survey {
                 node.read_lease = node.local_reads && own.read_lease;
             }
         }
+        for node in &mut status.nodes {
+            let own = others.iter().find(|(id, _)| *id == node.id).map(|(_, it)| &it.rollback);
+            node.rollback =
+                own.or((node.id == asked).then_some(&status.rollback)).cloned().flatten();
+        }
         // A node measures only its own links.
         let findings = iter::once(&status).chain(others.iter().map(|(_, report)| report));
         let findings = findings.filter_map(|it| it.lease.as_ref()?.too_short.as_ref());

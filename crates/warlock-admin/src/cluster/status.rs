@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 use warlock_node::status::{
-    EtcdStatus, LeaseStatus, MemoryStatus, Role, SnapshotProgress, SnapshotStage, State, Trouble,
+    EtcdStatus, LeaseStatus, MemoryStatus, Role, RollbackStatus, SnapshotProgress, SnapshotStage,
+    State, Trouble,
 };
 
 use crate::output::counted;
@@ -30,6 +31,9 @@ pub(crate) struct Status {
     pub(crate) memory: Option<MemoryStatus>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) etcd: Option<EtcdStatus>,
+    /// Of the node that replied. Releases before 0.4.0 do not report it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rollback: Option<RollbackStatus>,
     /// What strangers on the network can do with the node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
@@ -70,6 +74,9 @@ pub(crate) struct Node {
     pub(crate) lease_ms_left: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) clock_ahead_ms: Option<i64>,
+    /// Only in a survey, because each node reports its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rollback: Option<RollbackStatus>,
     /// From the node that replied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) round_trip_ms: Option<u64>,

@@ -1,5 +1,6 @@
 //! `status`, `members` and `check`: the state of the cluster as tables, JSON and exit statuses.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color};
@@ -56,6 +57,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     text.push_str(&placement::summary(status));
     text.extend(status.memory.as_ref().map(memory_summary));
     text.extend(status.etcd.and_then(etcd_summary));
+    text.extend(rollback_summary(nodes));
     let upgrade = Progress::of(&survey);
     let upgrade = upgrade.is_pending().then(|| upgrade.summary());
     text.extend(troubles(nodes).chain(notes(nodes)).chain(upgrade).map(|it| format!("\n{it}\n")));
@@ -186,6 +188,25 @@ fn memory_summary(memory: &MemoryStatus) -> String {
         format!("  feed '{}' in database {db}: {}\n", name.escape_debug(), bytes(*size))
     }));
     text
+}
+
+/// A paragraph about how far back `warlockd recover --before` reaches, and on which nodes.
+fn rollback_summary(nodes: &[Node]) -> Option<String> {
+    let reports = || nodes.iter().filter_map(|node| Some((node.id, node.rollback.as_ref()?)));
+    let (id, farthest) = reports().min_by_key(|(_, report)| report.oldest_slot)?;
+    let time = farthest.oldest_time.as_ref().map(|time| format!(" ({time})")).unwrap_or_default();
+    let slot = farthest.oldest_slot;
+    let mut text = format!("\nrecover --before reaches back to slot {slot}{time} on n{id}\n");
+    let mut flushes = BTreeMap::new();
+    for (id, report) in reports() {
+        for flush in &report.flushes {
+            flushes.entry(flush.slot).or_insert((flush, Vec::new())).1.push(format!("n{id}"));
+        }
+    }
+    for (flush, holders) in flushes.values() {
+        text += &format!("  {flush}: can be undone on {}\n", holders.join(", "));
+    }
+    Some(text)
 }
 
 /// A line about the etcd API, once it is used.

@@ -92,6 +92,22 @@ n3    follower  down   ?                 s7  114 slots  ?        ?
 }
 
 #[test]
+fn status_says_how_far_back_a_rollback_reaches() {
+    let reach = r#"{"oldest_slot":90,"oldest_time":"T2","kept_bytes":4096,
+        "flushes":[{"slot":7,"time":"T1","databases":[0,2],"keys":5}]}"#;
+    let node = member(1, &STATUS.replacen('{', &format!(r#"{{"rollback":{reach},"#), 1));
+    let text = stdout(&run(&format!("--addr {} status", node.address)));
+    let expected = "
+recover --before reaches back to slot 90 (T2) on n1
+  slot 7 (T1) flushed 5 keys of db 0, 2: can be undone on n1
+";
+    assert!(text.ends_with(expected), "{text}");
+    let status = object(&stdout(&run(&format!("--addr {} --json status", node.address))));
+    assert_eq!(status["nodes"][0]["rollback"], serde_json::from_str::<Value>(reach).unwrap());
+    assert_eq!(status["nodes"][1].get("rollback"), None);
+}
+
+#[test]
 fn a_list_of_nodes_of_different_clusters_is_refused() {
     let of = |cluster: &str| {
         let text =

@@ -22,8 +22,7 @@ use crate::access::status::CertificateNotice;
 use crate::api::stalls::Stalls;
 use crate::statistics::counters::Counters;
 use crate::statistics::report::Report;
-use crate::status::EtcdStatus;
-use crate::status::Status;
+use crate::status::{EtcdStatus, RollbackStatus, Status};
 
 /// The master lease (L3) or a read lease, as workers see it.
 ///
@@ -252,6 +251,8 @@ pub struct Shared {
     pub counters: Counters,
     /// The snapshots that this node took.
     pub snapshots: Mutex<SnapshotHistory>,
+    /// How far back `recover --before` reaches, once the data directory has been looked through.
+    pub rollback: Mutex<Option<RollbackStatus>>,
     /// Keeps the node closed until its state says who may use the cluster.
     pub opening: Opening,
     /// Set by a host that has a random source and private keys.
@@ -300,6 +301,7 @@ impl Shared {
             logins: Logins::default(),
             counters: Counters::default(),
             snapshots: Mutex::default(),
+            rollback: Mutex::default(),
             opening: Opening::default(),
             secrets: OnceLock::new(),
             exposure: OnceLock::new(),

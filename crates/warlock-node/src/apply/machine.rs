@@ -183,7 +183,7 @@ impl Machine {
     }
 
     /// Applies a decided batch (P5) for which no client waits.
-    pub(crate) fn replay(&mut self, slot: Slot, batch: Batch) {
+    pub fn replay(&mut self, slot: Slot, batch: Batch) {
         let decided = Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() };
         self.go_on(&decided, &mut Progress::default(), &mut Vec::new());
     }

@@ -29,7 +29,7 @@ pub trait Tracker: Debug + Send {
 
 /// The tracker of a machine that was given none.
 #[derive(Debug)]
-pub(crate) struct Untracked;
+pub struct Untracked;
 
 impl Tracker for Untracked {
     fn begin(&mut self, _: Slot, _: &Batch) {}

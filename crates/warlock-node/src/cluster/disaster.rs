@@ -22,7 +22,7 @@ use crate::apply::tracker::{Tracker, Untracked};
 use crate::cluster::bootstrap::Bootstrap;
 use crate::cluster::dropped::Dropped;
 use crate::cluster::error::RecoveryError;
-use crate::cluster::history::{History, accepted_batches};
+use crate::cluster::history::{AfterGap, History, accepted_batches};
 use crate::cluster::proof::incarnation_of;
 use crate::cluster::recovery::state::{next_chunk, read_state};
 use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
@@ -173,8 +173,8 @@ impl<D: Disk> Survivor<D> {
         let mut machine = Machine::new(applier, log_time, 0);
         machine.track_by(tracker);
         let mut survivor = Self::new(disk, identity, recovered, machine, first)?;
-        let batches = accepted_batches(recovered);
-        survivor.apply(batches.range(first..), recovered.decided, options.feature_version)?;
+        let batches = accepted_batches(recovered).split_off(&first);
+        survivor.apply(batches.into_iter(), recovered.decided, options.feature_version)?;
         survivor.lost += recovered.decided.position().saturating_sub(survivor.slot.position());
         survivor.recorded = survivor.slot.max(recovered.decided);
         Ok(survivor)
@@ -189,15 +189,21 @@ impl<D: Disk> Survivor<D> {
         tracker: Box<dyn Tracker>,
     ) -> Result<Self, RecoveryError> {
         let identity = own_identity(&disk, options)?.ok_or(RecoveryError::NoData)?;
+        let mut history = History::read(&disk, options, &identity, &options.with_any_engine())?;
+        // One state at a time: two might not fit, and a backing Redis holds only one.
+        let after_gap = history.after_gap(slot, options)?;
         let mut applier = options.with_any_engine();
-        let mut history = History::read(&disk, options, &identity, &applier)?;
         let (first, log_time) = history.load_before(slot, options, &mut applier)?;
         let mut machine = Machine::new(applier, log_time, 0);
         machine.track_by(tracker);
         let mut survivor = Self::new(disk, identity, &history.recovered, machine, first)?;
-        let kept = history.batches.range(first..slot);
+        let kept = history.batches(first).take_while(|(other, _)| *other < slot);
         survivor.apply(kept, history.recovered.decided, options.feature_version)?;
-        survivor.drop_rest(&history);
+        if survivor.slot < slot || survivor.lost > 0 {
+            let reason = "a part of the log could be read only once: check the disk, and try again";
+            return Err(RecoveryError::State(reason.to_owned()));
+        }
+        survivor.drop_rest(&history, after_gap);
         Ok(survivor)
     }
 
@@ -237,20 +243,20 @@ impl<D: Disk> Survivor<D> {
     }
 
     /// Applies the batches, decided or not. Gaps are as a new master leaves them (P3).
-    fn apply<'b>(
+    fn apply(
         &mut self,
-        batches: impl Iterator<Item = (&'b Slot, &'b Batch)>,
+        batches: impl Iterator<Item = (Slot, Batch)>,
         decided: Slot,
         known: FeatureVersion,
     ) -> Result<(), RecoveryError> {
-        for (&slot, batch) in batches {
+        for (slot, batch) in batches {
             self.lost += slot.position() - self.slot.position();
             self.skip_to(slot);
             let feature_version = batch.stamp().feature_version;
             if feature_version > known {
                 return Err(RecoveryError::Outdated(feature_version, known));
             }
-            self.machine.replay(slot, batch.clone());
+            self.machine.replay(slot, batch);
             self.slot = slot.next();
             self.undecided += u64::from(slot >= decided);
         }
@@ -270,8 +276,8 @@ impl<D: Disk> Survivor<D> {
 
     /// Drops the slots that are not applied. Clients may have seen their numbers, and the tokens
     /// and session ids that they issued, so the new cluster uses none of these again.
-    fn drop_rest(&mut self, history: &History<D>) {
-        let logged = history.batches.range(self.slot..).map(|(_, batch)| batch.stamp().log_time);
+    fn drop_rest(&mut self, history: &History<D>, after_gap: Option<AfterGap>) {
+        let logged = history.batches(self.slot).map(|(_, batch)| batch.stamp().log_time);
         // A stored state may be ahead of the log, or cover a gap in it.
         let stored = history.recovered.snapshot.as_ref().filter(|meta| meta.slot > self.slot);
         let mut stamps = Vec::new();
@@ -282,8 +288,13 @@ impl<D: Disk> Survivor<D> {
         let kept_date = self.machine.log_time().date_micros();
         let applier = self.machine.applier();
         // This comes first, because even an empty batch may grant a lock to a waiter.
+        after_gap.iter().for_each(|later| applier.skip_issued_tokens(later.tokens));
         let token_floor = applier.skip_tokens(&stamps);
-        self.dropped = Some(Dropped::of(history, self.slot, applier, kept_date, token_floor));
+        self.dropped =
+            Some(Dropped::of(history, self.slot, applier, after_gap, kept_date, token_floor));
+        // A day may have a hundred million slots, so only the last one is applied.
+        self.slot = self.slot.max(Slot::new(history.end().position() - 1));
+        applier.skip_slots_below(self.slot.position());
         self.skip_to(history.end());
         self.recorded = self.slot;
     }

@@ -8,14 +8,14 @@ use warlock_paxos::Slot;
 use warlock_store::{Applier, Impact, LockClaim};
 use warlock_wal::Disk;
 
-use crate::cluster::history::{History, LoggedCommand};
+use crate::cluster::history::{AfterGap, History, LoggedCommand};
 
 /// What is lost by founding a cluster from an earlier state.
 #[derive(Debug)]
 pub struct Dropped {
     /// The dropped slots.
     pub slots: Range<Slot>,
-    /// How many of them this node cannot read.
+    /// How many of them this node no longer has, or cannot read.
     pub unreadable: u64,
     /// The date of the state that is kept, in microseconds since the Unix epoch.
     pub kept_date_micros: u64,
@@ -29,6 +29,8 @@ pub struct Dropped {
     pub scripts: Excerpt,
     /// Every change of users and of other security settings.
     pub security: Vec<LoggedCommand>,
+    /// Whether the slots that cannot be read may have more such changes.
+    pub may_lack_security: bool,
     /// The holders and waiters in the state that is kept.
     pub claims: Vec<LockClaim>,
     /// Every new fencing token and session id is above this number.
@@ -50,11 +52,13 @@ impl Dropped {
         history: &History<D>,
         first: Slot,
         applier: &mut Applier,
+        after_gap: Option<AfterGap>,
         kept_date_micros: u64,
         token_floor: u64,
     ) -> Self {
         let end = history.end();
-        let readable = history.batches.range(first..).count() as u64;
+        let readable = history.batches(first).count() as u64;
+        let version = applier.access().version;
         let mut dropped = Self {
             slots: first..end,
             unreadable: end.position() - first.position() - readable,
@@ -64,10 +68,12 @@ impl Dropped {
             key_locks: Excerpt::default(),
             scripts: Excerpt::default(),
             security: Vec::new(),
+            may_lack_security: after_gap.as_ref().is_some_and(|it| it.access_version != version),
             claims: applier.lock_claims(),
             token_floor,
         };
-        let ControlFlow::Continue(()) = history.visit(applier.outliner(), |command| {
+        let outliner = after_gap.map_or_else(|| applier.outliner(), |it| it.outliner);
+        let ControlFlow::Continue(()) = history.visit(outliner, |command| {
             if command.slot >= first && command.outline.impact != Impact::Read {
                 dropped.add(command);
             }

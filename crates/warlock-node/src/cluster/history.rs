@@ -1,19 +1,25 @@
 //! Reads the whole log of a stopped node, and the stored states from which that log continues.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
 use warlock_paxos::{Batch, LogTime, Slot};
 use warlock_resp::RequestSpans;
 use warlock_store::entry::{Entries, Kind};
-use warlock_store::{Applier, Directive, Impact, Outline, Outliner};
-use warlock_wal::{Disk, FoundLog, Identity, Recovered, SnapshotMeta, Snapshots, WalOptions};
+use warlock_store::{Applier, Directive, Impact, IssuedTokens, Outline, Outliner};
+use warlock_wal::{
+    Disk, FoundLog, Identity, Recovered, SnapshotMeta, Snapshots, UndoFiles, WalError, WalOptions,
+};
 
+use crate::apply::machine::Machine;
 use crate::apply::uploads::{NAME_LENGTH, name_of};
 use crate::cluster::error::{Reach, RecoveryError};
+use crate::cluster::kept_log::KeptLog;
 use crate::cluster::recovery::state::{is_damage, kept, restore, resume};
 use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
+use crate::status::FlushStatus;
 
 /// One command in the log. The log does not record whether it succeeded.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,12 +43,25 @@ pub struct History<D: Disk> {
     /// The states from which the log continues, by their first missing slot.
     bases: BTreeMap<Slot, Base>,
     /// The newest batch of each slot.
-    pub(super) batches: BTreeMap<Slot, Batch>,
+    batches: BTreeMap<Slot, Batch>,
+    /// The older batches that undo points have.
+    kept_log: KeptLog<D>,
+    /// The flushes for which they are kept.
+    flushes: Vec<FlushStatus>,
     /// Slots that the newest state covers, and whose batch is not known to be the decided one. They
     /// are listed, but never applied.
     doubtful: BTreeSet<Slot>,
     /// What a start finds: the newest state, and the log after it.
     pub(super) recovered: Recovered,
+}
+
+/// What a state tells of the slots before it that are no longer in the log.
+#[derive(Debug)]
+pub(super) struct AfterGap {
+    pub(super) tokens: IssuedTokens,
+    /// The version of its users and security settings.
+    pub(super) access_version: u64,
+    pub(super) outliner: Outliner,
 }
 
 /// Where a state is stored.
@@ -64,10 +83,9 @@ impl<D: Disk> History<D> {
         let identity = own_identity(disk, options)?.ok_or(RecoveryError::NoData)?;
         let mut applier = options.with_any_engine();
         let mut history = Self::read(disk, options, &identity, &applier)?;
-        // The oldest state still has the names of users that were deleted later.
-        while let Some(&oldest) = history.bases.keys().next()
-            && history.load(oldest, options, &mut applier)?.is_none()
-        {}
+        // An old state still has the names of users that were deleted later. But one before a gap
+        // would give the wrong numbers to the users that are created after it.
+        history.load_oldest(history.gap_end(), options, &mut applier)?;
         Ok((history, applier.outliner()))
     }
 
@@ -92,18 +110,58 @@ impl<D: Disk> History<D> {
         let recovered = found.into_recovered();
         batches.extend(accepted_batches(&recovered));
 
+        let points = UndoFiles(disk).points().map_err(WalError::Io)?;
+        let kept_log = KeptLog::open(disk, &points, recovered.floor);
+        let slots = slots.into_iter().chain(points.iter().map(|point| point.base));
+
         let mut bases = BTreeMap::from([(Slot::FIRST, Base::Empty)]);
         let cluster = identity.key().map(|key| key.id);
-        for reader in slots.into_iter().filter_map(|slot| snapshots.open(slot).ok()) {
+        for reader in slots.filter_map(|slot| snapshots.open(slot).ok()) {
             if Some(reader.ended().id) == cluster {
                 bases.insert(reader.meta().slot, Base::Snapshot(reader.meta().clone()));
             }
         }
         bases.extend(kept.map(|meta| (meta.slot, Base::Engine(meta))));
         let newest = recovered.snapshot.as_ref().map(|meta| meta.slot);
-        bases.retain(|slot, _| Some(*slot) == newest || batches.contains_key(slot));
+        bases.retain(|slot, _| {
+            Some(*slot) == newest || batches.contains_key(slot) || kept_log.has(*slot)
+        });
         doubtful.retain(|slot| Some(*slot) < newest);
-        Ok(Self { snapshots, bases, batches, doubtful, recovered })
+        let flushes = FlushStatus::all_of(&points);
+        Ok(Self { snapshots, bases, batches, kept_log, flushes, doubtful, recovered })
+    }
+
+    /// Loads the state after the last gap in the log, if there is a gap after `slot`.
+    pub(super) fn after_gap(
+        &mut self,
+        slot: Slot,
+        options: &RecoveryOptions<'_>,
+    ) -> Result<Option<AfterGap>, RecoveryError> {
+        let end = self.gap_end();
+        if end <= slot {
+            return Ok(None);
+        }
+        let mut applier = options.with_any_engine();
+        Ok(self.load_oldest(end, options, &mut applier)?.then(|| AfterGap {
+            tokens: applier.issued_tokens(),
+            access_version: applier.access().version,
+            outliner: applier.outliner(),
+        }))
+    }
+
+    /// Loads the oldest intact state from `first` on. Returns whether there is one.
+    fn load_oldest(
+        &mut self,
+        first: Slot,
+        options: &RecoveryOptions<'_>,
+        applier: &mut Applier,
+    ) -> Result<bool, RecoveryError> {
+        while let Some((&oldest, _)) = self.bases.range(first..).next() {
+            if self.load(oldest, options, applier)?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Loads the newest state from which the log leads to the one before `slot`. Returns the first
@@ -125,6 +183,22 @@ impl<D: Disk> History<D> {
                 return Ok((first, log_time));
             }
         }
+    }
+
+    /// Computes the state before `slot`, and returns its digest for comparison with a replica.
+    pub fn digest_before(
+        &mut self,
+        slot: Slot,
+        options: &RecoveryOptions<'_>,
+    ) -> Result<u64, RecoveryError> {
+        let (mut applier, reader) =
+            warlock_store::with_backend(options.shards, options.backend.clone());
+        let (first, log_time) = self.load_before(slot, options, &mut applier)?;
+        let mut machine = Machine::new(applier, log_time, 0);
+        for (slot, batch) in self.batches(first).take_while(|(other, _)| *other < slot) {
+            machine.replay(slot, batch);
+        }
+        Ok(reader.digest())
     }
 
     /// Loads the base at `slot`, and returns its log time. A damaged one is forgotten instead.
@@ -161,16 +235,48 @@ impl<D: Disk> History<D> {
     pub fn reach(&self) -> Reach {
         let mut ranges: Vec<RangeInclusive<Slot>> = Vec::new();
         for &base in self.bases.keys() {
-            let mut last = base;
-            while self.batches.contains_key(&last) && !self.doubtful.contains(&last) {
-                last = last.next();
-            }
+            let last = self.first_missing(base);
             let joined = ranges.pop_if(|range| base <= range.end().next());
             let first = joined.map_or(base.max(Slot::FIRST.next()), |range| *range.start());
             ranges.push(first..=last);
         }
         ranges.retain(|range| !range.is_empty());
         Reach(ranges)
+    }
+
+    /// The first slot from `slot` on that cannot be applied.
+    fn first_missing(&self, mut slot: Slot) -> Slot {
+        let is_logged = |slot| self.batches.contains_key(&slot) && !self.doubtful.contains(&slot);
+        while is_logged(slot) || self.kept_log.has(slot) {
+            slot = slot.next();
+        }
+        slot
+    }
+
+    /// The newest state to which the log does not lead from the one before, or the first slot.
+    fn gap_end(&self) -> Slot {
+        let is_listed = |slot| self.batches.contains_key(&slot) || self.kept_log.has(slot);
+        let has_gap =
+            |from: Slot, to: Slot| !(from.position()..to.position()).map(Slot::new).all(is_listed);
+        let mut pairs = self.bases.keys().zip(self.bases.keys().skip(1));
+        pairs.rfind(|(from, to)| has_gap(**from, **to)).map_or(Slot::FIRST, |(_, to)| *to)
+    }
+
+    /// The batches from `first` on, in order.
+    pub(super) fn batches(&self, first: Slot) -> impl Iterator<Item = (Slot, Batch)> {
+        let logged = self.batches.range(first..).filter(|(slot, _)| !self.kept_log.has(**slot));
+        let mut logged = logged.map(|(slot, batch)| (*slot, batch.clone())).peekable();
+        let mut kept = self.kept_log.batches(first).peekable();
+        iter::from_fn(move || {
+            let next_kept = kept.peek().map(|(slot, _)| *slot);
+            logged.next_if(|it| next_kept.is_none_or(|slot| it.0 < slot)).or_else(|| kept.next())
+        })
+    }
+
+    /// The flushes for which the node has kept an older state.
+    #[must_use]
+    pub fn flushes(&self) -> &[FlushStatus] {
+        &self.flushes
     }
 
     /// The slot after the last one that this node knows of.
@@ -191,11 +297,11 @@ impl<D: Disk> History<D> {
         mut visitor: impl FnMut(LoggedCommand) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
         let mut parts = Parts::new();
-        for (&slot, batch) in &self.batches {
+        for (slot, batch) in self.batches(Slot::FIRST) {
             let date_micros = batch.stamp().log_time.date_micros();
             let is_decided = slot < self.recovered.decided.max(self.recovered.held)
                 && !self.doubtful.contains(&slot);
-            for (user, outline) in outline_batch(slot, batch, &mut outliner, &mut parts) {
+            for (user, outline) in outline_batch(slot, &batch, &mut outliner, &mut parts) {
                 if outline.impact != Impact::Internal {
                     visitor(LoggedCommand { slot, date_micros, is_decided, user, outline })?;
                 }

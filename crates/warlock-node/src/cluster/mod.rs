@@ -7,6 +7,7 @@ pub(crate) mod disaster;
 pub(crate) mod dropped;
 pub(crate) mod error;
 pub(crate) mod history;
+mod kept_log;
 pub(crate) mod operator;
 pub(crate) mod proof;
 pub(crate) mod queries;

@@ -77,6 +77,7 @@ impl Host {
             self.shared.counters.activity.locks.include(machine.applier().lock_changes());
         }
         let reset = machine.take_reset();
+        self.snapshots.note_flushes(decided.slot, machine);
         if let Some(replaced) = machine.applier().take_replaced() {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
@@ -167,6 +168,7 @@ impl Host {
             tracing::error!(%slot, covered, "a snapshot's header and content name different slots");
             return out.push(Effect::Replica(ToReplica::SnapshotRefused));
         }
+        self.saving().note_state(meta, out);
         // The log is truncated before anything is recorded on top of the snapshot.
         self.snapshots.log.note_installed(slot);
         out.push(Effect::Truncate(slot));

@@ -136,7 +136,8 @@ impl Host {
         }
         let used = || self.shared.store.used_bytes();
         if let Some((wanted, kept)) = self.health.capacity.renew_reserve(now, log.held, used) {
-            out.push(Effect::Snapshot(SnapshotJob::Reserve { wanted, kept }));
+            let undo = self.snapshots.flushes.terms(now, &self.shared);
+            out.push(Effect::Snapshot(SnapshotJob::Reserve { wanted, kept, undo }));
         }
         // Checked after each batch too, but the state may have come from a snapshot.
         self.check_memory(now, out);

@@ -51,6 +51,7 @@ use crate::cluster::queries::Queries;
 use crate::health::overview::Overview;
 use crate::snapshot::job::SnapshotJob;
 use crate::snapshot::policy::LogUse;
+use crate::snapshot::undo::order::UndoLimits;
 
 /// How often [`Host::handle_tick`] must be called.
 pub const TICK: Span = Span::from_millis(100);
@@ -70,6 +71,8 @@ pub struct HostOptions {
     pub long_batch: usize,
     /// The least growth of the log that makes a snapshot due, in bytes.
     pub snapshot_after_bytes: u64,
+    /// What is kept to undo flushes.
+    pub undo: UndoLimits,
     /// Bytes to reserve on the disk for the next log files.
     pub log_reserve_bytes: u64,
     /// Bytes that the data may take in memory.

@@ -68,7 +68,9 @@ impl Host {
                 self.snapshots.transfers.note_refused(now, &error);
                 out.push(Effect::Replica(ToReplica::SnapshotRefused));
             }
-            SnapshotEvent::Reserved { wanted, held } => {
+            SnapshotEvent::KeptForUndo(undo) => self.saving().publish_reach(&undo),
+            SnapshotEvent::Reserved { wanted, held, undo } => {
+                self.saving().publish_reach(&undo);
                 if self.health.capacity.note_reserved(now, held < wanted) {
                     self.report_shortage(now, out);
                 }

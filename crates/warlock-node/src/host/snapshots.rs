@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use warlock_paxos::{Ballot, Instant, NodeId, Slot, SnapshotChunk, encode_membership, mutant};
-use warlock_store::WriteBack;
+use warlock_store::{Pressure, WriteBack};
 use warlock_wal::SnapshotMeta;
 
 use super::health::Health;
@@ -12,12 +12,15 @@ use super::operating::answer;
 use super::{Effect, Host, HostOptions, count};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::shared::Shared;
+use crate::apply::machine::Machine;
 use crate::apply::runner::BatchRunner;
 use crate::snapshot::backups::Backups;
 use crate::snapshot::job::{Downloader, SnapshotJob, no_snapshot};
 use crate::snapshot::policy::{LogUse, SnapshotPolicy};
 use crate::snapshot::retention::LogRetention;
 use crate::snapshot::transfers::Transfers;
+use crate::snapshot::undo::order::UndoReport;
+use crate::snapshot::undo::watch::FlushWatch;
 use crate::snapshot::write_backs::WriteBacks;
 
 #[derive(Debug)]
@@ -27,6 +30,7 @@ pub(super) struct Snapshots {
     pub(super) log: LogRetention,
     pub(super) transfers: Transfers,
     pub(super) backups: Backups,
+    pub(super) flushes: FlushWatch,
 }
 
 /// The [`Snapshots`], with the other parts of the host on which their decisions depend.
@@ -37,6 +41,7 @@ pub(super) struct Saving<'a> {
     log: &'a mut LogRetention,
     transfers: &'a mut Transfers,
     backups: &'a mut Backups,
+    flushes: &'a mut FlushWatch,
     node: NodeId,
     shared: &'a Shared,
     health: &'a mut Health,
@@ -56,25 +61,36 @@ impl Snapshots {
         let (after, used) = (options.snapshot_after_bytes, shared.store.used_bytes());
         let fallback = options.fallback.filter(|_| !shared.store.has_engine());
         let slots = (options.kept, applied);
+        let mut flushes = FlushWatch::new(options.undo, options.incarnation);
+        let date = shared.store.log_time_us().saturating_add_signed(shared.store.date_ahead_us());
+        flushes.note_state(applied, date);
         Self {
             policy: SnapshotPolicy::new(after, options.memory_max, log_bytes),
             write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes, used),
             log: LogRetention::new(applied, fallback, options.log_start, after),
             transfers: Transfers::default(),
             backups: Backups::default(),
+            flushes,
         }
+    }
+
+    /// Records the flushes of the batch that `machine` has just applied.
+    pub(super) fn note_flushes(&mut self, slot: Slot, machine: &mut Machine) {
+        self.flushes.note_batch(slot, machine.log_time(), &self.log, machine.applier());
     }
 }
 
 impl Host {
     pub(super) fn saving(&mut self) -> Saving<'_> {
-        let Snapshots { policy, write_backs, log, transfers, backups } = &mut self.snapshots;
+        let Snapshots { policy, write_backs, log, transfers, backups, flushes } =
+            &mut self.snapshots;
         Saving {
             policy,
             write_backs,
             log,
             transfers,
             backups,
+            flushes,
             node: self.node,
             shared: &self.shared,
             health: &mut self.health,
@@ -128,6 +144,7 @@ impl Saving<'_> {
         self.transfers.note_receiving(now, slot, offset + bytes.len() as u64, total);
         count(&self.shared.counters.snapshot_received_bytes, bytes.len() as u64);
         if offset == 0 {
+            self.keep_for_undo(out);
             let restore = Box::new(self.runner.machine().applier().restore());
             let feature_version = self.runner.supported();
             let job = SnapshotJob::Begin { slot, total, restore, feature_version };
@@ -178,6 +195,9 @@ impl Saving<'_> {
         ballot: Ballot,
         out: &mut Vec<Effect>,
     ) {
+        if self.flushes.note_tick() {
+            self.keep_for_undo(out);
+        }
         if self.shared.store.has_engine() {
             let (used, needs_space) =
                 (self.shared.store.used_bytes(), self.health.capacity.wants_snapshot(log.held));
@@ -215,7 +235,7 @@ impl Saving<'_> {
         }
         let has_engine = self.shared.store.has_engine();
         let is_needed = !has_engine && self.needs_snapshot(log);
-        if !is_needed && !self.policy.is_wanted(self.shared) {
+        if !(is_needed || self.policy.is_wanted(self.shared)) || !self.flushes.admit_state() {
             return;
         }
         let log_bytes = self.policy.growth(log);
@@ -223,6 +243,7 @@ impl Saving<'_> {
         self.health.capacity.note_snapshot();
         self.policy.note_started(now, log, self.shared);
         let meta = self.snapshot_meta(ballot);
+        self.note_state(&meta, out);
         let stream = Box::new(self.runner.machine().applier().snapshot());
         if has_engine {
             self.write_backs.note_snapshot(meta.slot, None);
@@ -235,7 +256,9 @@ impl Saving<'_> {
         let (applied, is_replay_slow) = (self.runner.applied(), self.policy.is_replay_slow(0));
         let Some(applier) = self.runner.applier() else { return };
         out.extend(applier.sweep().map(|sweep| Effect::Snapshot(SnapshotJob::Sweep(sweep))));
-        if !self.write_backs.is_due(applied, applier, is_replay_slow) {
+        if !self.write_backs.is_due(applied, applier, is_replay_slow)
+            || (applier.pressure() == Pressure::Low && !self.flushes.admit_state())
+        {
             return;
         }
         let store = self.shared.store.clone();
@@ -243,6 +266,7 @@ impl Saving<'_> {
             return;
         };
         let meta = self.snapshot_meta(self.write_backs.ballot());
+        self.note_state(&meta, out);
         let job = self.write_backs.begin(&meta, self.runner.machine().applier());
         self.policy.forget_work();
         self.health.capacity.note_snapshot();
@@ -306,9 +330,27 @@ impl Saving<'_> {
         let lagging = self.health.overview.lowest_needed(now, self.log.start());
         let for_peers = lagging.into_iter().chain(self.transfers.lowest_slot());
         let for_peers = for_peers.filter(|_| self.log.may_keep(log.held));
-        let needed = for_peers.chain(self.write_backs.needed(now)).min();
+        let needed =
+            for_peers.chain(self.write_backs.needed(now)).chain(self.flushes.needed()).min();
         let needed = needed.filter(|_| !self.health.capacity.is_disk_short());
         out.extend(self.log.truncate(needed).map(Effect::Truncate));
+    }
+
+    /// Records a new stored state. Call it before the effects that replace older ones.
+    pub(super) fn note_state(&mut self, meta: &SnapshotMeta, out: &mut Vec<Effect>) {
+        self.keep_for_undo(out);
+        self.flushes.note_state(meta.slot, meta.log_time.date_micros());
+    }
+
+    /// Publishes how far back `recover --before` reaches.
+    pub(super) fn publish_reach(&mut self, report: &UndoReport) {
+        self.flushes.publish(report, self.log.oldest_state(), self.shared);
+    }
+
+    fn keep_for_undo(&mut self, out: &mut Vec<Effect>) {
+        if let Some((order, terms)) = self.flushes.take_order() {
+            out.push(Effect::Snapshot(SnapshotJob::KeepForUndo(order, terms)));
+        }
     }
 
     /// Whether a node without an engine needs a snapshot for its own sake.

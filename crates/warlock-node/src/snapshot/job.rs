@@ -6,6 +6,7 @@ use warlock_store::{Replaced, Restore, Restored, SnapshotStream, Sweep, WriteBac
 use warlock_wal::SnapshotMeta;
 
 use crate::api::worker::ConnectionId;
+use crate::snapshot::undo::order::{UndoOrder, UndoReport, UndoTerms};
 
 /// A peer or client that copies a snapshot of this node, part by part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -87,12 +88,16 @@ pub enum SnapshotJob {
     Probe,
     /// Remove all snapshots but this one, if it is in order: the disk is nearly full.
     KeepOnly(Slot),
-    /// Set space aside for a full disk.
+    /// Keep the state and the log from before these flushes.
+    KeepForUndo(Box<UndoOrder>, UndoTerms),
+    /// Set space aside for a full disk, and drop the undo points that are too old or in the way.
     Reserve {
         /// Bytes in all.
         wanted: u64,
         /// Bytes of that for the next snapshot.
         kept: u64,
+        /// What bounds the undo points.
+        undo: UndoTerms,
     },
 }
 
@@ -166,7 +171,11 @@ pub enum SnapshotEvent {
         wanted: u64,
         /// Bytes there are.
         held: u64,
+        /// The undo points that are left.
+        undo: UndoReport,
     },
+    /// The result of [`SnapshotJob::KeepForUndo`].
+    KeptForUndo(UndoReport),
 }
 
 impl SnapshotEvent {

@@ -7,5 +7,6 @@ pub(crate) mod job;
 pub(crate) mod policy;
 pub(crate) mod retention;
 pub(crate) mod transfers;
+pub(crate) mod undo;
 pub(crate) mod worker;
 pub(crate) mod write_backs;

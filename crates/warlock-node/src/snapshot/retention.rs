@@ -94,6 +94,11 @@ impl LogRetention {
         self.covered
     }
 
+    /// The oldest stored state from which the log leads to the present.
+    pub(crate) fn oldest_state(&self) -> Slot {
+        self.fallback.unwrap_or(self.covered).max(self.start)
+    }
+
     pub(crate) const fn start(&self) -> Slot {
         self.start
     }

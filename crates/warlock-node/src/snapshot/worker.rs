@@ -16,6 +16,8 @@ use warlock_wal::{
 use crate::apply::runner::outdated;
 use crate::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
 use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
+use crate::snapshot::undo::keeper::UndoKeeper;
+use crate::snapshot::undo::order::UndoTerms;
 
 /// What a probe reads.
 const PROBE_BYTES: usize = 4096;
@@ -28,6 +30,10 @@ pub struct SnapshotWorker<D: Disk> {
     taking: Option<Taking<D>>,
     /// As long as there is something to remove from the engine.
     sweeping: Option<Sweep>,
+    undo: UndoKeeper<D>,
+    /// The arguments of a write-back that waits for a copy of the engine: after it, a restart could
+    /// not repeat the copy. If memory runs short, the applier writes it itself.
+    postponed: Option<(Slot, WriteBack, Slot)>,
     receiving: Option<Receiving<D>>,
     /// It was refused, as the host knows; the rest of it may still come.
     is_refused: bool,
@@ -63,8 +69,10 @@ struct Serving<D: Disk> {
 impl<D: Disk> SnapshotWorker<D> {
     /// A worker for the snapshots and the log of one data directory.
     #[must_use]
-    pub const fn new(snapshots: Snapshots<D>) -> Self {
+    pub fn new(snapshots: Snapshots<D>) -> Self {
         Self {
+            undo: UndoKeeper::new(snapshots.clone()),
+            postponed: None,
             snapshots,
             jobs: VecDeque::new(),
             taking: None,
@@ -95,13 +103,18 @@ impl<D: Disk> SnapshotWorker<D> {
     /// Whether there is nothing to do.
     #[must_use]
     pub fn is_idle(&self) -> bool {
-        self.jobs.is_empty() && self.taking.is_none() && self.sweeping.is_none()
+        self.jobs.is_empty()
+            && self.taking.is_none()
+            && self.sweeping.is_none()
+            && !self.is_copying()
     }
 
     /// Whether the only work is a snapshot that is not urgent.
     #[must_use]
     pub fn is_in_no_hurry(&self) -> bool {
-        self.jobs.is_empty() && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent())
+        self.jobs.is_empty()
+            && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent())
+            && !self.is_copying()
     }
 
     /// Does one step, and returns its result for the host, if any.
@@ -111,11 +124,26 @@ impl<D: Disk> SnapshotWorker<D> {
         if is_short && let Some(job) = self.jobs.pop_front() {
             return self.begin(job);
         }
+        if let Some((slot, job, log_start)) = self.postponed.take_if(|_| !self.undo.needs_engine())
+        {
+            return Some(self.write_back(slot, job, log_start));
+        }
+        // A restart from a later snapshot could not repeat the copy, so that waits too.
+        let taking = self.taking.as_ref().map(|taking| taking.slot);
+        if self.undo.copying().is_some_and(|base| taking.is_none_or(|slot| base < slot)) {
+            self.undo.copy_some();
+            return None;
+        }
         if self.taking.is_none() {
             // After a failure the next write-back goes on with it.
             self.sweeping.take_if(|sweep| !sweep.step().unwrap_or(false));
         }
         self.go_on_taking()
+    }
+
+    /// Whether a copy of the engine, or the write-back that waits for it, is unfinished.
+    fn is_copying(&self) -> bool {
+        self.undo.copying().is_some() || self.postponed.is_some()
     }
 
     fn begin(&mut self, job: SnapshotJob) -> Option<SnapshotEvent> {
@@ -125,6 +153,12 @@ impl<D: Disk> SnapshotWorker<D> {
                 Err(error) => return Some(SnapshotEvent::Failed(error.to_string())),
             },
             SnapshotJob::WriteBack { slot, job, log_start } => {
+                // One that is still postponed was written by the applier, so waiting is in vain.
+                if self.postponed.take().is_none() && self.undo.needs_engine() {
+                    self.postponed = Some((slot, job, log_start));
+                    return None;
+                }
+                self.undo.note_engine_replaced();
                 return Some(self.write_back(slot, job, log_start));
             }
             SnapshotJob::Sweep(sweep) => self.sweeping = Some(sweep),
@@ -165,20 +199,34 @@ impl<D: Disk> SnapshotWorker<D> {
                 }
                 return Some(SnapshotEvent::Alone { slot, is_good: kept.is_ok() });
             }
-            SnapshotJob::Reserve { wanted, kept } => {
-                let held = self.snapshots.disk().reserve(wanted, kept).unwrap_or_else(|error| {
-                    let error = error.to_string();
+            SnapshotJob::KeepForUndo(order, terms) => {
+                self.undo.keep(&order, &terms);
+                return Some(SnapshotEvent::KeptForUndo(self.undo.report()));
+            }
+            SnapshotJob::Reserve { wanted, kept, undo } => {
+                return Some(self.reserve(wanted, kept, &undo));
+            }
+        }
+        None
+    }
+
+    fn reserve(&mut self, wanted: u64, kept: u64, terms: &UndoTerms) -> SnapshotEvent {
+        let held = loop {
+            match self.snapshots.disk().reserve(wanted, kept).map_err(|error| error.to_string()) {
+                Ok(held) if held < wanted && self.undo.give_way(terms) => {}
+                Ok(held) => break held,
+                Err(error) => {
                     // It is tried every second.
                     if self.unreserved != error {
                         tracing::warn!(%error, "cannot set space aside for a full disk");
                         self.unreserved = error;
                     }
-                    0
-                });
-                return Some(SnapshotEvent::Reserved { wanted, held });
+                    break 0;
+                }
             }
-        }
-        None
+        };
+        self.undo.review(terms);
+        SnapshotEvent::Reserved { wanted, held, undo: self.undo.report() }
     }
 
     fn write_back(&self, slot: Slot, job: WriteBack, log_start: Slot) -> SnapshotEvent {

@@ -13,4 +13,5 @@ mod rig;
 mod rollback;
 mod starts;
 mod transfer;
+mod undo;
 mod upgrade;

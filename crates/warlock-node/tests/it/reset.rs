@@ -51,6 +51,7 @@ impl Follower {
             long_batch: usize::MAX,
             memory_max: u64::MAX,
             log_reserve_bytes: 0,
+            undo: crate::rig::UNDO,
             snapshot_after_bytes: u64::MAX,
             log_start: Slot::new(log_start),
             fallback: None,

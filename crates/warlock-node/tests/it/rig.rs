@@ -13,7 +13,7 @@ use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundin
 use warlock_node::{
     Control, Effect, Fatal, Host, HostOptions, LogUse, Machine, Overview, PeerFacts, Recovery,
     RecoveryOptions, Shared, SnapshotJob, SnapshotWorker, StartRegister, TICK, ToAcceptor,
-    ToLeader, ToReplica, Work,
+    ToLeader, ToReplica, UndoLimits, Work,
 };
 use warlock_paxos::{
     Ballot, Fault, FeatureVersion, Incarnation, Instant, LogTime, Membership, Message, Node,
@@ -31,6 +31,9 @@ const WAITS_MAX: u32 = 600;
 const NODE: NodeId = NodeId::new(1);
 
 const SEGMENT_BYTES: u64 = 1024 * 1024;
+
+pub(crate) const UNDO: UndoLimits =
+    UndoLimits { time: Span::from_millis(600_000), bytes_max: SEGMENT_BYTES };
 
 #[derive(Clone, Debug)]
 struct Clock(Arc<AtomicU64>);
@@ -104,6 +107,7 @@ impl Rig {
                 long_batch: usize::MAX,
                 memory_max: u64::MAX,
                 snapshot_after_bytes,
+                undo: UNDO,
                 log_reserve_bytes: 2 * SEGMENT_BYTES,
                 log_start,
                 fallback,

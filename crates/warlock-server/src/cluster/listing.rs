@@ -47,7 +47,11 @@ pub(crate) fn list(
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(OfflineError::Refused(ListingError::Output(error)))
         }
-        Ok(()) | Err(_) => Ok(history.notes().chain([history.reach().to_string()]).collect()),
+        Ok(()) | Err(_) => {
+            // The listing does not show a flush that a script has called.
+            let flushes = history.flushes().iter().map(ToString::to_string);
+            Ok(history.notes().chain(flushes).chain([history.reach().to_string()]).collect())
+        }
     }
 }
 

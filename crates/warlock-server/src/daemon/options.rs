@@ -6,7 +6,7 @@ use std::time::Duration;
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
 use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
-use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits};
+use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits, UndoLimits};
 use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId, Span, Support};
 use warlock_wal::FsDisk;
 
@@ -31,6 +31,10 @@ pub(super) fn host_options(
         long_command: LONG_COMMAND,
         long_batch: LONG_BATCH,
         snapshot_after_bytes: directory::snapshot_after_bytes(settings),
+        undo: UndoLimits {
+            time: span(settings.wal.undo_time),
+            bytes_max: settings.wal.undo_bytes_max,
+        },
         memory_max: settings.backend.memory_max,
         log_reserve_bytes: 2 * directory::segment_bytes(settings, recovery.snapshots.disk()),
         log_start: recovery.log_start,

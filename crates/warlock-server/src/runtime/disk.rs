@@ -224,6 +224,7 @@ impl SnapshotHandle {
                 | SnapshotJob::WriteBack { .. }
                 | SnapshotJob::Sweep(_)
                 | SnapshotJob::KeepOnly(_)
+                | SnapshotJob::KeepForUndo(..)
                 | SnapshotJob::Reserve { .. }
         );
         let jobs = if takes { &self.takes } else { &self.others };

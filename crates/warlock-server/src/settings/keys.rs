@@ -566,4 +566,16 @@ const DEFAULTS: &[Key] = &[
         kind: Kind::Size(MIB, 1024 * GIB),
         standard: Standard::Default("268435456"),
     },
+    Key {
+        path: "wal.undo_seconds",
+        comment: "Seconds for which a FLUSHALL or FLUSHDB can be undone. 0 keeps no files for it.",
+        kind: Kind::Time(0, 365 * 24 * 3600, Seconds),
+        standard: Standard::Default("86400"),
+    },
+    Key {
+        path: "wal.undo_bytes_max",
+        comment: "Most bytes kept to undo flushes. They never take over half of the free space.",
+        kind: Kind::Size(MIB, 1024 * 1024 * GIB),
+        standard: Standard::Default("68719476736"),
+    },
 ];

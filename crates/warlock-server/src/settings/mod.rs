@@ -310,6 +310,10 @@ pub struct WalSettings {
     /// A snapshot is taken, and the log below it dropped, when the log is this many bytes longer
     /// than the last snapshot needs.
     pub snapshot_after_bytes: u64,
+    /// For how long the state before a flush is kept.
+    pub undo_time: Duration,
+    /// The most bytes that are kept for that.
+    pub undo_bytes_max: u64,
 }
 
 impl Settings {
@@ -371,6 +375,8 @@ impl Settings {
             wal: WalSettings {
                 segment_bytes: values.number("wal.segment_bytes"),
                 snapshot_after_bytes: values.number("wal.snapshot_after_bytes"),
+                undo_time: Duration::from_secs(values.number("wal.undo_seconds")),
+                undo_bytes_max: values.number("wal.undo_bytes_max"),
             },
             warnings,
         }

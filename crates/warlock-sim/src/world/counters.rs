@@ -347,13 +347,19 @@ counters! {
     etcd_found_compacted,
     /// Calls that were refused because their lease was over.
     etcd_leases_over,
+    /// Flushes before the start of a node's log, for which it still had the state.
+    flushes_undone,
+    /// Nodes with a memory error that were repaired because all others waited for them.
+    memory_repaired,
     /// Events of the simulation.
     events,
 }
 
 /// Counters that may stay at zero over many runs, each with the reason.
-const RARE: [(&str, &str); 1] =
-    [("faulty_refused", "an operator must ask for the change that a faulty node forbids")];
+const RARE: [(&str, &str); 2] = [
+    ("faulty_refused", "an operator must ask for the change that a faulty node forbids"),
+    ("memory_repaired", "all other members must need a snapshot of the damaged node"),
+];
 
 impl Counters {
     /// What never happened, though it should have in a batch of runs: nothing was tested of it.

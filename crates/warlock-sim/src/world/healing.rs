@@ -3,6 +3,7 @@
 
 mod contention;
 mod holders;
+mod undo;
 
 use warlock_paxos::NodeId;
 
@@ -42,9 +43,7 @@ impl World {
             let at = self.time + self.random.below(10 * MILLISECOND);
             self.queue.push(at, Event::Start { node: index });
         }
-        if !self.right_memories()? {
-            return Ok(());
-        }
+        self.right_memories()?;
         let healed = self.time;
         self.trace.line(healed, "world", || String::from("all faults end"));
         let bounds = LivenessBounds { serve_ns: SERVE, converge_ns: u64::MAX };
@@ -57,7 +56,7 @@ impl World {
         }
         liveness.check(self.time)?;
         self.settle_membership()?;
-        let healthy = self.time;
+        let (healthy, calm) = (self.time, self.calm_since_now());
         self.run_until(healthy + CALM_WORK, |_| false)?;
         self.settle_membership()?;
         self.finish_clients()?;
@@ -65,6 +64,7 @@ impl World {
         self.close_actors(healthy)?;
         self.contend()?;
         self.converge()?;
+        self.undo_flushes(calm)?;
         self.follow_priorities()?;
         self.lose_a_holder()
     }

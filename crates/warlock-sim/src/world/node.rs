@@ -8,6 +8,7 @@ pub(super) mod front;
 mod lease;
 pub(super) mod log;
 pub(super) mod peers;
+mod repair;
 mod roles;
 pub(super) mod start;
 pub(super) mod timing;

@@ -50,6 +50,7 @@ impl World {
                     self.observe_decided(id, *slot, batch);
                 }
                 let hash = xxh3_64(batch.as_bytes());
+                self.checks.log.entry(*slot).or_insert_with(|| batch.clone());
                 let agreed = self.checks.agreement.observe_decided(id, *slot, hash);
                 self.note(agreed);
                 if is_first {

@@ -20,7 +20,7 @@ use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
-use crate::status::{EtcdStatus, MembershipFacts, MemoryStatus, Status};
+use crate::status::{EtcdStatus, MembershipFacts, MemoryStatus, RollbackStatus, Status};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
@@ -131,7 +131,8 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let (warnings, certificates) =
         (call.node.shared.warnings(), call.node.shared.certificate_notices(&status));
     let etcd = call.node.shared.etcd_status();
-    json(&StatusReply { status, memory, etcd, warnings, certificates }, call)
+    let rollback = call.node.shared.rollback.lock().clone();
+    json(&StatusReply { status, memory, etcd, rollback, warnings, certificates }, call)
 }
 
 /// The reply to `WARLOCK STATUS`.
@@ -142,6 +143,8 @@ struct StatusReply {
     memory: MemoryStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     etcd: Option<EtcdStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rollback: Option<RollbackStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

@@ -22,7 +22,11 @@ pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(f, "  {count} {command}")?;
     }
     if dropped.unreadable > 0 {
-        writeln!(f, "  and those of {} slots that cannot be read here", dropped.unreadable)?;
+        writeln!(
+            f,
+            "  and those of {} slots that are gone or cannot be read here",
+            dropped.unreadable
+        )?;
     }
     write_excerpt("lock requests, whose grants are forgotten", &dropped.grants, f)?;
     if dropped.key_locks.total > 0 {
@@ -35,7 +39,10 @@ pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
     for command in &dropped.security {
         writeln!(f, "  {}", Line(command))?;
     }
-    if !dropped.security.is_empty() {
+    if dropped.may_lack_security {
+        writeln!(f, "  and any in the slots that are gone: users or security have changed since")?;
+    }
+    if !dropped.security.is_empty() || dropped.may_lack_security {
         writeln!(f, "  Repeat them: until then the earlier users, passwords and rights apply.")?;
     }
     let (holders, waiters): (Vec<_>, Vec<_>) =

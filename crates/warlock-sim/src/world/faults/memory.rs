@@ -122,9 +122,8 @@ impl World {
     }
 
     /// No wrong state lasts where all nodes answer, unless its node has become the only voter, whom
-    /// nobody may be left to contradict: it ends with the next start. Returns false if the cluster
-    /// cannot heal, because the simulator withholds the snapshot that all others need.
-    pub(in super::super) fn right_memories(&mut self) -> Result<bool, Violation> {
+    /// nobody may be left to contradict: it ends with the next start.
+    pub(in super::super) fn right_memories(&mut self) -> Result<(), Violation> {
         for index in 0..self.nodes.len() {
             let is_to_come = self.nodes[index].process.is_some() && !self.is_wrong(index);
             self.nodes[index].memory_error.slot =
@@ -144,11 +143,13 @@ impl World {
         if is_alone(self) {
             let wrong = (0..self.nodes.len()).filter(|&index| self.is_wrong(index));
             wrong.collect::<Vec<_>>().into_iter().for_each(|index| self.recompute(index));
-            return Ok(true);
+            return Ok(());
         }
-        let Some(index) = find(self) else { return Ok(true) };
+        let Some(index) = find(self) else { return Ok(()) };
         if self.is_awaited_by_all(index)? {
-            return Ok(false);
+            self.repair_memory(index);
+            self.served = None;
+            return Ok(());
         }
         let id = self.nodes[index].id;
         let sentence = format!("nobody notices that the state of {id} is wrong");
@@ -174,4 +175,39 @@ fn hidden_write(value: &str) -> Bytes {
     let mut commands = Vec::new();
     entry::encode(entry::Head::command(HIDDEN), words.into_iter(), &mut commands);
     commands.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Options;
+
+    /// A cluster of three without other faults, in which two need the snapshot of a wrong node.
+    /// They may do without if its log is still complete.
+    fn behind_wrong_node(seed: u64) -> World {
+        let options = Options { nodes: Some(3), changes: Some(false), ..Options::default() };
+        let mut world = World::new(seed, &options);
+        world.is_calm = true;
+        world.run_until(5 * SECOND, |_| false).unwrap();
+        world.nodes[0].memory_error = MemoryError { slot: Some(Slot::FIRST), is_on_disk: true };
+        for index in [1, 2] {
+            let applied = world.nodes[index].process.as_ref().unwrap().host.applied();
+            world.reset_node(index, applied);
+        }
+        world.run_until(7 * SECOND, |_| false).unwrap();
+        world
+    }
+
+    #[test]
+    fn a_run_that_waits_for_a_wrong_node_still_gets_its_final_checks() {
+        let is_stuck = |world: &World| {
+            let mut others = world.nodes[1..].iter().filter_map(|node| node.process.as_ref());
+            others.all(|process| process.host.applied() == Slot::FIRST)
+        };
+        let mut world = (1..50).map(behind_wrong_node).find(is_stuck).unwrap();
+        world.heal().unwrap();
+        assert_eq!(world.counters.memory_repaired, 1);
+        assert!(world.is_auditing);
+        world.judge_history().unwrap();
+    }
 }

@@ -14,7 +14,7 @@ use warlock_wal::{Disk, DiskFile, FaultyDisk};
 
 use super::super::World;
 
-const FILE: &str = "engine";
+pub(super) const FILE: &str = "engine";
 const NEXT: &str = "engine.next";
 
 impl World {

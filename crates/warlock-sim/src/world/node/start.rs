@@ -23,10 +23,10 @@ use super::{Process, engine};
 
 /// Parts of a simulated state machine: several, so that commands touch more than one of them, and
 /// no more, because a process begins with making them.
-const SHARDS: usize = 16;
+pub(super) const SHARDS: usize = 16;
 
 /// The name of every simulated cluster.
-const CLUSTER: &str = "sim";
+pub(super) const CLUSTER: &str = "sim";
 
 impl World {
     /// The spans of the protocol: the defaults, which is what runs.
@@ -189,6 +189,7 @@ impl World {
             long_batch,
             memory_max: self.profile.cast.memory_max(),
             snapshot_after_bytes: self.profile.snapshot_after,
+            undo: Self::undo_limits(index),
             log_reserve_bytes: 2 * self.profile.segment_bytes,
             log_start: recovery.log_start,
             fallback: recovery.fallback,
