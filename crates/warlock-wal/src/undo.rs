@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 use bytes::{Buf, BufMut, TryGetError};
 use warlock_paxos::Slot;
 
+use crate::disk::unreadable::read_lossy;
 use crate::disk::{Disk, DiskFile, block};
 use crate::error::{Doing, IoError};
 use crate::identity::Owner;
@@ -200,7 +201,7 @@ impl<D: Disk> UndoFiles<'_, D> {
             other => other.doing("open", UNDO_POINTS_FILE)?,
         };
         let mut bytes = vec![0; LIST_BYTES_MAX];
-        let filled = file.read_at(&mut bytes, 0).doing("read", UNDO_POINTS_FILE)?;
+        let filled = read_lossy(&file, &mut bytes, 0).doing("read", UNDO_POINTS_FILE)?;
         Ok(block::find(&bytes[..filled], MAGIC, block::HEAD_LENGTH).and_then(decode_list))
     }
 
