@@ -51,8 +51,8 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       MiB of memory, it is stopped and rolled back. Memory is counted during \
                       garbage collection, so a script may reach twice the limit. The scripts of \
                       one transaction share that memory: their replies count towards it, and so \
-                      does the data that they add beyond their arguments. A script gets `-BUSY` if \
-                      earlier scripts in its batch ran too long. `INFO` and the like describe \
+                      does the data that they add beyond their arguments. \
+                      `INFO` and the like describe \
                       [the cluster](../operating/redis-dashboards.md#info-in-a-script), \
                       not a node. Only the declared keys of a script are tracked. Lua \
                       differs as follows: `pairs` iterates in insertion order; `table.sort` is \
