@@ -6,6 +6,7 @@
 #   scripts/python.sh --test [OPTION...]  the tests of the installed wheel, with options of pytest
 #   scripts/python.sh --full              their long forms, also with the oldest redis-py
 #   scripts/python.sh --install           only installs the tools and the wheel
+#   scripts/python.sh --record COMMIT     records a release: see docs/internals/releases.md
 #
 # WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, because
 # they run the fault scenarios against the TypeScript client too.
@@ -51,6 +52,16 @@ install_from_git() { # directory, other requirements...
     pip install --target "$@" "git+file://$scratch/repository#subdirectory=$PACKAGE"
 }
 
+record() { # commit
+    local url
+    url="git+file://$PWD@$(git rev-parse "$1")#subdirectory=$PACKAGE"
+    pip install --no-deps --target "$scratch/released" "$url"
+    echo "# Recorded from $1 by scripts/python.sh. Do not edit." >"$scratch/list"
+    echo "install $PACKAGE" >>"$scratch/list"
+    PYTHONPATH=$scratch/released "$tools/bin/python" $PACKAGE/tests/interface.py >>"$scratch/list"
+    cp "$scratch/list" "tests/releases/$1/python.list"
+}
+
 pytest() { timeout --foreground 1800 "$tools/bin/pytest" --quiet $PACKAGE/tests "$@"; }
 
 run_tests() { # the tests to repeat with the oldest redis-py, options of pytest...
@@ -67,10 +78,14 @@ run_tests() { # the tests to repeat with the oldest redis-py, options of pytest.
 case "${1:-}:$#" in
     :0) install_tools; lint ;;
     --install:1) install_tools; install_wheel ;;
-    --test:*) install_tools; run_tests "redis_py or awaited or without_channels" "${@:2}" ;;
+    --test:*)
+        install_tools
+        run_tests "redis_py or awaited or without_channels or test_releases" "${@:2}"
+        ;;
+    --record:2) install_tools; record "$2" ;;
     --full:1) install_tools; FULL=1 run_tests test_ ;;
     *)
-        echo "usage: scripts/python.sh [--test [OPTION...] | --full | --install]" >&2
+        echo "usage: scripts/python.sh [--test [OPTION...] | --full | --install | ...]" >&2
         exit 2
         ;;
 esac

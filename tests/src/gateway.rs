@@ -230,6 +230,19 @@ impl Http {
         Ok(response)
     }
 
+    /// Reads the head of the next response and, if it is a stream, at least `count` of its lines.
+    ///
+    /// # Errors
+    /// They do not come.
+    pub fn receive_lines(&mut self, count: usize) -> io::Result<Response> {
+        let mut response = self.head()?;
+        if response.header("transfer-encoding").is_none() {
+            return self.body(&mut response).map(|()| response);
+        }
+        while response.text().matches('\n').count() < count && self.chunk(&mut response.body)? {}
+        Ok(response)
+    }
+
     /// Sends `GET` for an event stream, and reads the head of the response.
     ///
     /// # Errors

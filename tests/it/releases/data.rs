@@ -6,7 +6,7 @@ use warlock_support::needs;
 use warlock_tests::WallClock;
 use warlock_tests::releases::Release;
 use warlock_tests::releases::data::{self, BACKENDS, PARTS};
-use warlock_tests::releases::state::Kinds;
+use warlock_tests::releases::state::{Kinds, tokens};
 use warlock_tests::{Cluster, Node, Process, Programs, eventually, warlockd};
 
 /// The releases that have recorded directories. Those of the first release need `warlockd migrate`
@@ -37,6 +37,10 @@ fn assert_contents(node: &Node, release: &Release, written_on: &str) {
 fn assert_usable(node: &Node, kinds: Kinds) {
     if kinds.has_feeds() {
         assert_feeds_continue(node);
+    }
+    if kinds.has_version_3() {
+        assert_leases_end(node);
+        assert_compact_forms_grow(node);
     }
     let mut client = node.connect();
     for part in PARTS {
@@ -72,6 +76,40 @@ fn assert_usable(node: &Node, kinds: Kinds) {
     for name in PARTS.map(|part| format!("{part}:by-session")) {
         assert_eq!(client.text(&["EXISTS", &name]), "0");
         assert_eq!(client.text(&["LOCK.LIST", &name]), "[]");
+    }
+}
+
+/// A lease can be renewed, and takes its key along when it is revoked.
+fn assert_leases_end(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        let lease = client.text(&["GET", &format!("{part}:etcd:lease")]);
+        let renewed = client.text(&["ETCD.LEASE", "RENEW", &lease]);
+        let revision = renewed.strip_prefix(&format!("[{lease} 283824000 ")).expect(&renewed);
+        let next = revision.trim_end_matches(']').parse::<u64>().expect("a revision") + 1;
+        client.ok(&["ETCD.LEASE", "REVOKE", &lease]);
+        let found = client.text(&["ETCD.TXN_RO", "GET", &format!("{part}/leased")]);
+        assert_eq!(found, format!("[[] 0 0 {next}]"));
+    }
+}
+
+/// A value at the limit of its compact form keeps its members when it gets one more.
+fn assert_compact_forms_grow(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        for (command, expected) in [
+            ("HSET %:hash more 1", "1"),
+            ("HMGET %:hash element-1 element-128", "[1 128]"),
+            ("SADD %:set element-128 more", "1"),
+            ("SCARD %:set", "129"),
+            ("ZADD %:sorted 0 more", "1"),
+            ("ZRANK %:sorted element-128", "128"),
+            ("SADD %:integers-2 512 70000", "1"),
+            ("SCARD %:integers-2", "513"),
+        ] {
+            let command = command.replace('%', &format!("{part}:compact"));
+            assert_eq!(client.text(&Vec::from_iter(command.split(' '))), expected, "{command}");
+        }
     }
 }
 
@@ -121,7 +159,7 @@ fn a_released_directory_opens_on_its_back_end() {
         let kinds = Kinds::of(release, backend);
         if kinds.has_version_2() {
             let expected = release.lines(&format!("data/{backend}-cluster.list"));
-            assert_eq!(data::cluster_contents(cluster.node(1)), expected);
+            assert_eq!(data::cluster_contents(cluster.node(1), kinds), expected);
         }
         assert_usable(cluster.node(1), kinds);
     }
@@ -195,6 +233,10 @@ fn a_released_backup_is_restored_onto_each_back_end() {
         cluster.node_mut(1).start();
         cluster.await_ready();
         assert_contents(cluster.node(1), release, from);
-        assert_usable(cluster.node(1), Kinds::of(release, from));
+        let kinds = Kinds::of(release, from);
+        for part in PARTS.into_iter().filter(|_| kinds.has_version_3()) {
+            assert_eq!(tokens::statuses(cluster.node(1), part), [401; 3], "a restore ends tokens");
+        }
+        assert_usable(cluster.node(1), kinds);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use warlock_tests::releases::{Release, http, names, replies, rust};
+use warlock_tests::releases::{Release, etcd, http, names, replies, rust};
 use warlock_tests::{Process, Programs, warlockd};
 
 /// Fails with everything that a release has lost, by name.
@@ -70,6 +70,21 @@ fn a_changed_http_response_is_reported_by_name() {
         lost,
         ["http GET /v1/keys/a: status 200", "http GET /v1/keys/a: $.status is string"]
     );
+}
+
+#[test]
+fn every_released_etcd_response_is_the_same() {
+    assert_nothing_lost(|release| match release.feature_version() {
+        Some(3..) => etcd::replay(&Programs::current(), &release.lines("etcd.list")),
+        _ => Vec::new(),
+    });
+}
+
+#[test]
+fn a_changed_etcd_response_is_reported_by_name() {
+    let recorded = ["/v3/kv/put {}", "  status 400", "  $1.code = 3", "  $1.code = 4"];
+    let lost = etcd::replay(&Programs::current(), &recorded.map(str::to_owned));
+    assert_eq!(lost, ["etcd /v3/kv/put {}: $1.code = 4"]);
 }
 
 #[test]

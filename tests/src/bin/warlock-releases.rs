@@ -11,6 +11,7 @@ usage: warlock-releases ACTION COMMIT
   build               build the programs of the release, and print their directory
   record-interfaces   write names.list, replies.list and warlock.toml
   record-http         write http.list
+  record-etcd         write etcd.list
   record-rust         write rust.list
   record-data         write data directories, backups and their contents to data/";
 
@@ -25,6 +26,7 @@ fn main() -> ExitCode {
         }
         ["record-interfaces", commit] => Release::at(commit).record_interfaces(),
         ["record-http", commit] => Release::at(commit).record_http(),
+        ["record-etcd", commit] => Release::at(commit).record_etcd(),
         ["record-rust", commit] => Release::at(commit).record_rust(),
         ["record-data", commit] => data::record(&Release::at(commit)),
         _ => {

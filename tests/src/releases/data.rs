@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use super::Release;
 use super::server::elements;
-use super::state::{self, Kinds, web};
+use super::state::{self, Kinds, etcd, tokens, web};
 use crate::machine::run_ok;
 use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually, text};
 
@@ -47,6 +47,9 @@ pub fn cluster(release: &Release, backend: &str) -> Builder {
     let mut builder = Cluster::builder();
     if kinds.has_version_2() {
         builder = builder.with_gateway();
+    }
+    if kinds.has_version_3() {
+        builder = builder.with_etcd();
     }
     if kinds.has_feeds() {
         builder = builder
@@ -97,15 +100,20 @@ pub fn contents(node: &Node, kinds: Kinds) -> Vec<String> {
 
 /// Describes the state that a restore drops, as in `BACKEND-cluster.list`.
 #[must_use]
-pub fn cluster_contents(node: &Node) -> Vec<String> {
+pub fn cluster_contents(node: &Node, kinds: Kinds) -> Vec<String> {
     let mut client = node.connect();
     let describe = |question: &str| {
         let reply = client.text(&Vec::from_iter(question.split(' ')));
         format!("{question}: {}", reply.replace('\n', " ").trim_end())
     };
-    ["WARLOCK CERT CA", "WARLOCK TOKEN LIST", "WARLOCK PRIORITY", "WARLOCK LOCAL-READS LIST"]
-        .map(describe)
-        .into()
+    let questions =
+        ["WARLOCK CERT CA", "WARLOCK TOKEN LIST", "WARLOCK PRIORITY", "WARLOCK LOCAL-READS LIST"];
+    let mut lines = Vec::from(questions.map(describe));
+    for part in PARTS.into_iter().filter(|_| kinds.has_version_3()) {
+        lines.push(etcd::history(&mut client, part));
+        lines.push(format!("reads with the tokens of {part}: {:?}", tokens::statuses(node, part)));
+    }
+    lines
 }
 
 /// Sets the clock of a node to the date at which its unpacked directory was recorded. The recorded
@@ -190,6 +198,9 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
         for line in administration.iter().filter(|_| kinds.has_version_2()) {
             admin(programs, &clock, node, line);
         }
+        if kinds.has_version_3() {
+            tokens::fill(node, part);
+        }
         attached.extend(state::attach_clients(node, part));
         if part == PARTS[0] {
             node.connect().ok(&["SAVE"]);
@@ -197,7 +208,7 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
     }
     release.write_list(&format!("data/{backend}.list"), contents(cluster.node(1), kinds));
     if kinds.has_version_2() {
-        let contents = cluster_contents(cluster.node(1));
+        let contents = cluster_contents(cluster.node(1), kinds);
         release.write_list(&format!("data/{backend}-cluster.list"), contents);
     }
 

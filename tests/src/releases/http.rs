@@ -13,7 +13,7 @@ use super::names::add_json;
 use super::{read_list, records};
 use crate::{Cluster, Process, Programs, Response};
 
-const INDENT: &str = "  ";
+pub(super) const INDENT: &str = "  ";
 const DESCRIPTION: &str = "/openapi.json";
 
 /// Header fields that depend on how the response is transferred.

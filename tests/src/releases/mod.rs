@@ -5,6 +5,7 @@
 mod build;
 mod command_line;
 pub mod data;
+pub mod etcd;
 pub mod http;
 pub mod names;
 pub mod replies;
@@ -62,6 +63,7 @@ impl Release {
             "2296fbd" => None,
             "beb6d3f" => Some(1),
             "e897b023" => Some(2),
+            "585a555a" => Some(3),
             commit => panic!("add {commit} to Release::feature_version"),
         }
     }
@@ -122,6 +124,19 @@ impl Release {
         let differences = http::replay(&programs, &responses);
         assert!(differences.is_empty(), "these vary, so change their requests: {differences:#?}");
         self.write_list("http.list", &responses);
+    }
+
+    /// Writes the responses of the etcd API.
+    ///
+    /// # Panics
+    /// If the programs of the release do not reproduce what was recorded.
+    pub fn record_etcd(&self) {
+        let programs = self.programs();
+        let (_, routes) = sources::etcd_paths(build::sources(&self.commit).path());
+        let responses = etcd::record(&programs, routes);
+        let differences = etcd::replay(&programs, &responses);
+        assert!(differences.is_empty(), "mark these as varying in calls.list: {differences:#?}");
+        self.write_list("etcd.list", &responses);
     }
 
     /// Writes the list of Rust interfaces.

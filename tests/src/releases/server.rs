@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::process::Command;
 use std::time::Duration;
 
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use warlock_resp::Value;
 
+use super::etcd;
 use super::names::add_json;
 use crate::wait::poll;
 use crate::{Client, Cluster, Node, Programs, eventually, text};
@@ -32,6 +33,7 @@ const CALLS: &[(u16, i32, &str)] = &[
     (2, 0, "force-unlock held --reason test"),
     (2, 0, "backup all.backup"),
     (2, 1, "backup all.backup"),
+    (2, 0, "backup . --keep 2"),
     (2, 0, "verify all.backup"),
     (1, 0, "export all.rdb"),
     (1, 0, "upgrade status"),
@@ -153,6 +155,22 @@ pub(super) fn collect_security(programs: &Programs, names: &mut BTreeSet<String>
         .and_then(|()| std::fs::write(site.join("index.html"), "poll"))
         .expect("a file is written");
     add_calls(programs, &cluster, CALLS_FOR_SECURITY, "", names);
+}
+
+/// Adds the metrics and the status of a node that serves the etcd API.
+pub(super) fn collect_etcd(programs: &Programs, names: &mut BTreeSet<String>) {
+    let cluster = Cluster::builder().nodes(1).programs(programs).with_etcd().start();
+    let node = cluster.node(1);
+    etcd::connect(node).json("POST", "/v3/kv/put", &json!({"key": "aw=="})).assert_status(200);
+    eventually("the node reports the key", || match node.metric("warlock_etcd_keys")? {
+        keys if keys > 0.0 => Ok(()),
+        keys => Err(keys.to_string()),
+    });
+    let mut all = BTreeSet::new();
+    add_fields(node, &mut all);
+    add_pages(node, &BTreeSet::new(), &mut all);
+    add_calls(programs, &cluster, &[(1, 0, "status")], "", &mut all);
+    names.extend(all.into_iter().filter(|name| name.contains("etcd")));
 }
 
 /// Gives the cluster something to report. A release that has no locks refuses those commands.

@@ -13,7 +13,8 @@ const TEST_CODE: [&str; 6] =
 /// Words in capitals that begin texts which are not replies.
 const NOT_ERRORS: [&str; 7] = ["HOME", "HTTP", "PEM", "POSIX", "REPLICAOF", "RESP", "TLS"];
 
-/// Adds error prefixes, error codes and environment variables. `names` must have the commands.
+/// Adds error prefixes, error codes, gRPC methods and environment variables. `names` must have the
+/// commands.
 pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
     for line in code(tree, &["errors", "node", "resp", "server", "store"]) {
         for literal in line.split('"').skip(1).step_by(2) {
@@ -34,6 +35,7 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
     for line in code(tree, &["errors"]).iter().filter(|line| line.contains("\" =>")) {
         names.extend(line.split('"').nth(1).map(|code| format!("error-code {code}")));
     }
+    names.extend(etcd_paths(tree).0.iter().map(|method| format!("grpc {method}")));
     for line in code(tree, &CRATES) {
         for call in ["env::var(\"", "env::var_os(\"", ".env(\"", "password_in(\""] {
             names.extend(argument(&line, call).map(|name| format!("variable {name}")));
@@ -45,6 +47,15 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
 pub(super) fn routes(tree: &Path) -> BTreeSet<String> {
     let lines = code(tree, &["server"]);
     lines.iter().filter_map(|line| argument(line, ".route(\"")).map(str::to_owned).collect()
+}
+
+/// The gRPC methods of the etcd API, and its JSON routes below `/v3/`.
+pub(super) fn etcd_paths(tree: &Path) -> (BTreeSet<String>, BTreeSet<String>) {
+    let lines = code(tree, &["etcd"]);
+    // A row of the table of routes has the form `("/etcdserverpb.KV/Put", &["kv/put"], ...`.
+    let rows = lines.iter().filter(|it| argument(it, "(\"/").is_some_and(|it| it.contains("pb.")));
+    let literals = rows.flat_map(|row| row.split('"').skip(1).step_by(2));
+    literals.map(str::to_owned).partition(|path| path.starts_with('/'))
 }
 
 /// Whether `word` is a command, a subcommand or an option: those begin usage texts.

@@ -1,6 +1,9 @@
 //! Writes every kind of state into a cluster, and describes what a cluster holds.
 
+mod compact;
+pub(super) mod etcd;
 mod objects;
+pub mod tokens;
 mod users;
 pub(super) mod web;
 mod yjs;
@@ -73,25 +76,39 @@ const VERSION_2_QUESTIONS: [&str; 2] = [
     "CONFIG GET tls-auth-clients-user tls-clients tls-peers tls-http join-token protected-mode",
 ];
 
+/// Commands of feature version 3, for every back end.
+const VERSION_3_COMMANDS: &str = "CONFIG SET etcd-history-bytes 9mb";
+
 /// Selects the kinds of state that are written and described.
 #[derive(Clone, Copy, Debug)]
 pub struct Kinds {
     /// Includes what the back end `redis` refuses.
     is_native: bool,
     has_version_2: bool,
+    has_version_3: bool,
 }
 
 impl Kinds {
     /// Everything that `release` can store on `backend`.
     #[must_use]
     pub fn of(release: &Release, backend: &str) -> Self {
-        Self { is_native: backend != "redis", has_version_2: release.feature_version() >= Some(2) }
+        Self {
+            is_native: backend != "redis",
+            has_version_2: release.feature_version() >= Some(2),
+            has_version_3: release.feature_version() >= Some(3),
+        }
     }
 
     /// Whether there are users, certificates, apps and Yjs documents.
     #[must_use]
     pub const fn has_version_2(self) -> bool {
         self.has_version_2
+    }
+
+    /// Whether there are etcd keys and leases, stored tokens and compact forms.
+    #[must_use]
+    pub const fn has_version_3(self) -> bool {
+        self.has_version_3
     }
 
     /// Whether there are feeds, shared objects and the registry.
@@ -114,6 +131,7 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
         kinds.is_native.then_some(NATIVE_COMMANDS),
         kinds.has_version_2.then_some(VERSION_2_COMMANDS),
         kinds.has_feeds().then_some(VERSION_2_NATIVE_COMMANDS),
+        kinds.has_version_3.then_some(VERSION_3_COMMANDS),
     ];
     for command in scripts.iter().flatten().flat_map(|script| script.split([';', '\n'])) {
         let word = |word| match word {
@@ -135,6 +153,10 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
     }
     if kinds.has_feeds() {
         objects::fill(&mut client, part);
+    }
+    if kinds.has_version_3 {
+        compact::fill(&mut client, part, kinds);
+        etcd::fill(&mut client, part);
     }
 }
 
@@ -238,6 +260,10 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
     if kinds.has_feeds() {
         questions.push("FEED.LIST".to_owned());
         lines.extend(parts.iter().flat_map(|part| objects::contents(&mut client, part)));
+    }
+    if kinds.has_version_3 {
+        questions.push("CONFIG GET etcd-history-bytes".to_owned());
+        lines.extend(parts.iter().flat_map(|part| etcd::contents(&mut client, part)));
     }
     let sessions = client.ok(&["SESSION.LIST"]);
     questions.extend(elements(&sessions).iter().map(|id| format!("SESSION.INFO {}", text(id))));

@@ -1,0 +1,38 @@
+"""Programs that were written against a release keep working: see docs/internals/releases.md."""
+
+from pathlib import Path
+
+import interface
+import pytest
+
+from warlock_client import Warlock
+
+ROOT = Path(__file__).parents[3]
+RECORDS = ROOT / "tests/releases"
+
+
+def install_urls() -> set[str]:
+    """The `subdirectory` of each git URL from which pip installs the package."""
+    projects = ROOT.glob("crates/*/pyproject.toml")
+    own = (it for it in projects if 'name = "warlock-client"' in it.read_text())
+    return {f"install {it.parent.relative_to(ROOT)}" for it in own}
+
+
+def lost() -> set[str]:
+    current = interface.facts() | install_urls()
+    exceptions = (RECORDS / "exceptions.list").read_text()
+    return {
+        fact
+        for record in RECORDS.glob("*/python.list")
+        for fact in record.read_text().splitlines()[1:]
+        if fact not in current and f"\n{record.parent.name} | {fact} | " not in exceptions
+    }
+
+
+def test_the_package_has_every_released_interface() -> None:
+    assert lost() == set()
+
+
+def test_a_new_required_argument_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Warlock, "election", lambda self, name, term: None)
+    assert lost() == {"warlock_client.Warlock.election(name)"}
