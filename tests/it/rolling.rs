@@ -5,9 +5,11 @@ mod admin;
 mod clients;
 mod contenders;
 mod feature_version;
+mod redis_cli;
 mod security;
 mod tls_and_leases;
 mod upgrade;
+mod workers;
 
 use std::env;
 use std::process::{Command, Output};
@@ -68,7 +70,7 @@ impl Version {
 
 /// The last release, unless `scripts/test-releases --from` has chosen another.
 fn old_release() -> Release {
-    Release::at(env::var("WARLOCK_TEST_RELEASE").as_deref().unwrap_or("e897b023"))
+    Release::at(env::var("WARLOCK_TEST_RELEASE").as_deref().unwrap_or("585a555a"))
 }
 
 fn old_feature_version() -> u32 {

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use warlock_tests::{Cluster, eventually};
+use warlock_tests::{Cluster, Node, eventually};
 
 use super::Version::{self, Manual, New, Old};
-use super::restart_as;
+use super::{old_feature_version, restart_as};
 
 /// Three members and a node that can join. With `Manual`, they stay at the old feature version.
 fn start(nodes: Version) -> Cluster {
@@ -46,18 +46,7 @@ fn operate(admin: Version, nodes: Version) {
     admin.done(node, &["force-unlock", "job", "--reason", "test"]);
 
     let backup = cluster.directory().join("backup").display().to_string();
-    if (admin, nodes) == (Old, New) {
-        // Releases before 0.3.0 save no backup of a newer feature version.
-        let output = admin.admin(node, &["backup", &backup]);
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-        assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));
-        assert!(!Path::new(&backup).exists());
-    } else {
-        assert_eq!(admin.json(node, &["backup", &backup])["keys"], 1);
-        for version in [Old, New] {
-            assert_eq!(version.json(node, &["verify", &backup])["keys"], 1, "{version:?}");
-        }
-    }
+    back_up(admin, nodes, node, &backup);
 
     let follower = cluster.follower();
     admin.done(cluster.node(1), &["transfer-master", &follower.to_string()]);
@@ -75,6 +64,24 @@ fn operate(admin: Version, nodes: Version) {
         Some(3)
     );
     cluster.await_agreement();
+}
+
+fn back_up(admin: Version, nodes: Version, node: &Node, backup: &str) {
+    if (admin, nodes) == (Old, New) && old_feature_version() < 3 {
+        // Releases before 0.3.0 save no backup of a newer feature version.
+        let output = admin.admin(node, &["backup", backup]);
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));
+        assert!(!Path::new(backup).exists());
+    } else if (admin, nodes) == (Old, New) {
+        assert_eq!(admin.json(node, &["backup", backup])["verified"], "checksums");
+        assert_eq!(New.json(node, &["verify", backup])["keys"], 1);
+    } else {
+        assert_eq!(admin.json(node, &["backup", backup])["keys"], 1);
+        for version in [Old, New] {
+            assert_eq!(version.json(node, &["verify", backup])["keys"], 1, "{version:?}");
+        }
+    }
 }
 
 #[test]

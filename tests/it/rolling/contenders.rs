@@ -1,12 +1,13 @@
 //! `redis-cli` clients that contend for one lock, with time limits, through all nodes in turn.
 
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 
 use warlock_tests::{Cluster, eventually};
+
+use super::redis_cli;
 
 /// The `BLOCK` of each client, in milliseconds. The short ones often run out near their turn.
 const TIME_LIMITS_MS: [u32; 3] = [10, 200, 2000];
@@ -91,21 +92,8 @@ impl Drop for Contenders {
 }
 
 impl Shared {
-    /// What `redis-cli` prints. It is an error if the command must be sent to another node.
     fn redis_cli(&self, node: usize, line: &str) -> Result<String, String> {
-        let (address, _) = self.nodes[node];
-        let mut command = Command::new("redis-cli");
-        command.args(["-h", &address.ip().to_string(), "-p", &address.port().to_string()]);
-        let output = command.args(&self.flags).args(line.split(' ')).output();
-        let output = output.map_err(|error| format!("redis-cli: {error}: run scripts/setup"))?;
-        let reply = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        let transient = ["UNKNOWN ", "TRYAGAIN ", "CLUSTERDOWN ", "LOADING ", "UNBLOCKED "];
-        let is_transient = transient.iter().any(|prefix| reply.starts_with(prefix));
-        // A login that failed is reported only on standard error.
-        if is_transient || !output.status.success() || !output.stderr.is_empty() {
-            return Err(format!("{output:?}"));
-        }
-        Ok(reply)
+        redis_cli::run(self.nodes[node].0, &self.flags, line)
     }
 }
 

@@ -116,7 +116,11 @@ fn finish_waits_for_every_member() {
     let released = Old.done(cluster.node(3), &["--version"]);
     assert_eq!(released.split_whitespace().nth(1), Some(version), "{status}");
     assert_finish_refused(cluster.node(1), "n3");
-    assert_etcd_refused(cluster.node(1));
+    if old_feature_version() < 3 {
+        assert_etcd_refused(cluster.node(1));
+    } else {
+        Etcd::of(cluster.node(1)).ok("Put", json!({"key": "key"}));
+    }
 
     // A silent member may have gone back to the old release.
     restart_as(&mut cluster, 3, Manual);

@@ -7,6 +7,7 @@ use warlock_tests::{Cluster, Traffic, eventually};
 use super::Version::{New, Old};
 use super::clients::{HeldLock, Waiters};
 use super::contenders::Contenders;
+use super::workers::Workers;
 use super::{
     NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, old_release,
     restart_as, start_as,
@@ -89,25 +90,31 @@ fn a_redis_cluster_is_upgraded_under_load_with_a_rollback() {
 }
 
 #[test]
-fn redis_cli_clients_contend_for_one_lock_throughout_an_upgrade() {
+fn redis_cli_clients_contend_for_a_lock_and_block_on_queues_throughout_an_upgrade() {
     needs!("redis-cli");
     let mut cluster = old_cluster("memory").start();
     let contenders = Contenders::start(&cluster, &[]);
-    contenders.await_grants(&[1, 2, 3]);
+    let workers = Workers::start(&cluster);
+    let await_progress = |nodes: &[u16]| {
+        contenders.await_grants(nodes);
+        workers.await_jobs(nodes);
+    };
+    await_progress(&[1, 2, 3]);
     for id in 1..=3 {
         // The clients meet an old master, a missing node, and a new master.
         cluster.make_master(id);
-        contenders.await_grants(&[1, 2, 3]);
-        let finished = cluster.node_mut(id).terminate();
+        await_progress(&[1, 2, 3]);
+        let finished = workers.between_pops(|| cluster.node_mut(id).terminate());
         assert_eq!(finished.code, Some(0), "{}", finished.log);
-        contenders.await_grants(&cluster.others(id));
+        await_progress(&cluster.others(id));
         start_as(&mut cluster, id, New);
         cluster.make_master(id);
-        contenders.await_grants(&[1, 2, 3]);
+        await_progress(&[1, 2, 3]);
     }
     await_feature_version(&cluster, &[1, 2, 3], NEWEST);
-    contenders.await_grants(&[1, 2, 3]);
+    await_progress(&[1, 2, 3]);
     contenders.finish();
+    workers.finish();
     cluster.await_agreement();
 }
 
