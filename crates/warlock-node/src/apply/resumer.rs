@@ -58,7 +58,7 @@ impl Resumer {
 
     /// Takes the answer of a worker. It does not count if more replies are about to follow.
     pub(crate) fn note_room(&mut self, connections: Vec<ConnectionId>) {
-        if self.ticket.is_none() {
+        if self.ticket.is_none() && !self.is_idle() {
             self.ready.extend(connections);
         }
     }

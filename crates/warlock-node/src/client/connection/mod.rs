@@ -176,6 +176,7 @@ impl Connection {
         if self.pipeline.output.is_oversized() {
             self.pipeline.output.shrink(self.may_resume(turn));
         }
+        self.pipeline.resume_if_drained(turn);
         turn.stats.count_output(sent);
         self.client().note_output(sent);
         Ok(())

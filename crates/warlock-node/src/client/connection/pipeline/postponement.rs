@@ -4,7 +4,7 @@ use warlock_store::Class;
 use warlock_store::entry::EntryId;
 
 use super::Pipeline;
-use crate::api::worker::Postponement;
+use crate::api::worker::{Postponement, WorkerRequest};
 use crate::client::connection::queues::postponed::Reply;
 use crate::client::limits::STARVED_MAX;
 use crate::client::worker::Turn;
@@ -37,7 +37,21 @@ impl Pipeline {
         let since = self.postponed.starved_since.unwrap_or(turn.now);
         let is_starved = turn.memory.is_crowded() && turn.now.since(since) < STARVED_MAX;
         self.postponed.starved_since = is_starved.then_some(since);
-        has_room && !is_starved && !turn.orders.pauses(Class::Write)
+        let is_ready = has_room && !is_starved && !turn.orders.pauses(Class::Write);
+        self.postponed.awaits_reader = !is_ready && self.output.pending() > 0;
+        is_ready
+    }
+
+    /// Has a paused connection resumed as soon as its client has read all replies. Such a client
+    /// holds memory only briefly, so it does not wait for those that hold much.
+    #[inline]
+    pub(crate) fn resume_if_drained(&mut self, turn: &mut Turn) {
+        if self.postponed.awaits_reader && self.output.pending() == 0 {
+            self.postponed.awaits_reader = false;
+            if !turn.orders.pauses(Class::Write) {
+                turn.batcher.ask(|_| WorkerRequest::Resume(vec![self.state.id]));
+            }
+        }
     }
 
     /// Keeps the answer to the oldest command that has none, behind the postponed ones.

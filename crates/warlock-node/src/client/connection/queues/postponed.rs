@@ -16,6 +16,8 @@ pub(crate) struct Postponed {
     bytes: usize,
     /// Since when the connection has waited for the memory of its worker.
     pub(crate) starved_since: Option<Instant>,
+    /// It was not resumed, and had unsent replies then.
+    pub(crate) awaits_reader: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
