@@ -28,7 +28,8 @@ The page is generated from the command tables of these servers. Do not edit it; 
 **Work limit.** Every node executes each write, and later writes wait for it. A command is therefore
 rejected if it would process more than about 8 million elements, and a transaction at 2 million. A
 long element counts as several. With `backend.memory_max` below 2 GiB, the limit for a command is
-lower, down to that of a transaction.
+lower, down to that of a transaction. A search that ends early, such as `LREM` with a count, is
+charged only for the elements that it has passed.
 
 **Numbers.** Parsing is strict: `+1`, ` 1` and `1e-400` are rejected, although Redis accepts them in
 some commands. For arguments near 2^32 and 2^63, the error text may differ.

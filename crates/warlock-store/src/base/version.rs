@@ -170,6 +170,9 @@ features! {
     /// A command is postponed while its result depends on an offer, or its batch has used up a
     /// budget. Before, it sees offered elements, and the scripts of a batch share their fuel.
     Postponement since 4,
+    /// Commands such as `LREM`, `PFADD` and `SINTERCARD` are charged for the work that they do.
+    /// Before, they pay for their worst case.
+    MeteredWork since 4,
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::Range;
 use warlock_resp::Request;
 
 use super::args::Args;
+use super::effort::Effort;
 use super::step::Step;
 use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
@@ -226,8 +227,12 @@ fn bitpos(step: &mut Step<'_, '_, '_>) -> Outcome {
     let has_end = !args.is_empty();
     let end = if has_end { args.next_integer()? } else { -1 };
     let bits = bits(clamped_part, (start, end), string.len(), counts_bits(&mut args)?);
-    step.scope.work((bits.len() / BYTE / SEEN_BYTES) as u64)?;
-    let found = if bits.is_empty() { None } else { find_bit(&string, &bits, wanted) };
+    let bits_per_work = (BYTE * SEEN_BYTES) as u64;
+    let effort = Effort::begin(step.scope, bits.len() as u64 / bits_per_work, bits_per_work)?;
+    let within = bits.start..bits.start + bits.len().min(effort.steps_end());
+    let found = if within.is_empty() { None } else { find_bit(&string, &within, wanted) };
+    effort.count((found.unwrap_or(within.end) - within.start) as u64);
+    effort.settle(step.scope)?;
     step.reply.integer(match found {
         Some(position) => position as i64,
         // Behind the end there are only zeros, unless the client says where to stop.

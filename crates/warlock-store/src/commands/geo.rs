@@ -473,15 +473,21 @@ impl<'a> Search<'a> {
         let (Some(middle), Some(shape)) = (self.middle, &self.shape) else { return Ok(Vec::new()) };
         let mut found = Vec::new();
         let enough = self.count.filter(|_| self.is_any).unwrap_or(usize::MAX);
+        let pays_each = self.is_any && scope.shared.has(Feature::MeteredWork);
         for (from, to) in shape.ranges(middle) {
             #[expect(clippy::cast_precision_loss, reason = "52 bits")]
             let (from, to) = (from as f64, to as f64);
             let first = set.below(from, false);
             let count = set.below(to, false) - first;
-            scope.work(count.saturating_mul(shape.cost()))?;
+            if !pays_each {
+                scope.work(count.saturating_mul(shape.cost()))?;
+            }
             for (member, score) in set.iter_from(first).zip(0..count).map(|(it, _)| it) {
                 if found.len() == enough {
                     break;
+                }
+                if pays_each {
+                    scope.work(shape.cost())?;
                 }
                 if let Some(distance) = shape.distance(middle, Place::of(score)) {
                     scope.work_on([member].into_iter(), 0)?;

@@ -11,6 +11,7 @@ use std::ops::Range;
 
 use super::step::Step;
 use super::{CommandError, Outcome};
+use crate::base::limits::MOVED_BYTES;
 use crate::base::placement::Key;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, write};
@@ -168,10 +169,11 @@ fn estimate(histogram: [usize; RUNS]) -> u64 {
 
 fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, elements) = (step.key(1), step.args(2).rest());
-    step.scope.work(LOAD_WORK)?;
+    charge_flat(step, 1)?;
     if let Some(has_changed) = add_in_place(step, key)? {
         return step.count(has_changed.into());
     }
+    charge(step, REGISTERS_WORK)?;
     let mut registers = Registers::new();
     let is_new = !load(step, key, &mut registers)?;
     let changes = elements.filter(|element| registers.add(element)).count();
@@ -186,16 +188,25 @@ fn pfadd(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn add_in_place(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<bool>> {
     let (edits, places) =
         (step.version().has(Feature::RegisterEdits), step.args(2).rest().map(place_of));
-    let Some(string) = step.scope.string(key)? else { return Ok(None) };
-    let Some((bytes, encoded)) = string.whole().and_then(|it| Some((it, Encoded::parse(it)?)))
-    else {
+    let new = step.version().has(Feature::MeteredWork).then_some(EMPTY);
+    let string = step.scope.string(key)?;
+    let bytes = string.as_ref().map_or(new, |string| string.whole());
+    let Some((bytes, encoded)) = bytes.and_then(|it| Some((it, Encoded::parse(it)?))) else {
         return Ok(None);
     };
-    let mut bytes = match encoded.raised(places) {
-        Some(Cow::Borrowed(_)) => return Ok(Some(false)),
-        Some(Cow::Owned(body)) if edits => [&bytes[..HEADER], &body].concat(),
+    let decoded = match encoded {
+        Encoded::Dense(_) => 0,
+        Encoded::Sparse(body) => body.len().saturating_mul(places.len()) as u64,
+    };
+    let changed = match encoded.raised(places) {
+        Some(Cow::Borrowed(_)) => None,
+        Some(Cow::Owned(body)) if edits => Some([&bytes[..HEADER], &body].concat()),
         Some(Cow::Owned(_)) | None => return Ok(None),
     };
+    drop(string);
+    let written = changed.as_ref().map_or(0, Vec::len) as u64;
+    charge(step, (1 + decoded / DECODED_BYTES + written / MOVED_BYTES).min(FLAT_WORK))?;
+    let Some(mut bytes) = changed else { return Ok(Some(false)) };
     bytes[HEADER - 1] |= COUNT_IS_OLD;
     let deadline = step.scope.deadline(key)?;
     step.scope.put(key, Encoding::EditedString, value_of(&bytes), deadline);
@@ -203,7 +214,7 @@ fn add_in_place(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome<Option<boo
 }
 
 fn pfcount(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.scope.work(LOAD_WORK * (step.request.len() - 1) as u64)?;
+    charge_flat(step, step.request.len() - 1)?;
     let count = match step.request.len() {
         2 => count_one(step)?,
         _ => {
@@ -228,7 +239,7 @@ fn count_one(step: &mut Step<'_, '_, '_>) -> Outcome<u64> {
 }
 
 fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
-    step.scope.work(LOAD_WORK * (step.request.len() - 1) as u64)?;
+    charge_flat(step, step.request.len() - 1)?;
     let all = union(step)?;
     save(step, step.key(1), &all)?;
     step.ok()
@@ -236,6 +247,7 @@ fn pfmerge(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The registers of all keys together.
 fn union(step: &mut Step<'_, '_, '_>) -> Outcome<Registers> {
+    charge(step, REGISTERS_WORK)?;
     let mut all = Registers::new();
     for key in step.keys(1) {
         load(step, key, &mut all)?;
@@ -243,8 +255,25 @@ fn union(step: &mut Step<'_, '_, '_>) -> Outcome<Registers> {
     Ok(all)
 }
 
-/// What it costs to unpack the registers, in elements that one could look at instead.
-const LOAD_WORK: u64 = 200;
+/// Charges for work on a value, unless the feature version has a flat charge.
+fn charge(step: &mut Step<'_, '_, '_>, work: u64) -> Outcome {
+    if step.version().has(Feature::MeteredWork) { step.scope.work(work) } else { Ok(()) }
+}
+
+/// Makes the flat charge for so many keys, if the feature version has one.
+fn charge_flat(step: &mut Step<'_, '_, '_>, keys: usize) -> Outcome {
+    match step.version().has(Feature::MeteredWork) {
+        true => Ok(()),
+        false => step.scope.work(FLAT_WORK * keys as u64),
+    }
+}
+
+/// The most that a key costs, in elements that one could look at instead.
+const FLAT_WORK: u64 = 200;
+/// What it costs to count or to pack all registers.
+const REGISTERS_WORK: u64 = 32;
+/// So many bytes of a value are decoded in the time that it takes to look at an element.
+const DECODED_BYTES: u64 = 256;
 
 /// Merges the registers of a key into others. Returns whether there is such a key.
 fn load(step: &mut Step<'_, '_, '_>, key: Key<'_>, into: &mut Registers) -> Outcome<bool> {
@@ -264,7 +293,11 @@ fn inspect<T>(
     let Some(string) = step.scope.string(key)? else { return Ok(None) };
     // No register takes more than two bytes, however it is written.
     let bytes = string.bytes_within(HEADER + 2 * REGISTERS).ok_or(FOREIGN)?;
-    read(&bytes, Encoded::parse(&bytes).ok_or(FOREIGN)?).map(Some).ok_or(damaged)
+    let (length, result) = (bytes.len(), read(&bytes, Encoded::parse(&bytes).ok_or(FOREIGN)?));
+    drop(string);
+    // Also if this thread remembers the count, because other replicas may not.
+    charge(step, 1 + length as u64 / DECODED_BYTES)?;
+    result.map(Some).ok_or(damaged)
 }
 
 fn save(step: &mut Step<'_, '_, '_>, key: Key<'_>, registers: &Registers) -> Outcome {
@@ -448,6 +481,8 @@ const MAGIC: &[u8] = b"HYLL";
 const HEADER: usize = 16;
 /// In the last byte of the header.
 const COUNT_IS_OLD: u8 = 1 << 7;
+/// A sparse value whose registers are all 0.
+const EMPTY: &[u8] = b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80\x7f\xff";
 const DENSE: u8 = 0;
 const SPARSE: u8 = 1;
 const DENSE_LENGTH: usize = REGISTERS * RUN_BITS / 8;
@@ -463,6 +498,7 @@ mod tests {
     #[test]
     fn both_encodings_have_the_registers_that_were_packed_or_raised() {
         let mut registers = Registers::new();
+        assert_eq!(registers.to_bytes(), EMPTY);
         let mut dense = Cow::from(vec![0; DENSE_LENGTH]);
         let mut sparse = pack_sparse(runs_of(&registers.0)).map(Cow::from);
         let crowded = (0..200_u8).map(|it| (usize::from(it) * 7 % 30, 1 + it / 50));

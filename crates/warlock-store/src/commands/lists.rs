@@ -4,12 +4,14 @@ use warlock_resp::Request;
 
 use super::args::Args;
 use super::blocking::parse_seconds;
+use super::effort::Effort;
 use super::step::Step;
 use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, parse_count, parse_integer, positions, refuse,
     reply_bytes, reply_number, to_usize,
 };
 use crate::base::placement::Key;
+use crate::base::version::Feature;
 use crate::commands::spec::{
     ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, Stored, cost, read, write,
 };
@@ -302,10 +304,13 @@ fn ltrim(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn lrem(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (count, element) = (step.integer(2)?, step.arg(3));
     let most = if count == 0 { usize::MAX } else { to_usize(count.unsigned_abs()) };
-    note_search(step, step.key(1))?;
     let list = step.scope.copy::<List<'_>>(step.key(1))?;
-    let found = list.iter().flat_map(|list| find(list, element, count < 0, usize::MAX));
+    let effort = begin_search(step, list.as_ref())?;
+    let within = effort.steps_end();
+    let found = list.iter().flat_map(|list| find(list, element, count < 0, within));
     let mut found = gathered(step, found.take(most))?;
+    effort.count(compared(list.as_ref(), found.get(most - 1).copied(), count < 0));
+    effort.settle(step.scope)?;
     drop(list);
     found.sort_unstable();
     let removed = step.scope.edit(step.key(1), |list: &mut List<'_>| {
@@ -323,10 +328,15 @@ fn gathered(
     positions.map(|position| step.scope.work(1).map(|()| position)).collect()
 }
 
-/// Counts what it costs to compare all elements of a list, which is far less than to change them.
-fn note_search(step: &mut Step<'_, '_, '_>, key: Key<'_>) -> Outcome {
-    let length = step.scope.view::<List<'_>>(key)?.map_or(0, |list| list.len());
-    step.scope.work(length / SEARCHED)
+/// The steps of the effort are comparisons.
+fn begin_search(step: &mut Step<'_, '_, '_>, list: Option<&List<'_>>) -> Outcome<Effort> {
+    Effort::begin(step.scope, list.map_or(0, List::len) / SEARCHED, SEARCHED)
+}
+
+/// The comparisons of a search that has stopped at this position, or else at the end of the list.
+fn compared(list: Option<&List<'_>>, stop: Option<u64>, is_back: bool) -> u64 {
+    let length = list.map_or(0, List::len);
+    stop.map_or(length, |stop| if is_back { length - stop } else { stop + 1 })
 }
 
 /// So many elements of a list are compared in the time that it takes to look one up.
@@ -351,12 +361,18 @@ fn linsert(step: &mut Step<'_, '_, '_>) -> Outcome {
     let mut args = step.args(2);
     let is_before = args.choice(&[("BEFORE", true), ("AFTER", false)]).ok_or(SYNTAX)?;
     let (pivot, element) = (step.arg(3), step.arg(4));
-    note_search(step, step.key(1))?;
+    let list = step.scope.copy::<List<'_>>(step.key(1))?;
+    let effort = begin_search(step, list.as_ref())?;
+    let found = list.as_ref().and_then(|list| find(list, pivot, false, effort.steps_end()).next());
+    effort.count(compared(list.as_ref(), found, false));
+    effort.settle(step.scope)?;
+    // An edit would copy the nodes that it shares with this copy.
+    drop(list);
     let length = step.scope.edit(step.key(1), |list: &mut List<'_>| {
         if list.len() == 0 {
             return Ok(0);
         }
-        let Some(index) = find(list, pivot, false, usize::MAX).next() else { return Ok(-1) };
+        let Some(index) = found else { return Ok(-1) };
         list.insert(if is_before { index } else { index + 1 }, element);
         Ok(list.len().cast_signed())
     })?;
@@ -379,13 +395,20 @@ fn lpos(step: &mut Step<'_, '_, '_>) -> Outcome {
         }
     }
     let list = step.scope.copy::<List<'_>>(step.key(1))?;
-    step.scope.budget.charge(list.as_ref().map_or(0, |list| list.len()) / SEARCHED);
+    let is_metered = step.version().has(Feature::MeteredWork);
+    if !is_metered {
+        step.scope.budget.charge(list.as_ref().map_or(0, List::len) / SEARCHED);
+    }
     step.scope.release()?;
     let wanted = if count == Some(0) { usize::MAX } else { count.unwrap_or(1) };
     let skipped = to_usize(rank.unsigned_abs() - 1);
     let most = if most == 0 { usize::MAX } else { most };
     let found = list.iter().flat_map(|list| find(list, element, rank < 0, most));
     let found = gathered(step, found.skip(skipped).take(wanted))?;
+    if is_metered {
+        let compared = compared(list.as_ref(), found.get(wanted - 1).copied(), rank < 0);
+        step.scope.budget.charge(compared.min(most as u64) / SEARCHED);
+    }
     if count.is_some() {
         step.reply.array(found.len());
         found.iter().for_each(|index| step.reply.integer(index.cast_signed()));

@@ -11,6 +11,7 @@ pub(crate) mod bits;
 mod blocking;
 pub(crate) mod databases;
 pub(crate) mod dump;
+mod effort;
 pub(crate) mod etcd;
 mod etcd_syntax;
 pub(crate) mod executor;

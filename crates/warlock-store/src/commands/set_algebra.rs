@@ -4,9 +4,11 @@ use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
 use super::Outcome;
+use super::effort::Effort;
 use super::step::Step;
 use crate::base::placement::{Hasher, Key};
 use crate::commands::spec::{Answer, CommandSpec, Growth, read, write};
+use crate::keyspace::scope::Scope;
 use crate::value::set::Set;
 use crate::value::{Value, View};
 
@@ -88,27 +90,40 @@ impl Size {
 /// So many bytes are hashed in the time that it takes to look a short member up.
 const HASHED_BYTES: u64 = 256;
 
-/// What an operation costs on sets of these sizes.
-pub(super) fn cost(operation: Operation, mut sizes: impl ExactSizeIterator<Item = Size>) -> u64 {
+/// Begins an operation on sets of these sizes. Its effort counts [`lookup_steps`].
+pub(super) fn begin(
+    scope: &mut Scope<'_>,
+    operation: Operation,
+    mut sizes: impl ExactSizeIterator<Item = Size>,
+) -> Outcome<Effort> {
     let sets = sizes.len() as u64;
     let looked_up = match operation {
-        Operation::Union => return sizes.map(Size::work).fold(0, u64::saturating_add),
+        Operation::Union => {
+            // It visits every member, so its work is known.
+            scope.work(sizes.map(Size::work).fold(0, u64::saturating_add))?;
+            None
+        }
         Operation::Intersection => sizes.min_by_key(|size| size.members),
         Operation::Difference => sizes.next(),
     };
-    looked_up.map_or(0, Size::work).saturating_mul(sets)
+    Effort::begin(scope, looked_up.map_or(0, Size::work).saturating_mul(sets), HASHED_BYTES)
+}
+
+/// What it costs to visit a member, or to look for it in one set.
+pub(super) const fn lookup_steps(member: &[u8]) -> u64 {
+    HASHED_BYTES + member.len() as u64
 }
 
 fn reply(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
-    let sets = copies(step, step.keys(1), operation)?;
-    let members = members(&sets, operation, usize::MAX, step.scope.hasher);
+    let sets = copies(step, step.keys(1))?;
+    let members = members(step.scope, &sets, operation, usize::MAX)?;
     step.reply.set(members.len());
     step.reply_elements(members)
 }
 
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
-    let sets = copies(step, step.keys(2), operation)?;
-    let members = members(&sets, operation, usize::MAX, step.scope.hasher);
+    let sets = copies(step, step.keys(2))?;
+    let members = members(step.scope, &sets, operation, usize::MAX)?;
     let set = Set::collected(&members, step.scope.hasher, step.scope.packing());
     step.scope.store(step.key(1), set);
     step.count(members.len())
@@ -120,16 +135,16 @@ fn sintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let most = args.limit()?;
     let hasher = step.scope.hasher;
     let keys = keys.into_iter().map(|key| hasher.key(key));
-    let sets = copies(step, keys, Operation::Intersection)?;
-    step.count(members(&sets, Operation::Intersection, most, hasher).len())
+    let sets = copies(step, keys)?;
+    let count = members(step.scope, &sets, Operation::Intersection, most)?.len();
+    step.count(count)
 }
 
-/// The sets that these keys hold, for an operation that costs no more than it may; an empty one
-/// where there is none. Behind the first, a set that is named again adds nothing.
+/// The sets that these keys hold; an empty one where there is none. Behind the first, a set that is
+/// named again adds nothing.
 fn copies<'k>(
     step: &mut Step<'_, '_, '_>,
     mut keys: impl Iterator<Item = Key<'k>>,
-    operation: Operation,
 ) -> Outcome<Vec<Set<'static>>> {
     let hasher = step.scope.hasher;
     let empty = || Set::of(Set::NEW, Value::EMPTY, hasher);
@@ -142,20 +157,21 @@ fn copies<'k>(
         sets.push(step.scope.copy(key)?.unwrap_or_else(empty));
     }
     step.scope.release()?;
-    step.scope.work(cost(operation, sets.iter().map(Size::of)))?;
     Ok(sets)
 }
 
 /// At most so many of the members that an operation finds.
 fn members<'s>(
+    scope: &mut Scope<'_>,
     sets: &'s [Set<'_>],
     operation: Operation,
     most: usize,
-    hasher: Hasher,
-) -> Vec<&'s [u8]> {
-    match operation {
+) -> Outcome<Vec<&'s [u8]>> {
+    let effort = begin(scope, operation, sets.iter().map(Size::of))?;
+    let admits = |member: &[u8]| effort.admits(lookup_steps(member));
+    let members = match operation {
         Operation::Union => {
-            let mut all = Distinct::new(hasher);
+            let mut all = Distinct::new(scope.hasher);
             for member in sets.iter().flat_map(|set| set.iter_from(0)) {
                 all.add(member, (), |(), ()| {});
             }
@@ -164,18 +180,24 @@ fn members<'s>(
         Operation::Intersection => {
             let mut sets: Vec<&Set<'_>> = sets.iter().collect();
             sets.sort_by_key(|set| set.len());
-            let [smallest, second, ref others @ ..] = sets[..] else {
-                return sets.into_iter().flat_map(|set| set.iter_from(0)).take(most).collect();
-            };
-            let is_common = |member: &&[u8]| others.iter().all(|set| set.contains(member));
-            smallest.common(second).filter(is_common).take(most).collect()
+            if let [smallest, second, ref others @ ..] = sets[..] {
+                let common = smallest.common(second, |it| effort.admits(2 * lookup_steps(it)));
+                let is_common =
+                    |it: &&[u8]| others.iter().all(|set| admits(it) && set.contains(it));
+                common.filter(is_common).take(most).collect()
+            } else {
+                let all = sets.into_iter().flat_map(|set| set.iter_from(0));
+                all.take_while(|it| admits(it)).take(most).collect()
+            }
         }
         Operation::Difference => {
-            let Some((first, others)) = sets.split_first() else { return Vec::new() };
-            let is_alone = |member: &&[u8]| !others.iter().any(|set| set.contains(member));
-            first.iter_from(0).filter(is_alone).collect()
+            let Some((first, others)) = sets.split_first() else { return Ok(Vec::new()) };
+            let others = Vec::from_iter(others.iter().filter(|set| !set.is_empty()));
+            let is_alone = |it: &&[u8]| others.iter().all(|set| admits(it) && !set.contains(it));
+            first.iter_from(0).take_while(|it| admits(it)).filter(is_alone).collect()
         }
-    }
+    };
+    effort.settle(scope).map(|()| members)
 }
 
 /// Different members in the order in which they came, which is the same on all replicas.

@@ -3,11 +3,14 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::ops::Range;
 
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX};
+use crate::base::limits::ELEMENT_BYTES;
 use crate::base::number::parse_double;
+use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, write};
 use crate::keyspace::scope::Scope;
 use crate::value::hash::Hash;
@@ -85,15 +88,12 @@ impl<'a> Options<'a> {
         Ok(options)
     }
 
-    /// What the patterns cost for these, without what is found for them.
-    fn cost(&self, elements: &[&[u8]]) -> u64 {
-        let count = elements.len() as u64;
-        let bytes: usize = elements.iter().map(|it| it.len()).sum();
-        let patterns: Vec<_> = self.by.iter().chain(&self.get).collect();
-        // Each makes a name for each element.
-        let names = patterns.iter().map(|it| count.saturating_mul(it.len() as u64) + bytes as u64);
-        let named = names.fold(0, u64::saturating_add) / NAMED_BYTES;
-        count.saturating_mul(patterns.len() as u64).saturating_add(named)
+    /// The positions that `LIMIT` selects among so many.
+    fn window(&self, length: usize) -> Range<usize> {
+        let (offset, count) = self.limit.unwrap_or((0, -1));
+        // A negative offset is 0, and a negative count is no limit.
+        let start = usize::try_from(offset).unwrap_or(0).min(length);
+        start..start + usize::try_from(count).unwrap_or(usize::MAX).min(length - start)
     }
 
     /// A pattern without a place for the element is the same for all: they stay as they are.
@@ -113,11 +113,8 @@ fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
     let may_store = step.request.name().len() == "sort".len();
     let options = Options::parse(step.args(2), may_store)?;
     let mut copy = Vec::new();
-    let elements = elements(step, &options, &mut copy)?;
-    step.scope.work(options.cost(&elements))?;
-    let sorted = if options.sorts() { sorted(step, &options, elements)? } else { elements };
     let mut found = Vec::new();
-    for element in limited(&options, sorted) {
+    for element in selected(step, &options, &mut copy)? {
         if options.get.is_empty() {
             found.push(Some(Cow::Borrowed(element)));
             continue;
@@ -136,6 +133,88 @@ fn sort(step: &mut Step<'_, '_, '_>) -> Outcome {
     let list = List::collected(found.iter().map(|value| value.as_deref().unwrap_or_default()));
     step.scope.store(hasher.key(target), list);
     step.count(found.len())
+}
+
+/// The elements within `LIMIT` in their final order, with their `GET` patterns paid for.
+fn selected<'c>(
+    step: &mut Step<'_, '_, '_>,
+    options: &Options<'_>,
+    copy: &'c mut Vec<u8>,
+) -> Outcome<Vec<&'c [u8]>> {
+    let is_metered = step.version().has(Feature::MeteredWork);
+    if is_metered && !options.sorts() && copy_window(step, options, copy)? {
+        let elements = Vec::from_iter(packed::elements(copy));
+        return step.scope.work(cost(&options.get, &elements)).map(|()| elements);
+    }
+    let mut elements = elements(step, options, copy)?;
+    let (for_all, for_window) = match is_metered {
+        true => (Vec::from_iter(options.by.filter(|_| options.sorts())), &options.get[..]),
+        false => ([options.by.as_slice(), &options.get].concat(), &[][..]),
+    };
+    step.scope.work(cost(&for_all, &elements))?;
+    if options.sorts() {
+        elements = sorted(step, options, elements)?;
+    }
+    let window = options.window(elements.len());
+    elements.truncate(window.end);
+    elements.drain(..window.start);
+    step.scope.work(cost(for_window, &elements)).map(|()| elements)
+}
+
+/// What patterns cost for these elements, without what is found for them.
+fn cost(patterns: &[&[u8]], elements: &[&[u8]]) -> u64 {
+    let count = elements.len() as u64;
+    let bytes: usize = elements.iter().map(|it| it.len()).sum();
+    // Each makes a name for each element.
+    let names = patterns.iter().map(|it| count.saturating_mul(it.len() as u64) + bytes as u64);
+    let named = names.fold(0, u64::saturating_add) / NAMED_BYTES;
+    count.saturating_mul(patterns.len() as u64).saturating_add(named)
+}
+
+/// Packs only the elements within `LIMIT` into `copy`, if the value has them in order already.
+/// Returns whether it has.
+fn copy_window(
+    step: &mut Step<'_, '_, '_>,
+    options: &Options<'_>,
+    copy: &mut Vec<u8>,
+) -> Outcome<bool> {
+    let (key, scope) = (step.key(1), &mut *step.scope);
+    let kind = scope.get(key)?.map(|item| item.kind());
+    let is_back = options.is_descending && kind != Some(Kind::Set);
+    let window = |length: u64| {
+        let window = options.window(super::to_usize(length));
+        (if is_back { length - window.end as u64 } else { window.start as u64 }, window.len())
+    };
+    let mut pack =
+        |scope: &mut Scope<'_>, elements: &mut dyn Iterator<Item = &[u8]>| -> Outcome<bool> {
+            let paid = elements.map(|it| scope.work_on([it].into_iter(), 1).map(|()| it));
+            let mut elements = paid.collect::<Outcome<Vec<_>>>()?;
+            if is_back {
+                elements.reverse();
+            }
+            elements.into_iter().for_each(|element| packed::append(element, copy));
+            Ok(true)
+        };
+    if kind == Some(Kind::List)
+        && let Some(list) = scope.copy::<List<'_>>(key)?
+    {
+        let (first, count) = window(list.len());
+        return pack(scope, &mut list.iter_from(first).take(count));
+    }
+    if kind == Some(Kind::SortedSet)
+        && let Some(set) = scope.copy::<SortedSet<'_>>(key)?
+    {
+        let (first, count) = window(set.len());
+        return pack(scope, &mut set.iter_from(first).take(count).map(|(member, _)| member));
+    }
+    if kind == Some(Kind::Set)
+        && options.target.is_none()
+        && let Some(set) = scope.copy::<Set<'_>>(key)?
+    {
+        let (first, count) = window(set.len());
+        return pack(scope, &mut set.iter_from(first).take(count));
+    }
+    Ok(false)
 }
 
 /// The elements in the order that they have. Their bytes are put into `copy`.
@@ -230,13 +309,6 @@ fn compare(one: &(Weight<'_>, &[u8]), two: &(Weight<'_>, &[u8])) -> Ordering {
     }
 }
 
-fn limited<'e>(options: &Options<'_>, elements: Vec<&'e [u8]>) -> Vec<&'e [u8]> {
-    let Some((offset, count)) = options.limit else { return elements };
-    // A negative offset is 0, and a negative count is no limit.
-    let (offset, count) = (usize::try_from(offset).unwrap_or(0), usize::try_from(count));
-    elements.into_iter().skip(offset).take(count.unwrap_or(usize::MAX)).collect()
-}
-
 /// What a pattern means for an element: itself, the string of a key, or a field of a hash.
 fn look_up(
     step: &mut Step<'_, '_, '_>,
@@ -268,14 +340,15 @@ fn look_up(
         Err(CommandError::WrongType) => None,
         found => found?,
     };
-    step.scope.work(found.as_ref().map_or(0, Vec::len) as u64 / WORK_BYTES)?;
+    let unit = if step.version().has(Feature::MeteredWork) { ELEMENT_BYTES } else { WORK_BYTES };
+    step.scope.work(found.as_ref().map_or(0, Vec::len) as u64 / unit)?;
     Ok(found)
 }
 
 const NOT_DOUBLE: &str = "ERR One or more scores can't be converted into double";
 const ARROW: &[u8] = b"->";
 
-/// To copy so many bytes costs as much as to look at an element.
+/// Without [`Feature::MeteredWork`], so many bytes that a pattern finds count as an element.
 const WORK_BYTES: u64 = 4;
 /// To make and to hash a name of so many bytes costs as much.
 const NAMED_BYTES: u64 = 64;

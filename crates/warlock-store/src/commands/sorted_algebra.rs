@@ -2,8 +2,9 @@
 //! of 1 for every member.
 
 use super::args::Args;
+use super::effort::Effort;
 use super::set_algebra::Operation::{Difference, Intersection, Union};
-use super::set_algebra::{Distinct, Operation, Size, cost};
+use super::set_algebra::{Distinct, Operation, Size, begin, lookup_steps};
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, refuse};
@@ -11,6 +12,7 @@ use crate::base::number::parse_double;
 use crate::base::placement::Hasher;
 use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Growth, Resp2, read, write};
+use crate::keyspace::scope::Scope;
 use crate::value::Kind;
 use crate::value::set::Set;
 use crate::value::sorted::{SortedSet, collected, sort};
@@ -136,7 +138,10 @@ impl Source {
         }
     }
 
-    fn score(&self, member: &[u8]) -> Option<f64> {
+    fn score(&self, member: &[u8], effort: &Effort) -> Option<f64> {
+        if !effort.admits(lookup_steps(member)) {
+            return None;
+        }
         match self {
             Self::Plain(set) => set.contains(member).then_some(1.0),
             Self::Sorted(set) => set.score(member),
@@ -144,16 +149,18 @@ impl Source {
     }
 
     /// The members in any order, perhaps without those that `other` lacks.
-    fn candidates<'s>(
+    fn candidates<'s: 'm, 'm>(
         &'s self,
         other: Option<&'s Self>,
-    ) -> Box<dyn Iterator<Item = (&'s [u8], f64)> + 's> {
+        effort: &'m Effort,
+    ) -> Box<dyn Iterator<Item = (&'s [u8], f64)> + 'm> {
+        let admits = move |member: &[u8]| effort.admits(lookup_steps(member));
         if let (Self::Sorted(own), Some(Self::Sorted(other))) = (self, other)
-            && let Some(common) = own.common(other)
+            && let Some(common) = own.common(other, admits)
         {
             return Box::new(common);
         }
-        self.iter()
+        Box::new(self.iter().take_while(move |(member, _)| admits(member)))
     }
 
     fn iter(&self) -> Box<dyn Iterator<Item = (&[u8], f64)> + '_> {
@@ -210,12 +217,15 @@ impl Work {
         Ok(work)
     }
 
-    fn cost(&self) -> u64 {
-        cost(self.operation, self.sources.iter().map(|(source, _)| size(source.as_ref())))
+    /// The members that come of it, with their scores.
+    fn result(&mut self, scope: &mut Scope<'_>) -> Outcome<Vec<(&[u8], f64)>> {
+        let sizes = self.sources.iter().map(|(source, _)| size(source.as_ref()));
+        let effort = begin(scope, self.operation, sizes)?;
+        let members = self.combine(scope.hasher, &effort);
+        effort.settle(scope).map(|()| members)
     }
 
-    /// The members that come of it, with their scores.
-    fn result(&mut self, hasher: Hasher) -> Vec<(&[u8], f64)> {
+    fn combine(&mut self, hasher: Hasher, effort: &Effort) -> Vec<(&[u8], f64)> {
         if self.operation != Difference {
             // Sums depend on the order: that of Redis is from the smallest to the largest.
             self.sources.sort_by_key(|(source, _)| source.as_ref().map_or(0, Source::len));
@@ -225,20 +235,20 @@ impl Work {
         let Some((first, weight)) = sources.next() else { return Vec::new() };
         let others: Vec<_> = sources.collect();
         let second = others.first().and_then(|it| it.0).filter(|_| self.operation == Intersection);
-        let members = first.into_iter().flat_map(move |first| first.candidates(second));
+        let members = first.into_iter().flat_map(move |first| first.candidates(second, effort));
         let members =
             members.map(|(member, score)| (member, numeric(aggregate.weighted(score, weight))));
         match self.operation {
             Difference => {
-                let is_alone = |member: &[u8]| {
-                    !others.iter().flat_map(|(it, _)| *it).any(|it| it.score(member).is_some())
-                };
+                let others = Vec::from_iter(others.iter().filter_map(|(it, _)| *it));
+                let is_alone =
+                    |member: &[u8]| others.iter().all(|it| it.score(member, effort).is_none());
                 members.filter(|(name, _)| is_alone(name)).collect()
             }
             Intersection => {
                 let with_others = |(member, score)| {
                     let sum = others.iter().try_fold(score, |sum, (source, weight)| {
-                        let score = source.as_ref()?.score(member)?;
+                        let score = source.as_ref()?.score(member, effort)?;
                         // As in Redis, what is no number takes the whole sum with it.
                         Some(aggregate.of(sum, aggregate.weighted(score, *weight)))
                     });
@@ -289,9 +299,8 @@ fn source(step: &mut Step<'_, '_, '_>, name: &[u8]) -> Outcome<Option<Source>> {
 fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let mut work = Work::parse(step, operation, step.args(1), true)?;
     step.scope.release()?;
-    step.scope.work(work.cost())?;
     let with_scores = work.with_scores;
-    let mut members = work.result(step.scope.hasher);
+    let mut members = work.result(step.scope)?;
     sort(&mut members);
     reply_members(&members, with_scores, true, step.reply);
     Ok(())
@@ -300,8 +309,7 @@ fn show(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
 fn store(step: &mut Step<'_, '_, '_>, operation: Operation) -> Outcome {
     let mut work = Work::parse(step, operation, step.args(2), false)?;
     step.scope.release()?;
-    step.scope.work(work.cost())?;
-    let members = work.result(step.scope.hasher);
+    let members = work.result(step.scope)?;
     let count = members.len();
     step.scope.store(step.key(1), collected(members, step.scope.hasher, step.scope.packing()));
     step.count(count)
@@ -314,13 +322,16 @@ fn zintercard(step: &mut Step<'_, '_, '_>) -> Outcome {
     let most = args.limit()?;
     let sizes = sources.iter().map(|source| size(source.as_ref()));
     step.scope.release()?;
-    step.scope.work(cost(Intersection, sizes))?;
+    let effort = &begin(step.scope, Intersection, sizes)?;
     sources.sort_by_key(|source| source.as_ref().map_or(0, Source::len));
     let is_common = |(member, _): &(&[u8], f64)| {
-        sources[1..].iter().all(|it| it.as_ref().is_some_and(|it| it.score(member).is_some()))
+        sources[1..]
+            .iter()
+            .all(|it| it.as_ref().is_some_and(|it| it.score(member, effort).is_some()))
     };
     let [first, second] = [0, 1].map(|index| sources.get(index).and_then(Option::as_ref));
-    let members = first.into_iter().flat_map(move |first| first.candidates(second));
+    let members = first.into_iter().flat_map(move |first| first.candidates(second, effort));
     let count = members.filter(is_common).take(most).count();
+    effort.settle(step.scope)?;
     step.count(count)
 }

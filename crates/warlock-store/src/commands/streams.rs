@@ -176,7 +176,7 @@ fn xadd(step: &mut Step<'_, '_, '_>) -> Outcome {
         return step.null();
     }
     if let Some(trim) = trim {
-        trim.charge(step.scope, key)?;
+        trim.charge(step.scope, key, 1)?;
     }
     let (id, trimmed) = step.scope.edit(key, |stream: &mut Stream<'_>| {
         let id = wish.id(stream.head().last, now_ms)?;
@@ -307,7 +307,7 @@ fn xtrim(step: &mut Step<'_, '_, '_>) -> Outcome {
     if step.scope.view::<Stream<'_>>(key)?.is_none() {
         return step.count(0);
     }
-    trim.charge(step.scope, key)?;
+    trim.charge(step.scope, key, 0)?;
     let removed = step.scope.edit(key, |stream: &mut Stream<'_>| Ok(trim.run(stream)))?;
     step.reply_integer(removed.cast_signed())
 }
@@ -365,7 +365,13 @@ fn xinfo(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     let stream = step.scope.copy::<Stream<'_>>(step.key(2))?.ok_or(NO_SUCH_KEY)?;
     step.scope.release()?;
-    step.scope.budget.charge(stream.members());
+    let is_metered = step.version().has(Feature::MeteredWork);
+    let visited = match (&word[..], step.request.arg(3)) {
+        (b"consumers", Some(group)) if is_metered => stream.consumer_count(group),
+        (b"stream", None) if is_metered => 0,
+        _ => stream.members(),
+    };
+    step.scope.budget.charge(visited);
     match &word[..] {
         b"groups" => info::show_groups(step, &stream),
         b"consumers" => info::show_consumers(step, &stream),
@@ -404,7 +410,7 @@ fn show_stream(step: &mut Step<'_, '_, '_>, stream: &Stream<'_>) -> Outcome {
         info::describe_groups(stream, most, version, reply);
         return Ok(());
     }
-    reply_entry_number("groups", stream.groups().len() as u64, reply);
+    reply_entry_number("groups", stream.group_count(), reply);
     for (name, index) in [("first-entry", 0), ("last-entry", stream.len().saturating_sub(1))] {
         reply.bulk(name.as_bytes());
         match stream.iter_from(index).next() {

@@ -357,8 +357,11 @@ fn lcs(step: &mut Step<'_, '_, '_>) -> Outcome {
     step.scope.release()?;
     let options = LcsOptions::parse(step)?;
     let [a, b] = strings;
-    step.scope.budget.charge(a.len().saturating_mul(b.len()) as u64 / COMPARED);
-    let Some(lengths) = Lengths::new(&a, &b) else {
+    let lengths = Lengths::new(&a, &b);
+    if lengths.is_some() || !step.version().has(Feature::MeteredWork) {
+        step.scope.budget.charge(a.len().saturating_mul(b.len()) as u64 / COMPARED);
+    }
+    let Some(lengths) = lengths else {
         return refuse(
             "ERR the strings are too long to be compared: the product of their lengths is above \
              16000000",

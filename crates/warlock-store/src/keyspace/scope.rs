@@ -64,6 +64,10 @@ impl Budget {
         self.spent
     }
 
+    pub(crate) const fn left(self) -> u64 {
+        self.most.saturating_sub(self.spent)
+    }
+
     /// Charges for work that has its own limit. Only later work is refused.
     pub(crate) const fn charge(&mut self, amount: u64) {
         self.spent = self.spent.saturating_add(amount);

@@ -229,9 +229,11 @@ pub(super) fn take<T>(
 
 /// The fields of a tree, with their values, that another has too. Both have the same order, so one
 /// walk finds them. `None` if the other is so large that it is cheaper to look each field up.
+/// It ends at the first field of `own` that `admits` refuses.
 pub(super) fn common<'t>(
     own: &'t Tree,
     other: &'t Tree,
+    admits: impl Fn(&[u8]) -> bool,
 ) -> Option<impl Iterator<Item = (&'t [u8], &'t [u8])>> {
     const WALKED_PER_LOOKUP: u64 = 4;
     let (few, many) = (own.summary(), other.summary());
@@ -240,8 +242,10 @@ pub(super) fn common<'t>(
     }
     let hash_of = |element: &[u8]| element.first_chunk().copied().map(u32::from_be_bytes);
     let mut others = other.iter_from(0).peekable();
-    Some(own.iter_from(0).filter_map(move |element| {
-        let (hash, (field, value)) = (hash_of(element), parts(element));
+    let own = own.iter_from(0).map(|element| (element, parts(element)));
+    let own = own.take_while(move |(_, (field, _))| admits(field));
+    Some(own.filter_map(move |(element, (field, value))| {
+        let hash = hash_of(element);
         let place = &element[..element.len() - value.len()];
         let is_before = |it: &[u8]| hash_of(it) < hash || (hash_of(it) == hash && it < place);
         while others.next_if(|it| is_before(it)).is_some() {}
@@ -331,7 +335,7 @@ mod tests {
             in_tree(names.iter().map(|name| (name.as_bytes(), value)), HASHER)
         };
         let (own, other, both) = (tree(3, b"own"), tree(2, b""), tree(6, b"own"));
-        assert!(common(&own, &other).unwrap().eq(both.iter_from(0).map(parts)));
+        assert!(common(&own, &other, |_| true).unwrap().eq(both.iter_from(0).map(parts)));
     }
 
     proptest! {

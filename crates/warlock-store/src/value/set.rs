@@ -129,14 +129,19 @@ impl<'a> Set<'a> {
     }
 
     /// The members that another set has too.
-    pub(crate) fn common<'s>(
+    /// It ends at the first of its own members that `admits` refuses.
+    pub(crate) fn common<'s: 'm, 'm>(
         &'s self,
         other: &'s Set<'s>,
-    ) -> Box<dyn Iterator<Item = &'s [u8]> + 's> {
+        admits: impl Fn(&[u8]) -> bool + Copy + 'm,
+    ) -> Box<dyn Iterator<Item = &'s [u8]> + 'm> {
         let trees = self.members.trees().first().zip(other.members.trees().first());
-        match trees.and_then(|(own, other)| fields::common(own, other)) {
+        match trees.and_then(|(own, other)| fields::common(own, other, admits)) {
             Some(common) => Box::new(common.map(|(member, _)| member)),
-            None => Box::new(self.iter_from(0).filter(move |member| other.contains(member))),
+            None => {
+                let own = self.iter_from(0).take_while(move |member| admits(member));
+                Box::new(own.filter(move |member| other.contains(member)))
+            }
         }
     }
 

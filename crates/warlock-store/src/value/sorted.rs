@@ -66,12 +66,14 @@ impl SortedSet<'_> {
     }
 
     /// The members that another set has too, in no order, if one walk through both finds them.
+    /// It ends at the first of its own members that `admits` refuses.
     pub(crate) fn common<'s>(
         &'s self,
         other: &'s Self,
+        admits: impl Fn(&[u8]) -> bool,
     ) -> Option<impl Iterator<Item = (&'s [u8], f64)>> {
         let (own, other) = (self.by_score.trees(), other.by_score.trees());
-        let common = fields::common(own.get(BY_MEMBER)?, other.get(BY_MEMBER)?)?;
+        let common = fields::common(own.get(BY_MEMBER)?, other.get(BY_MEMBER)?, admits)?;
         Some(common.map(|(member, score)| (member, score_of(score))))
     }
 

@@ -410,6 +410,21 @@ impl Stream<'_> {
         self.tree(GROUPS).summary().count + self.tree(CONSUMERS).summary().count
     }
 
+    pub(crate) fn group_count(&self) -> u64 {
+        self.tree(GROUPS).summary().count
+    }
+
+    pub(crate) fn consumer_count(&self, group: &[u8]) -> u64 {
+        let range = range_of(self.tree(CONSUMERS), &names(&[group]));
+        range.end - range.start
+    }
+
+    /// How much a consumer has not confirmed, from `id` on.
+    pub(crate) fn held_count(&self, group: &[u8], consumer: &[u8], id: Id) -> u64 {
+        let tree = self.tree(HELD);
+        range_of(tree, &names(&[group, consumer])).end - place(tree, &held_key(group, consumer, id))
+    }
+
     /// How much all groups together have not confirmed.
     pub(crate) fn all_pending(&self) -> u64 {
         self.tree(PENDING).summary().count

@@ -3,6 +3,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test names what it expects")]
 
 mod blocked;
+mod charges;
 mod differential;
 mod dumps;
 mod etcd;

@@ -140,8 +140,10 @@ fn a_step_that_would_take_minutes_changes_nothing() {
     let mut replica = Replica::new(small());
     let members: String = (0..5000).map(|member| format!(" 1 {member}")).collect();
     apply(&mut replica, &format!("ZADD z{members}"));
-    // Each member is found at once, but who knows that before?
-    let difference = |sets| format!("ZDIFFSTORE none {sets}{}", " z".repeat(sets));
+    apply(&mut replica, "ZADD other 1 x");
+    // Each member is found only in the last set.
+    let difference =
+        |sets: usize| format!("ZDIFFSTORE none {sets} z{} z", " other".repeat(sets - 2));
     let reply = |replica: &mut Replica, line: &str| {
         let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
         String::from_utf8(replica.apply(&words)).unwrap()
@@ -282,7 +284,8 @@ fn where_there_is_less_memory_a_step_works_on_less_also_after_a_restore() {
     let mut replica = Replica::new(small());
     let members: String = (0..5000).map(|member| format!(" 1 {member}")).collect();
     apply(&mut replica, &format!("ZADD z{members}"));
-    let line = format!("ZDIFFSTORE none 1000{}", " z".repeat(1000));
+    apply(&mut replica, "ZADD other 1 x");
+    let line = format!("ZDIFFSTORE none 1000 z{} z", " other".repeat(998));
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
     assert_eq!(replica.apply(&words), b":0\r\n");
     replica.batch(|applier| applier.limit_memory(&400_000_000_u64.to_le_bytes()));

@@ -6,6 +6,7 @@ use super::delivery::reply_given;
 use super::ids::{parse_end, parse_id, reply_id};
 use crate::base::placement::Key;
 use crate::commands::args::Args;
+use crate::commands::effort::Effort;
 use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
@@ -129,7 +130,64 @@ fn reply_claimed(
 pub(super) fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, group, consumer) = (step.key(1), step.arg(2), checked(step.arg(3))?);
     let idle_ms = min_idle(step.arg(4), "ERR Invalid min-idle-time argument for XAUTOCLAIM")?;
-    let (start, mut args) = (parse_end(step.arg(5), true)?, step.args(6));
+    let start = parse_end(step.arg(5), true)?;
+    let (count, only_ids) = parse_autoclaim(step.args(6))?;
+    let stream = step.scope.view::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
+    let pending = stream.ok_or_else(|| no_group(key.bytes, group))?.pending_count(group, None);
+    // So that a call ends, however much is not to be claimed.
+    let attempts = count.saturating_mul(costs::CLAIM_ATTEMPTS);
+    let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
+    let each = given(group, consumer);
+    let effort = Effort::begin(step.scope, looked_at + claimed.saturating_mul(each), 1)?;
+    let ages @ Ages { now_ms, .. } = step.ages()?;
+    // Entries with their counts of deliveries. One that was deleted has none.
+    let (mut next, mut found) = (Id::MIN, Vec::new());
+    if let Some(stream) = step.scope.view::<Stream<'_>>(key)? {
+        for (index, (id, pending)) in stream.pending(group, start).enumerate() {
+            if index == attempts || found.len() == count || !effort.admits(1) {
+                next = id;
+                break;
+            }
+            match stream.get(id) {
+                None => found.push((id, None)),
+                Some(_) if ages.is_idle(&pending, idle_ms) => found.push((id, Some(pending.count))),
+                Some(_) => continue,
+            }
+            effort.count(each);
+        }
+    }
+    effort.settle(step.scope)?;
+    introduce(step, key, group, consumer)?;
+    let (claimed, deleted) = step.scope.edit(key, |stream: &mut Stream<'_>| {
+        see(stream, group, consumer, now_ms, false);
+        let (mut claimed, mut deleted) = (Vec::new(), Vec::new());
+        for (id, count) in found {
+            if let Some(count) = count {
+                let count = if only_ids { count } else { ages.next_count(count) };
+                let consumer = consumer.to_vec();
+                stream.deliver(group, id, &Pending { consumer, delivered_ms: now_ms, count });
+                claimed.push(id);
+            } else {
+                stream.confirm(group, id);
+                deleted.push(id);
+            }
+        }
+        if !claimed.is_empty() {
+            see(stream, group, consumer, now_ms, true);
+        }
+        Ok((claimed, deleted))
+    })?;
+    step.reply.array(3);
+    reply_id(next, step.reply);
+    step.reply.array(claimed.len());
+    reply_claimed(step, key, &claimed, only_ids)?;
+    step.reply.array(deleted.len());
+    deleted.into_iter().for_each(|id| reply_id(id, step.reply));
+    Ok(())
+}
+
+/// The `COUNT` of `XAUTOCLAIM`, and whether it has `JUSTID`.
+fn parse_autoclaim(mut args: Args<'_>) -> Outcome<(usize, bool)> {
     let (mut count, mut only_ids) = (costs::CLAIM_COUNT, false);
     while !args.is_empty() {
         match () {
@@ -144,44 +202,5 @@ pub(super) fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
             () => return Err(SYNTAX),
         }
     }
-    let stream = step.scope.view::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
-    let pending = stream.ok_or_else(|| no_group(key.bytes, group))?.pending_count(group, None);
-    // So that a call ends, however much is not to be claimed.
-    let attempts = count.saturating_mul(costs::CLAIM_ATTEMPTS);
-    let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
-    step.scope.work(looked_at + claimed.saturating_mul(given(group, consumer)))?;
-    let ages @ Ages { now_ms, .. } = step.ages()?;
-    introduce(step, key, group, consumer)?;
-    let (next, claimed, deleted) = step.scope.edit(key, |stream: &mut Stream<'_>| {
-        see(stream, group, consumer, now_ms, false);
-        let (mut claimed, mut deleted) = (Vec::new(), Vec::new());
-        let all: Vec<_> = stream.pending(group, start).take(attempts.saturating_add(1)).collect();
-        let mut next = Id::MIN;
-        for (index, (id, pending)) in all.into_iter().enumerate() {
-            if index == attempts || claimed.len() + deleted.len() == count {
-                next = id;
-                break;
-            }
-            if stream.get(id).is_none() {
-                stream.confirm(group, id);
-                deleted.push(id);
-            } else if ages.is_idle(&pending, idle_ms) {
-                let count = if only_ids { pending.count } else { ages.next_count(pending.count) };
-                let consumer = consumer.to_vec();
-                stream.deliver(group, id, &Pending { consumer, delivered_ms: now_ms, count });
-                claimed.push(id);
-            }
-        }
-        if !claimed.is_empty() {
-            see(stream, group, consumer, now_ms, true);
-        }
-        Ok((next, claimed, deleted))
-    })?;
-    step.reply.array(3);
-    reply_id(next, step.reply);
-    step.reply.array(claimed.len());
-    reply_claimed(step, key, &claimed, only_ids)?;
-    step.reply.array(deleted.len());
-    deleted.into_iter().for_each(|id| reply_id(id, step.reply));
-    Ok(())
+    Ok((count, only_ids))
 }

@@ -19,6 +19,7 @@ pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, consumer) = reading.group.ok_or("ERR Missing GROUP option for XREADGROUP")?;
     let (hasher, ages) = (step.scope.hasher, step.ages()?);
     let cost = given(group, checked(consumer)?);
+    let is_metered = ages.version.has(Feature::MeteredWork);
     // What is new may be given again at once, if its stream is named twice.
     let (mut wanted, mut new) = (Vec::new(), 0);
     for (name, text) in &reading.streams {
@@ -30,13 +31,19 @@ pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
         };
         let entries = match *text {
             b">" => stream.len() - stream.behind(delivered),
+            text if is_metered => {
+                let first = parse_id(text, 0).ok().and_then(|id| id.next());
+                first.map_or(0, |id| stream.held_count(group, consumer, id)) + new
+            }
             _ => stream.pending_count(group, Some(consumer)) + new,
         };
         let entries = entries.min(reading.most() as u64);
         new += if *text == b">" { entries } else { 0 };
         let claim_ms = reading.claim_ms.filter(|_| *text == b">");
         let pending = claim_ms.map_or(0, |_| stream.pending_count(group, None));
-        step.scope.work(entries.max(1).saturating_mul(cost).saturating_add(2 * pending))?;
+        let is_unrecorded = entries == 0 || (*text == b">" && reading.needs_no_confirmation);
+        let each = if is_metered && is_unrecorded { cost / UNRECORDED_SHARE } else { cost };
+        step.scope.work(entries.max(1).saturating_mul(each).saturating_add(2 * pending))?;
         let mut idle = Idle::default();
         if let Some(ms) = claim_ms
             && let Some(stream) = step.scope.view::<Stream<'_>>(key)?
@@ -58,6 +65,9 @@ pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     }
     give(step, &reading, wanted, ages)
 }
+
+/// A delivery that makes nothing pending costs this fraction (1/n) of one that does.
+const UNRECORDED_SHARE: u64 = 4;
 
 fn meaningless(id: char) -> String {
     format!(

@@ -33,7 +33,11 @@ pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let stream = stream.ok_or_else(|| no_group(key.bytes, group))?;
     step.scope.release()?;
     let Some((idle_ms, (start, end), count, consumer)) = range else {
-        step.scope.budget.charge(stream.members());
+        step.scope.budget.charge(match ages.version.has(Feature::MeteredWork) {
+            true if stream.pending_count(group, None) == 0 => 0,
+            true => stream.consumer_count(group),
+            false => stream.members(),
+        });
         summarise(&stream, group, ages.version, step.reply);
         return Ok(());
     };

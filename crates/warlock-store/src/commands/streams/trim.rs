@@ -14,6 +14,7 @@ use super::receipts::{References, Referrers};
 use crate::base::placement::Key;
 use crate::base::version::{Feature, Version};
 use crate::commands::args::Args;
+use crate::commands::effort::Effort;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
 use crate::keyspace::scope::Scope;
 use crate::value::stream::entries::Words;
@@ -120,8 +121,8 @@ pub(super) struct Trim {
 }
 
 impl Trim {
-    /// Charges for looking at the groups of the stream, which may get one more entry first.
-    pub(super) fn charge(self, scope: &mut Scope<'_>, key: Key<'_>) -> Outcome {
+    /// Charges for looking at the groups of the stream, which gets `added` entries first.
+    pub(super) fn charge(self, scope: &mut Scope<'_>, key: Key<'_>, added: u64) -> Outcome {
         if self.references == References::Kept {
             return Ok(());
         }
@@ -132,7 +133,32 @@ impl Trim {
             References::Acknowledged => (excess + pending).min(referrers.delivered_count(&stream)),
             References::Kept | References::Removed => excess.min(pending),
         };
-        scope.work(referrers.cost(entries))
+        let worst = referrers.cost(entries);
+        if self.references == References::Removed || referrers.is_empty() {
+            return scope.work(worst);
+        }
+        let effort = Effort::begin(scope, worst, 1)?;
+        if let Some(stream) = scope.view::<Stream<'_>>(key)? {
+            self.count_search(&stream, &referrers, added, &effort);
+        }
+        effort.settle(scope)
+    }
+
+    /// Counts the search for as many acknowledged entries as have to go.
+    fn count_search(self, stream: &Stream<'_>, referrers: &Referrers, added: u64, effort: &Effort) {
+        let (excess, end) = match self.keep {
+            Keep::Entries(most) => ((stream.len() + added).saturating_sub(most), stream.len()),
+            Keep::From(id) => (stream.before(id), stream.before(id)),
+        };
+        let (mut wanted, each) = (excess.min(self.most.unwrap_or(u64::MAX)), referrers.cost(0));
+        effort.count(each);
+        for (_, (id, _)) in (0..end.min(referrers.delivered_count(stream))).zip(stream.iter_from(0))
+        {
+            if wanted == 0 || !effort.admits(each) {
+                break;
+            }
+            wanted -= u64::from(!referrers.need(stream, id));
+        }
     }
 
     /// How many entries it looks at, at most.
