@@ -3,6 +3,7 @@
 mod acl;
 mod actors;
 mod any_node;
+mod batching;
 mod blocking;
 mod conversations;
 mod discovery;

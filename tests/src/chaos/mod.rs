@@ -58,6 +58,7 @@ use worker::{Caller, Worker};
 pub use accidents::Accident;
 pub use fault::Kind;
 pub use meter::Counts;
+pub use random::Random;
 pub use report::Figures;
 pub use shortage::Shortage;
 

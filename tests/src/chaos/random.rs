@@ -4,11 +4,11 @@ use warlock_paxos::SplitMix64;
 
 /// A stream of numbers that depends on its seed alone.
 #[derive(Clone, Debug)]
-pub(super) struct Random(SplitMix64);
+pub struct Random(SplitMix64);
 
 impl Random {
     /// The stream number `stream` of `seed`: streams do not disturb each other.
-    pub(super) const fn new(seed: u64, stream: u64) -> Self {
+    pub const fn new(seed: u64, stream: u64) -> Self {
         Self(SplitMix64::new(seed ^ stream.wrapping_mul(0xd6e8_feb8_6659_fd93)))
     }
 
@@ -18,23 +18,23 @@ impl Random {
     }
 
     /// A number from `from` to `to`, both possible.
-    pub(super) fn within(&mut self, from: u64, to: u64) -> u64 {
+    pub fn within(&mut self, from: u64, to: u64) -> u64 {
         assert!(from <= to, "{from} to {to} is no range");
         from + self.next() % (to - from + 1)
     }
 
     /// A position in something of this length, which is not zero.
-    pub(super) fn index(&mut self, length: usize) -> usize {
+    pub fn index(&mut self, length: usize) -> usize {
         usize::try_from(self.next() % length as u64).expect("below a usize")
     }
 
     /// True in so many of a hundred cases.
-    pub(super) fn percent(&mut self, chance: u64) -> bool {
+    pub fn percent(&mut self, chance: u64) -> bool {
         self.within(1, 100) <= chance
     }
 
     /// Puts a list into a random order.
-    pub(super) fn shuffle<T>(&mut self, list: &mut [T]) {
+    pub fn shuffle<T>(&mut self, list: &mut [T]) {
         for last in (1..list.len()).rev() {
             list.swap(last, self.index(last + 1));
         }
