@@ -391,18 +391,22 @@ pub(super) fn reply_members(
     let is_nested = with_scores && may_nest && reply.protocol() == Protocol::Resp3;
     let width = if with_scores && !is_nested { 2 } else { 1 };
     reply.array(width * members.len());
-    for (member, score) in members {
-        if is_nested {
-            reply.array(2);
+    // Only the client's node writes them all, and every replica must count the same (B3).
+    let bytes = members.iter().map(|(member, _)| member.as_ref().len()).sum();
+    reply.with_volume(bytes, |reply| {
+        for (member, score) in members {
+            if is_nested {
+                reply.array(2);
+            }
+            reply.bulk(member.as_ref());
+            if with_scores {
+                reply.double(*score);
+            }
+            if reply.is_cut() {
+                break;
+            }
         }
-        reply.bulk(member.as_ref());
-        if with_scores {
-            reply.double(*score);
-        }
-        if reply.is_cut() {
-            break;
-        }
-    }
+    });
 }
 
 fn bzpopmin(step: &mut Step<'_, '_, '_>) -> Outcome {

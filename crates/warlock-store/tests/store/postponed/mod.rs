@@ -92,6 +92,17 @@ fn long_replies_pause_their_connection_and_no_other() {
 }
 
 #[test]
+fn every_replica_counts_all_members_of_a_pop() {
+    let mut cluster = Cluster::new();
+    cluster.send(&[(10, format!("ZADD z 1 short 2 {}", "m".repeat(2000)))]);
+    cluster.set_budget(1000);
+    cluster.send(&[(11, "ZPOPMIN z 2"), (11, "INCR n")]);
+    assert_eq!(cluster.replies(11).len(), 1);
+    cluster.settle();
+    assert_eq!(cluster.replies(11), ["1"]);
+}
+
+#[test]
 fn slow_scripts_take_turns_and_let_a_quick_one_pass() {
     let mut cluster = Cluster::new();
     cluster.set_budget(1000);
