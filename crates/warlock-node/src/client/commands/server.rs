@@ -71,10 +71,8 @@ fn save_in_background(call: &mut Call<'_>) -> Outcome {
 
 /// A snapshot is what shortens the log.
 fn rewrite_log(call: &mut Call<'_>) -> Outcome {
-    if is_taking_snapshot(call) {
-        return Err("ERR Background append only file rewriting already in progress".into());
-    }
-    let state = if call.is_in_transaction() { "scheduled" } else { "started" };
+    let is_scheduled = is_taking_snapshot(call) || call.is_in_transaction();
+    let state = if is_scheduled { "scheduled" } else { "started" };
     request_snapshot(call, &format!("Background append only file rewriting {state}"))
 }
 

@@ -105,9 +105,9 @@ fn bgsave_has_a_snapshot_taken_and_says_if_there_is_one_already() {
     assert!(desk.turn.shared.snapshot_wanted.swap(false, Ordering::Relaxed));
     desk.turn.shared.snapshots.lock().running = Some((desk.turn.now, 0));
     assert_eq!(desk.ask("BGSAVE"), "-ERR Background save already in progress\r\n");
-    let running = "-ERR Background append only file rewriting already in progress\r\n";
-    assert_eq!(desk.ask("BGREWRITEAOF"), running);
     assert!(!desk.turn.shared.snapshot_wanted.load(Ordering::Relaxed));
+    assert_eq!(desk.ask("BGREWRITEAOF"), "+Background append only file rewriting scheduled\r\n");
+    assert!(desk.turn.shared.snapshot_wanted.swap(false, Ordering::Relaxed));
     assert_eq!(desk.ask("BGSAVE SCHEDULE"), "+Background saving scheduled\r\n");
     assert!(desk.turn.shared.snapshot_wanted.load(Ordering::Relaxed));
     assert_eq!(desk.ask("BGSAVE now\r\nLASTSAVE"), "-ERR syntax error\r\n:0\r\n");
