@@ -19,9 +19,6 @@ use crate::snapshot::write_backs::decode_label;
 /// A usual flush is worth a copy of the engine only if it removes this fraction (1/n) of its keys.
 const COPIED_SHARE: u64 = 4;
 
-const NO_ROOM: &str = "its files exceed wal.undo_bytes_max or half of the free disk space, or \
-                       other flushes take precedence";
-
 type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 /// The undo points of a data directory.
@@ -158,7 +155,7 @@ impl<D: Disk> UndoKeeper<D> {
                 return Ok(());
             }
             if state.used_bytes > terms.limits.bytes_max.min(self.space(self.bytes)?) {
-                return Err(NO_ROOM.into());
+                return Err("it exceeds wal.undo_bytes_max or the free disk space".into());
             }
             let writer = self.snapshots.begin_for_undo(&meta)?;
             self.copies.push_back(EngineCopy::new(state.stream, writer));
@@ -197,7 +194,15 @@ impl<D: Disk> UndoKeeper<D> {
             let budget = terms.limits.bytes_max.min(space / 2);
             let (chosen, bytes) = self.ranking.select(&self.points, &sizes, &copied, budget);
             self.bytes = bytes;
-            self.drop_points(NO_ROOM, |point| !chosen.contains(&point.base));
+            let limit = match budget < terms.limits.bytes_max {
+                true => "half of the free disk space",
+                false => "wal.undo_bytes_max",
+            };
+            let reason = format!(
+                "it has no room: {} other states take {bytes} of {budget} bytes ({limit})",
+                chosen.len()
+            );
+            self.drop_points(&reason, |point| !chosen.contains(&point.base));
         }
         // This comes first, because the list needs space.
         files.remove_unused(&self.points)?;

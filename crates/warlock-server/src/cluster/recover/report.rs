@@ -29,6 +29,9 @@ pub(super) fn write(dropped: &Dropped, f: &mut Formatter<'_>) -> fmt::Result {
         )?;
     }
     write_excerpt("lock requests, whose grants are forgotten", &dropped.grants, f)?;
+    if dropped.unreadable > 0 {
+        writeln!(f, "  and any in the slots that are gone")?;
+    }
     if dropped.key_locks.total > 0 {
         write_excerpt("SET NX, which may have taken locks", &dropped.key_locks, f)?;
     }
