@@ -237,7 +237,7 @@ impl<'s> Step<'s, '_, '_> {
 
     /// Tells it of the end.
     #[inline]
-    pub(crate) fn end_observed(&mut self, executor: &mut Executor, begun: Option<Begun<'_>>) {
+    pub(crate) fn end_observed(&self, executor: &mut Executor, begun: Option<Begun<'_>>) {
         if let Some(begun) = begun {
             executor.observation.end(&begun, self.reply, self.scope.lookups.take());
         }

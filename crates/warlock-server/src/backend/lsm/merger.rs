@@ -143,7 +143,7 @@ mod tests {
     }
 
     fn blob_bytes(lsm: &Lsm) -> u64 {
-        let files = std::fs::read_dir(&lsm.directory.join("blobs")).unwrap();
+        let files = std::fs::read_dir(lsm.directory.join("blobs")).unwrap();
         files.map(|file| file.unwrap().metadata().unwrap().len()).sum()
     }
 

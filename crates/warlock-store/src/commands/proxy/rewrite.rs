@@ -54,7 +54,7 @@ pub(crate) fn rewrite<'r>(
         Rewrite::SetOptions => it.time_options(spec, 3, request, scope)?,
         Rewrite::TimeOptions => it.time_options(spec, 2, request, scope)?,
         Rewrite::TimeOptionsAfterPairs => {
-            it.time_options(spec, behind_pairs(request), request, scope)?
+            it.time_options(spec, behind_pairs(request), request, scope)?;
         }
         Rewrite::TimeAndValue => {
             let deadline = expiry_of(spec, request).deadline(scope)?;

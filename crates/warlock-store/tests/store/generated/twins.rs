@@ -5,7 +5,7 @@ use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Draw, MapEngine, Words};
 use warlock_store::entry::{Caller, ConnectionId, User};
 use warlock_store::limits::KEPT_REPLY_LENGTH;
-use warlock_store::{Directive, FEATURE_VERSION};
+use warlock_store::{Class, Directive, FEATURE_VERSION};
 use warlock_support::needs;
 
 use super::backing;
@@ -89,6 +89,34 @@ fn apply_with_local_limits(twins: &mut Twins, entry: &[u8], draw: &mut Draw) -> 
 fn nodes_agree_on_every_command_user_and_wrapper() {
     let users = [User::ANONYMOUS, WITHOUT_FEED, User(3), User(4)];
     compare(Twins::new(crate::small, FEATURE_VERSION), &users, Draw(workload::seed()));
+}
+
+/// Only long strings add to the cost of a write.
+#[test]
+fn nodes_agree_on_the_cost_of_writes_that_reply_with_long_strings() {
+    let (mut twins, mut draw) = (Twins::new(crate::small, FEATURE_VERSION), Draw(workload::seed()));
+    let long = "x".repeat(100);
+    let lengthening = [
+        "SET string# ~",
+        "HSET hash# a0 ~ a1 ~ b0 ~",
+        "LPUSH list# ~ ~",
+        "RPUSH list# ~ ~",
+        "SADD set# a~ b~ c~ d~",
+        "ZADD sorted-set# -2 a~ -1 b~ 8 c~ 9 d~",
+        "XADD stream# * ~ ~",
+    ];
+    let mut long_replies = 0;
+    for spec in workload::commands(&twins.own.replica.reader) {
+        for _ in (0..10).filter(|_| spec.class == Class::Write) {
+            workload::fill(&mut twins);
+            for line in lengthening.iter().flat_map(|it| ["0", "1"].map(|n| it.replace('#', n))) {
+                run(&mut twins, &line.replace('~', &long));
+            }
+            let entry = workload::encode(workload::HEAD, &workload::request(spec, &mut draw));
+            long_replies += usize::from(text(&twins.apply(&entry)).contains(&long));
+        }
+    }
+    assert!(long_replies > 10, "{long_replies}");
 }
 
 #[test]
