@@ -103,6 +103,7 @@ impl Desk {
             | WorkerRequest::Forget { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Served { .. }
+            | WorkerRequest::Resume(_)
             | WorkerRequest::Cancel(_) => return,
         };
         self.turn.take_answer(answer, &mut self.connection);

@@ -130,6 +130,7 @@ impl Socket {
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => self.readable = false,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(_) if self.connection.outlives_stream() => self.connection.end(turn),
                 Err(_) => return Served::Broken,
             }
         }

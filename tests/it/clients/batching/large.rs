@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
 use warlock_support::needs;
-use warlock_tests::{Client, Cluster, Node, PATIENCE, let_time_pass, text};
+use warlock_tests::{Client, Cluster, Node, PATIENCE, eventually, let_time_pass, text};
 
 use super::patient;
 
@@ -62,6 +62,24 @@ fn a_client_that_reads_late_gets_every_value_that_it_deletes() {
             assert_eq!(receive(&mut client, key), Value::Integer(1), "{key}");
         }
     }
+}
+
+#[test]
+fn a_paused_pipeline_is_completed_after_its_client_has_closed() {
+    let cluster = cluster("memory");
+    let mut client = connect(cluster.node(1));
+    let keys = fill(&mut client, 1);
+    for _ in 0..10 {
+        client.queue(&["INCR", "n"]);
+        client.queue(&["GET", &keys[0]]);
+    }
+    client.flush().expect("the node takes the pipeline");
+    drop(client);
+    let mut other = connect(cluster.node(2));
+    eventually("all increments are executed", || {
+        let count = text(&other.ok(&["GET", "n"]));
+        if count == "10" { Ok(()) } else { Err(count) }
+    });
 }
 
 #[test]

@@ -172,7 +172,12 @@ impl Connection {
 
     /// Sends what `stream` takes in one call. A broken connection is an error; a full one is not.
     pub fn flush(&mut self, stream: &mut impl Write, turn: &mut Turn) -> io::Result<()> {
-        let sent = self.pipeline.output.flush(stream, turn.now)?;
+        let sent = match self.pipeline.output.flush(stream, turn.now) {
+            Err(_) if self.outlives_stream() => {
+                self.pipeline.output.flush(&mut io::sink(), turn.now)
+            }
+            result => result,
+        }?;
         if self.pipeline.output.is_oversized() {
             self.pipeline.output.shrink(self.may_resume(turn));
         }
@@ -180,6 +185,12 @@ impl Connection {
         turn.stats.count_output(sent);
         self.client().note_output(sent);
         Ok(())
+    }
+
+    /// Whether it must stay open if its stream breaks, so that its postponed writes are executed.
+    #[must_use]
+    pub fn outlives_stream(&self) -> bool {
+        self.pipeline.outlives_stream()
     }
 
     /// Tells the gateway, if it is true, that nothing was executed but what was answered. It can

@@ -54,6 +54,11 @@ impl Pipeline {
         }
     }
 
+    /// A client that may be blocked or subscribed is cancelled at once instead.
+    pub(crate) fn outlives_stream(&self) -> bool {
+        self.postponed.len() > 0 && self.in_flight.has_write() && !self.subscriptions.is_active()
+    }
+
     /// Keeps the answer to the oldest command that has none, behind the postponed ones.
     #[cold]
     pub(super) fn set_aside(&mut self, reply: Reply, turn: &mut Turn) {

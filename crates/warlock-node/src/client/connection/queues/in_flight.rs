@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use warlock_paxos::{Instant, Span};
 use warlock_store::limits::SHORT_VALUE;
-use warlock_store::{CommandSpec, Feature};
+use warlock_store::{Class, CommandSpec, Feature};
 
 use crate::client::limits::{
     BUFFER_RETAINED, CHECK_GAP_MAX, HEAVY_COMMAND_BYTES, HEAVY_PATIENCE, LATE_ANSWER,
@@ -120,6 +120,11 @@ impl InFlight {
     /// Commands to which the client has no reply.
     pub(crate) fn unanswered(&self) -> usize {
         self.commands.len() - self.given_up
+    }
+
+    /// Whether any of them may change the state.
+    pub(crate) fn has_write(&self) -> bool {
+        self.commands.iter().any(|it| it.spec.class != Class::Read)
     }
 
     /// How many commands were sent to the log since the connection began.
