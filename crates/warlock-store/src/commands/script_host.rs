@@ -261,6 +261,7 @@ impl Step<'_, '_, '_> {
             Failure::Error { text, .. } => {
                 CommandError::Refused(format!("ERR Error registering functions: {text}").into())
             }
+            Failure::Exhausted(_) if executor.scripts.trial.is_some() => self.defer(executor),
             Failure::Exhausted(_) => CommandError::refused("ERR FUNCTION LOAD timeout"),
         })
     }
