@@ -25,6 +25,12 @@ pub(crate) struct Meter {
 }
 
 impl Meter {
+    /// Turns it on or off for a batch. A short read is then measured without an allocation.
+    pub(crate) fn switch(&mut self, is_on: bool) {
+        self.is_on = is_on;
+        self.scratch.reserve_exact(SHORT_VALUE);
+    }
+
     #[inline]
     pub(crate) const fn add(&mut self, bytes: u64) {
         self.bytes = self.bytes.saturating_add(bytes);

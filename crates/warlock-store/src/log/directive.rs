@@ -36,7 +36,7 @@ pub enum Directive<'a> {
     Unblock(&'a [u8]),
     /// The connections with these ids wait and listen no more.
     Cancel(&'a [u8]),
-    /// The paused connections with these ids have room for replies: execute their postponed entries.
+    /// The paused connections with these ids have room for replies: apply their postponed entries.
     Resume(&'a [u8]),
     /// The node that proposes this runs, and has cancelled its connections that are gone.
     Present,
