@@ -103,16 +103,7 @@ impl Host {
         self.report_liveness(now, out);
         self.continue_work(now, out);
         if !self.proposing.uploads.is_idle() {
-            let proposals = decided.batch.proposals();
-            for (index, ticket) in &decided.tickets {
-                self.proposing.uploads.applied(
-                    now,
-                    decided.slot,
-                    *ticket,
-                    proposals[*index].origin,
-                );
-            }
-            self.proposing.upload(now, out);
+            self.continue_uploads(now, &decided, out);
         }
         if self.shared.store.has_engine() {
             self.saving().consider_write_back(out);
@@ -120,6 +111,14 @@ impl Host {
         if let Some((log, ballot)) = self.snapshots.policy.take_postponed() {
             self.saving().consider_snapshot(now, log, ballot, out);
         }
+    }
+
+    fn continue_uploads(&mut self, now: Instant, decided: &Decided, out: &mut Vec<Effect>) {
+        let proposals = decided.batch.proposals();
+        for (index, ticket) in &decided.tickets {
+            self.proposing.uploads.applied(now, decided.slot, *ticket, proposals[*index].origin);
+        }
+        self.proposing.upload(now, out);
     }
 
     /// Records how long a batch took that was applied inline.
