@@ -379,14 +379,21 @@ fn a_pause_of_writes_holds_no_transaction_that_only_reads() {
 }
 
 #[test]
-fn writes_that_return_long_values_take_turns() {
+fn writes_that_return_long_values_share_a_slot() {
     let mut desk = Desk::new();
+    desk.receive(format!("SET k {}\r\nGETEX k\r\nSET k x GET\r\n", "x".repeat(20 * KIB)));
+    assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 3));
+}
+
+#[test]
+fn at_version_3_writes_that_return_long_values_take_turns() {
+    let mut desk = Desk::at_version(Limits::DEFAULT, 3);
     desk.receive("GETEX k\r\nGETEX k\r\n");
     assert!(
         matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2),
         "short ones"
     );
-    let mut desk = Desk::new();
+    let mut desk = Desk::at_version(Limits::DEFAULT, 3);
     // Nobody knows yet how long the value is then.
     desk.receive(format!("SET k {}\r\nGETEX k\r\nSET k x GET\r\n", "x".repeat(20 * KIB)));
     assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1));
@@ -570,9 +577,9 @@ fn an_exec_that_is_refused_ends_its_transaction() {
 }
 
 #[test]
-fn pops_take_turns_for_long_elements_and_not_for_many() {
+fn at_version_3_pops_take_turns_for_long_elements_and_not_for_many() {
     for (elements, together) in [(" short".repeat(5000), 3), (format!(" {:09000}", 0), 1)] {
-        let mut desk = Desk::new();
+        let mut desk = Desk::at_version(Limits::DEFAULT, 3);
         desk.receive(format!("RPUSH k{elements}\r\n"));
         desk.execute();
         desk.receive("RPOP k\r\nRPOPLPUSH k k\r\nLPOP k\r\n");

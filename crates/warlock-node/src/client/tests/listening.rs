@@ -250,10 +250,12 @@ fn a_reset_whose_reply_is_skipped_has_none() {
 }
 
 #[test]
-fn pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
-    let fill = format!("RPUSH long {0} {0}", "x".repeat(SHORT_VALUE));
+fn at_version_3_pops_of_long_elements_are_in_the_log_one_at_a_time_however_they_get_there() {
+    let fill = format!("RPUSH long {0} {0}\r\n", "x".repeat(SHORT_VALUE));
     for pipeline in ["LMPOP 1 long LEFT\r\nLMPOP 1 long LEFT\r\n", "RENAME long k\r\nLPOP k\r\n"] {
-        let mut desk = Desk::after(&fill);
+        let mut desk = Desk::at_version(Limits::DEFAULT, 3);
+        desk.receive(&fill);
+        desk.execute();
         desk.receive(pipeline);
         let asks = desk.finish();
         assert!(

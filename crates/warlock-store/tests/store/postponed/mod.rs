@@ -103,6 +103,18 @@ fn every_replica_counts_all_members_of_a_pop() {
 }
 
 #[test]
+fn the_long_reply_of_a_script_pauses_its_connection() {
+    for reply in ["a", "{ok=a}"] {
+        let mut cluster = Cluster::new();
+        let script = format!("EVAL local_a=('x'):rep(3e6)_return_{reply} 0");
+        cluster.send(&[(11, &script), (11, &script)]);
+        assert_eq!(cluster.replies(11).len(), 1, "{reply}");
+        cluster.settle();
+        assert!(cluster.replies(11)[0].len() >= 3_000_000, "{reply}");
+    }
+}
+
+#[test]
 fn slow_scripts_take_turns_and_let_a_quick_one_pass() {
     let mut cluster = Cluster::new();
     cluster.set_budget(1000);

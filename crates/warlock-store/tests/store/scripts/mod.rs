@@ -69,8 +69,9 @@ fn memory_has_an_end() {
 
 /// A few words ask for megabytes, which the node has to hold until the client reads them.
 #[test]
-fn the_scripts_of_a_batch_reply_no_more_than_they_have_fuel_for() {
+fn at_version_3_the_scripts_of_a_batch_reply_no_more_than_they_have_fuel_for() {
     let mut replica = Replica::new(crate::small());
+    replica.applier.request_feature_version(3);
     for reply in ["a", "{ok = a}", "{verbatim_string = {format = 'txt', string = a}}"] {
         let script = format!("local a = ('x'):rep(8e6) return {reply}");
         let mut lengths = Vec::new();
