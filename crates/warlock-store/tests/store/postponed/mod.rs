@@ -106,11 +106,12 @@ fn every_replica_counts_all_members_of_a_pop() {
 fn the_long_reply_of_a_script_pauses_its_connection() {
     for reply in ["a", "{ok=a}"] {
         let mut cluster = Cluster::new();
-        let script = format!("EVAL local_a=('x'):rep(3e6)_return_{reply} 0");
+        cluster.set_budget(2000);
+        let script = format!("EVAL local_a=('x'):rep(3000)_return_{reply} 0");
         cluster.send(&[(11, &script), (11, &script)]);
         assert_eq!(cluster.replies(11).len(), 1, "{reply}");
         cluster.settle();
-        assert!(cluster.replies(11)[0].len() >= 3_000_000, "{reply}");
+        assert!(cluster.replies(11)[0].len() >= 3000, "{reply}");
     }
 }
 
