@@ -170,7 +170,10 @@ test('with gateway.yjs_gc off, a snapshot finds deleted text after a compaction'
   socket.send(updateMessage(Y.encodeStateAsUpdate(doc)));
   await eventually(async () => {
     socket.send(updateMessage(Y.encodeStateAsUpdate(doc, Y.encodeStateVector(doc))));
-    assert.equal((await cluster.ask('XRANGE history - + COUNT 1'))[0][1][0], 'merged');
+    // Updates that arrive during the merge stay in front of its result.
+    const entries = await cluster.ask('XRANGE history - +');
+    const withText = entries.filter((entry) => JSON.stringify(entry).length > text.length);
+    assert.equal(withText.map(([, [kind]]) => kind).join(), 'merged');
   });
   socket.close();
   const loaded = new Y.Doc({ gc: false });
