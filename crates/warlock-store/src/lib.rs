@@ -20,26 +20,12 @@
 //! | `conformance` | the checks that every backend must pass |
 //! | `apply` | the applier and the reader |
 //! | `commands` | the command table, the commands, and the executor that runs them |
-//! | `features` | locks, blocked clients, subscriptions, scripts, etcd keys, eviction, exports |
-//! | `snapshot` | snapshots, restores and write-backs |
-//! | `keyspace` | the state, and the scope through which a step accesses it |
-//! | `storage` | tables in memory or on disk; the connection to a backing Redis |
-//! | `access` | users, security policy, certificate authorities, join tokens |
-//! | `log` | the encoding of log entries |
-//! | `value` | items, the values of each type, and their `DUMP` payloads |
-//! | `base` | limits, feature versions, errors, deadlines, hashing, numbers, patterns |
+//!
+//! The layers below these are in `warlock-keyspace` and `warlock-data`.
 
-pub mod access;
 mod apply;
-mod base;
 mod commands;
 pub mod conformance;
-mod features;
-mod keyspace;
-mod log;
-mod snapshot;
-mod storage;
-mod value;
 
 pub use apply::applier::Applier;
 pub use apply::applier::history::Outliner;
@@ -52,14 +38,10 @@ pub use apply::fetch::Fetch;
 pub use apply::forecast::{Forecast, Pending};
 pub use apply::outline::{Impact, Outline};
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
-pub use base::error::CommandError;
-pub use base::limits;
-pub use base::number::{first_release_float_sum, human};
-pub use base::pattern::Pattern;
-pub use base::version::{FEATURE_VERSION, Feature, Version};
 pub use commands::legacy::REDIS_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
+pub use commands::once::parse_serial;
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::script_counts::ScriptCounts;
 pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand, Flag, Group};
@@ -69,32 +51,42 @@ pub use commands::table::{
     is_heavy, key_slot, lookup,
 };
 pub use commands::{Args, parse_database};
-pub use features::export::{ExportOptions, Exported, Loss, Scratch, export, library_as_written};
-pub use features::locks::rewind::{IssuedTokens, LockClaim};
-pub use keyspace::clients::{ClientCounts, Presence, Process};
-pub use keyspace::counts::{EtcdCounts, LockChange, LockCounts, Lookups, Removals};
-pub use keyspace::events::live::{LiveChange, Subject};
-pub use keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
-pub use keyspace::pending::Outlook;
-pub use keyspace::prefetch::hashed::HashedKeys;
-pub use keyspace::refusals::{Addressee, Context, Refusal};
-pub use keyspace::settings::Settings;
-pub use keyspace::shared::memory_use::{FeedUse, MemoryUse};
-pub use keyspace::shared::usage::Sampler;
-pub use keyspace::state::Checkpoint;
-pub use keyspace::state::Replaced;
-pub use log::directive::Directive;
-pub use log::entry;
-pub use log::transaction::{Serial, Stop, Transaction};
-pub use snapshot::install::Restored;
-pub use snapshot::restore::{Audit, Contents, Restore};
-pub use snapshot::stored::{EngineReader, StoredState};
-pub use snapshot::write::{SnapshotStep, SnapshotStream};
-pub use snapshot::write_back::{Sweep, WriteBack};
-pub use storage::disk::{DiskOptions, Pressure};
-pub use storage::engine::{Change, Edition, Engine};
-pub use storage::redis::{RedisConnection, RedisFault};
-pub use storage::saved::{RestoreError, SNAPSHOT_VERSION};
+pub use warlock_data::access;
+pub use warlock_data::base::error::CommandError;
+pub use warlock_data::base::limits;
+pub use warlock_data::base::number::{first_release_float_sum, human};
+pub use warlock_data::base::pattern::Pattern;
+pub use warlock_data::base::version::{FEATURE_VERSION, Feature, Version};
+pub use warlock_data::log::directive::Directive;
+pub use warlock_data::log::entry;
+pub use warlock_data::log::transaction::{Serial, Stop, Transaction};
+pub use warlock_data::storage::disk::{DiskOptions, Pressure};
+pub use warlock_data::storage::engine::{Change, Edition, Engine};
+pub use warlock_data::storage::redis::{RedisConnection, RedisFault};
+pub use warlock_data::storage::saved::{RestoreError, SNAPSHOT_VERSION};
+pub use warlock_keyspace::features::export::{
+    ExportOptions, Exported, Loss, Scratch, export, library_as_written,
+};
+pub use warlock_keyspace::features::locks::rewind::{IssuedTokens, LockClaim};
+pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
+pub use warlock_keyspace::keyspace::counts::{
+    EtcdCounts, LockChange, LockCounts, Lookups, Removals,
+};
+pub use warlock_keyspace::keyspace::events::live::{LiveChange, Subject};
+pub use warlock_keyspace::keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
+pub use warlock_keyspace::keyspace::pending::Outlook;
+pub use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
+pub use warlock_keyspace::keyspace::refusals::{Addressee, Context, Refusal};
+pub use warlock_keyspace::keyspace::settings::Settings;
+pub use warlock_keyspace::keyspace::shared::memory_use::{FeedUse, MemoryUse};
+pub use warlock_keyspace::keyspace::shared::usage::Sampler;
+pub use warlock_keyspace::keyspace::state::Checkpoint;
+pub use warlock_keyspace::keyspace::state::Replaced;
+pub use warlock_keyspace::snapshot::install::Restored;
+pub use warlock_keyspace::snapshot::restore::{Audit, Contents, Restore};
+pub use warlock_keyspace::snapshot::stored::{EngineReader, StoredState};
+pub use warlock_keyspace::snapshot::write::{SnapshotStep, SnapshotStream};
+pub use warlock_keyspace::snapshot::write_back::{Sweep, WriteBack};
 
 /// The name of [`RedisBackend`] in the released backend contract.
 pub type Side = RedisBackend;

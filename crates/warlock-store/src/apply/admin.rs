@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use warlock_resp::ReplyWriter;
-
-use crate::access::{
+use warlock_data::access::{
     ACCESS, Access, Account, Act, CertificateField, Change, PassChange, PlacementChange,
     TokenChange,
 };
-use crate::base::version::Feature;
+use warlock_data::base::version::Feature;
+use warlock_keyspace::features::settings::{self, Exists, get, put};
+use warlock_keyspace::features::{audit, etcd, passes, placement};
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::settings::Settings;
+use warlock_resp::ReplyWriter;
+
 use crate::commands::table::authorize_name;
-use crate::features::settings::{self, Exists, get, put};
-use crate::features::{audit, etcd, passes, placement};
-use crate::keyspace::Keyspace;
-use crate::keyspace::settings::Settings;
 
 /// What an act would bring about.
 struct Draft {

@@ -11,39 +11,40 @@ mod stops;
 
 use std::sync::Arc;
 
+use warlock_data::access::Access;
+use warlock_data::base::deadline::{Clock, MICROSECONDS};
+use warlock_data::base::limits::{
+    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, POSTPONED_RENEWAL_MS,
+    TABLES,
+};
+use warlock_data::base::placement::ODD;
+use warlock_data::base::version::{FEATURE_VERSION, Feature};
+use warlock_data::log::FIRST_SLOT;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{EntryGroup, Head, Kind, User};
+use warlock_keyspace::features::clients::blocked::{self, BlockMode};
+use warlock_keyspace::features::clients::offers::{self, Living};
+use warlock_keyspace::features::clients::{self, queues, subscriptions, unsettled};
+use warlock_keyspace::features::eviction::chooser::Chooser;
+use warlock_keyspace::features::locks::{self, Delay, LockSummary};
+use warlock_keyspace::features::{audit, etcd, feeds, parts, pins, settings, watches};
+use warlock_keyspace::keyspace::clients::Process;
+use warlock_keyspace::keyspace::clients::topics::Topic;
+use warlock_keyspace::keyspace::events::Event;
+use warlock_keyspace::keyspace::refusals::{Addressee, Context};
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::usage::Sizing;
+use warlock_keyspace::keyspace::state::Replaced;
+use warlock_keyspace::keyspace::{Keyspace, prefetch};
+use warlock_keyspace::snapshot::write_back::WriteBack;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use self::resuming::DueQueues;
 use super::budget::BatchBudget;
 use super::transaction::transact;
 use super::{admin, rights};
-use crate::access::Access;
-use crate::base::deadline::{Clock, MICROSECONDS};
-use crate::base::limits::{
-    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, POSTPONED_RENEWAL_MS,
-    TABLES,
-};
-use crate::base::placement::ODD;
-use crate::base::version::{FEATURE_VERSION, Feature};
 use crate::commands::executor::{CommandSet, Executor};
-use crate::features::clients::blocked::{self, BlockMode};
-use crate::features::clients::offers::{self, Living};
-use crate::features::clients::{self, queues, subscriptions, unsettled};
-use crate::features::eviction::chooser::Chooser;
-use crate::features::locks::{self, Delay, LockSummary};
-use crate::features::{audit, etcd, feeds, parts, pins, settings, watches};
-use crate::keyspace::clients::Process;
-use crate::keyspace::clients::topics::Topic;
-use crate::keyspace::events::Event;
-use crate::keyspace::refusals::{Addressee, Context};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::usage::Sizing;
-use crate::keyspace::state::Replaced;
-use crate::keyspace::{Keyspace, prefetch};
-use crate::log::FIRST_SLOT;
-use crate::log::directive::Directive;
-use crate::log::entry::{EntryGroup, Head, Kind, User};
-use crate::snapshot::write_back::WriteBack;
+use crate::commands::legacy::Legacy as _;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
 ///

@@ -2,18 +2,19 @@
 
 use std::sync::Arc;
 
+use warlock_data::log::FIRST_SLOT;
+use warlock_data::storage::Storage;
+use warlock_data::storage::disk::{Disk, DiskOptions};
+use warlock_data::storage::memory::Memory;
+use warlock_data::storage::ordered::Ordered;
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::state::State;
+
 use super::applier::Applier;
 use super::reader::Reader;
 use crate::commands::executor::CommandSet;
 use crate::commands::proxy::catalog::RedisBackend;
-use crate::keyspace::Keyspace;
-use crate::keyspace::shared::Shared;
-use crate::keyspace::state::State;
-use crate::log::FIRST_SLOT;
-use crate::storage::Storage;
-use crate::storage::disk::{Disk, DiskOptions};
-use crate::storage::memory::Memory;
-use crate::storage::ordered::Ordered;
 
 /// What keeps the data of a replica. Those of one cluster may differ.
 #[derive(Clone, Debug, Default)]
@@ -30,7 +31,7 @@ pub enum Backend {
 }
 
 /// Creates an empty state with its applier and its reader. All replicas of a cluster have the same
-/// number of shards, usually [`SHARDS`](crate::base::limits::SHARDS).
+/// number of shards, usually [`SHARDS`](warlock_data::base::limits::SHARDS).
 ///
 /// # Panics
 /// If the number of shards is not a power of two up to 65536.

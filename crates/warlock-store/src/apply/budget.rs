@@ -3,14 +3,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use warlock_data::base::limits::{BUDGETS_PER_BATCH, FUEL_ALWAYS, FUEL_PER_BUDGET, SHARED_FUEL};
+use warlock_keyspace::keyspace::clients::Client;
+use warlock_keyspace::keyspace::settings::Policy;
+use warlock_keyspace::keyspace::state::State;
 use warlock_resp::Request;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::contents::EntryContents;
-use crate::base::limits::{BUDGETS_PER_BATCH, FUEL_ALWAYS, FUEL_PER_BUDGET, SHARED_FUEL};
-use crate::keyspace::clients::Client;
-use crate::keyspace::settings::Policy;
-use crate::keyspace::state::State;
 
 /// An entry that uses less than one part in so many of the budget is not counted. The number of
 /// commands that a connection may have in flight bounds those.

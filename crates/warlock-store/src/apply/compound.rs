@@ -7,27 +7,27 @@ use std::any::Any;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use warlock_data::access::Access;
+use warlock_data::base::limits::{
+    COMPOUND_FUEL, COMPOUND_REPLY_LENGTH, DATABASES, ELEMENT_BYTES, SHORT_READ,
+};
+use warlock_data::base::placement::ODD;
+use warlock_data::base::version::Version;
+use warlock_data::log::entry::{Kind, User};
+use warlock_data::log::transaction::Transaction;
+use warlock_keyspace::keyspace::pending::{Area, Outlook};
+use warlock_keyspace::keyspace::refusals::{Addressee, Context};
+use warlock_keyspace::keyspace::scope::compound::{Attempt, Obstacle};
+use warlock_keyspace::keyspace::scope::{Budget, Scope};
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_resp::{ReplyWriter, Request, RequestSpans, mutant};
 
 use super::reader::{ReadOutcome, Reader, TRIES};
-use crate::access::Access;
-use crate::base::limits::{
-    COMPOUND_FUEL, COMPOUND_REPLY_LENGTH, DATABASES, ELEMENT_BYTES, SHORT_READ,
-};
-use crate::base::placement::ODD;
-use crate::base::version::Version;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::observer::Observer;
 use crate::commands::script_catalog::Catalog;
 use crate::commands::spec::{Class, CommandSpec};
 use crate::commands::step::Step;
-use crate::keyspace::pending::{Area, Outlook};
-use crate::keyspace::refusals::{Addressee, Context};
-use crate::keyspace::scope::compound::{Attempt, Obstacle};
-use crate::keyspace::scope::{Budget, Scope};
-use crate::keyspace::shared::Shared;
-use crate::log::entry::{Kind, User};
-use crate::log::transaction::Transaction;
 
 /// Answers the compound reads of one thread. Each sees the state between two steps of the log.
 #[derive(Debug)]

@@ -1,17 +1,17 @@
 //! Looks at the commands of an entry before it is executed.
 
+use warlock_data::base::placement::Hasher;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Arrival, Entries, EntryId, Head, Kind};
+use warlock_data::log::transaction::{Registration, Stop, parts};
+use warlock_keyspace::features::clients::unsettled;
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::clients::postponed::{Cause, Envelope, Patience};
+use warlock_keyspace::keyspace::state::State;
 use warlock_resp::{Request, RequestSpans, mutant};
 
-use crate::base::placement::Hasher;
 use crate::commands::executor::CommandSet;
 use crate::commands::spec::{Bond, CommandSpec, Offered, Renewal};
-use crate::features::clients::unsettled;
-use crate::keyspace::Keyspace;
-use crate::keyspace::clients::postponed::{Cause, Envelope, Patience};
-use crate::keyspace::state::State;
-use crate::log::directive::Directive;
-use crate::log::entry::{Arrival, Entries, EntryId, Head, Kind};
-use crate::log::transaction::{Registration, Stop, parts};
 
 /// An entry of the log. It may be malformed.
 #[derive(Clone, Copy, Debug)]

@@ -6,14 +6,14 @@
 
 use std::sync::Arc;
 
+use warlock_data::base::limits::DATABASES;
+use warlock_data::storage::Holder;
+use warlock_data::storage::disk::{Disk, Wanted};
 use warlock_resp::Request;
 
 use super::reader::Reader;
-use crate::base::limits::DATABASES;
 use crate::commands::spec::{Class, Property};
 use crate::commands::table::lookup;
-use crate::storage::Holder;
-use crate::storage::disk::{Disk, Wanted};
 
 /// Keys that commands are about to need, and that are not in memory.
 #[derive(Debug)]

@@ -10,15 +10,15 @@ mod indirect;
 
 use std::collections::BTreeMap;
 
+use warlock_data::base::limits::DATE_SPREAD_US_MAX;
+use warlock_data::log::entry::Entries;
+use warlock_keyspace::keyspace::pending::{Area, Marks};
 use warlock_resp::{RequestSpans, mutant};
 
 use self::footprint::Footprint;
 use self::indirect::Prospect;
 use super::applier::Applier;
 use super::reader::Reader;
-use crate::base::limits::DATE_SPREAD_US_MAX;
-use crate::keyspace::pending::{Area, Marks};
-use crate::log::entry::Entries;
 
 /// The pending batches of a replica. It costs nothing until there is one.
 #[derive(Debug)]

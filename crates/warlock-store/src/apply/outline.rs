@@ -1,13 +1,13 @@
 //! Describes log entries for operators, without executing them and without values or passwords.
 
+use warlock_data::access::{Act, Change, UsersChange};
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Head, Kind};
+use warlock_data::log::transaction::{MIGRATION, Stop, parts};
 use warlock_resp::Request;
 
-use crate::access::{Act, Change, UsersChange};
 use crate::commands::executor::CommandSet;
 use crate::commands::spec::{Class, CommandSpec, KeyLock, LockTarget};
-use crate::log::directive::Directive;
-use crate::log::entry::{Head, Kind};
-use crate::log::transaction::{MIGRATION, Stop, parts};
 
 /// The most bytes that are shown of the name of a command that the table does not have.
 const UNKNOWN_NAME_LENGTH: usize = 64;

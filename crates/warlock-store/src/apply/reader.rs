@@ -4,35 +4,36 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::RwLockWriteGuard;
+use warlock_data::access::{Access, AuditRecord, Pass, PassKey, Placement};
+use warlock_data::base::limits::DATABASES;
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::{Entries, Kind, User};
+use warlock_data::log::transaction::Transaction;
+use warlock_data::storage::redis::exchange::Exchange;
+use warlock_data::storage::uses::Ranking;
+use warlock_data::value::item::Item;
+use warlock_keyspace::keyspace::clients::ClientCounts;
+use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
+use warlock_keyspace::keyspace::pending::Outlook;
+use warlock_keyspace::keyspace::prefetch;
+use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
+use warlock_keyspace::keyspace::room::Need;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::shared::memory_use::MemoryUse;
+use warlock_keyspace::keyspace::shared::usage::{self, Sampler};
+use warlock_keyspace::keyspace::state::Checkpoint;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
-use crate::access::{Access, AuditRecord, Pass, PassKey, Placement};
-use crate::base::limits::DATABASES;
-use crate::base::version::Feature;
 use crate::commands::executor::CommandSet;
+use crate::commands::legacy::Legacy as _;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
 use crate::commands::spec::{Class, CommandSpec, ScriptName, Stored, Work};
 use crate::commands::step::{Retry, look};
 use crate::commands::{self, proxy};
-use crate::keyspace::clients::ClientCounts;
-use crate::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
-use crate::keyspace::pending::Outlook;
-use crate::keyspace::prefetch;
-use crate::keyspace::prefetch::hashed::HashedKeys;
-use crate::keyspace::room::Need;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
-use crate::keyspace::shared::Shared;
-use crate::keyspace::shared::memory_use::MemoryUse;
-use crate::keyspace::shared::usage::{self, Sampler};
-use crate::keyspace::state::Checkpoint;
-use crate::log::entry::{Entries, Kind, User};
-use crate::log::transaction::Transaction;
-use crate::storage::redis::exchange::Exchange;
-use crate::storage::uses::Ranking;
-use crate::value::item::Item;
 
 /// The result of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -376,7 +377,7 @@ impl Reader {
     }
 
     /// Whether the string at `key`, or one element there, may be longer than
-    /// [`SHORT_VALUE`](crate::base::limits::SHORT_VALUE).
+    /// [`SHORT_VALUE`](warlock_data::base::limits::SHORT_VALUE).
     #[must_use]
     pub fn is_long(&self, db: u8, key: &[u8]) -> bool {
         self.inspect(db, key, |stored| stored.item.is_some_and(Item::is_long)).unwrap_or(false)

@@ -5,29 +5,29 @@
 
 use std::sync::Arc;
 
+use warlock_data::access::{Access, Account, Act, Denial};
+use warlock_data::base::error::FEED_DENIED;
+use warlock_data::base::limits::CLIENTS;
+use warlock_data::base::version::Feature;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Entries, User};
+use warlock_data::log::transaction::{Part, Registration, Stop, Transaction};
+use warlock_keyspace::features::clients::blocked::end_wait;
+use warlock_keyspace::features::clients::subscriptions;
+use warlock_keyspace::features::etcd;
+use warlock_keyspace::features::locks::{Claim, Locks, WHOLE, withdraw_queued};
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::clients::Client;
+use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
+use warlock_keyspace::keyspace::clients::topics::Topic;
+use warlock_keyspace::keyspace::refusals::Context;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::state::State;
 use warlock_resp::{RequestSpans, mutant};
 
-use crate::access::{Access, Account, Act, Denial};
-use crate::base::error::FEED_DENIED;
-use crate::base::limits::CLIENTS;
-use crate::base::version::Feature;
 use crate::commands::executor::CommandSet;
 use crate::commands::judge::{judge_migration, judge_words};
 use crate::commands::table::authorize_name;
-use crate::features::clients::blocked::end_wait;
-use crate::features::clients::subscriptions;
-use crate::features::etcd;
-use crate::features::locks::{Claim, Locks, WHOLE, withdraw_queued};
-use crate::keyspace::Keyspace;
-use crate::keyspace::clients::Client;
-use crate::keyspace::clients::blocked::{Waiter, Wanted};
-use crate::keyspace::clients::topics::Topic;
-use crate::keyspace::refusals::Context;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::state::State;
-use crate::log::directive::Directive;
-use crate::log::entry::{Entries, User};
-use crate::log::transaction::{Part, Registration, Stop, Transaction};
 
 /// Checks a directive that stands for a command of a client. Those of nodes need no right, and an
 /// act names its own command.

@@ -2,29 +2,29 @@
 
 use std::mem;
 
+use warlock_data::access::{Act, Change};
+use warlock_data::base::error::{OVERFULL, Outcome};
+use warlock_data::base::limits::TRANSACTION_WORK_MAX;
+use warlock_data::base::placement::ODD;
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::Entries;
+use warlock_data::log::transaction::{self, Part, Serial, Stop};
+use warlock_keyspace::features::clients::blocked::BlockMode;
+use warlock_keyspace::features::{clients, watches};
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::counts::Lookups;
+use warlock_keyspace::keyspace::events::KeyCounts;
+use warlock_keyspace::keyspace::refusals::Context;
+use warlock_keyspace::keyspace::scope::{Budget, Scope};
 use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 
 use super::rights::{judge_migration_step, judge_transaction};
-use crate::access::{Act, Change};
-use crate::base::error::{OVERFULL, Outcome};
-use crate::base::limits::TRANSACTION_WORK_MAX;
-use crate::base::placement::ODD;
-use crate::base::version::Feature;
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::once::{self, Call};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::step::Step;
 use crate::commands::table::lookup;
-use crate::features::clients::blocked::BlockMode;
-use crate::features::{clients, watches};
-use crate::keyspace::Keyspace;
-use crate::keyspace::counts::Lookups;
-use crate::keyspace::events::KeyCounts;
-use crate::keyspace::refusals::Context;
-use crate::keyspace::scope::{Budget, Scope};
-use crate::log::entry::Entries;
-use crate::log::transaction::{self, Part, Serial, Stop};
 
 /// What is left to do for a [`Stop`] once its transaction has taken effect.
 #[derive(Debug)]

@@ -1,9 +1,9 @@
 //! The words of a request behind its keys, read from left to right.
 
+use warlock_data::base::limits::DATABASES;
 use warlock_resp::{Request, decimal};
 
 use super::{CommandError, NO_KEYS, SYNTAX, TOO_MANY_KEYS, parse_integer};
-use crate::base::limits::DATABASES;
 
 /// A cursor over the arguments of a request.
 #[derive(Clone, Debug)]

@@ -2,6 +2,12 @@
 
 use std::ops::Range;
 
+use warlock_data::base::limits::BIT_OFFSET_MAX;
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
+use warlock_data::value::Encoding;
+use warlock_data::value::string::{Text, value_of};
+use warlock_keyspace::keyspace::notification::Notification;
 use warlock_resp::Request;
 
 use super::args::Args;
@@ -9,13 +15,7 @@ use super::effort::Effort;
 use super::step::Step;
 use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
-use crate::base::limits::BIT_OFFSET_MAX;
-use crate::base::placement::Key;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Extra, Stored, read, write};
-use crate::keyspace::notification::Notification;
-use crate::value::Encoding;
-use crate::value::string::{Text, value_of};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("setbit", 4, setbit, "denyoom", "bitmap")

@@ -1,15 +1,15 @@
 //! What commands share that wait for something to arrive.
 
+use warlock_data::base::number::parse_double;
+use warlock_data::base::placement::Key;
+use warlock_data::value::Kind;
+use warlock_keyspace::features::clients::blocked::{BlockMode, Wait};
+use warlock_keyspace::features::clients::reservations;
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_resp::mutant;
 
 use super::step::Step;
 use super::{CommandError, Outcome, refuse};
-use crate::base::number::parse_double;
-use crate::base::placement::Key;
-use crate::features::clients::blocked::{BlockMode, Wait};
-use crate::features::clients::reservations;
-use crate::keyspace::clients::blocked::Wanted;
-use crate::value::Kind;
 
 impl<'s> Step<'s, '_, '_> {
     /// The first of these keys that has what is wanted, and may give it to this client.

@@ -1,15 +1,16 @@
 //! Commands on whole databases, and on the clock that they share.
 
+use warlock_data::access::Rights;
+use warlock_data::base::limits::DATABASES;
+use warlock_data::base::version::Feature;
+use warlock_data::storage::redis::exchange::Exchange;
+use warlock_keyspace::features::watches::note_replacement;
+use warlock_keyspace::keyspace::events::{Event, KeyCounts};
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::step::Step;
 use super::{CommandError, Outcome, parse_integer};
-use crate::access::Rights;
-use crate::base::limits::DATABASES;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Extra, Flush, Property, Proxying, read, write};
-use crate::features::watches::note_replacement;
-use crate::keyspace::events::{Event, KeyCounts};
-use crate::keyspace::scope::Scope;
-use crate::storage::redis::exchange::Exchange;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dbsize", 1, dbsize, "fast", "server")

@@ -1,17 +1,18 @@
 //! `DUMP` and `RESTORE`.
 
+use warlock_data::base::deadline::Deadline;
+use warlock_data::base::version::Feature;
+use warlock_data::storage::uses::{Ranking, Use};
+use warlock_data::value::dump::{decode, encode};
+use warlock_data::value::item::Item;
+use warlock_data::value::{Encoding, Value};
+use warlock_keyspace::keyspace::scope::uses::UseRecord;
 use warlock_rdb::{Budget, Error};
 
+use super::legacy::Legacy as _;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, TOO_MUCH, refuse, to_usize};
-use crate::base::deadline::Deadline;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Property, Rewrite, read, write};
-use crate::keyspace::scope::uses::UseRecord;
-use crate::storage::uses::{Ranking, Use};
-use crate::value::dump::{decode, encode};
-use crate::value::item::Item;
-use crate::value::{Encoding, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("dump", 2, dump, "", "generic")

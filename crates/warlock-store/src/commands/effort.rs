@@ -2,9 +2,10 @@
 
 use std::cell::Cell;
 
+use warlock_data::base::version::Feature;
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::Outcome;
-use crate::base::version::Feature;
-use crate::keyspace::scope::Scope;
 
 /// Counts the steps of a search, which changes nothing and stops when its budget is used up. What
 /// it has found is complete only if [`settle`](Self::settle) succeeds.

@@ -1,16 +1,18 @@
 //! The commands through which the etcd API reaches its key space.
 
+use warlock_data::access::{Account, Rights};
+use warlock_data::base::error::Outcome;
+use warlock_data::log::entry::User;
+use warlock_keyspace::features::etcd::request::Operation;
+use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, transaction};
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
+
 use super::etcd_syntax::{has_verb, puts_nothing};
+use super::judge::visible_values;
 use super::spec::cost::nothing;
 use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
 use super::step::{Host, Step};
 use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse};
-use crate::access::{Account, Rights};
-use crate::base::error::Outcome;
-use crate::features::etcd::request::Operation;
-use crate::features::etcd::{self, Space, Version, import, leases, transaction};
-use crate::keyspace::visibility::KeyVisibility;
-use crate::log::entry::User;
 
 const SINCE: &str = "0.3.0";
 const ALONE: &str = "noscript no_multi";
@@ -204,5 +206,5 @@ fn versions(mut args: Args<'_>) -> Outcome<Vec<Version<'_>>> {
 
 /// The keys that the selectors show which allow the command.
 fn visibility(step: &Step<'_, '_, '_>) -> KeyVisibility {
-    KeyVisibility::of_values(step.scope.asker(), step.scope.db, step.request)
+    visible_values(step.scope.asker(), step.scope.db, step.request)
 }

@@ -2,17 +2,19 @@
 
 use std::cmp::Ordering;
 
+use warlock_data::access::{Rights, Selector};
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::{
+    ETCD_NESTING_MAX, ETCD_OPERATIONS_MAX, ETCD_PAGE_CHANGES, ETCD_WORDS_BYTES,
+};
+use warlock_keyspace::features::etcd::ChangesQuery;
+use warlock_keyspace::features::etcd::request::{
+    Comparison, Field, Operand, Operation, Put, Query, Relation,
+};
+use warlock_keyspace::features::etcd::span::Span;
 use warlock_resp::Request;
 
 use super::{Args, SYNTAX, to_usize};
-use crate::access::{Rights, Selector};
-use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::{
-    ETCD_NESTING_MAX, ETCD_OPERATIONS_MAX, ETCD_PAGE_CHANGES, ETCD_WORDS_BYTES,
-};
-use crate::features::etcd::ChangesQuery;
-use crate::features::etcd::request::{Comparison, Field, Operand, Operation, Put, Query, Relation};
-use crate::features::etcd::span::Span;
 
 /// The key comes first, because only a query can use it.
 const FIELDS: &[(&str, Field)] = &[

@@ -3,10 +3,21 @@
 use std::mem;
 use std::sync::Arc;
 
+use warlock_data::base::error::{OVERFULL, TOO_MUCH};
+use warlock_data::storage::redis::RedisFault;
+use warlock_keyspace::features::clients::blocked::{BlockMode, Turn, Wait};
+use warlock_keyspace::features::clients::queues::{Dispatcher, Retried};
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
+use warlock_keyspace::keyspace::refusals::Context;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::visibility::Asker;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::REPLY_TOO_LONG;
 use super::args::parse_database;
+use super::legacy::Legacy as _;
 use super::meter::Meter;
 use super::observer::{Begun, Observation};
 use super::proxy::catalog::RedisBackend;
@@ -15,16 +26,6 @@ use super::script_host::Scripts;
 use super::spec::{Class, CommandSpec, ConnectionCommand};
 use super::step::Step;
 use super::table::{RequestShape, check, check_version, lookup, wrong_arity};
-use crate::base::error::{OVERFULL, TOO_MUCH};
-use crate::features::clients::blocked::{BlockMode, Turn, Wait};
-use crate::features::clients::queues::{Dispatcher, Retried};
-use crate::keyspace::Keyspace;
-use crate::keyspace::prefetch::hashed::HashedKeys;
-use crate::keyspace::refusals::Context;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
-use crate::keyspace::visibility::Asker;
-use crate::storage::redis::RedisFault;
 
 /// The commands of a replica: those of the table, as restricted and extended by a backing Redis.
 #[derive(Clone, Debug, Default)]
@@ -266,8 +267,9 @@ pub(crate) fn answer_here(step: &mut Step<'_, '_, '_>, command: ConnectionComman
 
 #[cfg(test)]
 mod tests {
+    use warlock_data::base::version::Version;
+
     use super::*;
-    use crate::base::version::Version;
     use crate::conformance::with_request;
 
     #[test]

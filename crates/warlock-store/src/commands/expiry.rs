@@ -1,12 +1,13 @@
 //! Deadlines: giving, taking and asking for them.
 
+use warlock_data::base::deadline::{Clock, Deadline};
+use warlock_keyspace::features::locks::Locks;
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
-use crate::base::deadline::{Clock, Deadline};
 use crate::commands::spec::{Answer, CommandSpec, Growth, Property, Rewrite, read, write};
-use crate::features::locks::Locks;
-use crate::keyspace::scope::Scope;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("expire", -3, |step| expire_at(step, Unit::Seconds, false), "fast", "generic")

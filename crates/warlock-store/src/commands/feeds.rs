@@ -1,20 +1,20 @@
 //! Commands on feeds, and the check that keeps all other commands from changing one.
 
+use warlock_data::base::limits::{
+    FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
+    FEEDS_PER_KEY,
+};
+use warlock_data::base::version::Feature;
+use warlock_data::value::stream::Stream;
+use warlock_keyspace::features::feeds;
+use warlock_keyspace::keyspace::feeds::{Feed, FeedIndex};
 use warlock_resp::Request;
 
 use super::spec::{CommandSpec, Extra, Group, Property, read, write};
 use super::step::Step;
 use super::streams::ids::reply_id;
 use super::{Args, CommandError, Outcome, TOO_MUCH, refuse, reply_entry_number, reply_number};
-use crate::base::limits::{
-    FEED_AGE_MS_MAX, FEED_ENTRIES, FEED_ENTRIES_PER_COMMAND, FEED_NAME_MAX, FEEDS_PER_APP,
-    FEEDS_PER_KEY,
-};
-use crate::base::version::Feature;
 use crate::commands::args::parse_database;
-use crate::features::feeds;
-use crate::keyspace::feeds::{Feed, FeedIndex};
-use crate::value::stream::Stream;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("feed.create", -4, create, "denyoom", "feed")

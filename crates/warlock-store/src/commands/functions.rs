@@ -6,25 +6,26 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use warlock_data::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
+use warlock_data::base::pattern::Pattern;
+use warlock_data::value::hash::Hash;
 use warlock_errors::texts::script;
+use warlock_keyspace::features::scripts::{Flags, Invocation, is_name};
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_lua::Chunk;
 use warlock_rdb::Budget;
 use warlock_resp::ReplyWriter;
 use wincode::{SchemaRead, SchemaWrite};
 
+use super::legacy::Legacy as _;
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS};
 use super::step::{Host, Step};
 use super::{
     CommandError, NO_ROOM, Outcome, SYNTAX, refuse, reply_bytes, reply_entry_number,
     wrong_subcommand,
 };
-use crate::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
-use crate::base::pattern::Pattern;
 use crate::commands::script_call::{Call, Sha};
 use crate::commands::spec::{CommandSpec, Renewal, ScriptName, hosted};
-use crate::features::scripts::{Flags, Invocation, is_name};
-use crate::keyspace::scope::Scope;
-use crate::value::hash::Hash;
 
 const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeeded";
 const ALL: &str = "O(N) for N functions";

@@ -9,17 +9,18 @@ mod polygon;
 use std::f64::consts::PI;
 use std::ops::RangeInclusive;
 
+use warlock_data::base::number::{LongDouble, parse_double};
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::sorted::{SortedSet, collected};
+use warlock_keyspace::keyspace::scope::Scope;
+
 use self::polygon::Polygon;
 use super::args::Args;
 use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::step::Step;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, refuse};
-use crate::base::number::{LongDouble, parse_double};
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, Extra, Growth, Resp2, StoreOption, read, write};
-use crate::keyspace::scope::Scope;
-use crate::value::sorted::{SortedSet, collected};
 
 const CIRCLE_COST: &str = "O(N+log(M)) for N places around the circle";
 const AREA_COST: &str = "O(N+log(M)) for N places around the area";

@@ -3,16 +3,17 @@
 //! As with keys, a time to live goes by log time and a date by the wall-clock time.
 //! What is due is removed by the next batch of the log, a moment after its time and never before.
 
+use warlock_data::base::deadline::{Clock, Deadline};
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::hash::Hash;
+use warlock_keyspace::keyspace::notification::Notification;
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
 use super::step::Step;
 use super::{CommandError, Outcome, parse_integer, refuse, reply_bytes};
-use crate::base::deadline::{Clock, Deadline};
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, Proxying, read, write};
-use crate::keyspace::notification::Notification;
-use crate::keyspace::scope::Scope;
-use crate::value::hash::Hash;
 
 const FIELDS_COST: &str = "O(N) for N fields";
 

@@ -1,5 +1,8 @@
 //! Commands on hashes.
 
+use warlock_data::base::number::LongDouble;
+use warlock_data::base::placement::Key;
+use warlock_data::value::hash::Hash;
 use warlock_resp::{Protocol, ReplyWriter, decimal};
 
 use super::numbers::parse_float;
@@ -7,12 +10,9 @@ use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::step::Step;
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, reply_bytes, to_usize};
-use crate::base::number::LongDouble;
-use crate::base::placement::Key;
 use crate::commands::spec::{
     Answer, CommandSpec, Listed, Property, Resp2, Rewrite, cost, read, write,
 };
-use crate::value::hash::Hash;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("hset", -4, hset, "denyoom fast", "hash")

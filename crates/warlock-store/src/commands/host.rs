@@ -2,6 +2,11 @@
 
 use std::sync::Arc;
 
+use warlock_data::access::Access;
+use warlock_data::base::error::Outcome;
+use warlock_data::log::entry::User;
+use warlock_keyspace::features::scripts::Registered;
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_lua::Chunk;
 use warlock_resp::Request;
 
@@ -11,11 +16,6 @@ use super::script_call::{Call, Known, Sha};
 use super::spec::CommandSpec;
 use super::step::{Host, Step};
 use super::table::lookup;
-use crate::access::Access;
-use crate::base::error::Outcome;
-use crate::features::scripts::Registered;
-use crate::keyspace::shared::Shared;
-use crate::log::entry::User;
 
 impl Host for Executor {
     fn check(

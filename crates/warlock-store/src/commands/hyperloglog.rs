@@ -9,14 +9,15 @@ mod recent;
 use std::borrow::Cow;
 use std::ops::Range;
 
+use warlock_data::base::limits::MOVED_BYTES;
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
+use warlock_data::value::Encoding;
+use warlock_data::value::string::value_of;
+
 use super::step::Step;
 use super::{CommandError, Outcome};
-use crate::base::limits::MOVED_BYTES;
-use crate::base::placement::Key;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, write};
-use crate::value::Encoding;
-use crate::value::string::value_of;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("pfadd", -2, pfadd, "denyoom fast", "hyperloglog")

@@ -1,5 +1,7 @@
 //! `INCREX`: a counter with bounds and an expiration, as a rate limiter needs it.
 
+use warlock_data::base::number::LongDouble;
+use warlock_keyspace::keyspace::notification::Notification;
 use warlock_resp::ReplyWriter;
 
 use super::args::Args;
@@ -7,9 +9,7 @@ use super::expiry::Expiry;
 use super::numbers::is_infinite;
 use super::step::Step;
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, Outcome, SYNTAX, parse_integer, refuse};
-use crate::base::number::LongDouble;
 use crate::commands::spec::{CommandSpec, Rewrite, write};
-use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] =
     &[write("increx", -2, increx, "denyoom fast", "string")

@@ -3,16 +3,16 @@
 //! The verdict depends only on the users and the request, and comes before anything is executed.
 //! A replica that skips reads therefore refuses the same commands as the others.
 
+use warlock_data::access::{Access, Denial};
+use warlock_data::log::entry::User;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::state::State;
+use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
 use warlock_resp::{Request, RequestSpans, mutant};
 
 use super::executor::{CommandSet, Executor};
 use super::spec::{CommandSpec, Property};
 use super::table::{authorize, is_allowed_by, lookup};
-use crate::access::{Access, Denial};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::state::State;
-use crate::keyspace::visibility::{Asker, KeyVisibility};
-use crate::log::entry::User;
 
 impl CommandSet {
     /// Checks a request of valid length in database `db`, and the command that it guards.
@@ -112,13 +112,11 @@ fn judge_as(
     authorize(account, spec, &spans.request(&bytes), db)
 }
 
-impl KeyVisibility {
-    /// The keys whose values `request` may list. A selector that allows only other commands on a
-    /// key, such as `EXISTS`, reveals its name but not its value.
-    pub(super) fn of_values(asker: Asker, db: usize, request: Request<'_>) -> Self {
-        let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
-        Self::of(asker, |selector| {
-            spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
-        })
-    }
+/// The keys whose values `request` may list. A selector that allows only other commands on a key,
+/// such as `EXISTS`, reveals its name but not its value.
+pub(super) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
+    let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
+    KeyVisibility::of(asker, |selector| {
+        spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
+    })
 }

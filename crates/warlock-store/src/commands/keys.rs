@@ -1,18 +1,18 @@
 //! Commands on keys whatever they hold.
 
+use warlock_data::base::placement::Hasher;
+use warlock_data::base::version::Feature;
+use warlock_data::storage::uses::Ranking;
+use warlock_data::value::item::Item;
+use warlock_data::value::list::List;
+use warlock_data::value::string::Text;
+use warlock_data::value::{Encoding, View};
+use warlock_keyspace::keyspace::scope::uses::UseRecord;
 use warlock_resp::decimal;
 
 use super::step::Step;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, databases, refuse};
-use crate::base::placement::Hasher;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Counted, Extra, Growth, Property, Rewrite, read, write};
-use crate::keyspace::scope::uses::UseRecord;
-use crate::storage::uses::Ranking;
-use crate::value::item::Item;
-use crate::value::list::List;
-use crate::value::string::Text;
-use crate::value::{Encoding, View};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("del", -2, del, "", "generic")

@@ -5,13 +5,13 @@
 //! release with this version, byte for byte. Differences that go by a name are listed here, and
 //! every other one is a [`Feature`]. `docs/internals/versions.md` describes how to add one.
 
+use warlock_data::base::version::{Feature, Version};
+use warlock_keyspace::features::scripts::Dialect;
 use warlock_rdb::Formats;
 use warlock_resp::Request;
 
 use super::spec::CommandSpec;
 use super::step::Function;
-use crate::base::version::{Feature, Version};
-use crate::features::scripts::Dialect;
 
 /// The version of Redis that clients and scripts are told. They choose features by it.
 pub const REDIS_VERSION: &str = "7.4.0";
@@ -116,35 +116,59 @@ static EARLIER: &[Differences] = &[
     },
 ];
 
-impl Version {
-    #[inline]
-    pub(crate) fn has_command(self, spec: &CommandSpec) -> bool {
-        !self.differences().any(|it| it.missing_commands.contains(&spec.name))
-    }
+/// What a feature version makes of the names of commands, directives and settings.
+pub(crate) trait Legacy: Copy {
+    fn has_command(self, spec: &CommandSpec) -> bool;
 
     /// Whether a request for this command may have so many words, if it may in the newest version.
-    pub(crate) fn accepts_length(self, spec: &CommandSpec, words: usize) -> bool {
+    fn accepts_length(self, spec: &CommandSpec, words: usize) -> bool;
+
+    /// How many words the command has in this version, if it may have more in the newest.
+    fn fixed_length(self, spec: &CommandSpec) -> Option<u8>;
+
+    fn has_directive(self, name: &[u8]) -> bool;
+
+    fn has_setting(self, name: &str) -> bool;
+
+    /// The `redis` library of scripts.
+    fn dialect(self) -> Dialect;
+
+    /// What `HELP` says of the subcommand in this version.
+    fn summary(self, spec: &CommandSpec) -> &'static str;
+
+    /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
+    fn dump_formats(self) -> Formats;
+
+    /// What executes the command in this version.
+    fn function(self, spec: &CommandSpec) -> Option<Function>;
+}
+
+impl Legacy for Version {
+    #[inline]
+    fn has_command(self, spec: &CommandSpec) -> bool {
+        !differences(self).any(|it| it.missing_commands.contains(&spec.name))
+    }
+
+    fn accepts_length(self, spec: &CommandSpec, words: usize) -> bool {
         self.fixed_length(spec).is_none_or(|length| usize::from(length) == words)
     }
 
-    /// How many words the command has in this version, if it may have more in the newest.
     #[inline]
-    pub(crate) fn fixed_length(self, spec: &CommandSpec) -> Option<u8> {
-        let mut lengths = self.differences().flat_map(|it| it.lengths);
+    fn fixed_length(self, spec: &CommandSpec) -> Option<u8> {
+        let mut lengths = differences(self).flat_map(|it| it.lengths);
         lengths.find(|(name, _)| *name == spec.name).map(|(_, length)| *length)
     }
 
-    pub(crate) fn has_directive(self, name: &[u8]) -> bool {
-        let mut missing = self.differences().flat_map(|it| it.missing_directives);
+    fn has_directive(self, name: &[u8]) -> bool {
+        let mut missing = differences(self).flat_map(|it| it.missing_directives);
         !missing.any(|it| it.as_bytes() == name)
     }
 
-    pub(crate) fn has_setting(self, name: &str) -> bool {
-        !self.differences().any(|it| it.missing_settings.contains(&name))
+    fn has_setting(self, name: &str) -> bool {
+        !differences(self).any(|it| it.missing_settings.contains(&name))
     }
 
-    /// The `redis` library of scripts.
-    pub(crate) const fn dialect(self) -> Dialect {
+    fn dialect(self) -> Dialect {
         if self.has(Feature::ServerInScripts) {
             Dialect {
                 redis_version: REDIS_VERSION,
@@ -156,14 +180,12 @@ impl Version {
         }
     }
 
-    /// What `HELP` says of the subcommand in this version.
-    pub(crate) fn summary(self, spec: &CommandSpec) -> &'static str {
-        let mut replaced = self.differences().flat_map(|it| it.summaries);
+    fn summary(self, spec: &CommandSpec) -> &'static str {
+        let mut replaced = differences(self).flat_map(|it| it.summaries);
         replaced.find(|(name, _)| *name == spec.name).map_or(spec.summary, |(_, old)| *old)
     }
 
-    /// The payloads that `RESTORE` and `FUNCTION RESTORE` take.
-    pub(crate) const fn dump_formats(self) -> Formats {
+    fn dump_formats(self) -> Formats {
         if self.has(Feature::AnyBackLength) {
             Formats::AnyBackLength
         } else if self.has(Feature::Redis8Dumps) {
@@ -173,21 +195,20 @@ impl Version {
         }
     }
 
-    /// What executes the command in this version.
     #[inline]
-    pub(crate) fn function(self, spec: &CommandSpec) -> Option<Function> {
+    fn function(self, spec: &CommandSpec) -> Option<Function> {
         if self.is_newest() {
             return spec.function;
         }
-        let mut replaced = self.differences().flat_map(|it| it.functions);
+        let mut replaced = differences(self).flat_map(|it| it.functions);
         replaced.find(|(name, _)| *name == spec.name).map(|(_, old)| *old).or(spec.function)
     }
+}
 
-    /// From this version to the newest.
-    #[inline]
-    fn differences(self) -> impl Iterator<Item = &'static Differences> {
-        EARLIER.iter().filter(move |it| it.version >= self.number())
-    }
+/// From this version to the newest.
+#[inline]
+fn differences(version: Version) -> impl Iterator<Item = &'static Differences> {
+    EARLIER.iter().filter(move |it| it.version >= version.number())
 }
 
 impl CommandSpec {

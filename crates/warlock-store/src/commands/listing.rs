@@ -11,14 +11,14 @@ pub(super) mod query;
 
 use std::sync::Arc;
 
+use warlock_data::log::entry::User;
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use self::fields::FieldListing;
 use self::keys::KeyListing;
 use self::locks::LockListing;
 use super::spec::{CommandSpec, Listed};
-use crate::keyspace::shared::Shared;
-use crate::log::entry::User;
 
 /// A command that [lists](CommandSpec::is_listing) keys or fields, while it is under way.
 #[derive(Debug)]

@@ -1,5 +1,10 @@
 //! Commands on lists.
 
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
+use warlock_data::value::list::{End, List};
+use warlock_keyspace::features::clients::blocked::BlockMode;
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_resp::Request;
 
 use super::args::Args;
@@ -10,14 +15,9 @@ use super::{
     CommandError, NO_SUCH_KEY, Outcome, SYNTAX, parse_count, parse_integer, positions, refuse,
     reply_bytes, reply_number, to_usize,
 };
-use crate::base::placement::Key;
-use crate::base::version::Feature;
 use crate::commands::spec::{
     ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, Stored, cost, read, write,
 };
-use crate::features::clients::blocked::BlockMode;
-use crate::keyspace::clients::blocked::Wanted;
-use crate::value::list::{End, List};
 
 const EACH_COST: &str = "O(1) for each element";
 

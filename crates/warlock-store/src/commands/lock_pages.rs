@@ -3,6 +3,12 @@
 //! A reader holds no shard from one row to the next, so each row is of one moment and the page is
 //! not. As with `SCAN`, the pages have everything that was there from the first to the last.
 
+use warlock_data::access::{Access, Account};
+use warlock_data::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
+use warlock_data::base::pattern::Pattern;
+use warlock_data::log::entry::User;
+use warlock_keyspace::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
 use super::args::Args;
@@ -14,13 +20,7 @@ use super::step::Step;
 use super::{
     Outcome, SYNTAX, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
 };
-use crate::access::{Access, Account};
-use crate::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
-use crate::base::pattern::Pattern;
 use crate::commands::spec::{CommandSpec, LockTarget, read};
-use crate::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
-use crate::keyspace::visibility::KeyVisibility;
-use crate::log::entry::User;
 
 const SINCE: &str = "0.2.0";
 const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";

@@ -1,6 +1,20 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 use smallvec::SmallVec;
+use warlock_data::base::limits::{
+    LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
+};
+use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::User;
+use warlock_keyspace::features::clients::blocked::{BlockMode, Wait, make_ready};
+use warlock_keyspace::features::locks::{
+    Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word,
+};
+use warlock_keyspace::keyspace::clients::Client;
+use warlock_keyspace::keyspace::events::Event;
+use warlock_keyspace::keyspace::room::Need;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::args::Args;
@@ -9,22 +23,10 @@ use super::step::{Host, Step};
 use super::{
     CommandError, NO_ROOM, Outcome, SYNTAX, parse_integer, refuse, reply_bytes, reply_number,
 };
-use crate::base::limits::{
-    LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,
-};
-use crate::base::pattern::Pattern;
-use crate::base::version::Feature;
 use crate::commands::spec::{
     Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Offered, Property, Renewal,
     Wrapper, hosted, read, write,
 };
-use crate::features::clients::blocked::{BlockMode, Wait, make_ready};
-use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word};
-use crate::keyspace::clients::Client;
-use crate::keyspace::events::Event;
-use crate::keyspace::room::Need;
-use crate::keyspace::visibility::KeyVisibility;
-use crate::log::entry::User;
 
 pub(super) const SINCE: &str = "0.1.0";
 pub(super) const LOGARITHMIC: &str = "O(log(N)) for N locks and sessions";

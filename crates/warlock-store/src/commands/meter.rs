@@ -5,14 +5,16 @@
 
 use std::mem;
 
+use warlock_data::base::limits::{
+    BUDGET_PER_WORK, BUDGETS_PER_BATCH, SHORT_VALUE, UNMEASURED_PER_BUDGET,
+};
+use warlock_keyspace::features::clients::blocked::BlockMode;
+use warlock_keyspace::keyspace::scope::{Budget, Scope};
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::spec::{CommandSpec, Group};
 use super::step::Step;
 use super::to_usize;
-use crate::base::limits::{BUDGET_PER_WORK, BUDGETS_PER_BATCH, SHORT_VALUE, UNMEASURED_PER_BUDGET};
-use crate::features::clients::blocked::BlockMode;
-use crate::keyspace::scope::{Budget, Scope};
 
 /// The replies and the work of the current entry, in bytes. Scripts count their own fuel.
 #[derive(Debug, Default)]

@@ -68,8 +68,8 @@ use warlock_errors::texts::script;
 use warlock_resp::{ReplyWriter, decimal};
 
 pub use self::args::{Args, parse_database};
-use crate::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
-use crate::value::string::Text;
+use warlock_data::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
+use warlock_data::value::string::Text;
 
 pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or \
                                          than client.memory_max leaves: ask for less";

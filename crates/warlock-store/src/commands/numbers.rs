@@ -1,11 +1,12 @@
 //! Commands that count.
 
+use warlock_data::base::number::LongDouble;
+use warlock_data::value::item::Item;
+use warlock_data::value::{Kind, Value};
+
 use super::step::Step;
 use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, parse_integer};
-use crate::base::number::LongDouble;
 use crate::commands::spec::{CommandSpec, cost, write};
-use crate::value::item::Item;
-use crate::value::{Kind, Value};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("incr", 2, |step| add(step, 1), "denyoom fast", "string")

@@ -1,18 +1,18 @@
 //! Commands on shared objects, with which the gateway serves web pages.
 
 use sha2::{Digest, Sha256};
+use warlock_data::base::deadline::MICROSECONDS;
+use warlock_data::base::limits::{OBJECT_MEMBER_LENGTH, OBJECT_OPERATIONS_MAX};
+use warlock_data::log::entry::User;
+use warlock_data::value::tags::{ClientId, Operation, Tags};
+use warlock_keyspace::features::objects::clients::Clients;
+use warlock_keyspace::features::objects::history::{self, Content, Event, Position};
+use warlock_keyspace::features::objects::{self, Object};
 use warlock_resp::{ReplyWriter, decimal};
 
 use super::spec::{CommandSpec, read, write};
 use super::step::Step;
 use super::{Args, CommandError, Outcome, refuse, reply_entry_number};
-use crate::base::deadline::MICROSECONDS;
-use crate::base::limits::{OBJECT_MEMBER_LENGTH, OBJECT_OPERATIONS_MAX};
-use crate::features::objects::clients::Clients;
-use crate::features::objects::history::{self, Content, Event, Position};
-use crate::features::objects::{self, Object};
-use crate::log::entry::User;
-use crate::value::tags::{ClientId, Operation, Tags};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("shared.apply", -6, apply, "denyoom", "shared")

@@ -6,11 +6,11 @@
 use std::any::Any;
 use std::fmt::Debug;
 
+use warlock_keyspace::keyspace::counts::Lookups;
+use warlock_keyspace::keyspace::refusals::{Addressee, Context};
 use warlock_resp::{ReplyWriter, Request};
 
 use super::spec::CommandSpec;
-use crate::keyspace::counts::Lookups;
-use crate::keyspace::refusals::{Addressee, Context};
 
 /// A command that the log executes.
 #[derive(Clone, Copy, Debug)]

@@ -5,8 +5,14 @@
 
 mod protocols;
 
+use warlock_data::base::limits::KEPT_REPLY_LENGTH;
+use warlock_data::log::entry::User;
+use warlock_data::log::transaction::Serial;
 use warlock_errors::texts::SERIAL_EXPECTED;
 use warlock_errors::{REPLY_DROPPED, SESSION_ENDED};
+use warlock_keyspace::features::locks::{Kept, Locks};
+use warlock_keyspace::keyspace::events::LOST_REPLY;
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::Xxh3;
 
@@ -14,25 +20,17 @@ use super::executor::Executor;
 use super::locks::parse_number;
 use super::step::{KEPT_ROOM, Step};
 use super::{CommandError, NO_ROOM, Outcome, parse_count, proxy, refuse};
-use crate::base::limits::KEPT_REPLY_LENGTH;
 use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
 use crate::commands::table::lookup;
-use crate::features::locks::{Kept, Locks};
-use crate::keyspace::events::LOST_REPLY;
-use crate::keyspace::scope::Scope;
-use crate::log::entry::User;
-use crate::log::transaction::Serial;
 
-impl Serial {
-    /// Reads the session and the serial of a request for `SESSION.ONCE`.
-    ///
-    /// # Errors
-    /// One of them is no number.
-    pub fn parse(request: Request<'_>) -> Result<Self, CommandError> {
-        let session = parse_number(request.arg(1).unwrap_or_default())?;
-        let number = parse_count(request.arg(2).unwrap_or_default());
-        Ok(Self::new(session, number.map_err(|_| "ERR a serial is a number, counted from 1")?))
-    }
+/// Reads the session and the serial of a request for `SESSION.ONCE`.
+///
+/// # Errors
+/// One of them is no number.
+pub fn parse_serial(request: Request<'_>) -> Result<Serial, CommandError> {
+    let session = parse_number(request.arg(1).unwrap_or_default())?;
+    let number = parse_count(request.arg(2).unwrap_or_default());
+    Ok(Serial::new(session, number.map_err(|_| "ERR a serial is a number, counted from 1")?))
 }
 
 impl CommandSpec {
@@ -59,7 +57,7 @@ impl Step<'_, '_, '_> {
         if self.scope.state().undo.is_some() {
             return refuse(CommandSpec::ONCE_QUEUED);
         }
-        let serial = Serial::parse(self.request)?;
+        let serial = parse_serial(self.request)?;
         let request = Wrapper::inner(self.request);
         let commands = [(self.scope.db, request)];
         let spec = executor.commands.check(self.scope.shared, &request)?;

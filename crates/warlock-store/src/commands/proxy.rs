@@ -1,4 +1,4 @@
-//! Commands that a [backing Redis](crate::storage::redis) executes: how to interpret its replies,
+//! Commands that a [backing Redis](warlock_data::storage::redis) executes: how to interpret its replies,
 //! and the few commands that need several exchanges.
 
 pub(crate) mod catalog;
@@ -17,6 +17,18 @@ use warlock_resp::{Frames, Protocol, ReplyWriter, Request};
 
 pub(crate) use self::rewrite::{Rewritten, admit_kept, rewrite};
 
+use warlock_data::base::deadline::Deadline;
+use warlock_data::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
+use warlock_data::base::number::parse_double;
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::storage::redis::delimiters::MALFORMED_REPLY;
+use warlock_data::storage::redis::exchange::{Exchange, integer};
+use warlock_keyspace::features::clients::blocked::{BlockMode, Wait};
+use warlock_keyspace::features::shadows::{self, PROBE, change_redis, deadline_of};
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
+
 use self::catalog::Catalog;
 use self::fingerprint::{is_comparable, volume};
 use self::pipeline::Run;
@@ -28,20 +40,9 @@ use super::scan::parse_cursor;
 use super::step::Step;
 use super::streams::reading::Reading;
 use super::{Outcome, REPLY_TOO_LONG, databases, dump, expiry, sessions, set, to_usize};
-use crate::base::deadline::Deadline;
-use crate::base::limits::{DATABASES, ELEMENT_BYTES, EXCHANGE_WORK, HEAVY_EXCHANGE_WORK};
-use crate::base::number::parse_double;
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{
     Answer, Class, CommandSpec, Flush, Group, NameRange, Property, Rewrite,
 };
-use crate::features::clients::blocked::{BlockMode, Wait};
-use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
-use crate::keyspace::clients::blocked::Wanted;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::visibility::KeyVisibility;
-use crate::storage::redis::delimiters::MALFORMED_REPLY;
-use crate::storage::redis::exchange::{Exchange, integer};
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {

@@ -1,16 +1,17 @@
 //! Commands on channels.
 
+use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::Caller;
+use warlock_keyspace::features::clients::subscriptions;
+use warlock_keyspace::keyspace::clients::topics::Topic;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::state::State;
+use warlock_keyspace::keyspace::visibility::Named;
+
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, refuse};
-use crate::base::pattern::Pattern;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Extra, read, write};
-use crate::features::clients::subscriptions;
-use crate::keyspace::clients::topics::Topic;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::state::State;
-use crate::keyspace::visibility::Named;
-use crate::log::entry::Caller;
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
 const PUBLISHING: &str = "pubsub loading stale may_replicate fast";

@@ -5,17 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use warlock_data::value::tree::Tree;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::Request;
 
 use super::args::Args;
+use super::judge::visible_values;
 use super::listing::query::{Form, Query};
 use super::step::Step;
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, refuse, to_usize};
 use crate::commands::spec::{CommandSpec, KeyList, Listed, read};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::visibility::KeyVisibility;
-use crate::value::tree::Tree;
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
 
@@ -120,7 +121,7 @@ fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
 fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
     let visibility = match query.has_values {
-        true => KeyVisibility::of_values(step.scope.asker(), step.scope.db, step.request),
+        true => visible_values(step.scope.asker(), step.scope.db, step.request),
         false => step.scope.visibility(),
     };
     let index = match step.scope.index()? {

@@ -9,6 +9,16 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use warlock_data::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
+use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::View;
+use warlock_data::value::fields::Fields;
+use warlock_data::value::item::Item;
+use warlock_data::value::tree::Tree;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::args::Args;
@@ -16,17 +26,7 @@ use super::listing::query::{Form, Query};
 use super::ranges::{Span, present};
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, parse_integer, reply_bytes, to_usize};
-use crate::base::limits::{MOVED_BYTES, SHARDS_PER_WORK, SHORT_READ, TRANSACTION_WORK_MAX};
-use crate::base::pattern::Pattern;
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{Answer, CommandSpec, KeyList, Listed, Property, Rewrite, read};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
-use crate::keyspace::visibility::KeyVisibility;
-use crate::value::View;
-use crate::value::fields::Fields;
-use crate::value::item::Item;
-use crate::value::tree::Tree;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("keys", 2, keys, "", "generic")

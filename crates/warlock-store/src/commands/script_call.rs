@@ -1,6 +1,6 @@
 //! A script or a function as its command has found it.
 
-use crate::features::scripts::{Flags, Invocation};
+use warlock_keyspace::features::scripts::{Flags, Invocation};
 
 /// The SHA-1 of a source, in hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -6,19 +6,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use warlock_data::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
+use warlock_keyspace::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_lua::Chunk;
 use warlock_resp::{Request, mutant};
 
 use super::executor::Executor;
+use super::legacy::Legacy as _;
 use super::script_call::Sha;
 use super::script_host::compile_source;
 use super::spec::{CommandSpec, Flag, ScriptName};
 use super::step::Step;
 use super::{CommandError, Outcome, functions, scripting};
-use crate::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
-use crate::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
 
 /// Bytes that an entry takes beside its word.
 const ENTRY_BYTES: usize = 256;

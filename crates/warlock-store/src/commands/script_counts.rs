@@ -1,12 +1,13 @@
 //! Counts the scripts and functions in the state, for `INFO`.
 
+use warlock_data::base::limits::PARTS;
+use warlock_data::value::hash::Hash;
+use warlock_data::value::item::Item;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
+
 use super::functions::{FUNCTIONS, LIBRARIES};
 use super::scripting::SCRIPTS;
-use crate::base::limits::PARTS;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
-use crate::value::hash::Hash;
-use crate::value::item::Item;
 
 /// The scripts and functions that a cluster knows.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -13,33 +13,36 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
+use warlock_data::access::{Account, Denial};
+use warlock_data::base::limits::{
+    COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
+    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, SHARED_FUEL, TRANSACTION_WORK_MAX,
+};
+use warlock_data::base::placement::ODD;
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::log::entry::EntryId;
 use warlock_errors::texts::{DENIED_IN_SCRIPT, script};
+use warlock_keyspace::features::clients::unsettled;
+use warlock_keyspace::features::scripts::{
+    Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered,
+};
+use warlock_keyspace::keyspace::clients::postponed::Cause;
+use warlock_keyspace::keyspace::events::Event;
+use warlock_keyspace::keyspace::refusals::Context;
+use warlock_keyspace::keyspace::room::Need;
+use warlock_keyspace::keyspace::scope::compound::Obstacle;
+use warlock_keyspace::keyspace::scope::{Budget, Scope};
 use warlock_lua::{Allowance, COMPILING_FUEL, Chunk, Exhausted, compile};
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
+use super::legacy::Legacy as _;
 use super::script_call::{Call, Known, Sha};
 use super::step::Step;
 use super::{CommandError, NO_ROOM, OVERFULL, Outcome, refuse, script_server, to_usize};
-use crate::access::{Account, Denial};
-use crate::base::limits::{
-    COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
-    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, SHARED_FUEL, TRANSACTION_WORK_MAX,
-};
-use crate::base::placement::ODD;
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::table::{check, check_version};
-use crate::features::clients::unsettled;
-use crate::features::scripts::{Dialect, Dispatcher, Failure, Interpreter, Invocation, Registered};
-use crate::keyspace::clients::postponed::Cause;
-use crate::keyspace::events::Event;
-use crate::keyspace::refusals::Context;
-use crate::keyspace::room::Need;
-use crate::keyspace::scope::compound::Obstacle;
-use crate::keyspace::scope::{Budget, Scope};
-use crate::log::entry::EntryId;
 
 /// The interpreter, compiled scripts and fuel counters of a replica.
 #[derive(Debug, Default)]

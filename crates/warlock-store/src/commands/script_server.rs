@@ -7,17 +7,18 @@
 
 use std::fmt::{Display, Write as _};
 
+use warlock_data::base::limits::{DESCRIPTION_WORK, ELEMENT_BYTES, HEAVY_EXCHANGE_WORK};
+use warlock_data::base::number::human;
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{Request, decimal, mutant};
 
 use super::blocking::parse_milliseconds;
 use super::databases::key_counts;
+use super::legacy::Legacy as _;
 use super::spec::CommandSpec;
 use super::step::{Function, Step};
 use super::table::{COMMANDS, command_reply_in, key_slot, lookup};
 use super::{Outcome, refuse, reply_entry_number};
-use crate::base::limits::{DESCRIPTION_WORK, ELEMENT_BYTES, HEAVY_EXCHANGE_WORK};
-use crate::base::number::human;
-use crate::keyspace::scope::Scope;
 
 /// What answers a request for a connection command, if a script may call that.
 pub(super) fn function(spec: &CommandSpec, request: &Request<'_>) -> Option<Function> {

@@ -6,19 +6,19 @@
 use std::sync::Arc;
 
 use smallvec::SmallVec;
+use warlock_data::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
+use warlock_data::value::hash::Hash;
+use warlock_data::value::sorted::SortedSet;
 use warlock_errors::texts::script;
+use warlock_keyspace::features::scripts::{Flags, Invocation, sha1_hex};
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_lua::Chunk;
 use warlock_resp::Request;
 
 use super::step::{Host, Step};
 use super::{CommandError, OVERFULL, Outcome, TOO_MANY_KEYS, refuse};
-use crate::base::limits::{EVALUATED_KEPT, MOVED_BYTES, PARTS, SCRIPT_LENGTH_MAX};
 use crate::commands::script_call::{Call, Known, Sha};
 use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, hosted};
-use crate::features::scripts::{Flags, Invocation, sha1_hex};
-use crate::keyspace::scope::Scope;
-use crate::value::hash::Hash;
-use crate::value::sorted::SortedSet;
 
 pub(super) const RUNS: &str = "noscript stale skip_monitor no_mandatory_keys movablekeys";
 pub(super) const READS: &str = "readonly noscript stale skip_monitor no_mandatory_keys movablekeys";

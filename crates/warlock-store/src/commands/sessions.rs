@@ -1,5 +1,10 @@
 //! Commands on sessions.
 
+use warlock_data::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::User;
+use warlock_keyspace::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
 use super::locks::{
@@ -7,14 +12,9 @@ use super::locks::{
 };
 use super::step::Step;
 use super::{Outcome, refuse, reply_entry_number};
-use crate::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
-use crate::base::version::Feature;
 use crate::commands::spec::{
     CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, write,
 };
-use crate::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
-use crate::keyspace::visibility::KeyVisibility;
-use crate::log::entry::User;
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 

@@ -1,5 +1,8 @@
 //! `SET` with its options, and the commands that are abbreviations of it.
 
+use warlock_data::base::deadline::Deadline;
+use warlock_data::base::version::Version;
+use warlock_keyspace::keyspace::notification::Notification;
 use warlock_resp::Request;
 
 use super::args::Args;
@@ -7,12 +10,9 @@ use super::expiry::{Expiry, Unit};
 use super::step::Step;
 use super::strings::Comparison;
 use super::{Outcome, SYNTAX, reply_string, sessions};
-use crate::base::deadline::Deadline;
-use crate::base::version::Version;
 use crate::commands::spec::{
     CommandSpec, Counted, Extra, KeyLock, Property, Rewrite, replaces_in_place, write,
 };
-use crate::keyspace::notification::Notification;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("set", -3, set, "denyoom", "string")

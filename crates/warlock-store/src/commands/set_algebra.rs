@@ -2,15 +2,15 @@
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
+use warlock_data::base::placement::{Hasher, Key};
+use warlock_data::value::set::Set;
+use warlock_data::value::{Value, View};
+use warlock_keyspace::keyspace::scope::Scope;
 
 use super::Outcome;
 use super::effort::Effort;
 use super::step::Step;
-use crate::base::placement::{Hasher, Key};
 use crate::commands::spec::{Answer, CommandSpec, Growth, read, write};
-use crate::keyspace::scope::Scope;
-use crate::value::set::Set;
-use crate::value::{Value, View};
 
 const ALL_COST: &str = "O(N) for N members of all sets";
 const SMALLEST_COST: &str = "O(N*M) for N members of the smallest of M sets";

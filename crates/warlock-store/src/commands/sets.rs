@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use warlock_data::value::set::Set;
+use warlock_keyspace::features::objects::edit_members;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::random::Sample;
@@ -11,8 +13,6 @@ use super::{CommandError, Outcome, parse_count, reply_bytes};
 use crate::commands::spec::{
     Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, Stored, cost, read, write,
 };
-use crate::features::objects::edit_members;
-use crate::value::set::Set;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sadd", -3, sadd, "denyoom fast", "set")

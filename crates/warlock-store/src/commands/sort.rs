@@ -5,19 +5,20 @@ use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use warlock_data::base::limits::ELEMENT_BYTES;
+use warlock_data::base::number::parse_double;
+use warlock_data::base::version::Feature;
+use warlock_data::value::hash::Hash;
+use warlock_data::value::list::List;
+use warlock_data::value::set::Set;
+use warlock_data::value::sorted::SortedSet;
+use warlock_data::value::{Kind, packed};
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX};
-use crate::base::limits::ELEMENT_BYTES;
-use crate::base::number::parse_double;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, write};
-use crate::keyspace::scope::Scope;
-use crate::value::hash::Hash;
-use crate::value::list::List;
-use crate::value::set::Set;
-use crate::value::sorted::SortedSet;
-use crate::value::{Kind, packed};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("sort", -2, sort, "denyoom movablekeys", "generic")

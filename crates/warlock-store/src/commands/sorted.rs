@@ -1,6 +1,10 @@
 //! Commands on members of sorted sets.
 
 use smallvec::SmallVec;
+use warlock_data::base::number::parse_double;
+use warlock_data::base::placement::Key;
+use warlock_data::value::sorted::{SortedSet, score_of};
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::args::Args;
@@ -10,14 +14,10 @@ use super::scan::{self, Begin, CURSOR_END, ScanOptions, Scanned};
 use super::sets::REMOVED;
 use super::step::Step;
 use super::{NOT_FLOAT, Outcome, SYNTAX, parse_count, refuse};
-use crate::base::number::parse_double;
-use crate::base::placement::Key;
 use crate::commands::spec::{
     Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, Stored, cost, read,
     write,
 };
-use crate::keyspace::clients::blocked::Wanted;
-use crate::value::sorted::{SortedSet, score_of};
 
 const EACH_COST: &str = "O(log(N)) for each member";
 const POPPED_COST: &str = "O(M*log(N)) for M members returned";

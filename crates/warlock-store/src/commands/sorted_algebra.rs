@@ -1,6 +1,14 @@
 //! What several sorted sets have in common, together, or apart. Plain sets take part with a score
 //! of 1 for every member.
 
+use warlock_data::base::number::parse_double;
+use warlock_data::base::placement::Hasher;
+use warlock_data::base::version::Feature;
+use warlock_data::value::Kind;
+use warlock_data::value::set::Set;
+use warlock_data::value::sorted::{SortedSet, collected, sort};
+use warlock_keyspace::keyspace::scope::Scope;
+
 use super::args::Args;
 use super::effort::Effort;
 use super::set_algebra::Operation::{Difference, Intersection, Union};
@@ -8,14 +16,7 @@ use super::set_algebra::{Distinct, Operation, Size, begin, lookup_steps};
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, refuse};
-use crate::base::number::parse_double;
-use crate::base::placement::Hasher;
-use crate::base::version::Feature;
 use crate::commands::spec::{CommandSpec, Growth, Resp2, read, write};
-use crate::keyspace::scope::Scope;
-use crate::value::Kind;
-use crate::value::set::Set;
-use crate::value::sorted::{SortedSet, collected, sort};
 
 const ALL_SORTED_COST: &str = "O(N*log(N)) for N members of all sets";
 

@@ -2,15 +2,15 @@
 
 use std::ops::Range;
 
+use warlock_data::base::number::parse_double;
+use warlock_data::value::sorted::{SortedSet, collected};
 use warlock_resp::Request;
 
 use super::args::Args;
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, parse_integer, positions, refuse};
-use crate::base::number::parse_double;
 use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, Stored, read, write};
-use crate::value::sorted::{SortedSet, collected};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
 const REMOVED_COST: &str = "O(log(N)+M) for M members removed";

@@ -2,26 +2,27 @@
 
 use std::sync::Arc;
 
+use warlock_data::access::Access;
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::KEPT_REPLY_LENGTH;
+use warlock_data::base::pattern::Pattern;
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::Version;
+use warlock_data::log::entry::{Caller, User};
+use warlock_keyspace::features::clients::blocked::{BlockMode, Wait};
+use warlock_keyspace::features::scripts::Registered;
+use warlock_keyspace::keyspace::counts::Lookups;
+use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
+use warlock_keyspace::keyspace::scope::{Budget, Scope};
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_lua::Chunk;
 use warlock_resp::{ReplyWriter, Request};
 
 use super::args::Args;
+use super::legacy::Legacy as _;
 use super::script_call::{Call, Known, Sha};
 use super::spec::{Class, CommandSpec, ConnectionCommand, Property, help_in};
 use super::{REPLY_TOO_LONG, parse_integer};
-use crate::access::Access;
-use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::KEPT_REPLY_LENGTH;
-use crate::base::pattern::Pattern;
-use crate::base::placement::Key;
-use crate::base::version::Version;
-use crate::features::clients::blocked::{BlockMode, Wait};
-use crate::features::scripts::Registered;
-use crate::keyspace::counts::Lookups;
-use crate::keyspace::prefetch::hashed::HashedKeys;
-use crate::keyspace::scope::{Budget, Scope};
-use crate::keyspace::shared::Shared;
-use crate::log::entry::{Caller, User};
 
 /// The room for a kept reply on any node. No string is left out before the reply is too long to be
 /// kept, so all replicas agree on whether it is.

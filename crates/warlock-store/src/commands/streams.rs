@@ -12,20 +12,21 @@ pub(super) mod reading;
 pub(super) mod receipts;
 mod trim;
 
+use warlock_data::base::deadline::MICROSECONDS;
+use warlock_data::base::version::Feature;
+use warlock_data::value::stream::entries::Words;
+use warlock_data::value::stream::{Head, Id, Stream};
+use warlock_keyspace::features::clients::blocked::Wait;
+use warlock_keyspace::keyspace::notification::Notification;
+
 use self::ids::{parse_end, parse_id, parse_ids, reply_entry, reply_id};
 use self::reading::{Reading, reply_stream, reply_streams};
 use self::trim::{NODE_ENTRIES, TrimOptions};
 use super::step::Step;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, refuse, reply_entry_number, to_usize};
-use crate::base::deadline::MICROSECONDS;
-use crate::base::version::Feature;
 use crate::commands::spec::{
     ChangeSign, CommandSpec, Counted, Offered, Property, Resp2, Rewrite, read, write,
 };
-use crate::features::clients::blocked::Wait;
-use crate::keyspace::notification::Notification;
-use crate::value::stream::entries::Words;
-use crate::value::stream::{Head, Id, Stream};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
 

@@ -2,19 +2,19 @@
 
 use std::ops::Range;
 
+use warlock_data::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::string::Text;
+use warlock_keyspace::keyspace::prefetch;
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::Request;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, TOO_LONG, bits, positions, refuse, reply_string};
-use crate::base::limits::{MOVED_BYTES, STRING_LENGTH_MAX};
-use crate::base::placement::Key;
-use crate::base::version::{Feature, Version};
 use crate::commands::spec::{CommandSpec, Counted, Growth, Property, Stored, read, write};
-use crate::keyspace::prefetch;
-use crate::keyspace::scope::Scope;
-use crate::value::string::Text;
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("get", 2, get, "fast", "string")

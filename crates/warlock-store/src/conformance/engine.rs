@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
+use warlock_data::storage::disk::DiskOptions;
+use warlock_data::storage::engine::{Change, Edition, Engine};
+use warlock_data::storage::saved::RestoreError;
+use warlock_keyspace::snapshot::write::SnapshotStep;
 
 use super::{Replica, SHARDS, grow, with_request, work};
 use crate::apply::backend::{Backend, new, with_backend};
-use crate::snapshot::write::SnapshotStep;
-use crate::storage::disk::DiskOptions;
-use crate::storage::engine::{Change, Edition, Engine};
-use crate::storage::saved::RestoreError;
 
 /// An engine in memory that copies its whole map if an edition is in use: for tests.
 #[derive(Debug, Default)]

@@ -25,17 +25,18 @@ pub use self::dialects::Dialect;
 pub use self::draw::{Draw, Words};
 pub use self::engine::{Contents, MapEngine};
 pub use self::state_kinds::{state_kinds, state_kinds_in};
+use warlock_data::log::entry::{self, Head, Kind};
+use warlock_data::log::transaction::Transaction;
+use warlock_data::storage::disk::Pressure;
+use warlock_data::storage::saved::RestoreError;
+use warlock_keyspace::snapshot::restore::Audit;
+use warlock_keyspace::snapshot::write_back::WriteBack;
+
 use crate::apply::applier::Applier;
 use crate::apply::backend::{Backend, new, with_backend};
 use crate::apply::reader::{ReadOutcome, Reader};
 use crate::commands::spec::Class;
 use crate::commands::table::COMMANDS;
-use crate::log::entry::{self, Head, Kind};
-use crate::log::transaction::Transaction;
-use crate::snapshot::restore::Audit;
-use crate::snapshot::write_back::WriteBack;
-use crate::storage::disk::Pressure;
-use crate::storage::saved::RestoreError;
 
 /// Few, so that keys meet in them.
 const SHARDS: usize = 4;

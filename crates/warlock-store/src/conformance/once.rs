@@ -1,16 +1,16 @@
 //! `SESSION.ONCE` gives the reply of its command, the first time and again, in either protocol.
 
+use warlock_data::base::number::parse_double;
+use warlock_data::log::entry::{Head, Kind};
+use warlock_data::log::transaction::{Serial, Transaction};
 use warlock_resp::Protocol;
 
 use super::redis::{dialect_of, is_open};
 use super::{Dialect, Draw, Replica, Words, with_request};
 use crate::apply::applier::Applier;
 use crate::apply::reader::Reader;
-use crate::base::number::parse_double;
 use crate::commands::spec::{Class, CommandSpec};
 use crate::commands::table::COMMANDS;
-use crate::log::entry::{Head, Kind};
-use crate::log::transaction::{Serial, Transaction};
 
 const PROTOCOLS: [Protocol; 2] = [Protocol::Resp2, Protocol::Resp3];
 

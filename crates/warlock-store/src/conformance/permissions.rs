@@ -6,18 +6,18 @@ mod indirect;
 
 use std::collections::BTreeSet;
 
+use warlock_data::access::{Act, Change, UsersChange};
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind, User};
+use warlock_data::log::transaction::Transaction;
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};
 
 use super::{Draw, Replica, with_request};
-use crate::access::{Act, Change, UsersChange};
 use crate::apply::applier::Applier;
 use crate::apply::reader::{ReadOutcome, Reader};
 use crate::commands::spec::usage::{Argument, Shape, parse};
 use crate::commands::spec::{Class, CommandSpec, Group};
 use crate::commands::table::COMMANDS;
-use crate::log::directive::Directive;
-use crate::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind, User};
-use crate::log::transaction::Transaction;
 
 /// They reach any key, so a user with patterns is refused.
 const ON_ALL_KEYS: &str = "flushall flushdb swapdb";
@@ -288,7 +288,7 @@ impl Bench {
                 return;
             }
             let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
-            let lookups = &mut crate::keyspace::counts::Lookups::default();
+            let lookups = &mut warlock_keyspace::keyspace::counts::Lookups::default();
             let outcome = reader.read_checked(spec, (ALICE, 0), request, now_us, reply, lookups);
             assert_eq!(outcome, ReadOutcome::Done, "{words:?}");
         });

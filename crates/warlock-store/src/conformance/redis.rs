@@ -1,6 +1,9 @@
 //! The checks of a backend with a backing Redis. Its digests are not those of `memory`, so
 //! contents are compared, sorted.
 
+use warlock_data::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind};
+use warlock_data::log::transaction::Transaction;
+use warlock_data::storage::saved::RestoreError;
 use warlock_resp::{Frames, Protocol, ReplyWriter, RequestSpans};
 
 use super::{Dialect, Draw, Replica, SHARDS, Words, with_request, work_line};
@@ -9,9 +12,6 @@ use crate::apply::backend::new;
 use crate::apply::reader::Reader;
 use crate::commands::proxy::gist;
 use crate::commands::table::{COMMANDS, lookup};
-use crate::log::entry::{self, Caller, ConnectionId, Entries, Head, Kind};
-use crate::log::transaction::Transaction;
-use crate::storage::saved::RestoreError;
 
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     super::reads_see_what_was_applied(make);

@@ -1,15 +1,16 @@
 //! The checks of what a backing Redis may execute, of what the digest notices, and of dates. They
 //! use the modules that the server happens to have.
 
+use warlock_data::base::version::FEATURE_VERSION;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Head, Kind};
+use warlock_data::log::transaction::Transaction;
+use warlock_data::storage::redis::exchange::Exchange;
+
 use super::{Replica, SHARDS, with_request};
 use crate::apply::applier::Applier;
 use crate::apply::backend::new;
 use crate::apply::reader::Reader;
-use crate::base::version::FEATURE_VERSION;
-use crate::log::directive::Directive;
-use crate::log::entry::{Head, Kind};
-use crate::log::transaction::Transaction;
-use crate::storage::redis::exchange::Exchange;
 
 pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     an_unknown_option_is_refused_on_every_path(make);

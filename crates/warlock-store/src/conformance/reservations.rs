@@ -1,15 +1,15 @@
 //! Checks that the blocked clients of a silent node reserve only what they can take.
 
+use warlock_data::base::deadline::MICROSECONDS;
+use warlock_data::base::limits::PRESENCE_LATE_MS;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Caller, ConnectionId, Head, Kind};
+use warlock_keyspace::keyspace::clients::Process;
 use warlock_resp::Protocol;
 
 use super::Replica;
 use crate::apply::applier::Applier;
 use crate::apply::reader::Reader;
-use crate::base::deadline::MICROSECONDS;
-use crate::base::limits::PRESENCE_LATE_MS;
-use crate::keyspace::clients::Process;
-use crate::log::directive::Directive;
-use crate::log::entry::{Caller, ConnectionId, Head, Kind};
 
 const LIVE: Process = Process { node: 1, start: 1 };
 const SILENT: Process = Process { node: 2, start: 1 };

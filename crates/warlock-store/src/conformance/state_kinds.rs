@@ -2,23 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use wincode::deserialize_exact;
-
-use crate::base::limits::DATABASES;
-use crate::base::placement::{Hasher, Order};
-use crate::features::locks::{Claim, Session};
-use crate::keyspace::clients::blocked::{Waiter, Wanted};
-use crate::keyspace::clients::topics::Topic;
-use crate::keyspace::records::{
+use warlock_data::base::limits::DATABASES;
+use warlock_data::base::placement::{Hasher, Order};
+use warlock_data::storage::memory::Memory;
+use warlock_data::storage::saved::RestoreError;
+use warlock_data::value::item::Item;
+use warlock_data::value::string::Text;
+use warlock_data::value::{Encoding, Kind, View as _};
+use warlock_keyspace::features::locks::{Claim, Session};
+use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
+use warlock_keyspace::keyspace::clients::topics::Topic;
+use warlock_keyspace::keyspace::records::{
     FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, RECORDS, REDIS_REPLIES, SESSION,
     SUBSCRIPTION, WAITER, is_etcd, record,
 };
-use crate::snapshot::restore::Restore;
-use crate::storage::memory::Memory;
-use crate::storage::saved::RestoreError;
-use crate::value::item::Item;
-use crate::value::string::Text;
-use crate::value::{Encoding, Kind, View as _};
+use warlock_keyspace::snapshot::restore::Restore;
+use wincode::deserialize_exact;
 
 const REDIS_DATA: &str = "backing Redis data";
 const SWAPPED: &str = "swapped databases";

@@ -1,5 +1,9 @@
 //! Checks that only a change of a watched key aborts a transaction, on any backend.
 
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{ConnectionId, Head, Kind};
+use warlock_data::log::transaction::Transaction;
+
 use super::redis::{UNCOMPARED, dialect_of, is_open};
 use super::{Draw, Replica, SHARDS, Words, with_request};
 use crate::apply::applier::Applier;
@@ -7,9 +11,6 @@ use crate::apply::backend::new;
 use crate::apply::reader::Reader;
 use crate::commands::spec::Class;
 use crate::commands::table::COMMANDS;
-use crate::log::directive::Directive;
-use crate::log::entry::{ConnectionId, Head, Kind};
-use crate::log::transaction::Transaction;
 
 impl Replica {
     /// Applies a `WATCH` of `key` in database `db`, as a connection with this id does.

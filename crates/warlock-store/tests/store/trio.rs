@@ -6,7 +6,7 @@ use warlock_resp::{Protocol, ReplyWriter, Value};
 use warlock_store::access::{Act, Change, UsersChange};
 use warlock_store::conformance::{Replica, with_request};
 use warlock_store::entry::{Arrival, Caller, ConnectionId, Head, Kind, User};
-use warlock_store::{Addressee, Directive, Event, Process, Serial, Transaction};
+use warlock_store::{Addressee, Directive, Event, Process, Transaction, parse_serial};
 
 use crate::oracle::parsed;
 
@@ -72,7 +72,7 @@ impl Trio {
         }
         if !once.is_empty() {
             let words: Vec<&[u8]> = once.split(' ').map(str::as_bytes).collect();
-            transaction.execute_once(with_request(&words, |it| Serial::parse(*it)).unwrap());
+            transaction.execute_once(with_request(&words, |it| parse_serial(*it)).unwrap());
         }
         self.apply(who, Kind::Transaction, &transaction.words().collect::<Vec<_>>())
     }

@@ -1,7 +1,7 @@
 //! `MULTI`, `EXEC`, `DISCARD`, `WATCH` and `UNWATCH`.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Feature, Property, Serial, Wrapper};
+use warlock_store::{CommandSpec, Feature, Property, Wrapper, parse_serial};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::row::{Kind, Needs, Row, command};
@@ -63,7 +63,7 @@ fn exec(call: &mut Call<'_>) -> Outcome {
 
 fn exec_once(call: &mut Call<'_>) -> Outcome {
     let state = &mut call.connection.transaction;
-    let serial = match Serial::parse(call.request) {
+    let serial = match parse_serial(call.request) {
         Ok(_) if state.has_agenda() => Err(CommandSpec::NOT_ALL_ONCE.into()),
         serial => serial,
     };

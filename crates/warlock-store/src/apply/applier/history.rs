@@ -3,18 +3,18 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use warlock_data::access::Account;
+use warlock_data::log::FIRST_SLOT;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Head, Kind, User};
+use warlock_data::log::transaction::{Stop, parts};
+use warlock_keyspace::features::locks::rewind::{self, IssuedTokens, LockClaim};
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::Applier;
-use crate::access::Account;
 use crate::apply::outline::{self, Impact, Outline};
 use crate::apply::{admin, backend};
 use crate::commands::executor::CommandSet;
-use crate::features::locks::rewind::{self, IssuedTokens, LockClaim};
-use crate::log::FIRST_SLOT;
-use crate::log::directive::Directive;
-use crate::log::entry::{Head, Kind, User};
-use crate::log::transaction::{Stop, parts};
 
 impl Applier {
     /// An outliner for the log before and after the present state.

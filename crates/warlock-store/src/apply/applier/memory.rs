@@ -1,12 +1,13 @@
 //! Keeps the state within its memory limit: history goes first, and then keys are evicted.
 
+use warlock_data::base::limits::EVICTED_PER_BATCH;
+use warlock_data::base::version::Feature;
+use warlock_keyspace::features::eviction::{self, victims};
+use warlock_keyspace::features::history;
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::settings::Policy;
+
 use super::{Applier, Batch};
-use crate::base::limits::EVICTED_PER_BATCH;
-use crate::base::version::Feature;
-use crate::features::eviction::{self, victims};
-use crate::features::history;
-use crate::keyspace::Keyspace;
-use crate::keyspace::settings::Policy;
 
 impl Applier {
     /// Frees memory at the end of a batch. Returns whether the next batch must go on.

@@ -6,18 +6,18 @@
 
 use std::mem;
 
+use warlock_data::base::limits::{AUDIT_TEXT_LENGTH, CLIENTS};
+use warlock_data::log::entry::{Caller, Entries, EntryId, Head, Kind};
+use warlock_keyspace::features::clients::offers::Living;
+use warlock_keyspace::features::clients::{self, postponed, unsettled};
+use warlock_keyspace::keyspace::clients::Client;
+use warlock_keyspace::keyspace::clients::postponed::{Cause, Hold};
+use warlock_keyspace::keyspace::state::State;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::{Applier, IN_BATCH};
 use crate::apply::budget::EntryCost;
 use crate::apply::contents::EntryContents;
-use crate::base::limits::{AUDIT_TEXT_LENGTH, CLIENTS};
-use crate::features::clients::offers::Living;
-use crate::features::clients::{self, postponed, unsettled};
-use crate::keyspace::clients::Client;
-use crate::keyspace::clients::postponed::{Cause, Hold};
-use crate::keyspace::state::State;
-use crate::log::entry::{Caller, Entries, EntryId, Head, Kind};
 
 /// What has become of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,17 +6,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
+use warlock_data::base::limits::CLIENTS;
+use warlock_data::log::entry::{ConnectionId, Entries, EntryId, Head};
+use warlock_keyspace::features::clients::offers::Living;
+use warlock_keyspace::features::clients::{postponed, unsettled};
+use warlock_keyspace::keyspace::clients::postponed::{Cause, Hold};
+use warlock_keyspace::keyspace::clients::{Client, Process};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
 
 use super::Applier;
 use super::postponing::Applied;
 use crate::apply::budget::BatchBudget;
-use crate::base::limits::CLIENTS;
-use crate::features::clients::offers::Living;
-use crate::features::clients::{postponed, unsettled};
-use crate::keyspace::clients::postponed::{Cause, Hold};
-use crate::keyspace::clients::{Client, Process};
-use crate::log::entry::{ConnectionId, Entries, EntryId, Head};
 
 const WHOLE: &str = "the state has encoded the entry";
 

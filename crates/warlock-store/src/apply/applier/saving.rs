@@ -3,21 +3,21 @@
 use std::io;
 use std::sync::Arc;
 
+use warlock_data::storage::disk::{Disk, Pressure};
+use warlock_data::storage::saved::{Header, RestoreError};
+use warlock_keyspace::features::locks::{LockSummary, count_lines};
+use warlock_keyspace::features::{etcd, eviction, feeds, history, settings};
+use warlock_keyspace::keyspace::clients::Clients;
+use warlock_keyspace::keyspace::state::Replaced;
+use warlock_keyspace::snapshot::install::Restored;
+use warlock_keyspace::snapshot::restore::Restore;
+use warlock_keyspace::snapshot::stored::EngineReader;
+use warlock_keyspace::snapshot::write::SnapshotStream;
+use warlock_keyspace::snapshot::write_back::{Sweep, WriteBack};
 use warlock_resp::mutant;
 
 use super::Applier;
 use crate::apply::admin;
-use crate::features::locks::{LockSummary, count_lines};
-use crate::features::{etcd, eviction, feeds, history, settings};
-use crate::keyspace::clients::Clients;
-use crate::keyspace::state::Replaced;
-use crate::snapshot::install::Restored;
-use crate::snapshot::restore::Restore;
-use crate::snapshot::stored::EngineReader;
-use crate::snapshot::write::SnapshotStream;
-use crate::snapshot::write_back::{Sweep, WriteBack};
-use crate::storage::disk::{Disk, Pressure};
-use crate::storage::saved::{Header, RestoreError};
 
 impl Applier {
     /// Takes an image of the state as it is now. The stream may be read on another thread while

@@ -1,14 +1,15 @@
 //! What the host can ask the applier about the state.
 
+use warlock_data::base::deadline::Clock;
+use warlock_data::base::limits::ETCD_LEASED_MANY;
+use warlock_data::log::entry::ConnectionId;
+use warlock_keyspace::features::feeds;
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::clients::{Presence, Process};
+use warlock_keyspace::keyspace::counts::{EtcdCounts, LockChange};
+use warlock_keyspace::keyspace::state::State;
+
 use super::Applier;
-use crate::base::deadline::Clock;
-use crate::base::limits::ETCD_LEASED_MANY;
-use crate::features::feeds;
-use crate::keyspace::Keyspace;
-use crate::keyspace::clients::{Presence, Process};
-use crate::keyspace::counts::{EtcdCounts, LockChange};
-use crate::keyspace::state::State;
-use crate::log::entry::ConnectionId;
 
 impl Applier {
     /// The slot of the batch that is being applied, or was last.

@@ -4,13 +4,13 @@
 
 use std::sync::Arc;
 
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::User;
+use warlock_keyspace::keyspace::events::{Event, Glimpse};
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::Applier;
 use crate::apply::transaction::Passed;
-use crate::keyspace::events::{Event, Glimpse};
-use crate::log::directive::Directive;
-use crate::log::entry::User;
 
 impl Applier {
     /// Ends a transaction that has passed these stops and has taken effect. There were so many

@@ -2,22 +2,22 @@
 //!
 //! What is not understood may change everything.
 
+use warlock_data::base::limits::{
+    KEPT_REPLY_LENGTH, PARTS, POSTPONED_MARKED_LENGTH, POSTPONED_MARKED_MAX,
+};
+use warlock_data::base::placement::Hasher;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{self, Entries, Head, Kind};
+use warlock_data::log::transaction::Stop;
+use warlock_keyspace::features::clients::postponed;
+use warlock_keyspace::features::eviction::victims;
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::clients::postponed::Cause;
+use warlock_keyspace::keyspace::pending::{Area, Marks, Name};
 use warlock_resp::{Request, RequestSpans, decimal};
 
 use crate::apply::reader::Reader;
-use crate::base::limits::{
-    KEPT_REPLY_LENGTH, PARTS, POSTPONED_MARKED_LENGTH, POSTPONED_MARKED_MAX,
-};
-use crate::base::placement::Hasher;
 use crate::commands::spec::{Class, CommandSpec, Group, Growth, LockTarget, ScriptName, Wrapper};
-use crate::features::clients::postponed;
-use crate::features::eviction::victims;
-use crate::keyspace::Keyspace;
-use crate::keyspace::clients::postponed::Cause;
-use crate::keyspace::pending::{Area, Marks, Name};
-use crate::log::directive::Directive;
-use crate::log::entry::{self, Entries, Head, Kind};
-use crate::log::transaction::Stop;
 
 /// The footprint of one batch, while it is entered into the marks.
 pub(super) struct Footprint<'a> {

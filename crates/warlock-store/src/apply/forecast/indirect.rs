@@ -1,13 +1,14 @@
 //! Marks the keys that pending batches may change without naming them, because of what is in the
 //! state. Expiry is not among these: a reader finds it by the [time](crate::Outlook::time_us).
 
+use warlock_data::base::limits::LINKED_WAITERS_MAX;
+use warlock_keyspace::keyspace::clients::blocked::{Link, Wanted};
+use warlock_keyspace::keyspace::clients::offers::Subject;
+use warlock_keyspace::keyspace::pending::{Area, Marks, Name};
+use warlock_keyspace::keyspace::settings::Policy;
+use warlock_keyspace::keyspace::state::State;
+
 use crate::apply::applier::Applier;
-use crate::base::limits::LINKED_WAITERS_MAX;
-use crate::keyspace::clients::blocked::{Link, Wanted};
-use crate::keyspace::clients::offers::Subject;
-use crate::keyspace::pending::{Area, Marks, Name};
-use crate::keyspace::settings::Policy;
-use crate::keyspace::state::State;
 
 /// All pending batches together, and the state before them.
 pub(super) struct Prospect<'a> {

@@ -1,12 +1,13 @@
 //! Each kind of difference, on every path that a command takes. Version 0 exists only here.
 
+use warlock_data::base::version::FEATURE_VERSION;
+use warlock_data::log::entry::{Head, Kind};
+use warlock_keyspace::keyspace::settings::Policy;
+
 use super::*;
-use crate::base::version::FEATURE_VERSION;
 use crate::commands::Outcome;
 use crate::commands::step::Step;
 use crate::conformance::{Replica, with_request};
-use crate::keyspace::settings::Policy;
-use crate::log::entry::{Head, Kind};
 use crate::{COMMANDS, Directive, Transaction};
 
 pub(super) const VERSION_0: Differences = Differences {

@@ -1,17 +1,17 @@
 //! Lists a long page of a hash, a set or a sorted set. All steps read one copy of the value.
 
+use warlock_data::base::limits::{LISTED_PER_STEP, SHORT_READ};
+use warlock_data::value::hash::Hash;
+use warlock_data::value::set::Set;
+use warlock_data::value::sorted::SortedSet;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::ListingStep;
-use crate::base::limits::{LISTED_PER_STEP, SHORT_READ};
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::scan::{CURSOR_END, ScanOptions, Scanned, begin_page, parse_cursor};
 use crate::commands::spec::{CommandSpec, Group, Listed};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
-use crate::value::hash::Hash;
-use crate::value::set::Set;
-use crate::value::sorted::SortedSet;
 
 /// An `HSCAN`, `SSCAN` or `ZSCAN` that is under way.
 #[derive(Debug)]

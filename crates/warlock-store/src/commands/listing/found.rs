@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use warlock_data::base::limits::LISTED_PER_STEP;
+use warlock_data::value::Kind;
+use warlock_data::value::item::Item;
+use warlock_data::value::string::Text;
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::query::{Form, Query};
-use crate::base::limits::LISTED_PER_STEP;
 use crate::commands::scan::{PageEnd, begin_page};
 use crate::commands::{REPLY_TOO_LONG, reply_string};
-use crate::value::Kind;
-use crate::value::item::Item;
-use crate::value::string::Text;
 
 /// The keys that a listing has found.
 #[derive(Debug)]

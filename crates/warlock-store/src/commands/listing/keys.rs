@@ -3,20 +3,23 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use warlock_data::base::deadline::Clock;
+use warlock_data::base::limits::{
+    EXPIRY_PATIENCE_US, LISTED_PER_STEP, SHORT_DISK_READ, SHORT_READ,
+};
+use warlock_data::value::item::Item;
+use warlock_data::value::tree::Tree;
+use warlock_keyspace::keyspace::read_view::{Lost, Opened, ReadView};
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::ListingStep;
 use super::found::Found;
 use super::query::{Form, Query};
-use crate::base::deadline::Clock;
-use crate::base::limits::{EXPIRY_PATIENCE_US, LISTED_PER_STEP, SHORT_DISK_READ, SHORT_READ};
+use crate::commands::judge::visible_values;
 use crate::commands::spec::{CommandSpec, KeyList, Listed};
 use crate::commands::{ranges, scan, to_usize};
-use crate::keyspace::read_view::{Lost, Opened, ReadView};
-use crate::keyspace::shared::Shared;
-use crate::keyspace::visibility::{Asker, KeyVisibility};
-use crate::value::item::Item;
-use crate::value::tree::Tree;
 
 /// A `KEYS`, `SCAN`, `RANDOMKEY`, `KEY.PREFIX` or `KEY.RANGE` that is under way.
 #[derive(Debug)]
@@ -79,11 +82,8 @@ impl KeyListing {
             KeyList::Range => ranges::range_query(request).ok()?,
             KeyList::Any => return None,
         };
-        query.visibility = if query.has_values {
-            KeyVisibility::of_values(asker, db, request)
-        } else {
-            visibility
-        };
+        query.visibility =
+            if query.has_values { visible_values(asker, db, request) } else { visibility };
         let index = shared.has_index.then(|| shared.read(0).tables[table].index().cloned());
         let is_long = match index.flatten().and_then(|index| query.positions(&index)) {
             None => true,

@@ -5,20 +5,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::{LISTED_PER_STEP, LOCK_RECORDS_AT_ONCE, LOCKS};
+use warlock_data::base::pattern::Pattern;
+use warlock_keyspace::features::locks::{LINE, Locks, SESSION, Session};
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::shared::Shared;
+use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::ListingStep;
-use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::{LISTED_PER_STEP, LOCK_RECORDS_AT_ONCE, LOCKS};
-use crate::base::pattern::Pattern;
 use crate::commands::REPLY_TOO_LONG;
 use crate::commands::locks::{begin_claim, left_ms, parse_number, shown};
 use crate::commands::sessions::begin_info;
 use crate::commands::spec::{CommandSpec, Listed, LockList};
-use crate::features::locks::{LINE, Locks, SESSION, Session};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::shared::Shared;
-use crate::keyspace::visibility::{Asker, KeyVisibility};
 
 /// A `LOCK.LIST`, `SESSION.LIST` or `SESSION.INFO` that is under way.
 #[derive(Debug)]

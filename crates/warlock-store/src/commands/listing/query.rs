@@ -2,13 +2,14 @@
 
 use std::ops::Range;
 
-use crate::base::deadline::Clock;
-use crate::base::pattern::Pattern;
+use warlock_data::base::deadline::Clock;
+use warlock_data::base::pattern::Pattern;
+use warlock_data::value::item::Item;
+use warlock_data::value::tree::Tree;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
+
 use crate::commands::ranges::Span;
 use crate::commands::scan::Candidates;
-use crate::keyspace::visibility::KeyVisibility;
-use crate::value::item::Item;
-use crate::value::tree::Tree;
 
 /// The parsed arguments of a command that lists keys.
 #[derive(Debug)]

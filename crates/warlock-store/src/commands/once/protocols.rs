@@ -3,10 +3,10 @@
 //! Most types of RESP3 have one form in RESP2. Nulls have two, and a few commands nest their
 //! elements differently, so the command has to be known. A backing Redis says no more than that.
 
+use warlock_data::base::number::parse_double;
 use warlock_resp::{Frames, Protocol, ReplyWriter, Request, decimal};
 
 use super::Call;
-use crate::base::number::parse_double;
 use crate::commands::spec::Resp2;
 use crate::commands::table::lookup;
 

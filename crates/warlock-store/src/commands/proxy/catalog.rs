@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+use warlock_data::storage::redis::exchange::{encode, integer, unexpected};
+use warlock_data::storage::redis::{BackingRedis, RedisConnection, RedisFault};
 use warlock_errors::texts::REDIS_REFUSES;
 use warlock_resp::{Frames, Request};
 
@@ -11,8 +13,6 @@ use super::known::is_random;
 use crate::commands::CommandError;
 use crate::commands::spec::{Class, CommandSpec, Flag, Proxying};
 use crate::commands::table::{COMMANDS, check, lookup, wrong_arity};
-use crate::storage::redis::exchange::{encode, integer, unexpected};
-use crate::storage::redis::{BackingRedis, RedisConnection, RedisFault};
 
 /// The backend `redis`: a backing Redis, and the commands that it has.
 #[derive(Debug)]

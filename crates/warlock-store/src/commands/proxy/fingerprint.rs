@@ -1,9 +1,9 @@
 //! Reduces a reply of a backing Redis to what all servers must agree on, whatever their version.
 
+use warlock_data::base::number::parse_double;
 use warlock_resp::Frames;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::base::number::parse_double;
 use crate::commands::spec::{Class, CommandSpec, Group, Property};
 
 /// Whether servers with equal data reply the same strings and numbers to this write, or to this

@@ -6,15 +6,15 @@
 //! feature version.
 
 use smallvec::SmallVec;
+use warlock_data::base::error::Outcome;
+use warlock_data::base::number::parse_double;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::settings::ModuleCommands;
 use warlock_resp::{Request, decimal};
 
 use super::catalog::{BY_CHANCE, Catalog};
 use super::rewrite::{NO_ORDER, is_option, option};
-use crate::base::error::Outcome;
-use crate::base::number::parse_double;
 use crate::commands::spec::{Class, CommandSpec};
-use crate::keyspace::scope::Scope;
-use crate::keyspace::settings::ModuleCommands;
 
 /// Refuses a request that all servers would execute, unless they are known to agree on it.
 pub(super) fn admit(

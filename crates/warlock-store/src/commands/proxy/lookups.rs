@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use warlock_data::storage::redis::exchange::{Answers, Exchange};
+use warlock_keyspace::keyspace::counts::Lookups;
 use warlock_resp::Request;
 
 use super::gist;
 use crate::commands::spec::{CommandSpec, Property};
-use crate::keyspace::counts::Lookups;
-use crate::storage::redis::exchange::{Answers, Exchange};
 
 /// Where the answers of an exchange tell of hits and misses.
 #[derive(Clone, Copy, Debug)]

@@ -8,31 +8,31 @@ use std::collections::{BTreeSet, VecDeque};
 use std::mem;
 use std::ops::Range;
 
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::{
+    DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS, RUN_VALUES_FIRST, RUN_VALUES_MAX,
+    UNMEASURED_PER_BUDGET,
+};
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::{Entries, Head, Kind};
+use warlock_data::storage::redis::ClosedGate;
+use warlock_data::storage::redis::exchange::{Answers, Exchange};
+use warlock_keyspace::features::parts::STRINGS;
+use warlock_keyspace::features::shadows::{self, PROBE, change_redis, deadline_of};
+use warlock_keyspace::keyspace::Keyspace;
+use warlock_keyspace::keyspace::notification::Notification;
+use warlock_keyspace::keyspace::scope::Scope;
+use warlock_keyspace::keyspace::state::State;
+use warlock_keyspace::keyspace::stats::Deadlines;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::fingerprint::{fingerprint, is_comparable, sample};
 use super::lookups::Evidence;
 use super::witness::{Witness, may_change_any_key};
-use crate::base::error::{CommandError, Outcome};
-use crate::base::limits::{
-    DATABASES, PARTS, RUN_BYTES, RUN_COMMANDS, RUN_VALUES_FIRST, RUN_VALUES_MAX,
-    UNMEASURED_PER_BUDGET,
-};
-use crate::base::version::Feature;
 use crate::commands::executor::Executor;
 use crate::commands::proxy::{self, Rewritten};
 use crate::commands::spec::{Class, CommandSpec, Property, Rewrite};
-use crate::features::parts::STRINGS;
-use crate::features::shadows::{self, PROBE, change_redis, deadline_of};
-use crate::keyspace::Keyspace;
-use crate::keyspace::notification::Notification;
-use crate::keyspace::scope::Scope;
-use crate::keyspace::state::State;
-use crate::keyspace::stats::Deadlines;
-use crate::log::entry::{Entries, Head, Kind};
-use crate::storage::redis::ClosedGate;
-use crate::storage::redis::exchange::{Answers, Exchange};
 
 /// The applier's use of the backing Redis during a batch.
 #[derive(Debug, Default)]

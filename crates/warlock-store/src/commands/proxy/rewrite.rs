@@ -5,14 +5,16 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use smallvec::SmallVec;
+use warlock_data::base::deadline::{Deadline, MICROSECONDS};
+use warlock_data::base::limits::STEP_WORK_MAX;
+use warlock_data::base::version::Feature;
+use warlock_keyspace::features::shadows;
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{Request, decimal};
 
 use super::catalog::Catalog;
 use super::fingerprint::is_comparable;
 use super::known;
-use crate::base::deadline::{Deadline, MICROSECONDS};
-use crate::base::limits::STEP_WORK_MAX;
-use crate::base::version::Feature;
 use crate::commands::args::Args;
 use crate::commands::blocking::parse_seconds;
 use crate::commands::expiry::{self, Expiry, Unit};
@@ -20,8 +22,6 @@ use crate::commands::scan::parse_cursor;
 use crate::commands::spec::{CommandSpec, Flag, Property, Rewrite, StoreOption};
 use crate::commands::streams::reading::Reading;
 use crate::commands::{CommandError, Outcome, TOO_MUCH, databases, parse_integer};
-use crate::features::shadows;
-use crate::keyspace::scope::Scope;
 
 /// The arguments that are sent to the backing Redis.
 #[derive(Debug)]

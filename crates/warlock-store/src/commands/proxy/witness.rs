@@ -4,13 +4,13 @@
 //! that names a watched key is therefore sent between reads of that key and of the server's count
 //! of changes. Other writes pay nothing.
 
+use warlock_data::storage::redis::exchange::{Answers, Exchange};
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{Frames, Request};
 
 use super::rewrite::is_option;
 use super::{gist, keys_changed, string};
 use crate::commands::spec::{ChangeSign, Class, CommandSpec, Property, StoreOption};
-use crate::keyspace::scope::Scope;
-use crate::storage::redis::exchange::{Answers, Exchange};
 
 /// The reads around one write, as indices of their answers.
 #[derive(Debug)]

@@ -1,7 +1,8 @@
 //! What access control needs to know of a command, beyond its keys and categories.
 
+use warlock_data::access::Rights;
+
 use super::CommandSpec;
-use crate::access::Rights;
 
 /// What a command needs besides the keys in its row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -1,13 +1,13 @@
 //! What a command costs beyond its words. A node paces commands by this before they enter the log,
 //! from its own state. It is an estimate, and no reply depends on it.
 
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::placement::Hasher;
+use warlock_data::value::View;
+use warlock_data::value::item::Item;
 use warlock_resp::{Request, decimal};
 
 use super::{Class, CommandSpec, Flag};
-use crate::base::error::{CommandError, Outcome};
-use crate::base::placement::Hasher;
-use crate::value::View;
-use crate::value::item::Item;
 
 /// An element counts as at least so many bytes, because it is found and answered by itself.
 const ELEMENT_BYTES_MIN: usize = 64;

@@ -1,9 +1,10 @@
 //! The reply to the `HELP` subcommand of a family.
 
+use warlock_data::base::version::Version;
 use warlock_resp::ReplyWriter;
 
 use super::CommandSpec;
-use crate::base::version::Version;
+use crate::commands::legacy::Legacy as _;
 
 /// Replies the subcommands that `version` has.
 pub(crate) fn help_in(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {

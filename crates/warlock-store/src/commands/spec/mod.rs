@@ -16,10 +16,10 @@ pub mod usage;
 mod words;
 mod wrapper;
 
+use warlock_keyspace::keyspace::notification::Notification;
 use warlock_resp::Request;
 
 use crate::commands::step::{Function, HostedFunction};
-use crate::keyspace::notification::Notification;
 
 pub(crate) use access::Extra;
 pub(crate) use backing::{Answer, ChangeSign, NameRange, Proxying, Rewrite};

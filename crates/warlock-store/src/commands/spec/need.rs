@@ -1,11 +1,11 @@
 //! Tells the commands that need memory from those that may take or renew a lock.
 
+use warlock_data::base::deadline::{Clock, MICROSECONDS};
+use warlock_data::base::limits::SHORT_LOCK_MS;
+use warlock_keyspace::keyspace::room::Need;
 use warlock_resp::{Request, decimal};
 
 use super::{CommandSpec, Flag, KeyLock, LockTarget};
-use crate::base::deadline::{Clock, MICROSECONDS};
-use crate::base::limits::SHORT_LOCK_MS;
-use crate::keyspace::room::Need;
 
 impl CommandSpec {
     /// Exempts some requests from the flag `denyoom`.

@@ -1,13 +1,13 @@
 //! How a command treats what is on offer to a blocked client.
 
+use warlock_data::base::placement::{Hasher, Key};
+use warlock_keyspace::features::clients::reservations;
+use warlock_keyspace::keyspace::clients::Clients;
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
+use warlock_keyspace::keyspace::clients::postponed::{ALL_KEYS, Patience};
 use warlock_resp::Request;
 
 use super::{Bond, Class, CommandSpec, cost};
-use crate::base::placement::{Hasher, Key};
-use crate::features::clients::reservations;
-use crate::keyspace::clients::Clients;
-use crate::keyspace::clients::blocked::Wanted;
-use crate::keyspace::clients::postponed::{ALL_KEYS, Patience};
 
 /// What a command may do to an offered element or lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

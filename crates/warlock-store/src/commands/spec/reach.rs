@@ -1,10 +1,10 @@
 //! Which words of a request may be keys, and what a read depends on besides the keys that it looks
 //! up. Both err on the side of too much, also for a request that is malformed.
 
+use warlock_keyspace::keyspace::pending::{Area, Outlook};
 use warlock_resp::Request;
 
 use super::{Answer, CommandSpec, Group, KeySpec, Place, Property};
-use crate::keyspace::pending::{Area, Outlook};
 
 impl CommandSpec {
     /// Whether it is known to change no other keys than those it declares, and to read nothing but

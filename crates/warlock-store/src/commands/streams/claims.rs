@@ -1,16 +1,17 @@
 //! `XCLAIM` and `XAUTOCLAIM`: give pending entries to another consumer.
 
+use warlock_data::base::placement::Key;
+use warlock_data::value::stream::{Id, Pending, Stream};
+
 use super::consumers::{checked, given, introduce, no_group, see, text};
 use super::costs;
 use super::delivery::reply_given;
 use super::ids::{parse_end, parse_id, reply_id};
-use crate::base::placement::Key;
 use crate::commands::args::Args;
 use crate::commands::effort::Effort;
 use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
-use crate::value::stream::{Id, Pending, Stream};
 
 /// What stands behind the ids of `XCLAIM`.
 #[derive(Debug, Default)]

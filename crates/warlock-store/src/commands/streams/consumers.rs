@@ -1,12 +1,13 @@
 //! What the commands on groups share: the names of groups and consumers, and their records.
 
-use crate::base::limits::CONSUMER_NAME_MAX;
-use crate::base::placement::Key;
+use warlock_data::base::limits::CONSUMER_NAME_MAX;
+use warlock_data::base::placement::Key;
+use warlock_data::value::stream::{Consumer, Pending, Stream};
+use warlock_keyspace::keyspace::notification::Notification;
+
 use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
 use crate::commands::{Outcome, refuse};
-use crate::keyspace::notification::Notification;
-use crate::value::stream::{Consumer, Pending, Stream};
 
 pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()

@@ -1,14 +1,14 @@
 //! How much of a stream its heavy commands [visit](crate::commands::spec::cost).
 
+use warlock_data::base::version::Version;
+use warlock_data::value::stream::Stream;
 use warlock_resp::Request;
 
 use super::reading::Reading;
-use crate::base::version::Version;
 use crate::commands::Outcome;
 use crate::commands::args::Args;
 use crate::commands::spec::Stored;
 use crate::commands::streams::trim::TrimOptions;
-use crate::value::stream::Stream;
 
 /// `XAUTOCLAIM` looks at so many pending entries for each that it may claim.
 pub(super) const CLAIM_ATTEMPTS: usize = 10;

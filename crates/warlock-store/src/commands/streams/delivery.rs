@@ -1,18 +1,18 @@
 //! `XREADGROUP`: delivers entries to a consumer.
 
+use warlock_data::base::error::OVERFULL;
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
+use warlock_data::value::stream::{Group, Id, Pending, Stream};
+use warlock_keyspace::features::clients::blocked::Wait;
 use warlock_resp::ReplyWriter;
 
 use super::consumers::{checked, given, introduce, no_group, see};
 use super::ids::{parse_id, reply_entry, reply_entry_with, reply_id};
 use super::reading::{Reading, reply_stream, reply_streams};
-use crate::base::error::OVERFULL;
-use crate::base::placement::Key;
-use crate::base::version::Feature;
 use crate::commands::step::Step;
 use crate::commands::streams::idle::{Ages, Idle};
 use crate::commands::{Outcome, SYNTAX, refuse};
-use crate::features::clients::blocked::Wait;
-use crate::value::stream::{Group, Id, Pending, Stream};
 
 pub(super) fn xreadgroup(step: &mut Step<'_, '_, '_>) -> Outcome {
     let reading = Reading::parse(step.args(1), true, step.version())?;

@@ -1,19 +1,20 @@
 //! Commands on groups of consumers, which share the entries of a stream.
 
+use warlock_data::base::placement::Key;
+use warlock_data::value::View as _;
+use warlock_data::value::stream::{Group, Head, Id, Stream};
+
 use super::claims::{xautoclaim, xclaim};
 use super::consumers::{checked, given, group_notification, no_group_in, see, text};
 use super::costs;
 use super::delivery::xreadgroup;
 use super::ids::{parse_id, parse_ids};
 use super::info::xpending;
-use crate::base::placement::Key;
 use crate::commands::spec::{
     ChangeSign, CommandSpec, Counted, Growth, Offered, Property, Resp2, Rewrite, read, write,
 };
 use crate::commands::step::Step;
 use crate::commands::{Outcome, refuse, wrong_subcommand};
-use crate::value::View as _;
-use crate::value::stream::{Group, Head, Id, Stream};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xgroup", -2, xgroup, "", "stream")

@@ -1,7 +1,7 @@
 //! For how long the entries of a group have been pending, and which of them can be claimed.
 
-use crate::base::version::{Feature, Version};
-use crate::value::stream::{Consumer, Id, Pending, Stream};
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::stream::{Consumer, Id, Pending, Stream};
 
 /// A blocked client that knows of no entry to wait for looks again no sooner than this.
 const RECHECK_MS_MIN: u64 = 100;

@@ -1,11 +1,11 @@
 //! The ids and entries of streams, in requests and replies.
 
+use warlock_data::value::stream::Id;
+use warlock_data::value::stream::entries::Words;
 use warlock_resp::ReplyWriter;
 
 use crate::commands::args::Args;
 use crate::commands::{CommandError, Outcome};
-use crate::value::stream::Id;
-use crate::value::stream::entries::Words;
 
 const INVALID_ID: CommandError =
     CommandError::refused("ERR Invalid stream ID specified as stream command argument");

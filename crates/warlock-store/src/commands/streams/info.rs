@@ -1,14 +1,14 @@
 //! `XPENDING`, and what `XINFO` shows of groups and consumers.
 
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::stream::{Group, Id, Pending, Stream};
 use warlock_resp::ReplyWriter;
 
 use super::consumers::{no_group, no_group_in};
 use super::ids::{parse_end, reply_id};
-use crate::base::version::{Feature, Version};
 use crate::commands::step::Step;
 use crate::commands::streams::idle::shown_consumers;
 use crate::commands::{Outcome, SYNTAX, refuse, reply_entry_number, reply_number};
-use crate::value::stream::{Group, Id, Pending, Stream};
 
 pub(super) fn xpending(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (group, mut args) = (step.arg(2), step.args(3));

@@ -1,13 +1,13 @@
 //! The options and the reply that `XREAD` and `XREADGROUP` share.
 
+use warlock_data::base::version::{Feature, Version};
+use warlock_keyspace::features::clients::blocked::Wait;
+use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_resp::{Protocol, ReplyWriter};
 
-use crate::base::version::{Feature, Version};
 use crate::commands::args::Args;
 use crate::commands::blocking::parse_milliseconds;
 use crate::commands::{Outcome, SYNTAX, refuse};
-use crate::features::clients::blocked::Wait;
-use crate::keyspace::clients::blocked::Wanted;
 
 /// What stands before and behind `STREAMS`.
 #[derive(Debug, Default)]

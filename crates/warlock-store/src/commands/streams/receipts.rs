@@ -4,14 +4,15 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use warlock_data::value::stream::{Id, Stream};
+use warlock_keyspace::keyspace::notification::Notification;
+
 use super::consumers::{given, no_group, text};
 use super::ids::parse_id;
 use crate::commands::args::Args;
 use crate::commands::spec::{ChangeSign, CommandSpec, Counted, Growth, Property, write};
 use crate::commands::step::Step;
 use crate::commands::{Outcome, SYNTAX, refuse};
-use crate::keyspace::notification::Notification;
-use crate::value::stream::{Id, Stream};
 
 const SETTLED_COST: &str = "O(G*log(N)) for each entry, with G groups";
 

@@ -7,18 +7,18 @@
 use std::iter;
 use std::ops::Range;
 
+use warlock_data::base::placement::Key;
+use warlock_data::base::version::{Feature, Version};
+use warlock_data::value::stream::entries::Words;
+use warlock_data::value::stream::{Id, Stream};
+use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::decimal;
 
 use super::ids::parse_id;
 use super::receipts::{References, Referrers};
-use crate::base::placement::Key;
-use crate::base::version::{Feature, Version};
 use crate::commands::args::Args;
 use crate::commands::effort::Effort;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
-use crate::keyspace::scope::Scope;
-use crate::value::stream::entries::Words;
-use crate::value::stream::{Id, Stream};
 
 /// The defaults of `stream-node-max-entries` and `stream-node-max-bytes` in Redis.
 pub(super) const NODE_ENTRIES: u64 = 100;

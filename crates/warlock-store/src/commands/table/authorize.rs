@@ -5,11 +5,11 @@
 
 mod profile;
 
+use warlock_data::access::{Account, Denial, Rights, Selector};
 use warlock_resp::{Request, decimal};
 
 use self::profile::Profile;
 use super::lookup;
-use crate::access::{Account, Denial, Rights, Selector};
 use crate::commands::args::parse_database;
 use crate::commands::etcd_syntax::denied_key;
 use crate::commands::spec::{CommandSpec, Extra, Place, migrated_keys};

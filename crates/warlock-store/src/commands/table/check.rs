@@ -1,10 +1,11 @@
 //! Checks the name, the subcommand and the number of arguments of a request.
 
+use warlock_data::base::error::CommandError;
+use warlock_data::base::version::Version;
 use warlock_resp::{Request, mutant};
 
 use super::lookup;
-use crate::base::error::CommandError;
-use crate::base::version::Version;
+use crate::commands::legacy::Legacy as _;
 use crate::commands::spec::CommandSpec;
 
 /// Finds the command of `request` and checks the number of its words, as Redis 7.2 does.

@@ -2,12 +2,12 @@
 
 use std::sync::LazyLock;
 
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_keyspace::keyspace::scope::statistics::Tally;
 use warlock_resp::Request;
 
 use super::COMMANDS;
-use crate::base::error::{CommandError, Outcome};
 use crate::commands::spec::{Class, CommandSpec, Counted, KeySpec, Place};
-use crate::keyspace::scope::statistics::Tally;
 
 /// By the place of the command.
 static COUNTED: LazyLock<Vec<Counted>> =

@@ -10,12 +10,12 @@ mod lookups;
 mod reply;
 mod reserved;
 
+use warlock_data::base::placement::ODD;
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Entries, Kind};
 use warlock_resp::{Request, RequestSpans};
 
 use super::spec::{CommandSpec, Renewal};
-use crate::base::placement::ODD;
-use crate::log::directive::Directive;
-use crate::log::entry::{Entries, Kind};
 
 pub(crate) use authorize::is_allowed_by;
 pub use authorize::{acl_categories, authorize, authorize_name};

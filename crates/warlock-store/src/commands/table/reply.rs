@@ -1,11 +1,12 @@
 //! What `COMMAND` and `HELP` say, from the table alone.
 
 use smallvec::SmallVec;
+use warlock_data::access::CATEGORIES;
+use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::Version;
 use warlock_resp::{ReplyWriter, Request};
 
-use crate::access::CATEGORIES;
-use crate::base::pattern::Pattern;
-use crate::base::version::Version;
+use crate::commands::legacy::Legacy as _;
 use crate::commands::spec::usage::{Argument, parse};
 use crate::commands::spec::{
     Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, Property, StoreOption, help_in,

@@ -96,7 +96,11 @@ fn many_light_commands_are_heavy_together() {
     let mut commands = Vec::new();
     for count in 1..=MANY_COMMANDS {
         let words = [&b"INCR"[..], b"key"].into_iter();
-        crate::log::entry::encode(crate::log::entry::Head::command(0), words, &mut commands);
+        warlock_data::log::entry::encode(
+            warlock_data::log::entry::Head::command(0),
+            words,
+            &mut commands,
+        );
         let is_heavy = is_heavy(&commands, false, &mut RequestSpans::default());
         assert_eq!(is_heavy, count == MANY_COMMANDS, "{count}");
     }

@@ -1,15 +1,15 @@
 //! A command that names no key neither ends nor shows what its user may not reach.
 
+use warlock_data::access::{Act, Change, UsersChange};
+use warlock_data::log::directive::Directive;
+use warlock_data::log::entry::{Caller, ConnectionId, Head, Kind, User};
 use warlock_resp::Protocol;
 
 use super::{ALICE, Bench, SECRET, WITHOUT_KEYS, Way, is_in, number, requests, rules, split};
-use crate::access::{Act, Change, UsersChange};
 use crate::apply::applier::Applier;
 use crate::apply::reader::Reader;
 use crate::commands::spec::CommandSpec;
 use crate::commands::table::COMMANDS;
-use crate::log::directive::Directive;
-use crate::log::entry::{Caller, ConnectionId, Head, Kind, User};
 
 const BOB: User = User(ALICE.0 + 1);
 

@@ -3,7 +3,7 @@
 use warlock_resp::{Protocol, Request};
 use warlock_store::conformance::{Dialect, Draw, Words, with_request};
 use warlock_store::entry::{self, Caller, ConnectionId, Head, Kind, User};
-use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Reader, Serial, Transaction};
+use warlock_store::{COMMANDS, Class, CommandSpec, Directive, Reader, Transaction, parse_serial};
 
 use super::node::Log;
 
@@ -147,7 +147,7 @@ impl Client {
             with_request(&slices(command), |request| transaction.push(0, request));
         }
         if let Some(once) = once {
-            transaction.execute_once(with_request(&slices(once), |it| Serial::parse(*it)).unwrap());
+            transaction.execute_once(with_request(&slices(once), |it| parse_serial(*it)).unwrap());
         }
         let words = transaction.words().map(<[u8]>::to_vec).collect();
         encode(Head { kind: Kind::Transaction, ..self.head }, &words)

@@ -7,9 +7,9 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use warlock_data::access::{CATEGORIES, Rights, Selector};
 use warlock_resp::Request;
 
-use crate::access::{CATEGORIES, Rights, Selector};
 use crate::commands::spec::{Class, CommandSpec, Extra, Flag, Group, KeySpec, Place, has_word};
 use crate::commands::table::COMMANDS;
 

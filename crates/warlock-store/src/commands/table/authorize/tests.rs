@@ -1,7 +1,8 @@
 mod fuzzed;
 
+use warlock_data::access::{CommandKind, Users, UsersChange};
+
 use super::*;
-use crate::access::{CommandKind, Users, UsersChange};
 use crate::commands::spec::Class;
 use crate::commands::table::{COMMANDS, lookup};
 use crate::conformance::{Draw, with_request};

@@ -1,0 +1,66 @@
+//! Who may use the cluster: users, policy, certificate authorities and join tokens (A1).
+//!
+//! [`Access`] is one immutable value. An administrative [`Act`] makes the next value from a copy,
+//! and readers get the new one whole. Nothing here is a secret: passwords and tokens are hashes,
+//! and private keys are only named by their fingerprints.
+//!
+//! Acts also change the [`Placement`], which is a value of its own, and each [`Pass`].
+
+mod act;
+mod apps;
+mod audit;
+mod passes;
+mod placement;
+mod policy;
+mod revocations;
+mod tokens;
+mod trust;
+mod users;
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use crate::log::entry::User;
+
+pub use act::{Act, Change};
+pub use apps::FORMER_HOSTS;
+pub use audit::AuditRecord;
+pub use passes::{Basis, Bearer, Pass, PassChange, PassKey};
+pub use placement::{Placed, Placement, PlacementChange, Wishes};
+pub use policy::{CertificateField, Policy, Requirement};
+pub use revocations::REVOKED;
+pub use tokens::{Token, TokenChange, Tokens};
+pub use trust::{Authority, Fingerprint, PendingKeys, Trust, TrustChange};
+pub use users::Rights;
+pub use users::{
+    Account, CATEGORIES, Catalog, CommandKind, Denial, Selector, Users, UsersChange,
+    without_secrets,
+};
+
+/// The key of the [`Access`] value in its hidden database.
+pub const ACCESS: &[u8] = b"ACCESS";
+
+/// The replicated state that decides who is let in.
+#[derive(Clone, PartialEq, Eq, Default, Debug, SchemaRead, SchemaWrite)]
+pub struct Access {
+    /// Rises with each change. At 0, everybody may do everything.
+    pub version: u64,
+    /// The users and their rights.
+    pub users: Users,
+    /// What the cluster requires of clients and peers.
+    pub policy: Policy,
+    /// The certificate authorities and the cluster's secret.
+    pub trust: Trust,
+    /// The join tokens.
+    pub tokens: Tokens,
+    /// The id of the last charter that was applied: what a founded or restored cluster begins with.
+    pub founded: Option<u128>,
+}
+
+impl Access {
+    /// Whether there is any user but a `default` that anybody can be, and that may do everything.
+    #[must_use]
+    pub fn has_users(&self) -> bool {
+        let is_open = self.users.acting(User::ANONYMOUS).is_ok_and(Account::is_unrestricted);
+        !is_open || self.users.iter().nth(1).is_some()
+    }
+}

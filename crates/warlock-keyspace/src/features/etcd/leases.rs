@@ -1,0 +1,159 @@
+//! Leases (E6). A lease is a session, whose name has the id of the lease.
+//!
+//! Any client can give a session such a name, so only the space says which sessions are leases.
+
+use std::ops::Range;
+
+use warlock_data::access::Account;
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::{
+    DISSOLVED_AT_ONCE, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
+};
+use warlock_data::log::entry::User;
+use warlock_resp::mutant;
+
+use super::space::{Space, WHOLE};
+use crate::features::locks::{Locks, RELEASED, Session};
+use crate::keyspace::scope::Scope;
+
+/// How the name of the session begins. The id follows in hexadecimal, as `etcdctl` shows it.
+const NAME: &str = "etcd lease ";
+
+/// The longest time to live that etcd accepts, in seconds.
+const ASKED_TTL_MAX: i64 = 9_000_000_000;
+
+/// Begins a lease with this id, or with a new one for 0. Returns its id and its seconds to live.
+pub fn grant(scope: &mut Scope<'_>, id: i64, ttl: i64) -> Outcome<[i64; 2]> {
+    if ttl > ASKED_TTL_MAX {
+        return Err("ERR etcdserver: too large lease TTL".into());
+    } else if Space::of(scope)?.session_of(id).is_some() {
+        return Err("ERR etcdserver: lease already exists".into());
+    }
+    open(scope, (id, ttl), scope.state().user)
+}
+
+pub(super) fn open(
+    scope: &mut Scope<'_>,
+    (mut id, ttl): (i64, i64),
+    user: User,
+) -> Outcome<[i64; 2]> {
+    let ttl = ttl.clamp(ETCD_TTL_S_MIN, (LOCK_TTL_MS_MAX / 1000).cast_signed());
+    let number = Locks::with(scope, |locks| locks.open(b"", ttl.cast_unsigned() * 1000))?;
+    Space::edit(scope, |space| {
+        // The numbers of sessions never repeat, not even after a restore.
+        id = if id == 0 { number.cast_signed() } else { id };
+        while space.session_of(id).is_some() {
+            id += 1;
+        }
+        space.leases.add([id.to_be_bytes(), number.to_be_bytes()].as_flattened());
+    });
+    Locks::with(scope, |locks| {
+        let session = locks.session_record(number)?.ok_or(NOT_FOUND)?;
+        locks.renew(number, Session { name: format!("{NAME}{id:016x}").into(), user, ..session })
+    })?;
+    Ok([id, ttl])
+}
+
+/// Has a lease last for its whole time to live from now. Returns that, or 0 if the lease is over.
+pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
+    let Some((number, session)) = owned(scope, space, id)? else { return Ok(0) };
+    let ttl = (session.ttl_ms / 1000).cast_signed();
+    Locks::with(scope, |locks| locks.renew(number, session)).map(|()| ttl)
+}
+
+/// Ends a lease. With `may_force`, it may be that of another user.
+pub fn revoke(scope: &mut Scope<'_>, id: i64, may_force: bool) -> Outcome {
+    let number = Space::of(scope)?.session_of(id).ok_or(NOT_FOUND)?;
+    Locks::with(scope, |locks| {
+        let session = if may_force { locks.session(number) } else { locks.own_session(number) };
+        session?.ok_or(NOT_FOUND)?;
+        locks.dissolve(number, RELEASED, &mut { DISSOLVED_AT_ONCE }).map(drop)
+    })
+}
+
+/// The session of a lease that is not over.
+pub fn session(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<Session>> {
+    let Some(number) = space.session_of(id) else { return Ok(None) };
+    Locks::with(scope, |locks| locks.session(number))
+}
+
+/// Refuses to give `more` keys to a lease that is over, foreign or full.
+pub(super) fn admit_keys(scope: &mut Scope<'_>, space: &Space, id: i64, more: u64) -> Outcome {
+    owned(scope, space, id)?.ok_or(NOT_FOUND)?;
+    space.check_room(id, more)
+}
+
+/// The id in the name of a session that may be a lease.
+pub(crate) fn id_in(name: &[u8]) -> Option<i64> {
+    let digits = str::from_utf8(name.strip_prefix(NAME.as_bytes())?).ok()?;
+    u64::from_str_radix(digits, 16).ok().map(u64::cast_signed)
+}
+
+/// Ends the lease of a session, if it has one, and deletes its keys in one revision. Returns how
+/// many.
+pub fn end(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<u64> {
+    let Some(id) = of_session(scope, number, name)?.map(|(_, id)| id) else { return Ok(0) };
+    Ok(Space::edit(scope, |space| {
+        let keys = Vec::from_iter(space.keys_of(id).map(Vec::from));
+        keys.iter().skip(mutant!(KeyOutlivesLease).into()).for_each(|key| space.delete(key));
+        space.leases.delete(&id.to_be_bytes(), false);
+        keys.len() as u64
+    }))
+}
+
+/// Whether a user may write all etcd keys that would end with a session.
+pub(crate) fn may_end(
+    scope: &mut Scope<'_>,
+    (number, name): (u64, &[u8]),
+    account: &Account,
+) -> Outcome<bool> {
+    let Some((space, id)) = of_session(scope, number, name)? else { return Ok(true) };
+    Ok(space.keys_of(id).all(|key| account.may_write_lock(key)))
+}
+
+fn of_session(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<Option<(Space, i64)>> {
+    let Some(id) = id_in(name) else { return Ok(None) };
+    Ok(Space::stored(scope)?.filter(|it| it.session_of(id) == Some(number)).map(|it| (it, id)))
+}
+
+/// The session of a lease that is not over, with its number. Refuses that of another user (A6).
+fn owned(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<(u64, Session)>> {
+    let Some(number) = space.session_of(id) else { return Ok(None) };
+    Ok(Locks::with(scope, |locks| locks.own_session(number))?.map(|session| (number, session)))
+}
+
+impl Space {
+    pub(super) fn session_of(&self, id: i64) -> Option<u64> {
+        let number = self.leases.find(&id.to_be_bytes())?.strip_prefix(&id.to_be_bytes())?;
+        number.try_into().ok().map(u64::from_be_bytes)
+    }
+
+    pub fn lease_ids(&self) -> impl Iterator<Item = i64> {
+        self.leases.iter_from(0).map(|it| i64::from_be_bytes(*it.first_chunk().expect(WHOLE)))
+    }
+
+    /// The keys of a lease, in order.
+    pub fn keys_of(&self, id: i64) -> impl Iterator<Item = &[u8]> {
+        let places = self.places_of(id);
+        let elements = self.leased.iter_from(places.start);
+        places.zip(elements).map(|(_, element)| &element[size_of::<i64>()..])
+    }
+
+    pub(super) fn check_room(&self, id: i64, more: u64) -> Outcome {
+        let places = self.places_of(id);
+        if places.end - places.start + more > ETCD_KEYS_AT_ONCE {
+            let text =
+                format!("ERR a lease has at most {ETCD_KEYS_AT_ONCE} keys: use another lease");
+            return Err(text.into());
+        }
+        Ok(())
+    }
+
+    pub(super) fn places_of(&self, id: i64) -> Range<u64> {
+        let start = |id: u64| self.leased.lower_bound(&id.to_be_bytes()).0;
+        let id = id.cast_unsigned();
+        start(id)..id.checked_add(1).map_or(self.leased.summary().count, start)
+    }
+}
+
+const NOT_FOUND: CommandError = CommandError::refused("ERR etcdserver: requested lease not found");

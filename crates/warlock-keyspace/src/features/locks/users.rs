@@ -1,0 +1,142 @@
+//! Ties claims and sessions to the user who made them (A6).
+//!
+//! The record of a claim or session is followed by the number of its user, unless that is user 0.
+//! Records of user 0 thus have the released layout, and feature version 1 has no other users.
+
+use std::sync::Arc;
+
+use warlock_data::access::Account;
+use warlock_data::base::deadline::Deadline;
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::{DATABASES, LOCKS};
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::User;
+use warlock_data::value::item::Item;
+use warlock_resp::mutant;
+use wincode::config::DefaultConfig;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::records::encoded;
+use super::{Claim, Index, Locks, Session, WHOLE};
+use crate::features::etcd::leases;
+use crate::keyspace::Keyspace;
+
+/// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
+/// at once, so that none of them is granted, and the next batches remove them.
+pub fn withdraw_queued(keyspace: &mut Keyspace, is_allowed: impl Fn(&Claim) -> bool) {
+    let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {
+        for number in locks.indexed(Index::Waiting, 0, usize::MAX)? {
+            let claim = locks.claim(number)?.filter(|it| it.user != User::ANONYMOUS);
+            let claim = claim.filter(|it| it.client.is_none() && !is_allowed(it));
+            if let Some(claim) = claim.filter(|_| !mutant!(RevokedClaimQueued)) {
+                locks.put_claim(number, &Claim { deadline_ms: Some(0), ..claim })?;
+            }
+        }
+        Ok(())
+    });
+    done.expect(WHOLE);
+}
+
+impl Locks<'_, '_> {
+    /// The user of the current step, which is a write.
+    pub fn user(&self) -> User {
+        self.scope.state().user
+    }
+
+    /// Refuses a write to the claim of another user.
+    pub fn require_own_claim(&self, claim: &Claim) -> Outcome {
+        if self.may_act_for(claim.user) { Ok(()) } else { Err(FOREIGN_CLAIM) }
+    }
+
+    /// The session with this number for a write, unless it is over. Refuses that of another user.
+    /// One of user 0 has no owner, so the user must be allowed to write all that it holds.
+    pub fn own_session(&mut self, id: u64) -> Outcome<Option<Session>> {
+        let Some(session) = self.session(id)? else { return Ok(None) };
+        if !self.may_act_for(session.user) {
+            return Err(FOREIGN_SESSION);
+        }
+        let is_shared = session.user == User::ANONYMOUS && self.user() != User::ANONYMOUS;
+        if is_shared && self.scope.shared.has(Feature::HoldingRights) {
+            let access = Arc::clone(&self.scope.state().access);
+            let account = access.users.acting(self.user()).map_err(|_| FOREIGN_HOLDINGS)?;
+            let may_end = account.has_all_keys()
+                || (self.may_write_holdings(account, id)?
+                    && leases::may_end(self.scope, (id, &session.name), account)?);
+            if !may_end {
+                return Err(FOREIGN_HOLDINGS);
+            }
+        }
+        Ok(Some(session))
+    }
+
+    fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+        for number in self.claims_of(id, usize::MAX)? {
+            let names = self.claim(number)?.map(|claim| claim.names).unwrap_or_default();
+            if !names.iter().all(|name| account.may_write_lock(name)) {
+                return Ok(false);
+            }
+        }
+        let (mark, mut may_write) = (Deadline::of_session(id), true);
+        for table in 0..DATABASES {
+            let hashes =
+                Vec::from_iter(self.scope.state().stats.databases[table].deadlines.all_at(mark));
+            self.scope.budget.charge(hashes.len() as u64);
+            self.scope.select_table(table);
+            let db = u8::try_from(self.scope.db).unwrap_or(u8::MAX);
+            let is_foreign = |item: &Item| {
+                item.deadline() == Some(mark) && !account.may_write_key(db, item.key())
+            };
+            may_write = may_write
+                && hashes
+                    .iter()
+                    .all(|hash| self.scope.editor().key_with_hash(*hash, &is_foreign).is_none());
+        }
+        self.scope.select(LOCKS);
+        Ok(may_write)
+    }
+
+    /// User 0 acts as `default`, whose password may have been removed since it took a lock.
+    fn may_act_for(&self, maker: User) -> bool {
+        let user = if self.user() == User::ANONYMOUS { User::DEFAULT } else { self.user() };
+        maker == User::ANONYMOUS || maker == user || mutant!(AnyUserReleases)
+    }
+
+    /// Reads a record, and the user behind it.
+    pub(super) fn get_with_user<T>(&mut self, key: &[u8]) -> Outcome<Option<(T, User)>>
+    where
+        T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
+    {
+        self.decode(key, |mut bytes| {
+            let record = wincode::deserialize_from(&mut bytes).ok()?;
+            let user = match bytes {
+                [] => User::ANONYMOUS,
+                number => User(u64::from_le_bytes(number.try_into().ok()?).try_into().ok()?),
+            };
+            Some((record, user))
+        })
+    }
+
+    pub(super) fn put_with_user<T>(&mut self, key: &[u8], record: &T, user: User)
+    where
+        T: SchemaWrite<DefaultConfig, Src = T>,
+    {
+        let mut bytes = encoded(record);
+        if user != User::ANONYMOUS {
+            bytes.extend_from_slice(&(user.0 as u64).to_le_bytes());
+        }
+        self.put_bytes(key, &bytes);
+    }
+}
+
+const FOREIGN_CLAIM: CommandError = CommandError::refused(
+    "NOPERM this token or owner belongs to another user: log in as that user, or take the lock \
+     with an owner of your own",
+);
+const FOREIGN_HOLDINGS: CommandError = CommandError::refused(
+    "NOPERM this session holds a lock or a key that this user may not write: log in as a user who \
+     may write all of them",
+);
+pub const FOREIGN_SESSION: CommandError = CommandError::refused(
+    "NOPERM this session belongs to another user: log in as that user, or open a session of your \
+     own",
+);

@@ -1,0 +1,128 @@
+//! The index of offers: elements and locks that blocked clients get once their node has answered.
+
+use std::collections::BTreeMap;
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::Client;
+use super::blocked::Wanted;
+
+/// Where something is on offer.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, SchemaRead, SchemaWrite)]
+pub enum Subject {
+    /// The queue of a key.
+    Queue { db: u8, key: Vec<u8>, wanted: Wanted },
+    /// The claim of this client, which is admitted at all its names.
+    Claim(Client),
+}
+
+impl Subject {
+    pub fn queue(db: usize, key: &[u8], wanted: Wanted) -> Self {
+        let db = u8::try_from(db).expect("clients wait in the databases that they can select");
+        Self::Queue { db, key: key.to_vec(), wanted }
+    }
+}
+
+/// What a queue has for its clients, and when that arrived.
+///
+/// A time of arrival is the slot that a node must have reached in order to know of it. Elements are
+/// counted in two generations, so that a steady supply of new ones does not delay the old ones.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
+pub struct Offer {
+    /// The node of the client whose turn it is.
+    pub node: u16,
+    /// The number of elements.
+    pub length: u64,
+    /// How many of them are of the older generation.
+    older: u64,
+    /// When the last of those arrived.
+    pub(crate) older_slot: u64,
+    /// When the last of all arrived.
+    pub(crate) newest_slot: u64,
+}
+
+impl Offer {
+    pub const fn new(node: u16, length: u64, slot: u64) -> Self {
+        Self { node, length, older: length, older_slot: slot, newest_slot: slot }
+    }
+
+    /// The offer once there are `length` elements at `slot`. The older ones leave first, except
+    /// for the `kept` oldest, which leave last.
+    pub(crate) fn with_length(self, length: u64, slot: u64, kept: u64) -> Self {
+        let newest_slot = if length > self.length { slot } else { self.newest_slot };
+        let older = self.older.saturating_sub(self.length.saturating_sub(length));
+        let older = older.max(kept.min(self.older).min(length));
+        match older == 0 || self.older_slot == newest_slot {
+            true => Self::new(self.node, length, newest_slot),
+            false => Self { length, older, newest_slot, ..self },
+        }
+    }
+
+    /// The offer to a client of `node` of the elements behind the first `reserved` ones.
+    pub fn behind(self, reserved: u64, node: u16) -> Self {
+        Self { node, ..self.with_length(self.length - reserved, self.newest_slot, 0) }
+    }
+}
+
+/// The offers of one subject by consumer group. The name is empty for anything but a stream.
+pub(crate) type ByGroup = BTreeMap<Vec<u8>, Offer>;
+
+/// All offers.
+#[derive(Debug, Default)]
+pub struct Offers {
+    by_subject: BTreeMap<Subject, ByGroup>,
+    elements: u64,
+}
+
+impl Offers {
+    /// Adds offers for groups that have none at this subject.
+    pub fn extend(&mut self, subject: Subject, offers: ByGroup) {
+        if !offers.is_empty() {
+            self.elements += offers.values().map(|offer| offer.length).sum::<u64>();
+            self.by_subject.entry(subject).or_default().extend(offers);
+        }
+    }
+
+    /// Removes the offers of a subject.
+    pub fn take(&mut self, subject: &Subject) -> ByGroup {
+        let offers = self.by_subject.remove(subject).unwrap_or_default();
+        self.elements -= offers.values().map(|offer| offer.length).sum::<u64>();
+        offers
+    }
+
+    /// Enters an item of the hidden database; `None` if no replica writes that.
+    pub(super) fn load(&mut self, name: &[u8], offer: &[u8]) -> Option<()> {
+        let (subject, group): (Subject, Vec<u8>) = wincode::deserialize_exact(name).ok()?;
+        let offer: Offer = wincode::deserialize_exact(offer).ok()?;
+        self.extend(subject, ByGroup::from([(group, offer)]));
+        Some(())
+    }
+
+    pub fn of(&self, subject: &Subject) -> Option<&ByGroup> {
+        self.by_subject.get(subject)
+    }
+
+    /// The subjects at which it is the turn of a client of this node.
+    pub(crate) fn awaiting(&self, node: u16) -> impl Iterator<Item = &Subject> {
+        let all = self.by_subject.iter();
+        all.filter(move |(_, offers)| offers.values().any(|it| it.node == node)).map(|(it, _)| it)
+    }
+
+    /// The offers at keys. Their subjects come before those of locks.
+    pub(super) fn at_keys(&self) -> impl Iterator<Item = (&Subject, &ByGroup)> {
+        self.by_subject.iter().take_while(|(subject, _)| matches!(subject, Subject::Queue { .. }))
+    }
+
+    pub fn subjects(&self) -> impl Iterator<Item = &Subject> {
+        self.by_subject.keys()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_subject.is_empty()
+    }
+
+    /// How many elements one answer may hand over at most.
+    pub(super) const fn elements(&self) -> u64 {
+        self.elements
+    }
+}

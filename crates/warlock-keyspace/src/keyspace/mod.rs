@@ -1,0 +1,45 @@
+//! The state of a replica, and the [`Scope`] through which a step accesses it.
+
+pub mod clients;
+pub mod counts;
+pub mod events;
+pub mod feeds;
+pub mod image;
+pub mod notification;
+pub mod pending;
+pub mod prefetch;
+pub mod read_view;
+pub mod records;
+pub mod refusals;
+pub mod room;
+pub mod scope;
+pub mod settings;
+pub mod shared;
+pub mod state;
+pub mod stats;
+pub mod touched;
+pub mod visibility;
+
+use std::sync::Arc;
+
+use self::scope::Scope;
+use self::shared::Shared;
+use self::state::State;
+
+/// The whole state, as the applier owns it.
+#[derive(Debug)]
+pub struct Keyspace {
+    pub shared: Arc<Shared>,
+    pub state: State,
+}
+
+impl Keyspace {
+    /// Opens a scope that may change keys, starting in database `db`.
+    pub fn scope(&mut self, db: usize) -> Scope<'_> {
+        Scope::of_writer(&self.shared, db, &mut self.state, 0)
+    }
+
+    pub fn view(&self, db: usize) -> Scope<'_> {
+        Scope::of_log(&self.shared, db, &self.state, 0)
+    }
+}
