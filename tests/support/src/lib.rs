@@ -13,6 +13,7 @@ pub mod http;
 pub mod ports;
 pub mod process;
 pub mod redis;
+pub mod reference;
 pub mod relay;
 pub mod wait;
 

@@ -4,8 +4,6 @@ pub(crate) mod app;
 pub(crate) mod export;
 mod help;
 mod host;
-#[path = "../../../warlock-server/src/cli/manual.rs"]
-pub(crate) mod manual;
 pub(crate) mod placement;
 pub(crate) mod security;
 pub(crate) mod values;
@@ -548,8 +546,8 @@ fn at_least_one(text: &str) -> Result<NonZeroUsize, &'static str> {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory;
+    use warlock_support::reference;
 
-    use super::manual::reference;
     use super::*;
 
     #[test]

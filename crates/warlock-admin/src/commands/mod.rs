@@ -26,11 +26,11 @@ use clap::CommandFactory;
 use warlock_client::internal::Login;
 use warlock_client::{Client, Options};
 use warlock_errors::ErrorCode;
+use warlock_terminal::manual::{completions, write_pages};
 
 use self::backup::Order;
 use self::membership::Change;
 use crate::cli::export::Export;
-use crate::cli::manual::{completions, write_pages};
 use crate::cli::security::{CertAction, SecureAction};
 use crate::cli::{Action, Arguments, Consent, LockAction, UpgradeAction};
 use crate::cluster::addresses::require_one_cluster;

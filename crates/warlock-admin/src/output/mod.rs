@@ -3,8 +3,6 @@
 pub(crate) mod failure;
 pub(crate) mod reply;
 mod table;
-#[path = "../../../warlock-server/src/cli/wrap.rs"]
-mod wrap;
 
 use std::env;
 use std::io::{self, IsTerminal, Write};
@@ -17,7 +15,7 @@ use warlock_errors::ErrorCode;
 
 use self::failure::Failure;
 pub(crate) use self::table::render;
-use self::wrap::{terminal_width, wrap};
+use warlock_terminal::wrap::{terminal_width, wrap};
 
 /// The width of help that goes into a pipe, unless `COLUMNS` or standard error tells another.
 const HELP_WIDTH: usize = 100;

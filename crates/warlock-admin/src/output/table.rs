@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use comfy_table::{Cell, ColumnConstraint, Row, Table};
-
-use super::wrap::{columns, terminal_width};
+use warlock_terminal::wrap::{columns, terminal_width};
 
 /// Blanks between two columns.
 const GAP: usize = 2;

@@ -574,3 +574,6 @@ impl Applier {
 
 const IN_BATCH: &str = "P5: changes inside a batch";
 const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+
+#[cfg(test)]
+mod tests;

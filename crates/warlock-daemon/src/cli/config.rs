@@ -1,0 +1,151 @@
+//! Reads the settings of this process, and summarizes them for `warlockd check-config`.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::net::{IpAddr, ToSocketAddrs as _};
+use std::path::Path;
+
+use warlock_runtime::tls::files::Files;
+use warlock_settings::redis::{Includes, advice, is_redis_conf, translate};
+use warlock_settings::{ClusterStart, Layers, Settings};
+use warlock_wal::holds_membership;
+
+use super::{Failure, Flags, complain, print};
+use crate::cluster::bootstrap_policy::check_files;
+use crate::cluster::join_file::is_migrating;
+use crate::first_release::is_first_release;
+
+/// What Redis loads from its directory when it starts.
+const REDIS_DATA: [&str; 3] = ["dump.rdb", "appendonlydir", "appendonly.aof"];
+
+/// The settings of a node. They must name its cluster, unless its data directory does.
+pub(super) fn read(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
+    layered(file, flags, knows_its_cluster)
+}
+
+fn knows_its_cluster(data: &Path) -> bool {
+    holds_membership(data) || is_migrating(data)
+}
+
+/// The settings of a command on the data directory of a stopped node. They need not name a cluster.
+pub(super) fn read_offline(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
+    let settings = layered(file, flags, |_| true)?;
+    settings.warnings.iter().for_each(|warning| complain(warning));
+    Ok(settings)
+}
+
+fn layered(
+    file: Option<&Path>,
+    flags: Flags,
+    knows_its_cluster: fn(&Path) -> bool,
+) -> Result<Settings, Failure> {
+    layers(file, flags)?.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))
+}
+
+fn layers(file: Option<&Path>, flags: Flags) -> Result<Layers, Failure> {
+    // Variables that are not Unicode are not Warlock's.
+    let unicode = |(name, value): (OsString, OsString)| {
+        Some((name.into_string().ok()?, value.into_string().ok()?))
+    };
+    let environment = std::env::vars_os().filter_map(unicode).collect();
+    let mut layers = Layers { file: None, environment, flags, resolver: Some(resolve) };
+    match file {
+        Some(file) => layers.read_file(file).map_err(|it| Failure::usage(&it))?,
+        None => layers.stand_alone(),
+    }
+    Ok(layers)
+}
+
+fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
+    Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect())
+}
+
+/// `warlockd check-config`: checks a settings file, or converts a redis.conf.
+pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
+    let layers = layers(Some(file), flags)?;
+    let Some((_, text)) = layers.file.as_ref().filter(|(_, text)| is_redis_conf(text)) else {
+        let settings = layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))?;
+        let files = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
+        let mut text = summary(file, &settings)?;
+        text.extend(files.notices().iter().map(|it| format!("note: {}\n", it.message)));
+        text.extend(files.flaw().map(|it| format!("note: tls.cert_file: {it}\n")));
+        return print(text.as_bytes());
+    };
+    if !layers.flags.is_empty() {
+        return Err(Failure::usage("a redis.conf is converted as it is: leave the flags out"));
+    }
+    let translation = translate(file, text, Includes::Follow).map_err(|it| Failure::usage(&it))?;
+    // Lines of comment, so that the output is a settings file even together with them.
+    let notes = translation.differences.iter().map(|it| format!("# warning: {it}\n"));
+    let note = "# This is a file of Redis. Save the settings, and start warlockd --config FILE.\n";
+    print(translation.toml.as_bytes())?;
+    if !io::stdout().is_terminal() {
+        let _ = write!(io::stderr(), "{note}{}", notes.collect::<String>());
+    }
+    Ok(())
+}
+
+/// What to do with a file that stands where `redis-server` takes one.
+pub(super) fn without_flag(file: &Path) -> Failure {
+    let mut layers = Layers::default();
+    let is_unread = layers.read_file(file).is_err();
+    let text = layers.file.map(|(_, text)| text).unwrap_or_default();
+    let is_of_redis =
+        is_redis_conf(&text) || is_unread && file.extension() == Some("conf".as_ref());
+    Failure::usage(&match is_of_redis {
+        true => format!("{}: {}", file.display(), advice(file, &text)),
+        false => format!("to run a node with these settings: warlockd --config {}", file.display()),
+    })
+}
+
+/// What is allowed but probably not meant, in the settings and in a new data directory.
+pub(super) fn doubts(settings: &Settings) -> Vec<String> {
+    let data = &settings.data_dir;
+    let mut of_redis = REDIS_DATA.iter().map(|name| data.join(name));
+    let found = of_redis.find(|path| path.exists()).filter(|_| !knows_its_cluster(data));
+    let unread = found.map(|path| {
+        format!(
+            "{} holds data of Redis, and the node starts empty: `warlock-admin import` loads it",
+            path.display()
+        )
+    });
+    settings.doubts().into_iter().chain(unread).collect()
+}
+
+/// Fails if the users file or the token file would keep the node out of a cluster.
+pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failure> {
+    let has_cluster = knows_its_cluster(&settings.data_dir) || is_first_release(&settings.data_dir);
+    let faults = check_files(settings, has_cluster).map_err(|it| Failure::usage(&it))?;
+    let members = settings.cluster.initial_members.len();
+    let survived = settings.failures_survived();
+    let place = match &settings.cluster.start {
+        ClusterStart::Members if members == 0 => ", as its data directory has it".to_owned(),
+        ClusterStart::Members => format!(" of {members}, which survives the failure of {survived}"),
+        ClusterStart::Bootstrap => " alone at first".to_owned(),
+        ClusterStart::Join { address: Some(address), .. } => format!(", joins by {address}"),
+        ClusterStart::Join { address: None, .. } => ", waits for warlock-admin join".to_owned(),
+    };
+    let gateway = settings.gateway.listen.map(|it| format!(", gateway {it}")).unwrap_or_default();
+    let etcd = settings.etcd.listen.map(|it| format!(", etcd {it}")).unwrap_or_default();
+    let mut text = format!(
+        "ok: {}\n  {} in cluster {:?}{place}\n  \
+         clients {}, peers {}, http {}{gateway}{etcd}\n  data in {}, durability {}\n",
+        file.display(),
+        settings.node_id,
+        settings.cluster.name,
+        Vec::from_iter(settings.client.addresses().map(|it| it.to_string())).join(" and "),
+        settings.peer.listen,
+        settings.http.listen,
+        settings.data_dir.display(),
+        settings.durability,
+    );
+    let migration = is_first_release(&settings.data_dir).then(|| {
+        format!(
+            "the first release wrote data_dir: run `warlockd migrate --config {}`",
+            file.display()
+        )
+    });
+    let notes = doubts(settings).into_iter().chain(faults).chain(migration);
+    text.extend(notes.map(|it| format!("note: {it}\n")));
+    Ok(text)
+}

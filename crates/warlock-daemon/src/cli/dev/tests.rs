@@ -1,0 +1,121 @@
+use super::*;
+
+fn options() -> DevOptions {
+    DevOptions {
+        nodes: 3,
+        base_port: 7001,
+        data_dir: None,
+        restart: false,
+        demo: false,
+        settings: Vec::new(),
+    }
+}
+
+fn refusal(options: &DevOptions) -> String {
+    check(options).unwrap_err().to_string()
+}
+
+#[test]
+fn options_are_checked_at_their_limits() {
+    assert_eq!(refusal(&DevOptions { nodes: 0, ..options() }), "--nodes 0: must be 1 to 7");
+    assert_eq!(refusal(&DevOptions { nodes: 8, ..options() }), "--nodes 8: must be 1 to 7");
+    let text = refusal(&DevOptions { base_port: 65_329, ..options() });
+    assert_eq!(text, "--base-port 65329: must be 1 to 65328");
+    assert_eq!(
+        refusal(&DevOptions { base_port: 0, ..options() }),
+        "--base-port 0: must be 1 to 65328"
+    );
+    let settings = vec![("peer.listen".to_owned(), "127.0.0.1:1".to_owned())];
+    assert_eq!(
+        refusal(&DevOptions { settings, ..options() }),
+        "--peer.listen: dev gives every node its own; leave it out"
+    );
+    let data = TempDir::new().unwrap();
+    for node in 1..=3 {
+        std::fs::create_dir(data.path().join(directory(node))).unwrap();
+    }
+    let text = refusal(&DevOptions { nodes: 5, data_dir: Some(data.path().into()), ..options() });
+    assert!(text.contains("has data up to node-3: write --nodes 3,"), "{text}");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = Data::open(Some(file.path())).err().unwrap().to_string();
+    assert!(text.starts_with("cannot use --data-dir /") && text.ends_with("not a directory"));
+    let settings = vec![("consensus.lease_ms".to_owned(), "1".to_owned())];
+    let text = refusal(&DevOptions { settings, ..options() });
+    assert!(text.starts_with("flag --consensus.lease_ms: consensus.lease_ms = \"1\""), "{text}");
+}
+
+#[test]
+fn each_node_gets_its_own_unix_socket() {
+    for (given, second) in [("/run/w.d/w.sock", "/run/w.d/w-2.sock"), ("w.d/w", "w.d/w-2")] {
+        let settings = vec![("client.unix_socket".to_owned(), given.to_owned())];
+        let options = DevOptions { settings, ..options() };
+        for (node, expected) in [(1, given), (2, second)] {
+            let settings = children::settings(&options, node, Path::new("data")).into_iter();
+            let paths = settings.filter(|it| it.0 == "client.unix_socket").map(|it| it.1);
+            assert!(paths.eq([expected]), "{given}, node {node}");
+        }
+    }
+}
+
+#[test]
+fn a_node_has_a_gateway_unless_it_is_turned_off_or_has_no_port() {
+    let gateway = |options: &DevOptions| {
+        let settings = children::settings(options, 2, Path::new("data"));
+        settings.into_iter().find(|it| it.0 == GATEWAY.setting).map(|it| it.1)
+    };
+    assert_eq!(gateway(&options()).as_deref(), Some("127.0.0.1:7302"));
+    assert_eq!(gateway(&DevOptions { base_port: 65_235, ..options() }), None);
+    let with = |value: &str| DevOptions {
+        settings: vec![(GATEWAY.setting.into(), value.into())],
+        ..options()
+    };
+    assert_eq!(gateway(&with("off")), None);
+    assert!(refusal(&with("8080")).ends_with("Leave it out, or write off"));
+}
+
+#[test]
+fn port_in_use_is_named_before_anything_starts() {
+    let (taken, base_port) = loop {
+        let taken = TcpListener::bind(loopback(0)).unwrap();
+        let port = taken.local_addr().unwrap().port();
+        // The taken port is to be the one of node 2 for peers.
+        if let Some(base) = port.checked_sub(PORT_SPAN + 1)
+            && (1024..=65_000).contains(&base)
+        {
+            break (taken, base);
+        }
+    };
+    let text = refusal(&DevOptions { base_port, ..options() });
+    let port = taken.local_addr().unwrap().port();
+    let named = format!("port {port} (peers of node 2) cannot be used: ");
+    assert!(text.starts_with(&named) || text.starts_with("port "), "{text}");
+    assert!(text.contains("choose another --base-port"), "{text}");
+}
+
+#[test]
+fn own_settings_are_settings() {
+    for own in OWN_SETTINGS {
+        assert!(warlock_settings::keys().iter().any(|key| key.path == *own), "{own}");
+    }
+}
+
+#[test]
+fn temporary_data_is_removed_only_after_an_orderly_stop() {
+    let data = Data::open(None).unwrap();
+    let path = data.path().to_owned();
+    assert!(path.is_dir());
+    data.close(true);
+    assert!(!path.exists());
+
+    let data = Data::open(None).unwrap();
+    let path = data.path().to_owned();
+    data.close(false);
+    assert!(path.is_dir());
+    std::fs::remove_dir_all(path).unwrap();
+
+    let own = TempDir::new().unwrap();
+    let data = Data::open(Some(&own.path().join("a/b"))).unwrap();
+    let path = data.path().to_owned();
+    data.close(true);
+    assert!(path.is_dir());
+}

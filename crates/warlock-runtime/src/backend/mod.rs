@@ -1,0 +1,5 @@
+//! The I/O behind the storage backends `disk` and `redis`.
+
+pub(crate) mod fetchers;
+pub mod lsm;
+pub mod redis;

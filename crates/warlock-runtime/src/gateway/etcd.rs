@@ -1,0 +1,157 @@
+//! Runs `warlock-etcd` on a thread of its own, and tells it what the node knows of its cluster.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tokio::net::TcpStream;
+use tokio_rustls::server::TlsStream;
+use warlock_etcd::limits::CONNECTIONS_MAX;
+use warlock_etcd::messages::{Member, ResponseHeader};
+use warlock_etcd::{Cluster, Facts, Options};
+use warlock_gateway::limits::LINKS_MAX;
+use warlock_gateway::server::Encryption;
+use warlock_gateway::{CertificateNames, Node, Peer};
+use warlock_node::Shared;
+use warlock_node::status::{Role, State};
+use warlock_settings::Settings;
+
+use super::port::{ApiThread, adopt, connect, shake_hands};
+use super::{Share, host_of};
+use crate::process::readiness::unready;
+use crate::process::{clock, files};
+use crate::resp::{FrontHandle, Relay};
+use crate::tls::Certificates;
+
+/// The port of the etcd API, before it is served.
+pub struct EtcdPort {
+    listener: TcpListener,
+    share: Share,
+}
+
+/// The node as the etcd API sees it.
+struct Host {
+    node: u16,
+    shared: Arc<Shared>,
+    relay: Relay,
+    certificates: Arc<Certificates>,
+}
+
+impl EtcdPort {
+    /// It takes its part of the `room` for open files.
+    pub fn new(listener: TcpListener, settings: &Settings, room: usize) -> Self {
+        let full = Share { connections: CONNECTIONS_MAX, links: LINKS_MAX };
+        let files = files::of_gateway(room, settings.client.connections_max, full.files());
+        Self { listener, share: full.within(files) }
+    }
+
+    /// The most files that it opens.
+    pub const fn files(&self) -> usize {
+        self.share.files()
+    }
+
+    pub fn serve(
+        self,
+        settings: &Settings,
+        shared: Arc<Shared>,
+        front: &FrontHandle,
+        certificates: Arc<Certificates>,
+    ) -> io::Result<ApiThread> {
+        let (address, Share { connections, links }) = (self.listener.local_addr()?, self.share);
+        let advertised =
+            shared.counters.activity.etcd.address.get_or_init(|| advertised(settings, address));
+        tracing::info!(%address, advertised, connections, "the etcd API listens");
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let listener = adopt(self.listener, &runtime)?;
+        let (node, relay) = (settings.node_id.number(), front.relay(address));
+        let host = Arc::new(Host { node, shared, relay, certificates });
+        let options = Options { connections, links, memory: settings.client.memory_max };
+        ApiThread::start("etcd", runtime, |stages| {
+            warlock_etcd::serve(listener, host, options, stages)
+        })
+    }
+}
+
+/// A port on all interfaces is at the host that clients or peers are told.
+fn advertised(settings: &Settings, listen: SocketAddr) -> String {
+    let host = host_of(&settings.client.advertise, &settings.peer.advertise);
+    let derived =
+        host.filter(|_| listen.ip().is_unspecified()).map(|it| format!("{it}:{}", listen.port()));
+    settings.etcd.advertise.clone().or(derived).unwrap_or_else(|| listen.to_string())
+}
+
+impl warlock_etcd::Host for Host {}
+
+impl Node for Host {
+    fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
+        connect(&self.relay, peer)
+    }
+
+    fn is_behind(&self) -> bool {
+        self.shared.stalls.is_behind(clock::now())
+    }
+}
+
+impl Encryption for Host {
+    type Encrypted = TlsStream<TcpStream>;
+
+    async fn shake_hands(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
+        shake_hands(&self.certificates, |current| &current.for_etcd, stream, address).await
+    }
+}
+
+impl Cluster for Host {
+    fn header(&self, revision: i64) -> ResponseHeader {
+        // Clients in Java take the id for a signed number.
+        let id = self.shared.cluster.get().and_then(|id| u64::try_from(id.bits() >> 65).ok());
+        let raft_term = self.shared.counters.activity.etcd.term.load(Ordering::Relaxed);
+        ResponseHeader {
+            cluster_id: id.unwrap_or(0),
+            member_id: self.node.into(),
+            revision,
+            raft_term,
+        }
+    }
+
+    fn master(&self) -> Option<u64> {
+        self.shared.status.lock().master.map(u64::from)
+    }
+
+    fn facts(&self) -> Facts {
+        let (store, status) = (&self.shared.store, self.shared.status.lock().clone());
+        let counts = store.etcd_counts();
+        Facts {
+            applied: store.next_slot() - 1,
+            bytes: counts.keys_bytes + counts.history_bytes,
+            is_learner: status.voters().all(|it| it.id != self.node),
+            is_ready: unready(&self.shared, clock::now()).is_none() && !counts.is_importing,
+            is_full: self.shared.lacks_room.load(Ordering::Relaxed),
+        }
+    }
+
+    fn members(&self) -> (Vec<Member>, bool) {
+        let (mut addresses, confirmed) = self.shared.etcd_addresses(clock::now());
+        let status = self.shared.status.lock().clone();
+        let mut peers =
+            status.nodes.iter().filter(|it| it.id != self.node && it.state != State::Down);
+        let is_complete = peers.all(|it| confirmed.contains(&it.id));
+        let members = status.nodes.iter().map(|node| Member {
+            id: node.id.into(),
+            name: format!("n{}", node.id),
+            peer_urls: vec![node.peer.clone()],
+            client_urls: Vec::from_iter(addresses.remove(&node.id)),
+            is_learner: node.role == Role::Observer,
+        });
+        (members.collect(), is_complete)
+    }
+
+    fn watches(&self) -> &AtomicU64 {
+        &self.shared.counters.activity.etcd.watches
+    }
+}

@@ -1,0 +1,95 @@
+//! What the gateway and the etcd API both need: a thread, TLS, and connections to the I/O workers.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::unix::net::UnixStream;
+use std::sync::Arc;
+use std::thread::JoinHandle;
+
+use rustls::ServerConfig;
+use tokio::net::TcpStream;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use warlock_gateway::server::Stage;
+use warlock_gateway::{CertificateNames, Peer};
+
+use crate::resp::{BACKLOG, Relay};
+use crate::tls::{Certificates, Current};
+
+/// The thread of an API. Dropping it closes all connections.
+pub struct ApiThread {
+    stage: watch::Sender<Stage>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl ApiThread {
+    pub(super) fn start<F: Future<Output = ()> + Send + 'static>(
+        name: &str,
+        runtime: Runtime,
+        serve: impl FnOnce(watch::Receiver<Stage>) -> F,
+    ) -> io::Result<Self> {
+        let (stage, stages) = watch::channel(Stage::Serving);
+        let (thread, serve) = (std::thread::Builder::new().name(name.into()), serve(stages));
+        Ok(Self { stage, thread: Some(thread.spawn(move || runtime.block_on(serve))?) })
+    }
+
+    /// Closes the port and the idle connections, and ends streams. Running requests go on.
+    pub fn stop(&self) {
+        self.stage.send_replace(Stage::Stopping);
+    }
+
+    /// After [`Self::stop`], whether a request still runs.
+    pub fn is_running(&self) -> bool {
+        !self.stage.is_closed()
+    }
+}
+
+impl Drop for ApiThread {
+    fn drop(&mut self) {
+        self.stage.send_replace(Stage::Stopped);
+        if self.thread.take().is_some_and(|thread| thread.join().is_err()) {
+            tracing::error!("the thread of the gateway or the etcd API panicked");
+        }
+    }
+}
+
+pub(super) fn adopt(
+    listener: TcpListener,
+    runtime: &Runtime,
+) -> io::Result<tokio::net::TcpListener> {
+    listener.set_nonblocking(true)?;
+    rustix::net::listen(&listener, BACKLOG)?;
+    let _entered = runtime.enter();
+    tokio::net::TcpListener::from_std(listener)
+}
+
+/// A connection to the node on behalf of a client.
+pub(super) fn connect(relay: &Relay, peer: &Peer) -> io::Result<UnixStream> {
+    let certificate = peer.certificate.as_ref().map(|it| warlock_node::client::CertificateNames {
+        common_name: it.common_name.clone(),
+        uris: it.uris.clone(),
+        issued: it.issued,
+    });
+    let app_user = peer.app.as_ref().map(|app| app.user.clone());
+    relay.connect(peer.address, peer.is_tls, certificate, app_user)
+}
+
+pub(super) async fn shake_hands(
+    certificates: &Certificates,
+    config: fn(&Current) -> &Arc<ServerConfig>,
+    stream: TcpStream,
+    address: SocketAddr,
+) -> Option<(TlsStream<TcpStream>, Option<CertificateNames>)> {
+    let current = certificates.current();
+    let handshake = TlsAcceptor::from(Arc::clone(config(&current))).accept(stream).await;
+    let stream = handshake.inspect_err(|it| certificates.note_failure(address, it)).ok()?;
+    let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
+    let names = names.map(|it| CertificateNames {
+        common_name: it.common_name,
+        uris: it.uris,
+        issued: it.issued,
+    });
+    Some((stream, names))
+}

@@ -1,0 +1,125 @@
+//! The certificates that are in force at one moment.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
+use rustls::server::{ServerConfig, WebPkiClientVerifier};
+use rustls::sign::CertifiedKey;
+use warlock_node::client::CertificateNames;
+use warlock_settings::TlsSettings;
+
+use super::dates::Dates;
+use super::files::{FileError, Files, Loaded};
+use super::{provider, subject};
+
+/// An immutable value. A handshake uses the one that was current when it began.
+#[derive(Debug)]
+pub struct Current {
+    pub(super) dates: Vec<Dates>,
+    /// For the client port. It asks for a certificate if any authority could have signed one.
+    pub(crate) for_clients: Arc<ServerConfig>,
+    /// For the HTTP port. It asks for no certificate, which would make browsers prompt for one.
+    pub(crate) for_http: Arc<ServerConfig>,
+    /// For the gateway. It asks for a certificate as the client port does, and offers HTTP/1.1.
+    pub(crate) for_gateway: Arc<ServerConfig>,
+    /// For the etcd API. It also offers HTTP/2.
+    pub(crate) for_etcd: Arc<ServerConfig>,
+    /// The node's certificate from the built-in authority, followed by that of the authority.
+    pub(crate) built_in: Option<Arc<CertifiedKey>>,
+    /// The chain in `tls.cert_file`.
+    pub own: Option<Arc<CertifiedKey>>,
+    /// The authorities in `tls.peer_ca_file`.
+    pub(crate) peer_roots: Option<Arc<RootCertStore>>,
+    /// When each kind of certificate expires, from the Unix epoch.
+    pub(super) expiries: Vec<(&'static str, Duration)>,
+}
+
+impl Current {
+    /// The operator's files alone, for a command that runs no node.
+    pub fn of_files(settings: &TlsSettings) -> Result<Self, FileError> {
+        Ok(Self::new(&Files::open(settings)?.loaded, "", None))
+    }
+
+    /// `bundle` holds the built-in authorities in PEM.
+    pub(super) fn new(files: &Loaded, bundle: &str, built_in: Option<Arc<CertifiedKey>>) -> Self {
+        let authorities: Vec<_> =
+            CertificateDer::pem_slice_iter(bundle.as_bytes()).flatten().collect();
+        let client_roots = roots(authorities.iter().chain(&files.client_authorities));
+        let verifier = client_roots.map_or_else(WebPkiClientVerifier::no_client_auth, |roots| {
+            let builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
+            builder.allow_unauthenticated().build().expect("it has roots and no revocation lists")
+        });
+        let shown = Arc::new(Shown(files.own.clone().or_else(|| built_in.clone())));
+        let expiries = [
+            ("node", built_in.as_ref().map_or(&[][..], |it| &it.cert[..1])),
+            ("ca", &authorities[..]),
+            ("cert_file", files.own.as_ref().map_or(&[][..], |it| &it.cert[..])),
+            ("ca_file", &files.client_authorities[..]),
+            ("peer_ca_file", &files.peer_authorities[..]),
+        ];
+        let expiries = expiries.iter().filter_map(|(kind, it)| Some((*kind, subject::expiry(it)?)));
+        let for_clients = server(verifier, Arc::clone(&shown));
+        let mut for_gateway = ServerConfig::clone(&for_clients);
+        for_gateway.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        let mut for_etcd = for_gateway.clone();
+        for_etcd.alpn_protocols.insert(0, b"h2".to_vec());
+        Self {
+            expiries: expiries.collect(),
+            dates: Dates::of(files, &authorities),
+            for_clients,
+            for_gateway: Arc::new(for_gateway),
+            for_etcd: Arc::new(for_etcd),
+            for_http: server(WebPkiClientVerifier::no_client_auth(), shown),
+            built_in,
+            own: files.own.clone(),
+            peer_roots: roots(files.peer_authorities.iter()),
+        }
+    }
+
+    /// Whether clients are shown a certificate.
+    pub(crate) const fn serves_tls(&self) -> bool {
+        self.own.is_some() || self.built_in.is_some()
+    }
+
+    /// The names by which a client may log in that has shown this verified chain (A13). The node's
+    /// own certificate has none, although one authority often signs it and those of clients.
+    pub fn names(&self, chain: &[CertificateDer<'_>]) -> Option<CertificateNames> {
+        let is_own = self.own.as_ref().is_some_and(|own| own.cert.first() == chain.first());
+        chain.first().filter(|_| !is_own).and_then(subject::names)
+    }
+}
+
+/// The certificate that clients get. Without one, each handshake ends with an alert.
+#[derive(Debug)]
+struct Shown(Option<Arc<CertifiedKey>>);
+
+impl ResolvesServerCert for Shown {
+    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        self.0.clone()
+    }
+}
+
+fn roots<'a>(
+    authorities: impl Iterator<Item = &'a CertificateDer<'static>>,
+) -> Option<Arc<RootCertStore>> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(authorities.cloned());
+    (!roots.is_empty()).then(|| Arc::new(roots))
+}
+
+fn server(verifier: Arc<dyn ClientCertVerifier>, shown: Arc<Shown>) -> Arc<ServerConfig> {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .expect("ring has TLS 1.2 and 1.3")
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(shown);
+    // A resumed session would log in by a certificate that has expired since.
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Arc::new(config)
+}
