@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use bytes::Bytes;
-use jiff::Timestamp;
 use serde_json::Value;
 use serde_json::value::RawValue;
+use time::UtcDateTime;
 
 use crate::limits::ID_BYTES;
 
@@ -236,15 +236,23 @@ fn seconds(json: &str) -> Option<u64> {
     (number.floor() == number).then_some(number as u64)
 }
 
-/// The date so many seconds after the start of 1970.
-fn date(seconds: &[u8]) -> Timestamp {
-    let seconds = str::from_utf8(seconds).ok().and_then(|it| it.parse().ok());
-    seconds.and_then(|it| Timestamp::from_second(it).ok()).unwrap_or(Timestamp::UNIX_EPOCH)
+/// The date so many seconds after the start of 1970, in ISO 8601.
+fn date(seconds: &[u8]) -> String {
+    let time = |text: &str| UtcDateTime::from_unix_timestamp(text.parse().ok()?).ok();
+    let time = str::from_utf8(seconds).ok().and_then(time).unwrap_or(UtcDateTime::UNIX_EPOCH);
+    format!("{}T{:02}:{:02}:{:02}Z", time.date(), time.hour(), time.minute(), time.second())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dates_are_in_iso_8601() {
+        assert_eq!(date(b"951786123"), "2000-02-29T01:02:03Z");
+        assert_eq!(date(b"1798761599"), "2026-12-31T23:59:59Z");
+        assert_eq!(date(b"soon"), "1970-01-01T00:00:00Z");
+    }
 
     fn checked(json: &str) -> Result<Fields, String> {
         let members = serde_json::from_str(json).map_err(|error| error.to_string())?;

@@ -180,9 +180,9 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "axum",
             "bytes",
-            "jiff",
             "serde",
             "serde_json",
+            "time",
             "utoipa",
             "utoipa-axum",
             "warlock-gateway",
