@@ -3,6 +3,9 @@
 //! The HTTP API of a node: keys, locks, sessions, commands, feeds, and the WebSockets of shared
 //! objects and Yjs. It also serves the console and the files of apps.
 
+#[macro_use]
+mod declare;
+
 mod apps;
 pub mod auth;
 mod budget;

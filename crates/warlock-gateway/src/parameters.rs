@@ -9,11 +9,6 @@ use std::time::Duration;
 use axum::http::Uri;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
-use utoipa::openapi::path::{Operation, ParameterBuilder, ParameterIn};
-use utoipa::openapi::request_body::RequestBodyBuilder;
-use utoipa::openapi::schema::{AdditionalProperties, ObjectBuilder, SchemaType, Type};
-use utoipa::openapi::{Content, KnownFormat, Paths, Required, SchemaFormat};
-use utoipa_axum::router::UtoipaMethodRouter;
 use warlock_resp::units::{UnitError, parse_count, parse_duration};
 
 use crate::json;
@@ -29,6 +24,7 @@ pub(crate) const ID_MAX: u64 = (1 << 53) - 1;
 pub(crate) struct Parameter {
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
+    #[cfg_attr(not(test), expect(dead_code, reason = "it only describes the route"))]
     pub(crate) help: &'static str,
 }
 
@@ -209,27 +205,6 @@ impl Kind {
             }
         }
     }
-
-    fn schema(self, is_json: bool) -> ObjectBuilder {
-        let of = |types: &[Type]| {
-            let all = types.iter().cloned().chain([Type::Null]);
-            let types = if is_json { all.collect() } else { SchemaType::new(types[0].clone()) };
-            ObjectBuilder::new().schema_type(types)
-        };
-        match self {
-            Self::Text | Self::Credential => of(&[Type::String]),
-            Self::Flag => of(&[Type::Boolean]),
-            // Without a format, generated clients have 32 bits for a token.
-            Self::Number(most) => of(&[Type::Integer])
-                .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
-                .minimum(Some(1))
-                .maximum(Some(most)),
-            Self::Index(most) => of(&[Type::Integer]).minimum(Some(0)).maximum(Some(most)),
-            Self::Time(..) => of(&[Type::String, Type::Number])
-                .pattern(Some("^([0-9]+([.][0-9]+)?(ms|s|m|h|d)?)+$"))
-                .examples(["1s"]),
-        }
-    }
 }
 
 /// Reads a whole number from 1 to `most`.
@@ -239,54 +214,6 @@ impl Kind {
 pub(crate) fn number(text: &[u8], most: u64) -> Result<u64, String> {
     let number = parse_count(text).ok().filter(|it| (1..=most).contains(it));
     number.ok_or_else(|| format!("is not a whole number from 1 to {most}"))
-}
-
-/// Adds parameters to the description of one route. `POST` and `PATCH` show them as a body too,
-/// unless they have another.
-pub(crate) fn taking<S>(
-    known: &[Parameter],
-    mut route: UtoipaMethodRouter<S>,
-) -> UtoipaMethodRouter<S> {
-    for (method, operation) in operations(&mut route.1) {
-        let mut body =
-            ObjectBuilder::new().additional_properties(Some(AdditionalProperties::FreeForm(false)));
-        for Parameter { name, kind, help } in known {
-            let parameter = ParameterBuilder::new()
-                .name(*name)
-                .parameter_in(ParameterIn::Query)
-                .required(Required::False)
-                .description(Some(*help))
-                .schema(Some(kind.schema(false)));
-            if !matches!(kind, Kind::Credential) {
-                operation.parameters.get_or_insert_default().push(parameter.build().into());
-            }
-            body = body.property(*name, kind.schema(true).description(Some(*help)));
-        }
-        if ["POST", "PATCH"].contains(&method) && operation.request_body.is_none() {
-            let body = RequestBodyBuilder::new()
-                .description(Some("The parameters that are not in the query."))
-                .content("application/json", Content::new(Some(body)));
-            operation.request_body = Some(body.build().into());
-        }
-    }
-    route
-}
-
-/// All operations, each with its method.
-pub(crate) fn operations(
-    paths: &mut Paths,
-) -> impl Iterator<Item = (&'static str, &mut Operation)> {
-    paths.paths.values_mut().flat_map(|item| {
-        let all = [
-            ("GET", &mut item.get),
-            ("HEAD", &mut item.head),
-            ("POST", &mut item.post),
-            ("PUT", &mut item.put),
-            ("PATCH", &mut item.patch),
-            ("DELETE", &mut item.delete),
-        ];
-        all.into_iter().filter_map(|(method, operation)| Some((method, operation.as_mut()?)))
-    })
 }
 
 impl<'de> Deserialize<'de> for Members<'de> {

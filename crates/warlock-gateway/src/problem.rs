@@ -10,7 +10,6 @@ use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 use serde_json::{Map, Value};
-use utoipa::ToSchema;
 use warlock_errors::texts::DENIED_IN_SCRIPT;
 use warlock_errors::{ErrorCode, HttpError, split_reply};
 
@@ -56,7 +55,7 @@ const CANCELLED: &str = "UNBLOCKED the owner has cancelled";
 const NEEDS_TLS: &str = "DENIED this cluster accepts clients only over TLS";
 
 /// Why a request has failed.
-#[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Problem {
     /// Always `about:blank`.
     r#type: &'static str,
@@ -65,7 +64,6 @@ pub struct Problem {
     /// The HTTP status. 4xx and 503: the request was not executed. 504: the outcome is unknown.
     status: u16,
     /// The stable error code.
-    #[schema(value_type = String)]
     code: Cow<'static, str>,
     /// What is at fault. The text may change.
     detail: String,

@@ -8,7 +8,6 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use percent_encoding::percent_decode;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use utoipa::ToSchema;
 
 use crate::problem::{Problem, invalid};
 
@@ -16,7 +15,8 @@ use crate::problem::{Problem, invalid};
 const SHOWN_LENGTH: usize = 64;
 
 /// Bytes: a string if they are UTF-8, and else an object with their base64.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(untagged)]
 pub(crate) enum Text {
     Utf8(String),
@@ -24,11 +24,15 @@ pub(crate) enum Text {
 }
 
 /// Any bytes.
-#[derive(Debug, Deserialize, Serialize, ToSchema)]
+#[derive(Debug, Deserialize, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Binary {
     /// The bytes in the standard alphabet of RFC 4648.
-    #[schema(pattern = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{3}=)?$")]
+    #[cfg_attr(
+        test,
+        schema(pattern = "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{3}=)?$")
+    )]
     base64: String,
 }
 

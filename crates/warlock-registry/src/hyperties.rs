@@ -3,32 +3,30 @@
 use axum::Extension;
 use axum::extract::{Path, Query};
 use bytes::Bytes;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
-use warlock_gateway::{Caller, Gateway, json};
+use warlock_gateway::{Caller, json, routes};
 
 use crate::Options;
 use crate::answer::{self, Answer, Refusal};
 use crate::record::{Fields, Kind, Members};
+#[cfg(test)]
 use crate::schema::{Filter, Hyperties, Hyperty, Message, Written};
 use crate::search::Search;
 use crate::store::{self, Write};
 
 const KIND: Kind = Kind::Hyperty;
 
-pub(crate) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::new()
-        .routes(routes!(hyperties_of_user))
-        .routes(routes!(hyperty_of_user, register_hyperty, delete_hyperty))
-        .routes(routes!(hyperty_by_url, change_hyperty))
-        .routes(routes!(hyperties_by_email))
-        .routes(routes!(search_hyperties_by_email))
-        .routes(routes!(hyperties_by_guid))
+routes! {
+    "/hyperty/user/{user}" get(hyperties_of_user);
+    "/hyperty/user/{user}/{id}" get(hyperty_of_user), put(register_hyperty), delete(delete_hyperty);
+    "/hyperty/url/{id}" get(hyperty_by_url), put(change_hyperty);
+    "/hyperty/email/{mail}" get(hyperties_by_email);
+    "/hyperty/email/{mail}/{search}" get(search_hyperties_by_email);
+    "/hyperty/guid/{guid}" get(hyperties_by_guid);
 }
 
 /// Look up the hyperties of a user.
-#[utoipa::path(get, path = "/hyperty/user/{user}", tag = "registry",
-    params(("user" = String, Path), Filter), responses(Hyperties))]
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/user/{user}", tag = "registry",
+    params(("user" = String, Path), Filter), responses(Hyperties)))]
 async fn hyperties_of_user(
     caller: Caller,
     Path(user): Path<String>,
@@ -41,12 +39,12 @@ async fn hyperties_of_user(
 ///
 /// With a query, the ids `hy` and `hyperty` search all hyperties of the user instead, and the body
 /// is a map from id to hyperty.
-#[utoipa::path(get, path = "/hyperty/user/{user}/{id}", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/user/{user}/{id}", tag = "registry",
     params(("user" = String, Path), ("id" = String, Path), Filter),
     responses(
         (status = 200, description = "Found", body = Object),
         (status = 408, description = "Found, but disconnected", body = Object),
-        (status = "default", description = "Not found, or another error", body = Message)))]
+        (status = "default", description = "Not found, or another error", body = Message))))]
 async fn hyperty_of_user(
     caller: Caller,
     Path((user, id)): Path<(String, String)>,
@@ -60,9 +58,9 @@ async fn hyperty_of_user(
 }
 
 /// Register a hyperty, or replace it.
-#[utoipa::path(put, path = "/hyperty/user/{user}/{id}", tag = "registry",
+#[cfg_attr(test, utoipa::path(put, path = "/hyperty/user/{user}/{id}", tag = "registry",
     params(("user" = String, Path), ("id" = String, Path)),
-    request_body = Hyperty, responses(Written))]
+    request_body = Hyperty, responses(Written)))]
 async fn register_hyperty(
     caller: Caller,
     Extension(options): Extension<Options>,
@@ -77,26 +75,28 @@ async fn register_hyperty(
 }
 
 /// Delete a hyperty.
-#[utoipa::path(delete, path = "/hyperty/user/{user}/{id}", tag = "registry",
-    params(("user" = String, Path), ("id" = String, Path)), responses(Written))]
+#[cfg_attr(test, utoipa::path(delete, path = "/hyperty/user/{user}/{id}", tag = "registry",
+    params(("user" = String, Path), ("id" = String, Path)), responses(Written)))]
 async fn delete_hyperty(caller: Caller, Path((user, id)): Path<(String, String)>) -> Answer {
     store::write(&caller, (KIND, &id), Some(&user), Write::Delete).await?;
     Ok(answer::message("Hyperty deleted"))
 }
 
 /// Look up a hyperty by its id.
-#[utoipa::path(get, path = "/hyperty/url/{id}", tag = "registry", params(("id" = String, Path)),
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/url/{id}", tag = "registry",
+    params(("id" = String, Path)),
     responses(
         (status = 200, description = "Found", body = Hyperty),
         (status = 408, description = "Found, but disconnected", body = Hyperty),
-        (status = "default", description = "Not found, or another error", body = Message)))]
+        (status = "default", description = "Not found, or another error", body = Message))))]
 async fn hyperty_by_url(caller: Caller, Path(id): Path<String>) -> Answer {
     Ok(answer::one(&store::read(&caller, KIND, id).await?))
 }
 
 /// Keep a hyperty alive with `{}`, or change the fields that are sent.
-#[utoipa::path(put, path = "/hyperty/url/{id}", tag = "registry", params(("id" = String, Path)),
-    request_body = Option<Object>, responses(Written))]
+#[cfg_attr(test, utoipa::path(put, path = "/hyperty/url/{id}", tag = "registry",
+    params(("id" = String, Path)),
+    request_body = Option<Object>, responses(Written)))]
 async fn change_hyperty(
     caller: Caller,
     Extension(options): Extension<Options>,
@@ -112,8 +112,8 @@ async fn change_hyperty(
 }
 
 /// Look up hyperties by the mail address in their user's id.
-#[utoipa::path(get, path = "/hyperty/email/{mail}", tag = "registry",
-    params(("mail" = String, Path), Filter), responses(Hyperties))]
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/email/{mail}", tag = "registry",
+    params(("mail" = String, Path), Filter), responses(Hyperties)))]
 async fn hyperties_by_email(
     caller: Caller,
     Path(mail): Path<String>,
@@ -123,9 +123,9 @@ async fn hyperties_by_email(
 }
 
 /// Search the hyperties of a mail address.
-#[utoipa::path(get, path = "/hyperty/email/{mail}/{search}", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/email/{mail}/{search}", tag = "registry",
     params(("mail" = String, Path), ("search" = String, Path, pattern = "^hy(perty)?$"), Filter),
-    responses(Hyperties))]
+    responses(Hyperties)))]
 async fn search_hyperties_by_email(
     caller: Caller,
     Path((mail, word)): Path<(String, String)>,
@@ -138,8 +138,8 @@ async fn search_hyperties_by_email(
 }
 
 /// Look up hyperties by their guid.
-#[utoipa::path(get, path = "/hyperty/guid/{guid}", tag = "registry",
-    params(("guid" = String, Path), Filter), responses(Hyperties))]
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/guid/{guid}", tag = "registry",
+    params(("guid" = String, Path), Filter), responses(Hyperties)))]
 async fn hyperties_by_guid(
     caller: Caller,
     Path(guid): Path<String>,

@@ -14,7 +14,7 @@
 //! | `store`, `scripts/` | the keys, and the Lua that reads and changes them |
 //! | `record` | a record between JSON and its stored form |
 //! | `answer` | responses |
-//! | [`schema`] | the bodies, for the OpenAPI description |
+//! | `schema` | the bodies, and the test that generates `openapi.json` |
 
 mod answer;
 mod changes;
@@ -22,14 +22,14 @@ mod hyperties;
 mod limits;
 mod objects;
 mod record;
-pub mod schema;
+#[cfg(test)]
+mod schema;
 mod search;
 mod service;
 mod store;
 
 use axum::Extension;
-use utoipa_axum::router::OpenApiRouter;
-use warlock_gateway::Gateway;
+use warlock_gateway::routes::Application;
 use warlock_gateway::server::Wording;
 
 /// The settings of the registry.
@@ -45,6 +45,8 @@ pub const WORDING: Wording =
 
 /// The routes of the registry.
 #[must_use]
-pub fn router(options: Options) -> OpenApiRouter<Gateway> {
-    hyperties::router().merge(objects::router()).merge(service::router()).layer(Extension(options))
+pub fn router(options: Options) -> Application {
+    let router = hyperties::routes().merge(objects::routes()).merge(service::routes());
+    let description = include_str!("../openapi.json");
+    Application { router: router.layer(Extension(options)), description }
 }

@@ -3,30 +3,28 @@
 use axum::Extension;
 use axum::extract::{Path, Query};
 use bytes::Bytes;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
-use warlock_gateway::{Caller, Gateway, json};
+use warlock_gateway::{Caller, json, routes};
 
 use crate::Options;
 use crate::answer::{self, Answer, Refusal};
 use crate::record::{Fields, Kind, Members};
+#[cfg(test)]
 use crate::schema::{DataObject, Filter, Message, Written};
 use crate::search::Search;
 use crate::store::{self, Write};
 
 const KIND: Kind = Kind::DataObject;
 
-pub(crate) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::new()
-        .routes(routes!(register_data_object))
-        .routes(routes!(change_data_object))
-        .routes(routes!(data_objects))
-        .routes(routes!(search_data_objects))
+routes! {
+    "/hyperty/dataobject/{url}" put(register_data_object);
+    "/dataobject/url/{url}" put(change_data_object);
+    "/hyperty/dataobject/{field}/{value}" get(data_objects);
+    "/hyperty/dataobject/{field}/{value}/do" get(search_data_objects);
 }
 
 /// Register a data object, or replace it.
-#[utoipa::path(put, path = "/hyperty/dataobject/{url}", tag = "registry",
-    params(("url" = String, Path)), request_body = DataObject, responses(Written))]
+#[cfg_attr(test, utoipa::path(put, path = "/hyperty/dataobject/{url}", tag = "registry",
+    params(("url" = String, Path)), request_body = DataObject, responses(Written)))]
 async fn register_data_object(
     caller: Caller,
     Extension(options): Extension<Options>,
@@ -41,9 +39,9 @@ async fn register_data_object(
 }
 
 /// Keep a data object alive with `{}`, or change the fields that are sent.
-#[utoipa::path(put, path = "/dataobject/url/{url}", tag = "registry",
+#[cfg_attr(test, utoipa::path(put, path = "/dataobject/url/{url}", tag = "registry",
     params(("url" = String, Path)), request_body = Option<Object>,
-    responses(Written))]
+    responses(Written)))]
 async fn change_data_object(
     caller: Caller,
     Extension(options): Extension<Options>,
@@ -59,11 +57,11 @@ async fn change_data_object(
 }
 
 /// Look up one data object by its URL, or several by their name or reporter.
-#[utoipa::path(get, path = "/hyperty/dataobject/{field}/{value}", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/dataobject/{field}/{value}", tag = "registry",
     params(("field" = String, Path, pattern = "^(url|name|reporter)$"), ("value" = String, Path)),
     responses(
         (status = 200, description = "A data object, or a map from URL to them", body = Object),
-        (status = "default", description = "Not found, or another error", body = Message)))]
+        (status = "default", description = "Not found, or another error", body = Message))))]
 async fn data_objects(
     caller: Caller,
     Path((field, value)): Path<(String, String)>,
@@ -76,12 +74,13 @@ async fn data_objects(
 }
 
 /// Search the data objects with a URL, name or reporter.
-#[utoipa::path(get, path = "/hyperty/dataobject/{field}/{value}/do", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/hyperty/dataobject/{field}/{value}/do",
+    tag = "registry",
     params(("field" = String, Path, pattern = "^(url|name|reporter)$"), ("value" = String, Path),
         Filter),
     responses(
         (status = 200, description = "By URL", body = BTreeMap<String, DataObject>),
-        (status = "default", description = "Not found, or another error", body = Message)))]
+        (status = "default", description = "Not found, or another error", body = Message))))]
 async fn search_data_objects(
     caller: Caller,
     Path((field, value)): Path<(String, String)>,

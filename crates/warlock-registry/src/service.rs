@@ -4,28 +4,28 @@ use axum::http::header::{ACCEPT_LANGUAGE, ALLOW, ORIGIN, USER_AGENT};
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode};
 use axum::response::IntoResponse as _;
 use serde_json::json;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
-use warlock_gateway::{Caller, Gateway};
+use warlock_gateway::{Caller, routes};
 
 use crate::answer::{self, Answer, Refusal};
 use crate::limits::ID_BYTES;
+#[cfg(test)]
 use crate::schema::Message;
 use crate::{changes, record, store};
 
-pub(crate) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::new().routes(routes!(registry_updated)).routes(routes!(registry_live))
+routes! {
+    "/registry/updated" get(registry_updated);
+    "/live" get(registry_live);
 }
 
 /// Take the records whose status has changed since the last such request to any node.
-#[utoipa::path(get, path = "/registry/updated", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/registry/updated", tag = "registry",
     params(("Idempotency-Key" = Option<String>, Header, nullable = false,
         description = "A request that repeats it gets the same changes again")),
     responses(
         (status = 200, description = "A map from id to record", body = Object, headers(
             ("Warlock-More" = bool, description = "The reply is full: ask again"),
             ("Warlock-Missed" = bool, description = "Older changes were dropped unread"))),
-        (status = "default", description = "An error", body = Message)))]
+        (status = "default", description = "An error", body = Message))))]
 async fn registry_updated(caller: Caller, method: Method, headers: HeaderMap) -> Answer {
     if method == Method::HEAD {
         // It would take the changes and show them to nobody.
@@ -64,10 +64,10 @@ fn is_embedded(headers: &HeaderMap) -> bool {
 }
 
 /// Show the state of the cluster and the number of hyperties.
-#[utoipa::path(get, path = "/live", tag = "registry",
+#[cfg_attr(test, utoipa::path(get, path = "/live", tag = "registry",
     responses(
         (status = 200, description = "The registry serves", body = BTreeMap<String, String>),
-        (status = "default", description = "It does not", body = Message)))]
+        (status = "default", description = "It does not", body = Message))))]
 async fn registry_live(caller: Caller) -> Answer {
     let (hyperties, nodes) = store::census(&caller).await?;
     let live = nodes.lines().filter(|line| line.split(' ').any(|word| word == "connected"));

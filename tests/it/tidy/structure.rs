@@ -13,7 +13,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "gateway",
         "server console apps routes sockets feeds auth link parameters text json problem budget \
-         limits fuzzing",
+         limits declare fuzzing",
     ),
     (
         "node",

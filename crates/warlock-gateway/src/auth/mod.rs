@@ -6,7 +6,7 @@ mod gateway;
 mod header;
 mod passes;
 mod protocols;
-mod routes;
+pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
 mod tokens;
@@ -15,4 +15,3 @@ pub use caller::{Caller, Visit};
 pub(crate) use caller::{DATABASE, TICKET, peer};
 pub use gateway::Gateway;
 pub use protocols::{LoginKey, Subscription};
-pub use routes::router;

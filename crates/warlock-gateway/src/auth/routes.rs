@@ -11,9 +11,6 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::caller::{Caller, peer, pin, verify};
@@ -22,7 +19,7 @@ use super::header::{Shown, password, require_privacy};
 use super::passes::Purpose;
 use crate::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
 use crate::link::Login;
-use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::Problem;
 
 const LOGIN: &[Parameter] = &[
@@ -40,7 +37,8 @@ const LOGIN: &[Parameter] = &[
 ];
 
 /// A bearer token.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Token {
     /// Send it as `Authorization: Bearer TOKEN`.
     token: String,
@@ -51,7 +49,8 @@ struct Token {
 }
 
 /// A ticket for one event stream.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Ticket {
     /// Send it as `?ticket=TICKET`.
     ticket: String,
@@ -59,19 +58,17 @@ struct Ticket {
     expires_in: u64,
 }
 
-/// The routes `/v1/login` and `/v1/tickets`.
-pub fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::new()
-        .routes(taking(LOGIN, routes!(log_in)))
-        .routes(routes!(log_out))
-        .routes(routes!(issue_ticket))
+routes! {
+    "/v1/login" post(log_in) => LOGIN;
+    "/v1/login" delete(log_out);
+    "/v1/tickets" post(issue_ticket);
 }
 
 /// Get a bearer token
 ///
 /// Takes a password by Basic or in the body, or a client certificate. A token cannot get another.
-#[utoipa::path(post, path = "/v1/login", tag = "logins",
-    responses((status = OK, description = "The token", body = Token)))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/login", tag = "logins",
+    responses((status = OK, description = "The token", body = Token))))]
 async fn log_in(
     State(gateway): State<Gateway>,
     parts: Parts,
@@ -105,8 +102,8 @@ async fn log_in(
 }
 
 /// End the bearer token of this request
-#[utoipa::path(delete, path = "/v1/login", tag = "logins",
-    responses((status = NO_CONTENT, description = "The token has ended")))]
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/login", tag = "logins",
+    responses((status = NO_CONTENT, description = "The token has ended"))))]
 async fn log_out(
     State(gateway): State<Gateway>,
     caller: Caller,
@@ -121,8 +118,8 @@ async fn log_out(
 /// Get a ticket for one event stream or WebSocket
 ///
 /// A browser's `EventSource` cannot send a header. The ticket works once, and for no other request.
-#[utoipa::path(post, path = "/v1/tickets", tag = "logins",
-    responses((status = OK, description = "The ticket", body = Ticket)))]
+#[cfg_attr(test, utoipa::path(post, path = "/v1/tickets", tag = "logins",
+    responses((status = OK, description = "The ticket", body = Ticket))))]
 async fn issue_ticket(
     State(gateway): State<Gateway>,
     caller: Caller,

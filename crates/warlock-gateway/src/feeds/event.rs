@@ -8,7 +8,6 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
-use utoipa::ToSchema;
 
 use super::position::Position;
 use crate::link::Reply;
@@ -28,7 +27,8 @@ pub(super) struct Event {
 }
 
 /// The data of an event.
-#[derive(Default, Serialize, ToSchema)]
+#[derive(Default, Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Change<'a> {
     /// The key, if it is UTF-8. It is empty in a `reset`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -9,7 +9,6 @@ mod watch;
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::body::Body;
 use axum::extract::State;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -17,18 +16,16 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, Request};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use percent_encoding::percent_decode_str;
-use utoipa::OpenApi;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
-use self::event::{Bookmarks, Change};
+use self::event::Bookmarks;
 use self::follower::{Follower, OPENING, Wishes};
 use self::position::Position;
 use self::reader::Readers;
 use crate::auth::{Caller, Gateway, TICKET};
 use crate::limits::FEED_FILTER_NAMES_MAX;
-use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::{Problem, invalid};
 
 const PATH: &str = "/v1/feeds/";
@@ -65,30 +62,34 @@ const MISNOMERS: &[(&str, &[&str])] = &[
     ("evicted", &["evict", "eviction"]),
 ];
 
-#[derive(OpenApi)]
-#[openapi(components(schemas(Change, watch::LiveChange)))]
-struct Description;
+routes! {
+    "/v1/feeds/{stream}" get(follow_feed) => FOLLOW;
+    "/v1/watch" get(watch::watch) => watch::WATCH;
+}
+
+/// The data of events, which no response names.
+#[cfg(test)]
+#[derive(utoipa::OpenApi)]
+#[openapi(components(schemas(event::Change, watch::LiveChange)))]
+pub(crate) struct Events;
 
 /// The routes `/v1/feeds/{stream}` and `/v1/watch`.
-pub fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::with_openapi(Description::openapi())
-        .routes(taking(FOLLOW, routes!(follow_feed)))
-        .route("/v1/feeds/{stream}/{*rest}", get(follow_feed))
-        .routes(taking(watch::WATCH, routes!(watch::watch)))
-        .layer(Extension(Arc::new(Readers::new())))
+pub fn router() -> Router<Gateway> {
+    let routes = routes().route("/v1/feeds/{stream}/{*rest}", get(follow_feed));
+    routes.layer(Extension(Arc::new(Readers::new())))
 }
 
 /// Follow a feed
 ///
 /// Each change is a server-sent event with its position as `id` and a `Change` as `data`. The event
 /// `reset` says that changes were missed or the database was flushed: read the keys again.
-#[utoipa::path(get, path = "/v1/feeds/{stream}", tag = "feeds",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/feeds/{stream}", tag = "feeds",
     params(
         ("stream" = String, Path, description = "The name given to FEED.CREATE"),
         ("Last-Event-ID" = Option<String>, Header, nullable = false, example = "0",
             description = "The position to resume after. It takes precedence over `after`.")),
     responses((status = OK, description = "An endless stream of events", body = String,
-        content_type = "text/event-stream")))]
+        content_type = "text/event-stream"))))]
 async fn follow_feed(
     State(gateway): State<Gateway>,
     Extension(readers): Extension<Arc<Readers>>,

@@ -13,7 +13,6 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
-use utoipa::ToSchema;
 
 use super::event_stream;
 use super::follower::{KEEP_ALIVE, OPENING};
@@ -37,7 +36,8 @@ const CLOSED: &str = "the node has ended the stream, so later changes are missin
 const TOO_LONG: &str = "a change is missing, because its name is too long";
 
 /// The data of an event of `GET /v1/watch`.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct LiveChange<'a> {
     /// The log slot of the change.
     slot: i64,
@@ -62,9 +62,9 @@ pub(super) struct LiveChange<'a> {
 ///
 /// Each change is a server-sent event with a `LiveChange` as `data`, in the order of the log. The
 /// event `gap` says that changes are missing. A stream cannot be resumed: use a feed for that.
-#[utoipa::path(get, path = "/v1/watch", tag = "feeds",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/watch", tag = "feeds",
     responses((status = OK, description = "An endless stream of events", body = String,
-        content_type = "text/event-stream")))]
+        content_type = "text/event-stream"))))]
 pub(super) async fn watch(
     State(gateway): State<Gateway>,
     mut parts: Parts,

@@ -10,9 +10,6 @@ mod treatment;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use warlock_errors::{
     ErrorCode, HttpError, expected_serial, is_final_unknown, is_raised_by_script, is_refusal,
     is_refusal_of_script, reason_for_abort,
@@ -23,11 +20,11 @@ use self::outcome::Outcome;
 pub use self::treatment::Treatment;
 use self::treatment::{innermost, is_among};
 use super::{invalid, respond_at_length};
-use crate::auth::{Caller, DATABASE, Gateway};
+use crate::auth::{Caller, DATABASE};
 use crate::link::{Access, Command, Reply};
-use crate::parameters::{Given, ID_MAX, number, taking};
+use crate::parameters::{Given, ID_MAX, number};
 use crate::problem::Problem;
-use crate::text::{Text, shown};
+use crate::text::shown;
 
 pub(super) const PATH: &str = "/v1/command";
 pub(super) const SESSION: &str = "warlock-session";
@@ -37,19 +34,20 @@ pub(super) const SERIAL: &str = "warlock-serial";
 const SCRIPTS: &str = "eval evalsha fcall";
 
 /// Makes a request exactly-once.
-#[derive(Clone, Copy, Debug, IntoParams)]
-#[into_params(parameter_in = Header)]
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(test, derive(utoipa::IntoParams), into_params(parameter_in = Header))]
 struct Once {
     /// With `Warlock-Serial`: execute the request once in this session, however often it is sent.
-    #[param(rename = "Warlock-Session", required = false, minimum = 1)]
+    #[cfg_attr(test, param(rename = "Warlock-Session", required = false, minimum = 1))]
     session: u64,
     /// 1 for the session's first call. Add 1 after each 200.
-    #[param(rename = "Warlock-Serial", required = false, minimum = 1)]
+    #[cfg_attr(test, param(rename = "Warlock-Serial", required = false, minimum = 1))]
     serial: u64,
 }
 
 /// One command, or a list that is executed as a transaction.
-#[derive(ToSchema)]
+#[cfg(test)]
+#[derive(utoipa::ToSchema)]
 #[serde(untagged)]
 #[schema(examples(json!(["INCRBY", "visits", 1]), json!([["SET", "a", "1"], ["GET", "a"]])))]
 #[expect(dead_code, reason = "it only describes the route")]
@@ -61,28 +59,31 @@ enum Commands {
 }
 
 /// The name of a command, and its arguments.
-#[derive(ToSchema)]
+#[cfg(test)]
+#[derive(utoipa::ToSchema)]
 #[schema(min_items = 1)]
 #[expect(dead_code, reason = "it only describes the route")]
 struct CommandWords(Vec<Word>);
 
 /// A name or an argument. A number is sent with the digits that it has in the body.
-#[derive(ToSchema)]
+#[cfg(test)]
+#[derive(utoipa::ToSchema)]
 #[serde(untagged)]
 #[expect(dead_code, reason = "it only describes the route")]
 enum Word {
-    Text(Text),
+    Text(crate::text::Text),
     Number(f64),
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default().routes(taking(&[DATABASE], routes!(run_command)))
+routes! {
+    "/v1/command" post(run_command) => &[DATABASE];
 }
 
 /// Run a command or a transaction
 ///
 /// Commands that change the state of a connection are refused.
-#[utoipa::path(post, path = "/v1/command", tag = "commands", params(Once), request_body = Commands,
+#[cfg_attr(test, utoipa::path(post, path = "/v1/command", tag = "commands",
+    params(Once), request_body = Commands,
     responses(
         (status = 200, body = Outcome, description = "The request was executed. A script, a list \
             or a call with a serial may have failed nevertheless, and then there is an `error`."),
@@ -90,7 +91,7 @@ pub(super) fn router() -> OpenApiRouter<Gateway> {
         (status = 409, description = "The command conflicts with the data, or the serial with \
             those that were used."),
     ),
-)]
+))]
 async fn run_command(
     caller: Caller,
     uri: Uri,

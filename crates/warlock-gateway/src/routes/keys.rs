@@ -3,24 +3,23 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use axum::Router;
 use axum::http::header::{CONTENT_RANGE, CONTENT_TYPE, ETAG};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
-use utoipa::openapi::{KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type};
-use utoipa::{IntoParams, PartialSchema, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::conditions::{Conditions, Expected, Tag};
+#[cfg(test)]
+use super::description::tests::Stored;
 use super::invalid;
 use crate::auth::{Caller, DATABASE, Gateway};
 use crate::limits::{CONDITIONAL_ATTEMPTS_MAX, TTL_MAX};
 use crate::link::{Command, Reply, Script};
-use crate::parameters::{Given, ID_MAX, Kind, Parameter, taking};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter};
 use crate::problem::Problem;
 use crate::text::name_in;
 
@@ -48,7 +47,8 @@ static IF_UNCHANGED: LazyLock<Script> = LazyLock::new(|| {
 });
 
 /// What all routes of one key take.
-#[derive(IntoParams)]
+#[cfg(test)]
+#[derive(utoipa::IntoParams)]
 #[expect(dead_code, reason = "it only describes the routes")]
 struct Target {
     /// The key. It may contain slashes, and any byte that is percent-encoded.
@@ -56,7 +56,8 @@ struct Target {
     key: String,
 }
 
-#[derive(IntoParams)]
+#[cfg(test)]
+#[derive(utoipa::IntoParams)]
 #[into_params(parameter_in = Header)]
 #[expect(dead_code, reason = "it only describes the routes")]
 struct Conditional {
@@ -68,31 +69,31 @@ struct Conditional {
     forbidden: Option<String>,
 }
 
-/// Describes a value. utoipa would take a type with the name `Value` for any JSON.
-struct Stored;
-
 /// A write to one key.
 enum Change<'a> {
     Put { value: &'a [u8], life: Vec<String> },
     Delete,
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default()
-        .routes(taking(&[DATABASE], routes!(get_key, head_key, delete_key)))
-        .routes(taking(PUT, routes!(put_key)))
-        .route("/v1/keys/", any(async || invalid("the key is empty; GET /v1/keys lists keys")))
+routes! {
+    "/v1/keys/{*key}" get(get_key), head(head_key), delete(delete_key) => &[DATABASE];
+    "/v1/keys/{*key}" put(put_key) => PUT;
+}
+
+pub(super) fn router() -> Router<Gateway> {
+    routes().route("/v1/keys/", any(async || invalid("the key is empty; GET /v1/keys lists keys")))
 }
 
 /// Read a key
-#[utoipa::path(get, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional), responses(
-    (status = 200, description = "The value.", body = inline(Stored),
-        content_type = "application/octet-stream", headers(("ETag" = String))),
-    (status = 304, description = "The value matches `If-None-Match`."),
-    (status = 404, description = "The key does not exist."),
-    (status = 409, description = "The key holds no string."),
-    (status = 412, description = "The value does not match `If-Match`."),
-))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/keys/{*key}", tag = "keys",
+    params(Target, Conditional), responses(
+        (status = 200, description = "The value.", body = inline(Stored),
+            content_type = "application/octet-stream", headers(("ETag" = String))),
+        (status = 304, description = "The value matches `If-None-Match`."),
+        (status = 404, description = "The key does not exist."),
+        (status = 409, description = "The key holds no string."),
+        (status = 412, description = "The value does not match `If-Match`."),
+    )))]
 async fn get_key(
     caller: Caller,
     uri: Uri,
@@ -115,13 +116,14 @@ async fn get_key(
 }
 
 /// Read the tag and length of a value
-#[utoipa::path(head, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional), responses(
-    (status = 200, description = "The key exists.", headers(("ETag" = String))),
-    (status = 304, description = "The value matches `If-None-Match`."),
-    (status = 404, description = "The key does not exist."),
-    (status = 409, description = "The key holds no string."),
-    (status = 412, description = "The value does not match `If-Match`."),
-))]
+#[cfg_attr(test, utoipa::path(head, path = "/v1/keys/{*key}", tag = "keys",
+    params(Target, Conditional), responses(
+        (status = 200, description = "The key exists.", headers(("ETag" = String))),
+        (status = 304, description = "The value matches `If-None-Match`."),
+        (status = 404, description = "The key does not exist."),
+        (status = 409, description = "The key holds no string."),
+        (status = 412, description = "The value does not match `If-Match`."),
+    )))]
 async fn head_key(
     caller: Caller,
     uri: Uri,
@@ -134,7 +136,8 @@ async fn head_key(
 /// Write a key
 ///
 /// The key loses its earlier time to live and session.
-#[utoipa::path(put, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional),
+#[cfg_attr(test, utoipa::path(put, path = "/v1/keys/{*key}", tag = "keys",
+    params(Target, Conditional),
     request_body(content = inline(Stored), content_type = "application/octet-stream"),
     responses(
         (status = 201, description = "The key was created, as `If-None-Match: *` asks.",
@@ -144,7 +147,7 @@ async fn head_key(
         (status = 409, description = "A tag is compared, and the key holds no string."),
         (status = 412, description = "A condition does not hold."),
     ),
-)]
+))]
 async fn put_key(
     caller: Caller,
     uri: Uri,
@@ -169,14 +172,15 @@ async fn put_key(
 }
 
 /// Delete a key
-#[utoipa::path(delete, path = "/v1/keys/{*key}", tag = "keys", params(Target, Conditional),
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/keys/{*key}", tag = "keys",
+    params(Target, Conditional),
     responses(
         (status = 204, description = "The key was deleted."),
         (status = 404, description = "The key does not exist."),
         (status = 409, description = "A tag is compared, and the key holds no string."),
         (status = 412, description = "A condition does not hold."),
     ),
-)]
+))]
 async fn delete_key(
     caller: Caller,
     uri: Uri,
@@ -272,15 +276,6 @@ impl Change<'_> {
     fn words(&self) -> Vec<&[u8]> {
         let Self::Put { value, life } = self else { return vec![b"DEL"] };
         [&b"SET"[..], value].into_iter().chain(life.iter().map(String::as_bytes)).collect()
-    }
-}
-
-impl ToSchema for Stored {}
-
-impl PartialSchema for Stored {
-    fn schema() -> RefOr<Schema> {
-        let format = SchemaFormat::KnownFormat(KnownFormat::Binary);
-        ObjectBuilder::new().schema_type(Type::String).format(Some(format)).into()
     }
 }
 

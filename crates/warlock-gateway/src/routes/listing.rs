@@ -14,15 +14,12 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::Serialize;
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::{invalid, respond_at_length};
-use crate::auth::{Caller, DATABASE, Gateway};
+use crate::auth::{Caller, DATABASE};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
 use crate::link::{Access, Command, Reply};
-use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::Problem;
 use crate::text::{Text, shown};
 
@@ -42,12 +39,13 @@ const LIST: &[Parameter] = &[
 ];
 
 /// Some keys.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct KeyPage {
     /// Keys of any type, sorted within the page.
     keys: Vec<Text>,
     /// Where the next page starts. Only the last page has null.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     cursor: Option<String>,
 }
 
@@ -71,16 +69,16 @@ struct Search {
     steps_left: usize,
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default().routes(taking(LIST, routes!(list_keys)))
+routes! {
+    "/v1/keys" get(list_keys) => LIST;
 }
 
 /// List keys
 ///
 /// All pages together have every key that existed throughout.
-#[utoipa::path(get, path = "/v1/keys", tag = "keys", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/keys", tag = "keys", responses(
     (status = 200, description = "One page.", body = KeyPage),
-))]
+)))]
 async fn list_keys(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let given = Given::parse(LIST, &uri, &body)?;
     let caller = caller.in_database(&given);

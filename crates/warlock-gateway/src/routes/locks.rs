@@ -7,17 +7,14 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::keys::TTL;
 use super::{invalid, respond};
-use crate::auth::{Caller, Gateway};
+use crate::auth::Caller;
 use crate::limits::{LEASE_TTL_MS, LOCK_WAIT_MAX};
 use crate::link::{Command, Reply};
-use crate::parameters::{Given, ID_MAX, Kind, Parameter, taking};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter};
 use crate::problem::Problem;
 use crate::text::{Text, name_in};
 
@@ -69,7 +66,8 @@ const RELEASE: &[Parameter] = &[
     },
 ];
 
-#[derive(IntoParams)]
+#[cfg(test)]
+#[derive(utoipa::IntoParams)]
 #[expect(dead_code, reason = "it only describes the routes")]
 struct Target {
     /// Up to 1,024 bytes. It may contain slashes, and any byte that is percent-encoded.
@@ -78,18 +76,20 @@ struct Target {
 }
 
 /// A lock that was granted.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Grant {
     /// The fencing token. A later grant has a greater one.
     token: i64,
     owner: String,
     /// For how many milliseconds it was granted. Null if only the session limits it.
-    #[schema(required)]
+    #[cfg_attr(test, schema(required))]
     ttl_ms: Option<u64>,
 }
 
 /// Who holds a lock, and who waits.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Lock {
     /// Empty if the lock is free.
     holders: Vec<Claim>,
@@ -98,7 +98,8 @@ struct Lock {
 }
 
 /// A request for a lock that holds it or waits.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Claim {
     owner: String,
     /// Null while it waits.
@@ -114,29 +115,30 @@ pub(super) struct Claim {
 }
 
 /// What an owner has given up.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Withdrawal {
     /// Whether the owner held the lock.
     released: bool,
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default()
-        .routes(taking(ACQUIRE, routes!(acquire_lock)))
-        .routes(taking(INSPECT, routes!(inspect_lock)))
-        .routes(taking(EXTEND, routes!(extend_lock)))
-        .routes(taking(RELEASE, routes!(release_lock)))
+routes! {
+    "/v1/locks/{*name}" post(acquire_lock) => ACQUIRE;
+    "/v1/locks/{*name}" get(inspect_lock) => INSPECT;
+    "/v1/locks/{*name}" patch(extend_lock) => EXTEND;
+    "/v1/locks/{*name}" delete(release_lock) => RELEASE;
 }
 
 /// Acquire a lock
 ///
 /// After 504, repeat the request with the `owner` in the response: an owner that holds the lock
 /// gets the same token again. A client that disconnects leaves the queue.
-#[utoipa::path(post, path = "/v1/locks/{*name}", tag = "locks", params(Target), responses(
-    (status = 200, description = "The lock was granted.", body = Grant),
-    (status = 404, description = "The session has ended."),
+#[cfg_attr(test, utoipa::path(post, path = "/v1/locks/{*name}", tag = "locks",
+    params(Target), responses(
+        (status = 200, description = "The lock was granted.", body = Grant),
+        (status = 404, description = "The session has ended."),
     (status = 409, description = "The lock was not granted. The member `holder` tells who has it."),
-))]
+    )))]
 async fn acquire_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let (given, name) = (Given::parse(ACQUIRE, &uri, &body)?, name_in(&uri)?);
     let owner = given.text("owner").map_or_else(random_owner, |it| Ok(it.to_vec()))?;
@@ -182,10 +184,11 @@ fn wait_ms(given: &Given) -> Option<u64> {
 }
 
 /// Inspect a lock
-#[utoipa::path(get, path = "/v1/locks/{*name}", tag = "locks", params(Target), responses(
-    (status = 200, description = "The holders and the waiters.", body = Lock),
-    (status = 409, description = "The token does not hold the lock."),
-))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/locks/{*name}", tag = "locks",
+    params(Target), responses(
+        (status = 200, description = "The holders and the waiters.", body = Lock),
+        (status = 409, description = "The token does not hold the lock."),
+    )))]
 async fn inspect_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let (given, name) = (Given::parse(INSPECT, &uri, &body)?, name_in(&uri)?);
     let lock = Lock::read(&caller, &name).await?;
@@ -199,10 +202,11 @@ async fn inspect_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
 }
 
 /// Extend a lock
-#[utoipa::path(patch, path = "/v1/locks/{*name}", tag = "locks", params(Target), responses(
-    (status = 204, description = "The lock was extended, but never beyond its session."),
-    (status = 409, description = "The token does not hold the lock."),
-))]
+#[cfg_attr(test, utoipa::path(patch, path = "/v1/locks/{*name}", tag = "locks",
+    params(Target), responses(
+        (status = 204, description = "The lock was extended, but never beyond its session."),
+        (status = 409, description = "The token does not hold the lock."),
+    )))]
 async fn extend_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<StatusCode, Problem> {
     let (given, name) = (Given::parse(EXTEND, &uri, &body)?, name_in(&uri)?);
     let token = given.number("token").ok_or_else(|| invalid("add the token of the grant"))?;
@@ -212,11 +216,12 @@ async fn extend_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<StatusCode
 }
 
 /// Release a lock
-#[utoipa::path(delete, path = "/v1/locks/{*name}", tag = "locks", params(Target), responses(
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/locks/{*name}", tag = "locks",
+    params(Target), responses(
     (status = 200, description = "The owner neither holds the lock nor waits.", body = Withdrawal),
-    (status = 204, description = "The token has released the lock."),
-    (status = 409, description = "The token does not hold the lock."),
-))]
+        (status = 204, description = "The token has released the lock."),
+        (status = 409, description = "The token does not hold the lock."),
+    )))]
 async fn release_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let (given, name) = (Given::parse(RELEASE, &uri, &body)?, name_in(&uri)?);
     let release = Command::new("LOCK.RELEASE").arg(&name);

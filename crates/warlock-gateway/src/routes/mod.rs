@@ -1,7 +1,5 @@
 //! The routes of keys, locks, sessions and commands, and the description of the whole API.
 
-#![expect(unused_qualifications, reason = "utoipa writes full paths for the types in `params`")]
-
 mod command;
 mod conditions;
 mod description;
@@ -13,14 +11,17 @@ mod nodes;
 mod renewals;
 mod sessions;
 
+use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
-use utoipa_axum::router::OpenApiRouter;
 
 pub use command::Treatment;
-pub use description::description;
+pub use description::Application;
+#[cfg(test)]
+pub(crate) use description::tests::taking;
+pub(crate) use description::with_description;
 pub(crate) use headers::refuse_unheeded_headers;
 pub(crate) use renewals::may_renew;
 
@@ -29,16 +30,16 @@ use crate::link::Access;
 use crate::problem::{Problem, invalid};
 
 /// All routes of this module but the description.
-pub fn router() -> OpenApiRouter<Gateway> {
+pub fn router() -> Router<Gateway> {
     let parts = [
         keys::router,
-        listing::router,
-        locks::router,
-        sessions::router,
-        command::router,
-        nodes::router,
+        listing::routes,
+        locks::routes,
+        sessions::routes,
+        command::routes,
+        nodes::routes,
     ];
-    parts.into_iter().fold(OpenApiRouter::default(), |all, part| all.merge(part()))
+    parts.into_iter().fold(Router::new(), |all, part| all.merge(part()))
 }
 
 /// A response with a short line of JSON.

@@ -8,9 +8,6 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
-use utoipa::ToSchema;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use super::respond;
 use crate::auth::{Caller, Gateway, peer};
@@ -22,7 +19,8 @@ use crate::problem::Problem;
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// The gateways of a cluster.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Nodes<'a> {
     /// The URLs of those that are up. The one that answers comes last.
     gateways: Vec<String>,
@@ -30,14 +28,14 @@ struct Nodes<'a> {
     prefix: &'a str,
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default().routes(routes!(list_nodes))
+routes! {
+    "/v1/nodes" get(list_nodes);
 }
 
 /// List the gateways of the cluster
-#[utoipa::path(get, path = "/v1/nodes", tag = "description", responses(
+#[cfg_attr(test, utoipa::path(get, path = "/v1/nodes", tag = "description", responses(
     (status = 200, description = "The gateways that this node knows of.", body = Nodes),
-))]
+)))]
 async fn list_nodes(
     State(gateway): State<Gateway>,
     caller: Caller,

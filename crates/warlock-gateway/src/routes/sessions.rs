@@ -5,18 +5,15 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
-use utoipa::{IntoParams, ToSchema};
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 use warlock_errors::ErrorCode;
 
 use super::keys::TTL;
 use super::locks::Claim;
 use super::{invalid, respond};
-use crate::auth::{Caller, Gateway};
+use crate::auth::Caller;
 use crate::limits::LEASE_TTL_MS;
 use crate::link::{Command, Reply};
-use crate::parameters::{Given, ID_MAX, Kind, Parameter, number, taking};
+use crate::parameters::{Given, ID_MAX, Kind, Parameter, number};
 use crate::problem::Problem;
 use crate::text::{Text, name_in, shown};
 
@@ -29,7 +26,8 @@ const OPEN: &[Parameter] = &[
     Parameter { name: "name", kind: Kind::Text, help: "A label for operators." },
 ];
 
-#[derive(IntoParams)]
+#[cfg(test)]
+#[derive(utoipa::IntoParams)]
 #[expect(dead_code, reason = "it only describes the routes")]
 struct Target {
     /// The `id` of the session.
@@ -38,7 +36,8 @@ struct Target {
 }
 
 /// A session that was opened.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct NewSession {
     id: i64,
     /// Its time to live in milliseconds.
@@ -46,7 +45,8 @@ struct NewSession {
 }
 
 /// A session that has not ended.
-#[derive(Serialize, ToSchema)]
+#[derive(Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Session {
     id: u64,
     name: Text,
@@ -59,19 +59,16 @@ struct Session {
     locks: Vec<Claim>,
 }
 
-pub(super) fn router() -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default().routes(taking(OPEN, routes!(open_session))).routes(routes!(
-        inspect_session,
-        renew_session,
-        close_session
-    ))
+routes! {
+    "/v1/sessions" post(open_session) => OPEN;
+    "/v1/sessions/{id}" get(inspect_session), put(renew_session), delete(close_session);
 }
 
 /// Open a session
-#[utoipa::path(post, path = "/v1/sessions", tag = "sessions", responses(
+#[cfg_attr(test, utoipa::path(post, path = "/v1/sessions", tag = "sessions", responses(
     (status = 201, description = "The session is open.", body = NewSession,
         headers(("Location" = String))),
-))]
+)))]
 async fn open_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let given = Given::parse(OPEN, &uri, &body)?;
     let ttl_ms = given.number("ttl").unwrap_or(LEASE_TTL_MS);
@@ -83,10 +80,11 @@ async fn open_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
 }
 
 /// Inspect a session
-#[utoipa::path(get, path = "/v1/sessions/{id}", tag = "sessions", params(Target), responses(
-    (status = 200, description = "The session and its locks.", body = Session),
-    (status = 404, description = "The session has ended."),
-))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/sessions/{id}", tag = "sessions",
+    params(Target), responses(
+        (status = 200, description = "The session and its locks.", body = Session),
+        (status = 404, description = "The session has ended."),
+    )))]
 async fn inspect_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let id = named(&uri, &body)?;
     let reply = caller.read(Command::new("SESSION.INFO").number(id)).await?;
@@ -95,20 +93,22 @@ async fn inspect_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Respon
 }
 
 /// Renew a session
-#[utoipa::path(put, path = "/v1/sessions/{id}", tag = "sessions", params(Target), responses(
-    (status = 204, description = "The session has its whole time to live again."),
-    (status = 404, description = "The session has ended, and its locks are lost."),
-))]
+#[cfg_attr(test, utoipa::path(put, path = "/v1/sessions/{id}", tag = "sessions",
+    params(Target), responses(
+        (status = 204, description = "The session has its whole time to live again."),
+        (status = 404, description = "The session has ended, and its locks are lost."),
+    )))]
 async fn renew_session(caller: Caller, uri: Uri, body: Bytes) -> Result<StatusCode, Problem> {
     caller.write(Command::new("SESSION.RENEW").number(named(&uri, &body)?)).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
 /// Close a session
-#[utoipa::path(delete, path = "/v1/sessions/{id}", tag = "sessions", params(Target), responses(
-    (status = 204, description = "Its keys are deleted, and its locks are released."),
-    (status = 404, description = "The session had ended before."),
-))]
+#[cfg_attr(test, utoipa::path(delete, path = "/v1/sessions/{id}", tag = "sessions",
+    params(Target), responses(
+        (status = 204, description = "Its keys are deleted, and its locks are released."),
+        (status = 404, description = "The session had ended before."),
+    )))]
 async fn close_session(caller: Caller, uri: Uri, body: Bytes) -> Result<StatusCode, Problem> {
     let reply = caller.write(Command::new("SESSION.CLOSE").number(named(&uri, &body)?)).await?;
     if reply == Reply::Integer(0) {

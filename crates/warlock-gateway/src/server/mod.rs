@@ -29,7 +29,6 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
-use utoipa_axum::router::OpenApiRouter;
 
 use self::connection::Responder;
 use self::front::Front;
@@ -41,6 +40,7 @@ use self::table::ConnectionTable;
 pub use self::wording::Wording;
 use crate::auth::{self, Gateway};
 use crate::link::{App, AppPort, CertificateNames};
+use crate::routes::Application;
 use crate::{apps, feeds, routes, sockets};
 
 /// How long to wait after an error that the next `accept` would meet again.
@@ -144,16 +144,14 @@ pub struct Routers {
 /// The gateway's own routes, and those of `applications`.
 pub fn routers(
     gateway: Gateway,
-    applications: Vec<OpenApiRouter<Gateway>>,
+    applications: Vec<Application>,
     merger: sockets::Merger,
     voters: sockets::Voters,
 ) -> Routers {
     let api = routes::router().merge(feeds::router()).merge(sockets::router(merger, voters));
-    let own =
-        applications.into_iter().fold(api.clone().merge(auth::router()), OpenApiRouter::merge);
-    let api = Router::from(api);
+    let own = routes::with_description(api.clone().merge(auth::routes::routes()), applications);
     Routers {
-        own: routes::description(own).with_state(gateway.clone()).merge(crate::console::router()),
+        own: own.with_state(gateway.clone()).merge(crate::console::router()),
         of_apps: api.clone().merge(apps::router()).with_state(gateway.clone()),
         of_app_pages: api.with_state(gateway),
     }

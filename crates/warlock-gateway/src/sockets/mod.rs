@@ -15,13 +15,11 @@ mod yjs;
 
 use std::sync::Arc;
 
-use axum::Extension;
 use axum::extract::State;
 use axum::http::request::Parts;
 use axum::response::Response;
+use axum::{Extension, Router};
 use bytes::Bytes;
-use utoipa_axum::router::OpenApiRouter;
-use utoipa_axum::routes;
 
 use self::handshake::Handshake;
 pub use self::rooms::{Record, Voters};
@@ -31,7 +29,7 @@ use crate::limits::{
     DOCUMENT_BYTES_MAX, NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX,
     SIGNAL_BYTES_MAX,
 };
-use crate::parameters::{Given, Kind, Parameter, taking};
+use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::{Problem, invalid};
 use crate::text::name_in;
 
@@ -46,21 +44,22 @@ const FOLLOW: &[Parameter] = &[
     TICKET,
 ];
 
+routes! {
+    "/v1/objects" get(share_objects) => LOGIN;
+    "/v1/yjs/{*doc}" get(edit_document) => LOGIN;
+    "/v1/signal" get(relay_signals) => LOGIN;
+    "/v1/streams/{*key}" get(follow_stream) => FOLLOW;
+    "/v1/rooms/{*channel}" get(vote_in_room) => LOGIN;
+}
+
 /// The routes of this module.
-pub(crate) fn router(merger: Merger, voters: Voters) -> OpenApiRouter<Gateway> {
-    OpenApiRouter::default()
-        .routes(taking(LOGIN, routes!(share_objects)))
-        .routes(taking(LOGIN, routes!(edit_document)))
-        .routes(taking(LOGIN, routes!(relay_signals)))
-        .routes(taking(FOLLOW, routes!(follow_stream)))
-        .routes(taking(LOGIN, routes!(vote_in_room)))
-        .layer(Extension(Arc::new(voters)))
-        .layer(Extension(Arc::new(merger)))
+pub(crate) fn router(merger: Merger, voters: Voters) -> Router<Gateway> {
+    routes().layer(Extension(Arc::new(voters))).layer(Extension(Arc::new(merger)))
 }
 
 /// Share sets and counters
-#[utoipa::path(get, path = "/v1/objects", tag = "sockets",
-    responses((status = 101, description = "A WebSocket with messages in JSON")))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/objects", tag = "sockets",
+    responses((status = 101, description = "A WebSocket with messages in JSON"))))]
 async fn share_objects(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
     let given = Given::parse(LOGIN, &parts.uri, &[])?;
     let handshake = Handshake::new(&gateway, parts, &given).await?;
@@ -68,9 +67,9 @@ async fn share_objects(State(gateway): State<Gateway>, parts: Parts) -> Result<R
 }
 
 /// Edit a Yjs document
-#[utoipa::path(get, path = "/v1/yjs/{*doc}", tag = "sockets",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/yjs/{*doc}", tag = "sockets",
     params(("doc" = String, Path, description = "The key of the document", min_length = 1)),
-    responses((status = 101, description = "A WebSocket with the protocol of y-websocket")))]
+    responses((status = 101, description = "A WebSocket with the protocol of y-websocket"))))]
 async fn edit_document(
     State(gateway): State<Gateway>,
     Extension(merger): Extension<Arc<Merger>>,
@@ -83,17 +82,17 @@ async fn edit_document(
 }
 
 /// Introduce WebRTC peers to each other
-#[utoipa::path(get, path = "/v1/signal", tag = "sockets",
-    responses((status = 101, description = "A WebSocket with the signalling of y-webrtc")))]
+#[cfg_attr(test, utoipa::path(get, path = "/v1/signal", tag = "sockets",
+    responses((status = 101, description = "A WebSocket with the signalling of y-webrtc"))))]
 async fn relay_signals(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
     let given = Given::parse(LOGIN, &parts.uri, &[])?;
     Ok(Handshake::new(&gateway, parts, &given).await?.accept(SIGNAL_BYTES_MAX, signal::serve))
 }
 
 /// Follow a stream
-#[utoipa::path(get, path = "/v1/streams/{*key}", tag = "sockets",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/streams/{*key}", tag = "sockets",
     params(("key" = String, Path, description = "The key of the stream", min_length = 1)),
-    responses((status = 101, description = "A WebSocket with the entries in JSON")))]
+    responses((status = 101, description = "A WebSocket with the entries in JSON"))))]
 async fn follow_stream(State(gateway): State<Gateway>, parts: Parts) -> Result<Response, Problem> {
     let (given, key) = (Given::parse(FOLLOW, &parts.uri, &[])?, key_in(&parts)?);
     let tail = tail::Tail::new(key, given.text("after").map(Bytes::copy_from_slice));
@@ -102,9 +101,9 @@ async fn follow_stream(State(gateway): State<Gateway>, parts: Parts) -> Result<R
 }
 
 /// Link a tab to the voter of its room
-#[utoipa::path(get, path = "/v1/rooms/{*channel}", tag = "sockets",
+#[cfg_attr(test, utoipa::path(get, path = "/v1/rooms/{*channel}", tag = "sockets",
     params(("channel" = String, Path, description = "The channel of the room", min_length = 1)),
-    responses((status = 101, description = "A WebSocket with the packets of the room")))]
+    responses((status = 101, description = "A WebSocket with the packets of the room"))))]
 async fn vote_in_room(
     State(gateway): State<Gateway>,
     Extension(voters): Extension<Arc<Voters>>,

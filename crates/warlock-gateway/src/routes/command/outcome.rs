@@ -6,7 +6,6 @@
 use std::collections::HashSet;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
-use utoipa::ToSchema;
 
 use crate::link::Reply;
 use crate::problem::Problem;
@@ -15,15 +14,16 @@ use crate::text::Text;
 const RESERVED: [&str; 3] = ["base64", "error", "map"];
 
 /// What an executed request has replied.
-#[derive(Default, serde::Serialize, ToSchema)]
+#[derive(Default, serde::Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 pub(super) struct Outcome<'a> {
     /// The reply to one command, unless that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>)]
+    #[cfg_attr(test, schema(value_type = Option<Value>))]
     result: Option<Json<'a>>,
     /// The replies to a list. That of a command that has failed is `{"error": ...}`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Vec<Value>>)]
+    #[cfg_attr(test, schema(value_type = Option<Vec<Value>>))]
     results: Option<Vec<Json<'a>>>,
     /// The error of the command, or the first error of a list.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,7 +31,8 @@ pub(super) struct Outcome<'a> {
 }
 
 /// The error of a command that was executed.
-#[derive(serde::Serialize, ToSchema)]
+#[derive(serde::Serialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema))]
 struct Failure {
     /// The stable error code.
     code: String,
