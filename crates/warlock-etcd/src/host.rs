@@ -2,8 +2,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use warlock_gateway::Node;
-use warlock_gateway::server::Encryption;
+use warlock_bridge::link::Node;
+use warlock_bridge::listener::Encryption;
 
 use crate::messages::{Member, ResponseHeader};
 

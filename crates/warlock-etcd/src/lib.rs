@@ -1,7 +1,7 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! The etcd v3 API, over gRPC and JSON. Like the gateway, whose links it uses, it is a RESP client
-//! of its own node (G1), and the node judges every command.
+//! The etcd v3 API, over gRPC and JSON. Like the gateway, it is a RESP client of its own node (G1),
+//! and the node judges every command.
 //!
 //! A module imports only those below it.
 //!

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use hyper::StatusCode;
-use warlock_gateway::{ErrorCode, HttpError, Problem};
+use warlock_bridge::problem::Problem;
+use warlock_errors::{ErrorCode, HttpError};
 
 pub(crate) type Result<T, E = Status> = std::result::Result<T, E>;
 

@@ -8,12 +8,12 @@ use axum::middleware::map_response;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use warlock_bridge::auth::{Caller, Gateway, peer};
+use warlock_bridge::link::Command;
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::auth::{Caller, Gateway, peer};
-use crate::link::Command;
-use crate::problem::Problem;
 use crate::text::{from_url, shown};
 
 const INDEX: &[u8] = b"index.html";

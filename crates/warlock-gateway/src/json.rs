@@ -1,10 +1,10 @@
 //! The one parser of JSON from clients.
 
 use serde::Deserialize;
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use crate::limits::JSON_DEPTH_MAX;
-use crate::problem::Problem;
 
 /// Parses the body of a request.
 ///

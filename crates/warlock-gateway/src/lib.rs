@@ -7,24 +7,24 @@
 mod declare;
 
 mod apps;
-pub mod auth;
-mod budget;
 mod console;
 pub mod feeds;
 #[cfg(test)]
+#[path = "../../warlock-bridge/src/fuzzing.rs"]
 mod fuzzing;
 pub mod json;
 pub mod limits;
-pub mod link;
+mod logins;
 mod parameters;
-pub mod problem;
 pub mod routes;
 pub mod server;
 pub mod sockets;
 mod text;
 
-pub use auth::{Caller, Gateway, Visit};
-pub use budget::Budget;
-pub use link::{Access, App, AppPort, CertificateNames, Command, Node, Peer, Reply, Script};
-pub use problem::Problem;
+pub use warlock_bridge::auth::{Caller, Gateway};
+pub use warlock_bridge::budget::Budget;
+pub use warlock_bridge::link::{
+    Access, App, AppPort, CertificateNames, Command, Node, Peer, Reply, Script,
+};
+pub use warlock_bridge::problem::Problem;
 pub use warlock_errors::{ErrorCode, HttpError};

@@ -1,82 +1,15 @@
 //! The limits of the gateway (G5). A limit is the largest value that is still accepted. Those of
-//! HTTP connections are in `server::Limits`.
+//! HTTP connections are in `server::Limits`, and those of links and logins in `warlock-bridge`.
 
 use std::time::Duration;
+
+use warlock_bridge::limits::{LINKS_MAX, SIGNAL_BYTES_MAX};
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 /// Arrays and objects inside each other in a JSON body.
 pub const JSON_DEPTH_MAX: usize = 64;
-
-/// Bytes of a body, a reply or a message that the [`Budget`](crate::Budget) does not count.
-pub(crate) const UNCOUNTED_BYTES: usize = 16 * KIB;
-
-/// Bytes of the reply to a read beyond which it may not use the last quarter of that budget.
-pub(crate) const LARGE_READ_BYTES: usize = MIB;
-
-/// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
-/// may serve a wait, seven eighths one request or one feed, and the rest is for short requests.
-pub const LINKS_MAX: usize = 2048;
-
-/// Shared connections of one caller, for reads and again for writes.
-pub(crate) const LANES_MAX: usize = 4;
-
-/// A shared connection whose oldest request has waited this long gets no more, if another can.
-pub(crate) const LANE_STALL: Duration = Duration::from_millis(50);
-
-/// A shared connection without requests is closed after this time.
-pub(crate) const LANE_IDLE_MAX: Duration = Duration::from_secs(30);
-
-/// How long a new connection waits for an idle one to make room.
-pub(crate) const EVICTION_WAIT_MAX: Duration = Duration::from_millis(100);
-
-/// Bytes of a request on a shared connection. A longer one gets a connection of its own.
-pub(crate) const SHARED_REQUEST_BYTES_MAX: usize = 64 * KIB;
-
-/// Bytes of all requests on shared connections that have no reply yet. It is at most half as much
-/// as the budget.
-pub(crate) const QUEUED_BYTES_MAX: usize = 128 * MIB;
-
-/// How often a request is sent, if the node closes connections without executing it.
-pub(crate) const ATTEMPTS_MAX: usize = 3;
-
-/// Memory for the replies to one request, in bytes: twice the longest value by default.
-pub const REPLY_BYTES_MAX: usize = 64 * MIB;
-
-/// Aggregates inside each other in a reply. Code that walks a reply may therefore recurse.
-pub const REPLY_DEPTH_MAX: usize = 64;
-
-/// Bytes of a user's name and password together.
-pub const CREDENTIAL_BYTES_MAX: usize = 8 * KIB;
-
-/// How long a password waits for its verdict.
-pub const LOGIN_WAIT_MAX: Duration = Duration::from_secs(5);
-
-/// How many times it waits that long while the node is behind all its clients.
-pub(crate) const LOGIN_WAITS_MAX: usize = 6;
-
-/// Passwords of one address that the node judges at a time: for one name, and for all names.
-pub(crate) const LOGINS_PER_NAME_MAX: usize = 8;
-pub(crate) const LOGINS_PER_ADDRESS_MAX: usize = 64;
-
-/// The life of a bearer token, unless the login asks for another.
-pub const TOKEN_TTL: Duration = Duration::from_secs(3600);
-
-/// The longest life of a bearer token.
-pub const TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// The life of a ticket.
-pub const TICKET_TTL: Duration = Duration::from_secs(30);
-
-/// Tokens of one user, and again tickets. One more ends the oldest.
-pub const TOKENS_PER_USER_MAX: usize = 1024;
-
-/// Tokens of all users, and again tickets. More are refused.
-pub const TOKENS_MAX: usize = 65_536;
-
-/// Event streams and WebSockets. The rest of the HTTP connections is left for other requests.
-pub const STREAMS_MAX: usize = 8192;
 
 /// Readers of feeds: one for each feed and login that has followers.
 pub const FEED_READERS_MAX: usize = 512;
@@ -105,9 +38,6 @@ pub(crate) const FEED_PAUSE: Duration = Duration::from_millis(50);
 
 /// A stream ends if its feed cannot be read for so long, so that its client tries another node.
 pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
-
-/// The memory of one change that `GET /v1/watch` passes on. A longer one is reported as a gap.
-pub(crate) const PUSH_BYTES_MAX: usize = 16 * KIB;
 
 /// The time between two signs of life in an event stream.
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
@@ -151,8 +81,6 @@ pub const COMMAND_WORDS_MAX: usize = 100_000;
 /// A longer one is assumed to.
 pub(crate) const RENEWAL_PARSED_BYTES_MAX: usize = 16 * 1024;
 
-const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);
-
 /// The time between two pings on a WebSocket.
 pub(crate) const SOCKET_PULSE: Duration = Duration::from_secs(10);
 
@@ -167,12 +95,6 @@ pub(crate) const NAME_BYTES_MAX: usize = 1024;
 
 /// Objects or topics of one WebSocket.
 pub(crate) const NAMES_MAX: usize = 256;
-
-/// Bytes of a message of signalling or awareness.
-pub(crate) const SIGNAL_BYTES_MAX: usize = 64 * KIB;
-
-/// Bytes of the published messages that wait for one WebSocket. Beyond them it ends.
-pub(crate) const INBOX_BYTES_MAX: usize = MIB;
 
 /// Bytes of a message to `/v1/objects`.
 pub(crate) const OBJECT_MESSAGE_BYTES_MAX: usize = MIB;

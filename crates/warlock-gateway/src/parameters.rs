@@ -9,15 +9,27 @@ use std::time::Duration;
 use axum::http::Uri;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
+use warlock_bridge::problem::{Problem, invalid};
 use warlock_resp::units::{UnitError, parse_count, parse_duration};
 
 use crate::json;
 use crate::limits::PARAMETERS_BYTES_MAX;
-use crate::problem::{Problem, invalid};
 use crate::text::{self, shown};
 
 /// The largest integer that every JSON parser keeps exact.
 pub(crate) const ID_MAX: u64 = (1 << 53) - 1;
+
+pub(crate) const TICKET: Parameter = Parameter {
+    name: "ticket",
+    kind: Kind::Text,
+    help: "A ticket from POST /v1/tickets, in place of Authorization",
+};
+
+pub(crate) const DATABASE: Parameter = Parameter {
+    name: "db",
+    kind: Kind::Index(15),
+    help: "The number of the database. The default is 0.",
+};
 
 /// A parameter of a route.
 #[derive(Debug)]

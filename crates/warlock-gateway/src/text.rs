@@ -8,8 +8,7 @@ use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use percent_encoding::percent_decode;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-
-use crate::problem::{Problem, invalid};
+use warlock_bridge::problem::{Problem, invalid};
 
 /// Characters of a client's input that an error repeats.
 const SHOWN_LENGTH: usize = 64;

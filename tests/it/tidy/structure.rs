@@ -9,11 +9,11 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster output cli manual"),
+    ("bridge", "listener auth link problem budget limits fuzzing"),
     ("etcd", "server services watches commands seats host status messages limits"),
     (
         "gateway",
-        "server console apps routes sockets feeds auth link parameters text json problem budget \
-         limits declare fuzzing",
+        "server console apps routes logins sockets feeds parameters text json limits declare",
     ),
     (
         "node",

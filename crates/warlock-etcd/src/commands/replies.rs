@@ -1,6 +1,6 @@
 //! Reads the replies of the `ETCD.*` commands. Each ends with some numbers.
 
-use warlock_gateway::Reply;
+use warlock_bridge::link::Reply;
 
 use super::requests::Operation;
 use crate::messages::{

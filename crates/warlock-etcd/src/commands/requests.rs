@@ -1,6 +1,6 @@
 //! Writes the words of `ETCD.TXN`. The store checks them.
 
-use warlock_gateway::Command;
+use warlock_bridge::link::Command;
 
 use crate::messages::{
     COMPARE_TARGETS, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, SORT_ORDERS,

@@ -14,8 +14,9 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use warlock_gateway::server::Encryption;
-use warlock_gateway::{Caller, CertificateNames, Peer};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{CertificateNames, Peer};
+use warlock_bridge::listener::Encryption;
 
 use super::condition::Conditions;
 use super::routes;

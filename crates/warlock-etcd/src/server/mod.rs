@@ -16,8 +16,9 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
-use warlock_gateway::server::Stage;
-use warlock_gateway::{Budget, Gateway};
+use warlock_bridge::auth::Gateway;
+use warlock_bridge::budget::Budget;
+use warlock_bridge::listener::Stage;
 
 use self::condition::Conditions;
 use self::connection::Handshake;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use warlock_gateway::Command;
+use warlock_bridge::link::Command;
 
 use super::wire::{Splitter, Wire};
 use crate::commands::Operation;

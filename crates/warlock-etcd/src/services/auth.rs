@@ -1,6 +1,7 @@
 //! The part of the Auth service that clients need. Users and their rights are Warlock's.
 
-use warlock_gateway::{Caller, Command, Peer, Reply};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Command, Peer, Reply};
 
 use super::{Call, Client};
 use crate::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};

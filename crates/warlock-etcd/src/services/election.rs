@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use warlock_gateway::{Caller, Command};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::Command;
 
 use super::queue::{Queue, if_created};
 use super::{Call, Messages};

@@ -1,6 +1,6 @@
 //! The KV service.
 
-use warlock_gateway::Command;
+use warlock_bridge::link::Command;
 
 use super::Call;
 use crate::commands::{Operation, Outcome, Words};

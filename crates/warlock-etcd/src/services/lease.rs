@@ -1,7 +1,8 @@
 //! The Lease service.
 
 use futures_util::{StreamExt, TryStreamExt};
-use warlock_gateway::{Caller, Command, Reply};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Command, Reply};
 
 use super::{Call, Messages};
 use crate::commands::{Words, list, numbers};

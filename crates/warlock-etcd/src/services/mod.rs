@@ -14,7 +14,8 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use hyper::header::HeaderValue;
-use warlock_gateway::{Caller, Gateway, Peer};
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::link::Peer;
 
 use crate::host::Cluster;
 use crate::messages::{HeaderResponse, ResponseHeader};

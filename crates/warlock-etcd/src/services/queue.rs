@@ -4,7 +4,8 @@
 //! and each of the others waits for the deletion of the one before it.
 
 use bytes::Bytes;
-use warlock_gateway::{Caller, Command};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::Command;
 
 use super::{Call, lease};
 use crate::commands::{Outcome, Words, span};

@@ -11,8 +11,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
-use warlock_gateway::auth::LoginKey;
-use warlock_gateway::{Caller, Command};
+use warlock_bridge::auth::{Caller, LoginKey};
+use warlock_bridge::link::Command;
 
 use super::inbox::{Due, Inbox};
 use super::index::Index;

@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
-use warlock_gateway::{Caller, Command};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::Command;
 
 use super::inbox::{Due, Inbox};
 use super::index::Span;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
+use warlock_bridge::link::{Access, Command, Exclusive, Pool, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use super::event::Event;
 use super::position::{Position, Window};
 use crate::limits::{FEED_BLOCK, FEED_OUTAGE_MAX, FEED_PAGE_BYTES, FEED_PAGE_ENTRIES, FEED_PAUSE};
-use crate::link::{Access, Command, Exclusive, Pool, Reply};
-use crate::problem::Problem;
 
 /// Entries of the first page, before their length is known.
 const FIRST_COUNT: usize = 16;

@@ -8,10 +8,10 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
+use warlock_bridge::link::Reply;
+use warlock_bridge::problem::Problem;
 
 use super::position::Position;
-use crate::link::Reply;
-use crate::problem::Problem;
 
 const RESET: &str = "reset";
 

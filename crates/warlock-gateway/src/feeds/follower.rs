@@ -8,14 +8,14 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::problem::Problem;
 
 use super::cursor::{Cursor, Page};
 use super::event::{self, Bookmarks, Event};
 use super::position::{Position, Window};
 use super::reader::{Reader, Readers, Tail};
-use crate::auth::Caller;
 use crate::limits::{FEED_CHUNK_BYTES, FEED_KEEP_ALIVE, FEED_PAGE_BYTES};
-use crate::problem::Problem;
 
 /// The start of every stream: how many milliseconds a browser waits before it reconnects.
 pub(super) const OPENING: &[u8] = b"retry: 1000\n\n";

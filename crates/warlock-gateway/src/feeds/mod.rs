@@ -18,15 +18,15 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
 use percent_encoding::percent_decode_str;
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::problem::{Problem, invalid};
 
 use self::event::Bookmarks;
 use self::follower::{Follower, OPENING, Wishes};
 use self::position::Position;
 use self::reader::Readers;
-use crate::auth::{Caller, Gateway, TICKET};
 use crate::limits::FEED_FILTER_NAMES_MAX;
-use crate::parameters::{Given, Kind, Parameter};
-use crate::problem::{Problem, invalid};
+use crate::parameters::{Given, Kind, Parameter, TICKET};
 
 const PATH: &str = "/v1/feeds/";
 
@@ -103,7 +103,7 @@ async fn follow_feed(
     let resumed = resumed.map(|it| String::from_utf8_lossy(it.as_bytes()));
     let start = resumed.or_else(|| text("after")).as_deref().map_or(Ok(None), parse_start)?;
     let names = text("events").as_deref().map(parse_names).transpose()?;
-    let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
+    let caller = Caller::of_stream(&gateway, &mut parts, given.text(TICKET.name)).await?;
     let bookmarks = if given.flag("position") { Bookmarks::Events } else { Bookmarks::Silent };
     let wishes = Wishes { names, bookmarks, has_commits: given.flag("commits") };
     Ok(event_stream(Follower::open((caller, readers), name, start, wishes).await?))

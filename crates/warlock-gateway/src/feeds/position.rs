@@ -3,10 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
+use warlock_bridge::link::{Access, Command, Pool, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
-
-use crate::link::{Access, Command, Pool, Reply};
-use crate::problem::Problem;
 
 /// The id of an entry. Whoever is at a position has seen that entry and all before it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::AbortHandle;
+use warlock_bridge::link::{Identity, Pool, WeakMap};
+use warlock_bridge::problem::Problem;
 
 use super::cursor::{Cursor, Page};
 use super::event::Event;
 use super::position::{Position, Window};
 use crate::limits::{FEED_CATCH_UPS_MAX, FEED_READERS_MAX, FEED_TAIL_BYTES};
-use crate::link::{Identity, Pool, WeakMap};
-use crate::problem::Problem;
 
 /// All readers of a gateway, and the limits on them.
 pub(super) struct Readers {

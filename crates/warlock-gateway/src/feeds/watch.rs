@@ -13,14 +13,14 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::json;
 use tokio::time::timeout;
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::link::{Command, Exclusive, Reply};
+use warlock_bridge::problem::Problem;
 
 use super::event_stream;
 use super::follower::{KEEP_ALIVE, OPENING};
-use crate::auth::{Caller, Gateway, TICKET};
 use crate::limits::FEED_KEEP_ALIVE;
-use crate::link::{Command, Exclusive, Reply};
-use crate::parameters::{Given, Kind, Parameter};
-use crate::problem::Problem;
+use crate::parameters::{Given, Kind, Parameter, TICKET};
 use crate::text::Text;
 
 pub(super) const WATCH: &[Parameter] = &[
@@ -70,7 +70,7 @@ pub(super) async fn watch(
     mut parts: Parts,
 ) -> Result<Response, Problem> {
     let given = Given::parse(WATCH, &parts.uri, &[])?;
-    let caller = Caller::of_stream(&gateway, &mut parts, &given).await?;
+    let caller = Caller::of_stream(&gateway, &mut parts, given.text(TICKET.name)).await?;
     let pattern = given.text("match").unwrap_or(b"*");
     let mut link = caller.pool().exclusive()?;
     caller.noted(link.subscribe(Command::new("WARLOCK").arg("WATCH").arg(pattern)).await)?;

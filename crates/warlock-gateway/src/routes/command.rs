@@ -10,6 +10,9 @@ mod treatment;
 use axum::http::{HeaderMap, Uri};
 use axum::response::Response;
 use bytes::Bytes;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Access, Command, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::{
     ErrorCode, HttpError, expected_serial, is_final_unknown, is_raised_by_script, is_refusal,
     is_refusal_of_script, reason_for_abort,
@@ -20,10 +23,7 @@ use self::outcome::Outcome;
 pub use self::treatment::Treatment;
 use self::treatment::{innermost, is_among};
 use super::{invalid, respond_at_length};
-use crate::auth::{Caller, DATABASE};
-use crate::link::{Access, Command, Reply};
-use crate::parameters::{Given, ID_MAX, number};
-use crate::problem::Problem;
+use crate::parameters::{DATABASE, Given, ID_MAX, number};
 use crate::text::shown;
 
 pub(super) const PATH: &str = "/v1/command";
@@ -98,7 +98,7 @@ async fn run_command(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, b"")?);
+    let caller = caller.in_database(Given::parse(&[DATABASE], &uri, b"")?.number(DATABASE.name));
     let mut call = Call::parse(&body)?;
     let once = Once::of_headers(&headers)?.or_else(|| Once::take_from(&mut call));
     let reply = send(&caller, &call, once).await?;

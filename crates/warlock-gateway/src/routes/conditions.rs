@@ -4,11 +4,11 @@ use std::fmt;
 
 use axum::http::header::{IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::invalid;
-use crate::problem::Problem;
 
 /// The tag of a value. It is what `DIGEST` replies, so the store can compare it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,8 +12,7 @@ use axum::{Extension, Router};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-
-use crate::auth::Gateway;
+use warlock_bridge::auth::Gateway;
 
 const OWN: &str = include_str!("../../openapi.json");
 

@@ -1,9 +1,9 @@
 //! Header fields that change the meaning of a request. A route that would ignore one refuses it.
 
 use axum::http::{Method, Request};
+use warlock_bridge::problem::{Problem, invalid};
 
 use super::command::{PATH, SERIAL, SESSION};
-use crate::problem::{Problem, invalid};
 
 pub(crate) fn refuse_unheeded_headers<B>(request: &Request<B>) -> Result<(), Problem> {
     let (path, method) = (request.uri().path(), request.method());

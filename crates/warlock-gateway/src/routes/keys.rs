@@ -10,17 +10,17 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::any;
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::link::{Command, Reply, Script};
+use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::conditions::{Conditions, Expected, Tag};
 #[cfg(test)]
 use super::description::tests::Stored;
 use super::invalid;
-use crate::auth::{Caller, DATABASE, Gateway};
 use crate::limits::{CONDITIONAL_ATTEMPTS_MAX, TTL_MAX};
-use crate::link::{Command, Reply, Script};
-use crate::parameters::{Given, ID_MAX, Kind, Parameter};
-use crate::problem::Problem;
+use crate::parameters::{DATABASE, Given, ID_MAX, Kind, Parameter};
 use crate::text::name_in;
 
 /// The time to live of a key, a lock or a session.
@@ -100,7 +100,7 @@ async fn get_key(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, &body)?);
+    let caller = caller.in_database(Given::parse(&[DATABASE], &uri, &body)?.number(DATABASE.name));
     let conditions = Conditions::parse(&headers)?;
     let value = read(&caller, &name_in(&uri)?).await?.ok_or_else(missing)?;
     let tag = Tag::of(&value);
@@ -155,7 +155,7 @@ async fn put_key(
     value: Bytes,
 ) -> Result<Response, Problem> {
     let (given, conditions) = (Given::parse(PUT, &uri, b"")?, Conditions::parse(&headers)?);
-    let caller = caller.in_database(&given);
+    let caller = caller.in_database(given.number(DATABASE.name));
     if headers.contains_key(CONTENT_RANGE) {
         return Err(invalid("PUT replaces the whole value: remove Content-Range"));
     }
@@ -187,7 +187,7 @@ async fn delete_key(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<StatusCode, Problem> {
-    let caller = caller.in_database(&Given::parse(&[DATABASE], &uri, &body)?);
+    let caller = caller.in_database(Given::parse(&[DATABASE], &uri, &body)?.number(DATABASE.name));
     Change::Delete.make(&caller, &name_in(&uri)?, &Conditions::parse(&headers)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }

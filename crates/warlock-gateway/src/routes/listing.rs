@@ -14,13 +14,13 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use serde::Serialize;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Access, Command, Reply};
+use warlock_bridge::problem::Problem;
 
 use super::{invalid, respond_at_length};
-use crate::auth::{Caller, DATABASE};
 use crate::limits::{PAGE_BYTES_MAX, PAGE_KEYS, PAGE_KEYS_MAX, SCAN_COUNT_MAX, SCAN_STEPS_MAX};
-use crate::link::{Access, Command, Reply};
-use crate::parameters::{Given, Kind, Parameter};
-use crate::problem::Problem;
+use crate::parameters::{DATABASE, Given, Kind, Parameter};
 use crate::text::{Text, shown};
 
 /// Starts a cursor that holds the last key of its page. Any other cursor is that of `SCAN`.
@@ -81,7 +81,7 @@ routes! {
 )))]
 async fn list_keys(caller: Caller, uri: Uri, body: Bytes) -> Result<Response, Problem> {
     let given = Given::parse(LIST, &uri, &body)?;
-    let caller = caller.in_database(&given);
+    let caller = caller.in_database(given.number(DATABASE.name));
     let filter = match (given.text("prefix"), given.text("match")) {
         (Some(_), Some(_)) => return Err(invalid("a listing has a prefix or a match, not both")),
         (None, Some(pattern)) => Filter::Pattern(pattern),

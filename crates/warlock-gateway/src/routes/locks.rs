@@ -7,15 +7,15 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
 use serde_json::json;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Command, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::keys::TTL;
 use super::{invalid, respond};
-use crate::auth::Caller;
 use crate::limits::{LEASE_TTL_MS, LOCK_WAIT_MAX};
-use crate::link::{Command, Reply};
 use crate::parameters::{Given, ID_MAX, Kind, Parameter};
-use crate::problem::Problem;
 use crate::text::{Text, name_in};
 
 const ID: Kind = Kind::Number(ID_MAX);
@@ -198,7 +198,7 @@ async fn inspect_lock(caller: Caller, uri: Uri, body: Bytes) -> Result<Response,
         let detail = format!("token {token} does not hold the lock");
         return Err(Problem::new(ErrorCode::Fenced, detail));
     }
-    super::respond_at_length(&caller, crate::link::Access::Read, &lock)
+    super::respond_at_length(&caller, warlock_bridge::link::Access::Read, &lock)
 }
 
 /// Extend a lock

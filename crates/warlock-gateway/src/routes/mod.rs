@@ -15,19 +15,18 @@ use axum::Router;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+#[cfg(test)]
+pub(crate) use description::tests::taking;
 use serde::Serialize;
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::link::Access;
+use warlock_bridge::problem::{Problem, invalid};
 
 pub use command::Treatment;
 pub use description::Application;
-#[cfg(test)]
-pub(crate) use description::tests::taking;
 pub(crate) use description::with_description;
 pub(crate) use headers::refuse_unheeded_headers;
 pub(crate) use renewals::may_renew;
-
-use crate::auth::{Caller, Gateway};
-use crate::link::Access;
-use crate::problem::{Problem, invalid};
 
 /// All routes of this module but the description.
 pub fn router() -> Router<Gateway> {

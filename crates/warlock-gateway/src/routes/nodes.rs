@@ -8,13 +8,13 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
+use warlock_bridge::auth::{Caller, Gateway, peer};
+use warlock_bridge::link::{AppPort, Command};
+use warlock_bridge::problem::Problem;
 
 use super::respond;
-use crate::auth::{Caller, Gateway, peer};
 use crate::limits::NODES_WAIT_MAX;
-use crate::link::{AppPort, Command};
 use crate::parameters::Given;
-use crate::problem::Problem;
 
 const PAUSE: Duration = Duration::from_millis(20);
 

@@ -5,16 +5,16 @@ use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Command, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::ErrorCode;
 
 use super::keys::TTL;
 use super::locks::Claim;
 use super::{invalid, respond};
-use crate::auth::Caller;
 use crate::limits::LEASE_TTL_MS;
-use crate::link::{Command, Reply};
 use crate::parameters::{Given, ID_MAX, Kind, Parameter, number};
-use crate::problem::Problem;
 use crate::text::{Text, name_in, shown};
 
 const OPEN: &[Parameter] = &[
@@ -89,7 +89,7 @@ async fn inspect_session(caller: Caller, uri: Uri, body: Bytes) -> Result<Respon
     let id = named(&uri, &body)?;
     let reply = caller.read(Command::new("SESSION.INFO").number(id)).await?;
     let session = Session::parse(id, &reply).ok_or_else(|| Problem::unexpected("SESSION.INFO"))?;
-    super::respond_at_length(&caller, crate::link::Access::Read, &session)
+    super::respond_at_length(&caller, warlock_bridge::link::Access::Read, &session)
 }
 
 /// Renew a session

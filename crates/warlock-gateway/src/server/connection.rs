@@ -17,6 +17,8 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep, timeout, timeout_at};
+use warlock_bridge::auth::Visit;
+use warlock_bridge::link::{AppPort, Peer};
 
 use super::Encryption;
 use super::body::Outgoing;
@@ -24,8 +26,6 @@ use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
 use super::stream::Watched;
 use super::table::{Phase, Seat};
-use crate::auth::Visit;
-use crate::link::{AppPort, Peer};
 
 /// The first byte that a TLS client sends.
 const TLS_HANDSHAKE: u8 = 0x16;

@@ -16,6 +16,7 @@ use axum::response::IntoResponse as _;
 use hyper::body::{Body as _, Incoming};
 use tokio::time::Instant;
 use tower::Service as _;
+use warlock_bridge::link::Peer;
 
 use super::body::{self, Outgoing};
 use super::connection::Responder;
@@ -26,7 +27,6 @@ use super::statistics::Route;
 use super::table::{Phase, Seat};
 use super::{Routers, Site, Standing, Wording};
 use crate::feeds;
-use crate::link::Peer;
 use crate::routes::{may_renew, refuse_unheeded_headers};
 
 /// The header fields that a page of another origin may read. `*` is for those of applications.

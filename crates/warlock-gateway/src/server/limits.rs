@@ -6,7 +6,7 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 /// Bytes of a body that the budget does not count.
-pub(super) const SMALL_BODY: usize = crate::limits::UNCOUNTED_BYTES;
+pub(super) const SMALL_BODY: usize = warlock_bridge::limits::UNCOUNTED_BYTES;
 
 /// Bytes that the kernel keeps of a response besides those on their way. With its default of some
 /// megabytes, a slow download would show no progress for many seconds.

@@ -20,15 +20,16 @@ mod wording;
 mod tests;
 
 use std::future::pending;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
+use warlock_bridge::auth::Gateway;
+use warlock_bridge::link::{App, AppPort};
+use warlock_bridge::listener::{Encryption, Stage};
 
 use self::connection::Responder;
 use self::front::Front;
@@ -38,27 +39,11 @@ use self::sites::Sites;
 pub use self::statistics::{Statistics, Times};
 use self::table::ConnectionTable;
 pub use self::wording::Wording;
-use crate::auth::{self, Gateway};
-use crate::link::{App, AppPort, CertificateNames};
 use crate::routes::Application;
-use crate::{apps, feeds, routes, sockets};
+use crate::{apps, feeds, logins, routes, sockets};
 
 /// How long to wait after an error that the next `accept` would meet again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// The TLS of a port.
-pub trait Encryption: Send + Sync + 'static {
-    /// A connection with TLS.
-    type Encrypted: AsyncRead + AsyncWrite + Send + Unpin + 'static;
-
-    /// Does the server's side of a TLS handshake, and returns the names in the client's verified
-    /// certificate. It reports a failure itself.
-    fn shake_hands(
-        &self,
-        stream: TcpStream,
-        address: SocketAddr,
-    ) -> impl Future<Output = Option<(Self::Encrypted, Option<CertificateNames>)>> + Send;
-}
 
 /// What the node does for the connections of its gateway.
 pub trait Site: Encryption {
@@ -100,17 +85,6 @@ pub enum Standing {
     NeedsTls(&'static str),
 }
 
-/// What the node wants of its gateway.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
-    /// To serve.
-    Serving,
-    /// To finish the running requests, and to end streams.
-    Stopping,
-    /// To return at once.
-    Stopped,
-}
-
 /// The settings of [`serve`].
 #[derive(Debug)]
 pub struct Options {
@@ -149,7 +123,7 @@ pub fn routers(
     voters: sockets::Voters,
 ) -> Routers {
     let api = routes::router().merge(feeds::router()).merge(sockets::router(merger, voters));
-    let own = routes::with_description(api.clone().merge(auth::routes::routes()), applications);
+    let own = routes::with_description(api.clone().merge(logins::routes()), applications);
     Routers {
         own: own.with_state(gateway.clone()).merge(crate::console::router()),
         of_apps: api.clone().merge(apps::router()).with_state(gateway.clone()),

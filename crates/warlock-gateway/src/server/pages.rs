@@ -11,14 +11,14 @@ use hyper::body::Incoming;
 use hyper::{Request, Response};
 use tokio::net::TcpListener;
 use tower::Service as _;
+use warlock_bridge::budget::Budget;
+use warlock_bridge::link::Peer;
 
 use super::body::Outgoing;
 use super::connection::Responder;
 use super::limits::BUFFER_LENGTH;
 use super::table::{ConnectionTable, Seat};
 use super::{Encryption, Limits, Statistics, accept};
-use crate::budget::Budget;
-use crate::link::Peer;
 
 struct Pages<E> {
     encryption: E,

@@ -5,11 +5,11 @@ use std::time::Duration;
 use axum::body::to_bytes;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use warlock_bridge::budget::Shortage;
+use warlock_bridge::problem::{MEDIA_TYPE, Problem};
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::limits::{HEADERS_MAX, Limits, SMALL_BODY};
-use crate::budget::Shortage;
-use crate::problem::{MEDIA_TYPE, Problem};
 
 /// Each has the limit that was passed, or what the client has sent.
 #[derive(Clone, Debug)]

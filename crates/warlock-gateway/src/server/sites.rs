@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use axum::http::header::{HOST, ORIGIN};
 use axum::http::{HeaderValue, Request, Version};
+use warlock_bridge::link::{App, AppPort};
 
 use super::Site;
 use super::refusal::Refusal;
-use crate::link::{App, AppPort};
 
 pub(super) struct Sites {
     hosts: Vec<String>,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::budget::Budget;
+use warlock_bridge::budget::Budget;
 
 /// The groups of routes, each with the starts of its paths. Clients cannot add to these names.
 const ROUTES: [(&str, &[&str]); 11] = [

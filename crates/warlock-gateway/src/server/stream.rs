@@ -7,10 +7,10 @@ use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+use warlock_bridge::auth::Visit;
 
 use super::limits::BUFFER_LENGTH;
 use super::table::{Phase, Seat};
-use crate::auth::Visit;
 
 /// Notes in its [`Seat`] when a head begins, and whether the client takes its responses.
 pub(super) struct Watched<T> {

@@ -14,11 +14,11 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
+use warlock_bridge::budget::{Budget, Purpose, Reservation, Shortage};
 
 use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
 use super::{Limits, Statistics};
-use crate::budget::{Budget, Purpose, Reservation, Shortage};
 
 /// How many connections without a running request are compared to find an old one.
 const CANDIDATES: usize = 64;

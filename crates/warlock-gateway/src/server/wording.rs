@@ -3,8 +3,7 @@
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use axum::http::{HeaderValue, Response};
-
-use crate::problem::Problem;
+use warlock_bridge::problem::Problem;
 
 /// Gives every [`Problem`] on the paths of an application another body, also one that comes up
 /// before a route is chosen. Status and header fields stay.

@@ -15,11 +15,11 @@ use base64::engine::general_purpose::STANDARD;
 use hyper::upgrade::OnUpgrade;
 use sha1::{Digest as _, Sha1};
 use tokio::sync::OwnedSemaphorePermit;
+use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::problem::{Problem, invalid};
 
 use super::socket::Socket;
-use crate::auth::{Caller, Gateway};
-use crate::parameters::Given;
-use crate::problem::{Problem, invalid};
+use crate::parameters::{Given, TICKET};
 
 /// What RFC 6455 appends to the key of a client.
 const KEY_SUFFIX: &[u8] = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
@@ -68,7 +68,7 @@ impl Handshake {
                 headers.insert(SEC_WEBSOCKET_PROTOCOL, header(PLAIN));
             }
         }
-        let caller = Caller::of_stream(gateway, &mut parts, given).await?;
+        let caller = Caller::of_stream(gateway, &mut parts, given.text(TICKET.name)).await?;
         Ok(Self { upgrade, headers, place: caller.stream_place()?, caller })
     }
 

@@ -7,8 +7,7 @@ use std::task::{Context, Poll, ready};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-
-use crate::budget::{Purpose, Reservation};
+use warlock_bridge::budget::{Purpose, Reservation};
 
 /// A stream whose reads reserve memory until their message is complete. Only what has come counts,
 /// so to announce a message takes nothing from others.

@@ -20,17 +20,17 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use axum::{Extension, Router};
 use bytes::Bytes;
+use warlock_bridge::auth::Gateway;
+use warlock_bridge::limits::SIGNAL_BYTES_MAX;
+use warlock_bridge::problem::{Problem, invalid};
 
 use self::handshake::Handshake;
 pub use self::rooms::{Record, Voters};
 pub use self::yjs::{Merger, WorkerCommand, work};
-use crate::auth::{Gateway, TICKET};
 use crate::limits::{
     DOCUMENT_BYTES_MAX, NAME_BYTES_MAX, OBJECT_MESSAGE_BYTES_MAX, ROOM_PACKET_BYTES_MAX,
-    SIGNAL_BYTES_MAX,
 };
-use crate::parameters::{Given, Kind, Parameter};
-use crate::problem::{Problem, invalid};
+use crate::parameters::{Given, Kind, Parameter, TICKET};
 use crate::text::name_in;
 
 const LOGIN: &[Parameter] = &[TICKET];

@@ -18,13 +18,13 @@ use tokio::process::{ChildStdin, ChildStdout};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
+use warlock_bridge::link::Interest;
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use super::WorkerCommand;
 use super::socket::{End, Socket, Turn, malformed};
 use crate::limits::{ROOM_IDLE_MAX, ROOM_LINKS_MAX, ROOM_PACKET_BYTES_MAX, SOCKET_SILENCE_MAX};
-use crate::link::Interest;
-use crate::problem::Problem;
 
 /// What passes between the gateway and a voter: the id of a peer, a length, and that many bytes.
 ///

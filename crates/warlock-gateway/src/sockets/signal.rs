@@ -6,10 +6,10 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::json;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
+use warlock_bridge::link::{Command, Interest};
 
 use super::socket::{End, Socket, Turn, malformed, parse};
 use crate::limits::{NAME_BYTES_MAX, NAMES_MAX};
-use crate::link::{Command, Interest};
 
 /// A message of a client. One that is published may have any further members.
 #[derive(Deserialize)]

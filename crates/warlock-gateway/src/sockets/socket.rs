@@ -15,15 +15,15 @@ use tokio_tungstenite::tungstenite::protocol::frame::Frame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
+use warlock_bridge::auth::Caller;
+use warlock_bridge::budget::{Purpose, Reservation, Shortage};
+use warlock_bridge::link::{Interest, News};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use super::metered::Metered;
-use crate::auth::Caller;
-use crate::budget::{Purpose, Reservation, Shortage};
 use crate::json;
 use crate::limits::{FRAME_BYTES_MAX, SOCKET_PULSE, SOCKET_SILENCE_MAX};
-use crate::link::{Interest, News};
-use crate::problem::Problem;
 
 /// The code of a close is this plus an HTTP status. y-websocket does not reconnect after 44xx.
 const CLOSE_CODES: u16 = 4000;

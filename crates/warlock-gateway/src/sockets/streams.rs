@@ -3,11 +3,11 @@
 use std::convert::Infallible;
 
 use serde::{Deserialize, Serialize};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use super::socket::{End, Socket, Turn, parse};
 use super::tail::{Entry, Page, Tail};
-use crate::problem::Problem;
 use crate::text::Text;
 
 #[derive(Deserialize)]

@@ -1,11 +1,11 @@
 //! Reads a stream page by page, from a position on.
 
 use bytes::Bytes;
+use warlock_bridge::link::{Command, Interest, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use crate::limits::{STREAM_PAGE_BYTES, STREAM_PAGE_ENTRIES};
-use crate::link::{Command, Interest, Reply};
-use crate::problem::Problem;
 
 /// Entries of the first page, before their length is known.
 const FIRST_COUNT: usize = 8;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use mdns_sd::{DaemonEvent, DnsNameChange, ServiceInfo};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
-use warlock_gateway::server::Stage;
+use warlock_bridge::listener::Stage;
 use warlock_node::Shared;
 use warlock_node::status::State;
 use warlock_settings::Settings;

@@ -8,11 +8,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
+use warlock_bridge::limits::LINKS_MAX;
+use warlock_bridge::listener::Encryption;
 use warlock_etcd::limits::CONNECTIONS_MAX;
 use warlock_etcd::messages::{Member, ResponseHeader};
 use warlock_etcd::{Cluster, Facts, Options};
-use warlock_gateway::limits::LINKS_MAX;
-use warlock_gateway::server::Encryption;
 use warlock_gateway::{CertificateNames, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::status::{Role, State};

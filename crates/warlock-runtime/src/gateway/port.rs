@@ -12,7 +12,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use warlock_gateway::server::Stage;
+use warlock_bridge::listener::Stage;
 use warlock_gateway::{CertificateNames, Peer};
 
 use crate::resp::{BACKLOG, Relay};

@@ -8,7 +8,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use warlock_gateway::link::Peer;
+use warlock_bridge::link::Peer;
 use warlock_node::access::openness::{Openness, Port};
 use warlock_node::{LoginVerdict, Patience, Shared};
 use warlock_store::authorize_name;

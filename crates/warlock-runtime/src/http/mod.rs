@@ -28,8 +28,9 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
-use warlock_gateway::link::{CertificateNames, Peer};
-use warlock_gateway::server::{Encryption, Statistics, serve_pages};
+use warlock_bridge::link::{CertificateNames, Peer};
+use warlock_bridge::listener::Encryption;
+use warlock_gateway::server::{Statistics, serve_pages};
 use warlock_node::Shared;
 use warlock_node::status::Status;
 

@@ -6,11 +6,11 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use crate::json;
 use crate::limits::COMMAND_WORDS_MAX;
-use crate::problem::Problem;
 use crate::text;
 
 const FORMS: &str = r#"send a command as ["GET", "key"], or a list as [["GET", "key"], ...]"#;

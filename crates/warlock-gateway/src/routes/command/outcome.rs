@@ -6,9 +6,9 @@
 use std::collections::HashSet;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
+use warlock_bridge::link::Reply;
+use warlock_bridge::problem::Problem;
 
-use crate::link::Reply;
-use crate::problem::Problem;
 use crate::text::Text;
 
 const RESERVED: [&str; 3] = ["base64", "error", "map"];

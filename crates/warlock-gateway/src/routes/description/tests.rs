@@ -16,13 +16,13 @@ use utoipa::openapi::{
 };
 use utoipa::{OpenApi as _, PartialSchema, ToSchema};
 use utoipa_axum::router::{OpenApiRouter, UtoipaMethodRouter};
+use warlock_bridge::problem::{MEDIA_TYPE, invalid};
 
 use super::{OWN, VERSION, join};
 use crate::parameters::{Kind, Parameter};
-use crate::problem::{MEDIA_TYPE, invalid};
 use crate::routes::{command, keys, listing, locks, nodes, sessions};
 use crate::sockets::{Merger, Voters};
-use crate::{Budget, Gateway, Node, Peer, auth, feeds, server, sockets};
+use crate::{Budget, Gateway, Node, Peer, feeds, logins, server, sockets};
 
 const SUMMARY: &str = "Keys, locks, sessions, commands and feeds of a Warlock cluster. Any node \
     takes any request. 2xx means that the request was executed, 4xx and 503 that it was not, and \
@@ -100,7 +100,7 @@ fn the_file_describes_the_handlers() {
         nodes::description(),
         feeds::description(),
         sockets::description(),
-        auth::routes::description(),
+        logins::description(),
     ];
     let events =
         OpenApiRouter::default().merge(OpenApiRouter::with_openapi(feeds::Events::openapi()));

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use warlock_bridge::link::Command;
+use warlock_bridge::problem::Problem;
 use warlock_errors::HttpError;
 
 use crate::limits::{MEMBER_BYTES_MAX, NAME_BYTES_MAX, OPERATIONS_MAX};
-use crate::link::Command;
 use crate::parameters::ID_MAX;
-use crate::problem::Problem;
 use crate::sockets::socket::malformed;
 
 #[derive(Deserialize)]

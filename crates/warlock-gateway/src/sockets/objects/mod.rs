@@ -8,14 +8,14 @@ use std::convert::Infallible;
 
 use axum::http::StatusCode;
 use bytes::Bytes;
+use warlock_bridge::link::{Access, Command, Interest, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, expected_serial};
 
 use self::incoming::{Batch, Incoming};
 use self::outgoing::Outgoing;
 use super::socket::{End, Socket, Turn, malformed, parse};
 use crate::limits::{NAME_BYTES_MAX, NAMES_MAX};
-use crate::link::{Access, Command, Interest, Reply};
-use crate::problem::Problem;
 
 /// How often a set is tagged and read, if other commands keep replacing it.
 const READ_ATTEMPTS: usize = 8;
@@ -36,7 +36,7 @@ pub(super) async fn serve(mut socket: Socket) {
 
 async fn run(socket: &mut Socket) -> Result<Infallible, End> {
     let greeting = socket.caller.read(Command::new("SHARED.HELLO")).await?;
-    let is_app = socket.caller.pool().identity().login.app.is_some();
+    let is_app = socket.caller.is_app();
     let welcome = Outgoing::welcome(&greeting, is_app);
     socket.send_json(&welcome.ok_or_else(|| Problem::unexpected("SHARED.HELLO"))?).await?;
     let interest = socket.caller.pool().interest()?;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::Serialize;
+use warlock_bridge::link::Reply;
 
 use crate::limits::OBJECT_PERIOD;
-use crate::link::Reply;
 use crate::parameters::ID_MAX;
 use crate::text::Text;
 

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
 use bytes::Bytes;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::link::{Access, Command, Interest};
+use warlock_bridge::problem::Problem;
 use warlock_errors::ErrorCode;
 
 use super::protocol::State;
-use crate::auth::Caller;
 use crate::limits::{AWARENESS_KNOWN_MAX, AWARENESS_OWN_MAX};
-use crate::link::{Access, Command, Interest};
-use crate::problem::Problem;
 
 pub(super) struct Awareness {
     channel: Bytes,

@@ -10,14 +10,14 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use tokio::time::Instant;
+use warlock_bridge::auth::Caller;
+use warlock_bridge::budget::{Purpose, Reservation};
+use warlock_bridge::link::{Access, Command, Interest, Reply};
+use warlock_bridge::problem::Problem;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::worker::Merger;
-use crate::auth::Caller;
-use crate::budget::{Purpose, Reservation};
 use crate::limits::{DOCUMENT_BYTES_MAX, MERGE_TIME_MAX, STORED_BYTES_MAX, UNCOMPACTED_BYTES};
-use crate::link::{Access, Command, Interest, Reply};
-use crate::problem::Problem;
 use crate::sockets::tail::{Entry, Page, Tail};
 
 const UPDATE: &[u8] = b"update";

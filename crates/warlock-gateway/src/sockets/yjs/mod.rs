@@ -19,6 +19,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::Data;
+use warlock_bridge::budget::{Purpose, Reservation};
+use warlock_bridge::link::{Interest, News};
+use warlock_bridge::problem::Problem;
 
 use self::awareness::Awareness;
 use self::delivery::Delivery;
@@ -27,10 +30,7 @@ use self::protocol::{Incoming, Outgoing};
 use self::update::{StateVector, Summary};
 pub use self::worker::{Merger, WorkerCommand, work};
 use super::socket::{End, Socket, Turn, malformed};
-use crate::budget::{Purpose, Reservation};
 use crate::limits::DOCUMENT_BYTES_MAX;
-use crate::link::{Interest, News};
-use crate::problem::Problem;
 
 /// Messages that are handled before their updates are stored together, and their bytes.
 const BATCH_MAX: usize = 256;

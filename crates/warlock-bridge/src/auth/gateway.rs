@@ -47,7 +47,8 @@ impl Gateway {
         }))
     }
 
-    pub(crate) fn node(&self) -> &dyn Node {
+    /// The node that it runs in.
+    pub fn node(&self) -> &dyn Node {
         self.0.links.node()
     }
 }

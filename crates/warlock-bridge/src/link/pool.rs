@@ -46,7 +46,7 @@ pub(crate) struct Links {
 }
 
 /// The connections of one identity.
-pub(crate) struct Pool {
+pub struct Pool {
     links: Arc<Links>,
     identity: Identity,
     /// That of the first client. It is only shown.
@@ -56,7 +56,7 @@ pub(crate) struct Pool {
 }
 
 /// A connection for one holder. To drop it closes it, which ends a wait.
-pub(crate) struct Exclusive {
+pub struct Exclusive {
     pool: Arc<Pool>,
     connection: Option<Connection>,
     _place: OwnedSemaphorePermit,
@@ -187,7 +187,7 @@ impl Links {
 
 impl Pool {
     /// Sends commands that do not wait, and leave the state of their connection as it was.
-    pub(crate) async fn send(
+    pub async fn send(
         self: &Arc<Self>,
         access: Access,
         commands: &[Command],
@@ -254,13 +254,14 @@ impl Pool {
         result.map_err(Problem::of_script)
     }
 
-    pub(crate) fn exclusive(self: &Arc<Self>) -> Result<Exclusive, Problem> {
+    /// A connection for one holder, if there is room for it.
+    pub fn exclusive(self: &Arc<Self>) -> Result<Exclusive, Problem> {
         let place = self.links.exclusive_place()?;
         Ok(Exclusive { pool: Arc::clone(self), connection: None, _place: place })
     }
 
     /// A new share of the connection on which clients with this login hear of changes.
-    pub(crate) fn interest(self: &Arc<Self>) -> Result<Interest, Problem> {
+    pub fn interest(self: &Arc<Self>) -> Result<Interest, Problem> {
         let (listeners, key) = (&self.links.listeners, self.identity.standing());
         let listener = match listeners.find(&key).filter(|it| it.is_open()) {
             Some(listener) => listener,
@@ -286,11 +287,13 @@ impl Pool {
         Ok(self.links.open(&self.identity, self.port, true).await?.1)
     }
 
-    pub(crate) const fn identity(&self) -> &Identity {
+    /// Whom its connections speak for.
+    pub const fn identity(&self) -> &Identity {
         &self.identity
     }
 
-    pub(crate) fn budget(&self) -> &Arc<Budget> {
+    /// The memory that its replies count against.
+    pub fn budget(&self) -> &Arc<Budget> {
         &self.links.budget
     }
 
@@ -312,7 +315,7 @@ impl Pool {
 
 impl Exclusive {
     /// Sends commands that may wait.
-    pub(crate) async fn send(
+    pub async fn send(
         &mut self,
         access: Access,
         commands: &[Command],
@@ -325,14 +328,14 @@ impl Exclusive {
 
     /// Sends a read that waits for later writes. Its login may end meanwhile, so the reply counts
     /// only if the node still answers the next command.
-    pub(crate) async fn watch(&mut self, read: Command) -> Result<Reply, Problem> {
+    pub async fn watch(&mut self, read: Command) -> Result<Reply, Problem> {
         let check = self.pool.identity.login.can_end_alone().then(|| Command::new("HELLO"));
         let commands = Vec::from_iter([read].into_iter().chain(check));
         Ok(self.send(Access::Read, &commands).await?.swap_remove(0))
     }
 
     /// Sends a command after which the node pushes, and keeps the pushes from its reply on.
-    pub(crate) async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
+    pub async fn subscribe(&mut self, command: Command) -> Result<(), Problem> {
         let mut connection = self.pool.connect().await?;
         connection.listen(PUSH_BYTES_MAX);
         let outcome = connection.exchange(Request::new(Access::Read, &[command])).await;
@@ -343,7 +346,7 @@ impl Exclusive {
     }
 
     /// The next of those pushes; none once the node has closed the connection.
-    pub(crate) async fn pushes(&mut self) -> Vec<Reply> {
+    pub async fn pushes(&mut self) -> Vec<Reply> {
         match &mut self.connection {
             Some(connection) => connection.pushes().await,
             None => Vec::new(),

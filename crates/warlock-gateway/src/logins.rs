@@ -1,6 +1,5 @@
 //! The routes that hand out and end tokens.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
@@ -11,16 +10,11 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::Serialize;
-use warlock_errors::{ErrorCode, HttpError};
+use warlock_bridge::auth::{Caller, Gateway, peer};
+use warlock_bridge::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
+use warlock_bridge::problem::Problem;
 
-use super::caller::{Caller, peer, pin, verify};
-use super::gateway::Gateway;
-use super::header::{Shown, password, require_privacy};
-use super::passes::Purpose;
-use crate::limits::{TICKET_TTL, TOKEN_TTL, TOKEN_TTL_MAX};
-use crate::link::Login;
 use crate::parameters::{Given, Kind, Parameter};
-use crate::problem::Problem;
 
 const LOGIN: &[Parameter] = &[
     Parameter {
@@ -74,44 +68,18 @@ async fn log_in(
     parts: Parts,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    let (given, peer) = (Given::parse(LOGIN, &parts.uri, &body)?, peer(&parts)?);
+    let given = Given::parse(LOGIN, &parts.uri, &body)?;
     let ttl = given.number("ttl").map_or(TOKEN_TTL, Duration::from_millis);
-    let nobody = || {
-        let detail = "a token needs a password, or a client certificate that names a user";
-        Problem::new(ErrorCode::NoAuth, detail)
-    };
-    let shown = Shown::parse(&parts.headers, peer)?;
-    let password = match (given.text("user"), given.text("password"), shown) {
-        (user, Some(secret), _) => {
-            require_privacy(peer)?;
-            Some(password(user.unwrap_or_default(), secret)?)
-        }
-        (None, None, Shown::Password(password)) => Some(password),
-        (None, None, Shown::Nothing) if peer.certificate.is_some() => None,
-        _ => return Err(nobody()),
-    };
-    let certificate = peer.certificate.clone();
-    let login = Arc::new(Login { password, certificate, ..Login::default() });
-    let user = verify(&gateway, peer, &login).await?;
-    if login.password.is_none() && user.is_anonymous() {
-        return Err(nobody());
-    }
-    let name = user.name.clone();
-    let token = gateway.issue(Purpose::Token, peer, (pin(&login, user), None), ttl).await?;
-    Ok(secret(Token { token, user: name, expires_in: ttl.as_secs() }))
+    let (name, password) = (given.text("user"), given.text("password"));
+    let (token, user) = gateway.log_in(&parts, name, password, ttl).await?;
+    Ok(secret(Token { token, user, expires_in: ttl.as_secs() }))
 }
 
 /// End the bearer token of this request
 #[cfg_attr(test, utoipa::path(delete, path = "/v1/login", tag = "logins",
     responses((status = NO_CONTENT, description = "The token has ended"))))]
-async fn log_out(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    parts: Parts,
-) -> Result<StatusCode, Problem> {
-    let detail = "send the token to end, as `Authorization: Bearer TOKEN`";
-    let token = caller.token.ok_or_else(|| Problem::new(HttpError::InvalidToken, detail))?;
-    gateway.end_token(&token, peer(&parts)?).await?;
+async fn log_out(caller: Caller, parts: Parts) -> Result<StatusCode, Problem> {
+    caller.log_out(peer(&parts)?).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -120,13 +88,8 @@ async fn log_out(
 /// A browser's `EventSource` cannot send a header. The ticket works once, and for no other request.
 #[cfg_attr(test, utoipa::path(post, path = "/v1/tickets", tag = "logins",
     responses((status = OK, description = "The ticket", body = Ticket))))]
-async fn issue_ticket(
-    State(gateway): State<Gateway>,
-    caller: Caller,
-    parts: Parts,
-) -> Result<Response, Problem> {
-    let granted = (caller.pinned().await?, caller.token);
-    let ticket = gateway.issue(Purpose::Ticket, peer(&parts)?, granted, TICKET_TTL).await?;
+async fn issue_ticket(caller: Caller, parts: Parts) -> Result<Response, Problem> {
+    let ticket = caller.issue_ticket(peer(&parts)?).await?;
     Ok(secret(Ticket { ticket, expires_in: TICKET_TTL.as_secs() }))
 }
 

@@ -1,9 +1,9 @@
 //! The header `Authorization`.
 
-use axum::http::HeaderMap;
-use axum::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
+use http::HeaderMap;
+use http::header::AUTHORIZATION;
 use warlock_errors::{ErrorCode, HttpError};
 
 use crate::limits::CREDENTIAL_BYTES_MAX;

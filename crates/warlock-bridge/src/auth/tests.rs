@@ -4,17 +4,18 @@ use std::io;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
-use axum::extract::FromRequestParts;
-use axum::http::Request;
-use axum::http::request::Parts;
+use axum_core::extract::FromRequestParts;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use http::Request;
+use http::request::Parts;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::yield_now;
 
 use super::*;
-use crate::limits::{CREDENTIAL_BYTES_MAX, LOGINS_PER_ADDRESS_MAX, LOGINS_PER_NAME_MAX};
+use crate::budget::Budget;
+use crate::limits::{CREDENTIAL_BYTES_MAX, LINKS_MAX, LOGINS_PER_ADDRESS_MAX, LOGINS_PER_NAME_MAX};
 use crate::link::{Node, Peer};
 use crate::problem::Problem;
 
@@ -49,7 +50,7 @@ async fn greet(mut stream: tokio::net::UnixStream, greetings: Arc<Mutex<Vec<Stri
 fn gateway() -> (Gateway, Arc<Mutex<Vec<String>>>) {
     let node = Doorman::default();
     let greetings = Arc::clone(&node.0);
-    (Gateway::new(Arc::new(node), crate::limits::LINKS_MAX, crate::Budget::new(1 << 20)), greetings)
+    (Gateway::new(Arc::new(node), LINKS_MAX, Budget::new(1 << 20)), greetings)
 }
 
 fn basic(pair: &str) -> String {

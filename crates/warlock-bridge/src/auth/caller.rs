@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, future};
 
-use axum::extract::FromRequestParts;
-use axum::http::request::Parts;
+use axum_core::extract::FromRequestParts;
+use http::request::Parts;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -17,25 +17,12 @@ use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
 use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX, STREAMS_MAX};
 use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
-use crate::parameters::{Given, Kind, Parameter};
 use crate::problem::Problem;
-
-pub(crate) const TICKET: Parameter = Parameter {
-    name: "ticket",
-    kind: Kind::Text,
-    help: "A ticket from POST /v1/tickets, in place of Authorization",
-};
-
-pub(crate) const DATABASE: Parameter = Parameter {
-    name: "db",
-    kind: Kind::Index(15),
-    help: "The number of the database. The default is 0.",
-};
 
 /// Whoever has sent a request. The node judges each of its commands.
 #[derive(Clone)]
 pub struct Caller {
-    gateway: Gateway,
+    pub(super) gateway: Gateway,
     pub(super) pool: Arc<Pool>,
     pub(super) token: Option<Arc<Grant>>,
     visit: Option<Visit>,
@@ -54,11 +41,13 @@ pub struct Visit {
 }
 
 impl Visit {
-    pub(crate) fn is_open_ended(&self) -> bool {
+    /// Whether the present request lasts for as long as its client is there.
+    pub fn is_open_ended(&self) -> bool {
         self.is_open_ended.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_open_ended(&self, is: bool) {
+    /// Sets [`Self::is_open_ended`].
+    pub fn set_open_ended(&self, is: bool) {
         self.is_open_ended.store(is, Ordering::Relaxed);
     }
 }
@@ -104,7 +93,7 @@ impl Caller {
     }
 
     /// The same for commands that do not block, but may take long.
-    pub(crate) async fn send_alone(
+    pub async fn send_alone(
         &self,
         access: Access,
         commands: Vec<Command>,
@@ -114,7 +103,7 @@ impl Caller {
     }
 
     /// Whether the command with this name runs no script and changes nothing.
-    pub(crate) fn only_reads(&self, name: &[u8]) -> bool {
+    pub fn only_reads(&self, name: &[u8]) -> bool {
         self.gateway.node().only_reads(name)
     }
 
@@ -129,6 +118,12 @@ impl Caller {
         arguments: &[&[u8]],
     ) -> Result<Reply, Problem> {
         self.noted(self.pool.eval(script, keys, arguments).await)
+    }
+
+    /// Whether it acts as an app.
+    #[must_use]
+    pub fn is_app(&self) -> bool {
+        self.pool.identity().login.app.is_some()
     }
 
     /// Whether it has shown no password, certificate or token.
@@ -146,34 +141,28 @@ impl Caller {
         invalid_token()
     }
 
-    /// Its login, bound to the user that the node now takes it for.
-    pub(super) async fn pinned(&self) -> Result<Arc<Login>, Problem> {
-        let user = self.noted(self.pool.user().await)?;
-        Ok(pin(&self.pool.identity().login, user))
-    }
-
-    /// The user of an event stream or a WebSocket, which may log in with a [`TICKET`].
-    pub(crate) async fn of_stream(
+    /// The user of an event stream or a WebSocket, which may log in with a ticket.
+    pub async fn of_stream(
         gateway: &Gateway,
         parts: &mut Parts,
-        given: &Given,
+        ticket: Option<&[u8]>,
     ) -> Result<Self, Problem> {
-        match given.text(TICKET.name).filter(|_| peer(parts).is_ok_and(|it| it.app.is_none())) {
+        match ticket.filter(|_| peer(parts).is_ok_and(|it| it.app.is_none())) {
             Some(ticket) => Self::by_ticket(gateway, peer(parts)?, ticket).await,
             None => Self::from_request_parts(parts, gateway).await,
         }
     }
 
-    /// The same caller, whose commands go to the [`DATABASE`] that is `given`.
-    pub(crate) fn in_database(mut self, given: &Given) -> Self {
-        if let Some(database) = given.number(DATABASE.name).filter(|it| *it > 0) {
+    /// The same caller, whose commands go to `database`, if there is one.
+    pub fn in_database(mut self, database: Option<u64>) -> Self {
+        if let Some(database) = database.filter(|it| *it > 0) {
             self.pool = self.pool.of_database(database);
         }
         self
     }
 
     /// A place for one more event stream or WebSocket.
-    pub(crate) fn stream_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
+    pub fn stream_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
         let place = Arc::clone(&self.gateway.0.streams).try_acquire_owned();
         place.map_err(|_| Problem::busy(STREAMS_MAX, "event streams and WebSockets"))
     }
@@ -193,7 +182,7 @@ impl Caller {
     }
 
     /// Its connections. Pass what they return through [`Self::noted`].
-    pub(crate) const fn pool(&self) -> &Arc<Pool> {
+    pub const fn pool(&self) -> &Arc<Pool> {
         &self.pool
     }
 
@@ -208,7 +197,7 @@ impl Caller {
     }
 
     /// Ends a token that the node has refused, so that it does not return with its password.
-    pub(crate) fn noted<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
+    pub fn noted<T>(&self, result: Result<T, Problem>) -> Result<T, Problem> {
         if let (Err(problem), Some(token)) = (&result, &self.token)
             && problem.is(HttpError::InvalidToken)
         {
@@ -302,7 +291,8 @@ pub(super) fn pin(login: &Login, user: User) -> Arc<Login> {
     Arc::new(Login { password, certificate, app, bearer, lasting_bearer, user: Some(user) })
 }
 
-pub(crate) fn peer(parts: &Parts) -> Result<&Peer, Problem> {
+/// The client of a request, which the server has put among its extensions.
+pub fn peer(parts: &Parts) -> Result<&Peer, Problem> {
     let missing = || Problem::new(HttpError::Internal, "the request has no peer");
     parts.extensions.get().ok_or_else(missing)
 }

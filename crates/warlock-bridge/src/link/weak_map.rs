@@ -7,11 +7,11 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 
 /// Its size stays proportional to the most values that were alive at a time.
-pub(crate) struct WeakMap<K, V>(Mutex<HashMap<K, Weak<V>>>);
+pub struct WeakMap<K, V>(Mutex<HashMap<K, Weak<V>>>);
 
 impl<K: Eq + Hash, V> WeakMap<K, V> {
     /// Shares `value` in place of any other with this key.
-    pub(crate) fn insert(&self, key: K, value: V) -> Arc<V> {
+    pub fn insert(&self, key: K, value: V) -> Arc<V> {
         let (mut all, value) = (self.0.lock(), Arc::new(value));
         if all.len() == all.capacity() {
             all.retain(|_, value| value.strong_count() > 0);
@@ -24,7 +24,8 @@ impl<K: Eq + Hash, V> WeakMap<K, V> {
         value
     }
 
-    pub(crate) fn find(&self, key: &K) -> Option<Arc<V>> {
+    /// The value with this key, while somebody holds it.
+    pub fn find(&self, key: &K) -> Option<Arc<V>> {
         self.0.lock().get(key)?.upgrade()
     }
 }

@@ -5,9 +5,9 @@
 
 use std::borrow::Cow;
 
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
-use axum::http::{HeaderName, HeaderValue, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum_core::response::{IntoResponse, Response};
+use http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use http::{HeaderName, HeaderValue, StatusCode};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use warlock_errors::texts::DENIED_IN_SCRIPT;
@@ -139,18 +139,18 @@ impl Problem {
     }
 
     /// The gateway has `limit` of `what`, and takes no more.
-    pub(crate) fn busy(limit: usize, what: &str) -> Self {
+    pub fn busy(limit: usize, what: &str) -> Self {
         Self::new(HttpError::GatewayBusy, format!("the gateway is at its limit of {limit} {what}"))
     }
 
     /// The request was not executed, for lack of memory.
-    pub(crate) fn no_memory(shortage: Shortage) -> Self {
+    pub fn no_memory(shortage: Shortage) -> Self {
         let (Shortage::Temporary(limit) | Shortage::Permanent(limit)) = shortage;
         Self::busy(limit, "bytes for large transfers, which follows client.memory_max")
     }
 
     /// The reply to a request was dropped, for lack of memory.
-    pub(crate) fn no_memory_for_reply(shortage: Shortage, purpose: Purpose) -> Self {
+    pub fn no_memory_for_reply(shortage: Shortage, purpose: Purpose) -> Self {
         match (purpose, shortage) {
             (Purpose::Read, Shortage::Temporary(_)) => Self::no_memory(shortage),
             (Purpose::Read, Shortage::Permanent(limit)) => Self::new(
@@ -201,7 +201,7 @@ impl Problem {
     }
 
     /// The same for a script that has changed nothing: a right that it lacked is the caller's.
-    pub(crate) fn of_script(self) -> Self {
+    pub fn of_script(self) -> Self {
         let (_, start, _) = split_reply(DENIED_IN_SCRIPT);
         let Some(denial) = self.detail.strip_prefix(start) else { return self };
         Self::new(ErrorCode::NoPerm, denial.rsplit_once(" script: ").map_or(denial, |it| it.0))
@@ -273,7 +273,7 @@ impl IntoResponse for Problem {
 }
 
 /// A mistake in the path or the parameters of a request.
-pub(crate) fn invalid(detail: impl Into<String>) -> Problem {
+pub fn invalid(detail: impl Into<String>) -> Problem {
     Problem::new(HttpError::InvalidRequest, detail)
 }
 

@@ -1,12 +1,16 @@
-//! Logins for the clients of another protocol, whose requests do not pass the gateway's server.
+//! Logs clients in and out, for the gateway's routes and for other protocols.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::caller::{Caller, invalid_token, pin, verify};
+use http::request::Parts;
+use warlock_errors::{ErrorCode, HttpError};
+
+use super::caller::{Caller, invalid_token, peer, pin, verify};
 use super::gateway::Gateway;
-use super::header::password;
+use super::header::{Shown, password, require_privacy};
 use super::passes::Purpose;
-use crate::limits::TOKEN_TTL;
+use crate::limits::{TICKET_TTL, TOKEN_TTL};
 use crate::link::{Command, Exclusive, Identity, Login, Peer};
 use crate::problem::Problem;
 
@@ -18,6 +22,41 @@ pub struct LoginKey(Identity);
 pub struct Subscription(Exclusive);
 
 impl Gateway {
+    /// Makes a token for a request, whose body may have a `name` and a `secret`. Returns the token
+    /// and the name of its user.
+    pub async fn log_in(
+        &self,
+        parts: &Parts,
+        name: Option<&[u8]>,
+        secret: Option<&[u8]>,
+        ttl: Duration,
+    ) -> Result<(String, String), Problem> {
+        let peer = peer(parts)?;
+        let nobody = || {
+            let detail = "a token needs a password, or a client certificate that names a user";
+            Problem::new(ErrorCode::NoAuth, detail)
+        };
+        let shown = Shown::parse(&parts.headers, peer)?;
+        let password = match (name, secret, shown) {
+            (user, Some(secret), _) => {
+                require_privacy(peer)?;
+                Some(password(user.unwrap_or_default(), secret)?)
+            }
+            (None, None, Shown::Password(password)) => Some(password),
+            (None, None, Shown::Nothing) if peer.certificate.is_some() => None,
+            _ => return Err(nobody()),
+        };
+        let certificate = peer.certificate.clone();
+        let login = Arc::new(Login { password, certificate, ..Login::default() });
+        let user = verify(self, peer, &login).await?;
+        if login.password.is_none() && user.is_anonymous() {
+            return Err(nobody());
+        }
+        let name = user.name.clone();
+        let token = self.issue(Purpose::Token, peer, (pin(&login, user), None), ttl).await?;
+        Ok((token, name))
+    }
+
     /// Has the node judge a password, and makes a token that every node honours. As on the client
     /// port, the password needs TLS only if the cluster requires that.
     ///
@@ -36,6 +75,20 @@ impl Gateway {
 }
 
 impl Caller {
+    /// Ends the token that it has shown.
+    pub async fn log_out(&self, peer: &Peer) -> Result<(), Problem> {
+        let detail = "send the token to end, as `Authorization: Bearer TOKEN`";
+        let missing = || Problem::new(HttpError::InvalidToken, detail);
+        self.gateway.end_token(self.token.as_ref().ok_or_else(missing)?, peer).await
+    }
+
+    /// Makes a ticket for the user that the node now takes it for.
+    pub async fn issue_ticket(&self, peer: &Peer) -> Result<String, Problem> {
+        let user = self.noted(self.pool.user().await)?;
+        let granted = (pin(&self.pool.identity().login, user), self.token.clone());
+        self.gateway.issue(Purpose::Ticket, peer, granted, TICKET_TTL).await
+    }
+
     /// The user of a client's certificate, or user 0.
     #[must_use]
     pub fn of_peer(gateway: &Gateway, peer: &Peer) -> Self {

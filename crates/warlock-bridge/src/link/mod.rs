@@ -16,12 +16,13 @@ use std::io;
 use std::os::unix::net::UnixStream;
 
 pub use command::{Access, Command, Script};
-pub use identity::{App, AppPort, CertificateNames, Peer};
-pub(crate) use identity::{Identity, Login, Password, User};
-pub(crate) use listener::{Interest, News};
-pub(crate) use pool::{Exclusive, Links, Pool};
+pub use identity::{App, AppPort, CertificateNames, Identity, Peer};
+pub(crate) use identity::{Login, Password, User};
+pub use listener::{Interest, News};
+pub(crate) use pool::Links;
+pub use pool::{Exclusive, Pool};
 pub use reply::Reply;
-pub(crate) use weak_map::WeakMap;
+pub use weak_map::WeakMap;
 
 /// The node that the gateway runs in.
 pub trait Node: Send + Sync + 'static {

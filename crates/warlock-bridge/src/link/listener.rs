@@ -47,16 +47,16 @@ struct Inbox {
 
 /// What has happened since a socket last looked.
 #[derive(Default)]
-pub(crate) struct News {
+pub struct News {
     /// The keys that may have changed.
-    pub(crate) keys: BTreeSet<Bytes>,
+    pub keys: BTreeSet<Bytes>,
     /// Channels and their messages, in order.
-    pub(crate) messages: Vec<(Bytes, Bytes)>,
+    pub messages: Vec<(Bytes, Bytes)>,
     bytes: usize,
 }
 
 /// The keys and channels of one socket.
-pub(crate) struct Interest {
+pub struct Interest {
     listener: Arc<Listener>,
     inbox: Arc<Inbox>,
     keys: BTreeSet<Bytes>,
@@ -185,11 +185,7 @@ impl Interest {
     }
 
     /// Sends commands that read `key`, whose next change will then be news.
-    pub(crate) async fn read(
-        &mut self,
-        key: &Bytes,
-        commands: &[Command],
-    ) -> Result<Vec<Reply>, Problem> {
+    pub async fn read(&mut self, key: &Bytes, commands: &[Command]) -> Result<Vec<Reply>, Problem> {
         if self.keys.insert(key.clone()) {
             self.enter(&mut self.listener.audience.lock().of_keys, key);
         }
@@ -197,31 +193,34 @@ impl Interest {
     }
 
     /// Makes `key` news, so that the socket reads on after it has looked at its other work.
-    pub(crate) fn revisit(&self, key: &Bytes) {
+    pub fn revisit(&self, key: &Bytes) {
         self.inbox.add(|news| _ = news.keys.insert(key.clone()));
     }
 
-    pub(crate) fn forget(&mut self, key: &Bytes) {
+    /// Ends the news of `key`.
+    pub fn forget(&mut self, key: &Bytes) {
         self.keys.remove(key);
         self.leave(&mut self.listener.audience.lock().of_keys, key);
     }
 
     /// Returns when every later message of `channel` will be news.
-    pub(crate) async fn subscribe(&mut self, channel: &Bytes) -> Result<(), Problem> {
+    pub async fn subscribe(&mut self, channel: &Bytes) -> Result<(), Problem> {
         self.channels.insert(channel.clone());
         self.enter(&mut self.listener.audience.lock().of_channels, channel);
         let replies = self.listener.send(&[Command::new("SUBSCRIBE").arg(channel)]).await?;
         replies.into_iter().try_for_each(|reply| reply.into_result().map(drop))
     }
 
-    pub(crate) fn unsubscribe(&mut self, channel: &Bytes) {
+    /// Ends the news of `channel`.
+    pub fn unsubscribe(&mut self, channel: &Bytes) {
         self.channels.remove(channel);
         if self.leave(&mut self.listener.audience.lock().of_channels, channel) {
             tokio::spawn(self.listener.send(&[Command::new("UNSUBSCRIBE").arg(channel)]));
         }
     }
 
-    pub(crate) fn channels(&self) -> &BTreeSet<Bytes> {
+    /// The channels that it is subscribed to.
+    pub fn channels(&self) -> &BTreeSet<Bytes> {
         &self.channels
     }
 
@@ -229,7 +228,7 @@ impl Interest {
     ///
     /// # Errors
     /// Some news was missed.
-    pub(crate) async fn news(&self) -> Result<News, Problem> {
+    pub async fn news(&self) -> Result<News, Problem> {
         tokio::select! {
             biased;
             () = self.inbox.bell.notified() => {}

@@ -4,14 +4,12 @@ mod caller;
 mod gates;
 mod gateway;
 mod header;
+mod logins;
 mod passes;
-mod protocols;
-pub(crate) mod routes;
 #[cfg(test)]
 mod tests;
 mod tokens;
 
-pub use caller::{Caller, Visit};
-pub(crate) use caller::{DATABASE, TICKET, peer};
+pub use caller::{Caller, Visit, peer};
 pub use gateway::Gateway;
-pub use protocols::{LoginKey, Subscription};
+pub use logins::{LoginKey, Subscription};

@@ -22,14 +22,14 @@ pub struct Budget {
 }
 
 /// Bytes of a [`Budget`], until it is dropped.
-pub(crate) struct Reservation {
+pub struct Reservation {
     budget: Arc<Budget>,
     bytes: usize,
 }
 
 /// What memory is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub enum Purpose {
     /// The reply to a read, which can be repeated. Large ones leave a quarter to other purposes.
     Read,
     /// Input, or a reply that would be lost.
@@ -38,7 +38,7 @@ pub(crate) enum Purpose {
 
 /// Why memory cannot be reserved, with the limit that applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Shortage {
+pub enum Shortage {
     /// Others hold it now.
     Temporary(usize),
     /// The amount alone is beyond the limit.
@@ -77,16 +77,18 @@ impl Budget {
         self.reserved.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn reclaim_by(&self, reclaim: impl Fn() -> bool + Send + Sync + 'static) {
+    /// Sets what closes a stalled connection when memory runs out, and tells whether it did.
+    pub fn reclaim_by(&self, reclaim: impl Fn() -> bool + Send + Sync + 'static) {
         self.reclaim.get_or_init(|| Box::new(reclaim));
     }
 
     /// A reservation of no bytes yet.
-    pub(crate) fn reservation(self: &Arc<Self>) -> Reservation {
+    pub fn reservation(self: &Arc<Self>) -> Reservation {
         Reservation { budget: Arc::clone(self), bytes: 0 }
     }
 
-    pub(crate) fn reserve(
+    /// A reservation of `bytes`, if there is room.
+    pub fn reserve(
         self: &Arc<Self>,
         bytes: usize,
         purpose: Purpose,
@@ -97,7 +99,7 @@ impl Budget {
 
     /// The JSON of `value`, with room for one more byte. It can be six times as long as the bytes
     /// that it stands for, so it is measured first. The caller must count it before it waits.
-    pub(crate) fn encode(
+    pub fn encode(
         self: &Arc<Self>,
         value: &impl Serialize,
         purpose: Purpose,
@@ -120,7 +122,7 @@ impl Reservation {
     }
 
     /// Makes it at least `bytes`, if the budget has room.
-    pub(crate) fn grow_to(&mut self, bytes: usize, purpose: Purpose) -> Result<(), Shortage> {
+    pub fn grow_to(&mut self, bytes: usize, purpose: Purpose) -> Result<(), Shortage> {
         if bytes <= self.bytes.max(UNCOUNTED_BYTES) {
             return Ok(());
         }
@@ -140,14 +142,14 @@ impl Reservation {
     }
 
     /// Makes it `bytes`, with or without room, for memory that is allocated already.
-    pub(crate) fn set(&mut self, bytes: usize) {
+    pub fn set(&mut self, bytes: usize) {
         self.budget.reserved.fetch_add(bytes, Ordering::Relaxed);
         self.budget.reserved.fetch_sub(self.bytes, Ordering::Relaxed);
         self.bytes = bytes;
     }
 
     /// Moves its bytes, if there are any, to a reservation of their own.
-    pub(crate) fn take(&mut self) -> Option<Self> {
+    pub fn take(&mut self) -> Option<Self> {
         (self.bytes > 0).then(|| std::mem::replace(self, self.budget.reservation()))
     }
 }

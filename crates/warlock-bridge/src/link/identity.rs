@@ -57,7 +57,7 @@ pub struct CertificateNames {
 
 /// All that the node's verdicts on a request depend on. Equal identities share connections.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Identity {
+pub struct Identity {
     address: IpAddr,
     is_tls: bool,
     pub(crate) login: Arc<Login>,
@@ -117,7 +117,7 @@ impl Identity {
 
     /// The same for all identities that the node treats alike once they have logged in: of their
     /// address, only protected mode asks whether it is one of this machine.
-    pub(crate) fn standing(&self) -> Self {
+    pub fn standing(&self) -> Self {
         let is_local = self.address.is_loopback();
         let address = if is_local { Ipv4Addr::LOCALHOST } else { Ipv4Addr::UNSPECIFIED };
         Self { address: address.into(), ..self.clone() }

@@ -46,7 +46,7 @@ pub(super) struct Request {
 
 impl Access {
     /// What the memory for their replies is for.
-    pub(crate) const fn purpose(self) -> Purpose {
+    pub const fn purpose(self) -> Purpose {
         match self {
             Self::Read => Purpose::Read,
             Self::Write => Purpose::Other,

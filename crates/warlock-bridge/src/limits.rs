@@ -1,0 +1,86 @@
+//! The limits of links and logins (G5). A limit is the largest value that is still accepted.
+
+use std::time::Duration;
+
+const KIB: usize = 1024;
+const MIB: usize = 1024 * KIB;
+
+/// Bytes of a body, a reply or a message that the [`Budget`](crate::budget::Budget) does not count.
+pub const UNCOUNTED_BYTES: usize = 16 * KIB;
+
+/// Bytes of the reply to a read beyond which it may not use the last quarter of that budget.
+pub(crate) const LARGE_READ_BYTES: usize = MIB;
+
+/// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
+/// may serve a wait, seven eighths one request or one feed, and the rest is for short requests.
+pub const LINKS_MAX: usize = 2048;
+
+/// Shared connections of one caller, for reads and again for writes.
+pub(crate) const LANES_MAX: usize = 4;
+
+/// A shared connection whose oldest request has waited this long gets no more, if another can.
+pub(crate) const LANE_STALL: Duration = Duration::from_millis(50);
+
+/// A shared connection without requests is closed after this time.
+pub(crate) const LANE_IDLE_MAX: Duration = Duration::from_secs(30);
+
+/// How long a new connection waits for an idle one to make room.
+pub(crate) const EVICTION_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// Bytes of a request on a shared connection. A longer one gets a connection of its own.
+pub(crate) const SHARED_REQUEST_BYTES_MAX: usize = 64 * KIB;
+
+/// Bytes of all requests on shared connections that have no reply yet. It is at most half as much
+/// as the budget.
+pub(crate) const QUEUED_BYTES_MAX: usize = 128 * MIB;
+
+/// How often a request is sent, if the node closes connections without executing it.
+pub(crate) const ATTEMPTS_MAX: usize = 3;
+
+/// Memory for the replies to one request, in bytes: twice the longest value by default.
+pub const REPLY_BYTES_MAX: usize = 64 * MIB;
+
+/// Aggregates inside each other in a reply. Code that walks a reply may therefore recurse.
+pub const REPLY_DEPTH_MAX: usize = 64;
+
+/// Bytes of a user's name and password together.
+pub const CREDENTIAL_BYTES_MAX: usize = 8 * KIB;
+
+/// How long a password waits for its verdict.
+pub const LOGIN_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// How many times it waits that long while the node is behind all its clients.
+pub(crate) const LOGIN_WAITS_MAX: usize = 6;
+
+/// Passwords of one address that the node judges at a time: for one name, and for all names.
+pub(crate) const LOGINS_PER_NAME_MAX: usize = 8;
+pub(crate) const LOGINS_PER_ADDRESS_MAX: usize = 64;
+
+/// The life of a bearer token, unless the login asks for another.
+pub const TOKEN_TTL: Duration = Duration::from_secs(3600);
+
+/// The longest life of a bearer token.
+pub const TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
+
+/// The life of a ticket.
+pub const TICKET_TTL: Duration = Duration::from_secs(30);
+
+/// Tokens of one user, and again tickets. One more ends the oldest.
+pub const TOKENS_PER_USER_MAX: usize = 1024;
+
+/// Tokens of all users, and again tickets. More are refused.
+pub const TOKENS_MAX: usize = 65_536;
+
+/// Event streams and WebSockets. The rest of the HTTP connections is left for other requests.
+pub const STREAMS_MAX: usize = 8192;
+
+/// The memory of one change that `GET /v1/watch` passes on. A longer one is reported as a gap.
+pub(crate) const PUSH_BYTES_MAX: usize = 16 * KIB;
+
+/// Bytes of a message of signalling or awareness.
+pub const SIGNAL_BYTES_MAX: usize = 64 * KIB;
+
+/// Bytes of the published messages that wait for one WebSocket. Beyond them it ends.
+pub(crate) const INBOX_BYTES_MAX: usize = MIB;
+
+const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);
