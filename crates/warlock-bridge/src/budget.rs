@@ -117,6 +117,11 @@ impl Budget {
 }
 
 impl Reservation {
+    /// Its size in bytes.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn reply_max(&self) -> usize {
         self.budget.reply_max
     }

@@ -3,12 +3,11 @@
 use std::sync::atomic::AtomicU64;
 
 use warlock_bridge::link::Node;
-use warlock_bridge::listener::Encryption;
 
 use crate::messages::{Member, ResponseHeader};
 
 /// The node that the API runs in.
-pub trait Host: Node + Encryption + Cluster {}
+pub trait Host: Node + Cluster {}
 
 /// A node's view of its cluster.
 pub trait Cluster: Send + Sync + 'static {

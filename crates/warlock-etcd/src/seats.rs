@@ -3,14 +3,15 @@
 //! A connection may hold half of the memory that the others leave, so one that does not read
 //! cannot starve them. Once half of all memory is held, connections that have stalled are closed.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
+use warlock_bridge::budget::{Budget, Reservation};
+use warlock_bridge::listener::{Connection, Connections};
 
 use crate::limits::{CALLS_MAX, EVENTS_BYTES, STALL_TIME_MAX, UNCOUNTED_BYTES};
 use crate::status::{BUSY, Result};
@@ -36,46 +37,47 @@ pub(crate) struct Held {
     bytes: usize,
 }
 
-#[derive(Default)]
+/// Frees the place of a connection when its task ends in any way.
+struct Departure(Seat);
+
 struct Table {
     connections_max: usize,
-    bytes_max: usize,
-    uses: BTreeMap<u64, Use>,
-    last_number: u64,
+    connections: Connections<Use>,
     calls: usize,
-    bytes: usize,
+    budget: Arc<Budget>,
 }
 
 struct Use {
-    address: IpAddr,
     calls: usize,
-    bytes: usize,
+    memory: Reservation,
     has_called: bool,
     /// When it was opened, began to hold memory, or last gave something back.
     progressed: Instant,
-    eviction: Arc<Notify>,
 }
 
 impl Seats {
     pub(crate) fn new(connections_max: usize, bytes_max: usize) -> Self {
-        Self(Arc::new(Mutex::new(Table { connections_max, bytes_max, ..Table::default() })))
+        let (connections, budget) = (Connections::default(), Budget::new(bytes_max));
+        Self(Arc::new(Mutex::new(Table { connections_max, connections, calls: 0, budget })))
     }
 
-    /// A place for a new connection, and the signal at which that has to close.
-    pub(crate) fn admit(&self, address: IpAddr) -> Option<(Seat, Arc<Notify>)> {
+    /// Starts the task of a new connection. Returns whether there is a place for it.
+    pub(crate) fn admit<F>(&self, address: IpAddr, run: impl FnOnce(Seat) -> F) -> bool
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
         let mut table = self.0.lock();
-        if table.uses.len() >= table.connections_max {
-            let number = table.dispensable(address)?;
-            table.remove(number);
+        if table.connections.open().len() >= table.connections_max {
+            let Some(number) = table.dispensable(address) else { return false };
+            table.close(number);
         }
-        table.last_number += 1;
-        let (number, signal) = (table.last_number, Arc::new(Notify::new()));
-        let (progressed, eviction) = (Instant::now(), Arc::clone(&signal));
-        table.uses.insert(
-            number,
-            Use { address, calls: 0, bytes: 0, has_called: false, progressed, eviction },
-        );
-        Some((Seat { seats: self.clone(), number }, signal))
+        let (number, memory) = (table.connections.next_number(), table.budget.reservation());
+        let seat = Seat { seats: self.clone(), number };
+        let departure = Departure(seat.clone());
+        let task = tokio::spawn(run(seat).map(|()| drop(departure))).abort_handle();
+        let state = Use { calls: 0, memory, has_called: false, progressed: Instant::now() };
+        table.connections.insert(number, Connection { address, task, state });
+        true
     }
 
     pub(crate) fn calls(&self) -> usize {
@@ -84,18 +86,14 @@ impl Seats {
 }
 
 impl Seat {
-    pub(crate) fn leave(&self) {
-        self.seats.0.lock().remove(self.number);
-    }
-
     /// At the limit, a connection with over twice the calls of this one is closed.
     pub(crate) fn begin_call(&self) -> Result<Held> {
         let mut table = self.seats.0.lock();
         if table.calls >= CALLS_MAX {
-            let own = table.uses.get(&self.number).map_or(CALLS_MAX, |it| it.calls);
-            let busiest = table.uses.iter().max_by_key(|(_, it)| it.calls);
-            let number = *busiest.filter(|(_, it)| it.calls > 2 * (own + 1)).ok_or(BUSY)?.0;
-            table.remove(number);
+            let own = table.connections.state_mut(self.number).map_or(CALLS_MAX, |it| it.calls);
+            let busiest = table.uses().max_by_key(|(_, it)| it.calls);
+            let number = busiest.filter(|(_, it)| it.calls > 2 * (own + 1)).ok_or(BUSY)?.0;
+            table.close(number);
         }
         drop(table);
         Ok(self.add(1, 0))
@@ -124,12 +122,15 @@ impl Seat {
 
     fn add(&self, calls: usize, bytes: usize) -> Held {
         let table = &mut *self.seats.0.lock();
-        if let Some(own) = table.uses.get_mut(&self.number) {
-            if own.bytes == 0 && bytes > 0 {
-                own.progressed = Instant::now();
+        if let Some(own) = table.connections.state_mut(self.number) {
+            if bytes > 0 {
+                if own.memory.bytes() == 0 {
+                    own.progressed = Instant::now();
+                }
+                own.memory.set(own.memory.bytes() + bytes);
             }
-            (own.calls, own.bytes, own.has_called) = (own.calls + calls, own.bytes + bytes, true);
-            (table.calls, table.bytes) = (table.calls + calls, table.bytes + bytes);
+            (own.calls, table.calls, own.has_called) =
+                (own.calls + calls, table.calls + calls, true);
         }
         Held { seat: self.clone(), calls, bytes }
     }
@@ -138,13 +139,21 @@ impl Seat {
 impl Drop for Held {
     fn drop(&mut self) {
         let table = &mut *self.seat.seats.0.lock();
-        if let Some(own) = table.uses.get_mut(&self.seat.number) {
-            if self.bytes > 0 || own.bytes == 0 {
+        if let Some(own) = table.connections.state_mut(self.seat.number) {
+            if self.bytes > 0 || own.memory.bytes() == 0 {
                 own.progressed = Instant::now();
             }
-            (own.calls, own.bytes) = (own.calls - self.calls, own.bytes - self.bytes);
-            (table.calls, table.bytes) = (table.calls - self.calls, table.bytes - self.bytes);
+            if self.bytes > 0 {
+                own.memory.set(own.memory.bytes() - self.bytes);
+            }
+            (own.calls, table.calls) = (own.calls - self.calls, table.calls - self.calls);
         }
+    }
+}
+
+impl Drop for Departure {
+    fn drop(&mut self) {
+        self.0.seats.0.lock().close(self.0.number);
     }
 }
 
@@ -152,93 +161,123 @@ impl Table {
     /// The connection that gives way to a new one: an idle one, and first one that has never sent a
     /// request. Otherwise the newest of an address that has far more than the newcomer's.
     fn dispensable(&self, newcomer: IpAddr) -> Option<u64> {
-        let idle = self.uses.iter().filter(|(_, it)| it.calls == 0);
+        let idle = self.uses().filter(|(_, it)| it.calls == 0);
         if let Some((number, _)) = idle.min_by_key(|(_, it)| (it.has_called, it.progressed)) {
-            return Some(*number);
+            return Some(number);
         }
-        let mut counts = BTreeMap::<IpAddr, (usize, u64)>::new();
-        for (number, it) in &self.uses {
-            let (count, newest) = counts.entry(it.address).or_default();
-            (*count, *newest) = (*count + 1, *number);
-        }
-        let own = counts.get(&newcomer).map_or(0, |(count, _)| *count);
-        counts
-            .into_values()
-            .max()
-            .filter(|(count, _)| *count > 2 * (own + 1))
-            .map(|(_, newest)| newest)
+        let count = |address| self.connections.count_of(address);
+        let all = self.connections.open().iter().map(|(number, it)| (count(it.address), *number));
+        all.max().filter(|(most, _)| *most > 2 * (count(newcomer) + 1)).map(|(_, newest)| newest)
     }
 
     /// Returns whether a connection may hold `more` bytes.
     fn make_room(&mut self, number: u64, more: usize) -> bool {
-        while let Some(own) = self.uses.get(&number).map(|it| it.bytes) {
-            let left = self.bytes_max.saturating_sub(self.bytes - own);
+        while let Some(own) = self.connections.state_mut(number).map(|it| it.memory.bytes()) {
+            let (held, limit) = (self.budget.reserved(), self.budget.limit());
+            let left = limit.saturating_sub(held - own);
             if own + more <= if own == 0 { left } else { left / 2 } {
                 return true;
             }
             let now = Instant::now();
-            let has_stalled = |it: &Use| it.bytes > 0 && now - it.progressed >= STALL_TIME_MAX;
-            let stalled = self.uses.iter().filter(|(_, it)| has_stalled(it));
-            match stalled.max_by_key(|(_, it)| it.bytes) {
-                Some((&largest, _)) if self.bytes + more > self.bytes_max / 2 => {
-                    self.remove(largest);
-                }
+            let holders = self.uses().filter(|(_, it)| it.memory.bytes() > 0);
+            let stalled = holders.filter(|(_, it)| now - it.progressed >= STALL_TIME_MAX);
+            match stalled.max_by_key(|(_, it)| it.memory.bytes()) {
+                Some((largest, _)) if held + more > limit / 2 => self.close(largest),
                 Some(_) | None => break,
             }
         }
         false
     }
 
-    fn remove(&mut self, number: u64) {
-        if let Some(Use { calls, bytes, eviction, .. }) = self.uses.remove(&number) {
-            (self.calls, self.bytes) = (self.calls - calls, self.bytes - bytes);
-            eviction.notify_one();
+    fn close(&mut self, number: u64) {
+        if let Some(Connection { task, state, .. }) = self.connections.remove(number) {
+            self.calls -= state.calls;
+            task.abort();
         }
+    }
+
+    fn uses(&self) -> impl Iterator<Item = (u64, &Use)> {
+        self.connections.open().iter().map(|(number, it)| (*number, &it.state))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures_util::FutureExt;
+    use tokio::sync::oneshot;
 
     use super::*;
 
     const MIB: usize = 1 << 20;
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-    #[test]
-    fn a_new_connection_replaces_a_silent_one_before_a_busy_one() {
-        let seats = Seats::new(3, MIB);
-        let [busy, used, silent] = [(); 3].map(|()| seats.admit(HERE).unwrap());
-        let mut calls = vec![busy.0.begin_call().unwrap()];
-        drop(used.0.begin_call());
-        for (_, eviction) in [silent, used] {
-            calls.push(seats.admit(HERE).unwrap().0.begin_call().unwrap());
-            assert!(eviction.notified().now_or_never().is_some());
+    /// A connection whose task runs until it is closed, or until this is dropped.
+    struct Client(Seat, oneshot::Sender<()>);
+
+    impl Client {
+        fn of(seats: &Seats, address: IpAddr) -> Option<Self> {
+            let ((tx, rx), mut client) = (oneshot::channel(), None);
+            seats.admit(address, |seat| {
+                client = Some(Self(seat, tx));
+                rx.map(drop)
+            });
+            client
         }
-        assert!(seats.admit(HERE).is_none() && busy.1.notified().now_or_never().is_none());
-        assert!(seats.admit([10, 0, 0, 1].into()).is_some(), "one address cannot keep out another");
+
+        async fn is_closed(&self) -> bool {
+            tokio::task::yield_now().await;
+            self.1.is_closed()
+        }
     }
 
-    #[test]
-    fn one_connection_cannot_take_all_calls() {
+    #[tokio::test]
+    async fn a_new_connection_replaces_a_silent_one_before_a_busy_one() {
+        let seats = Seats::new(3, MIB);
+        let [busy, used, silent] = [(); 3].map(|()| Client::of(&seats, HERE).unwrap());
+        let mut calls = vec![(busy.0.begin_call().unwrap(), None)];
+        drop(used.0.begin_call());
+        for old in [&silent, &used] {
+            let new = Client::of(&seats, HERE).unwrap();
+            calls.push((new.0.begin_call().unwrap(), Some(new)));
+            assert!(old.is_closed().await);
+        }
+        assert!(Client::of(&seats, HERE).is_none() && !busy.is_closed().await);
+        let other = Client::of(&seats, [10, 0, 0, 1].into());
+        assert!(other.is_some(), "one address cannot keep out another");
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_ends_frees_all_that_it_held() {
+        let seats = Seats::new(1, MIB);
+        let client = Client::of(&seats, HERE).unwrap();
+        let _held = (client.0.begin_call().unwrap(), client.0.hold(MIB).unwrap());
+        drop(client);
+        tokio::task::yield_now().await;
+        let table = seats.0.lock();
+        assert_eq!(
+            (table.calls, table.budget.reserved(), table.connections.count_of(HERE)),
+            (0, 0, 0)
+        );
+    }
+
+    #[tokio::test]
+    async fn one_connection_cannot_take_all_calls() {
         let seats = Seats::new(2, MIB);
-        let [(greedy, eviction), (modest, _)] = [(); 2].map(|()| seats.admit(HERE).unwrap());
-        let calls = Vec::from_iter(std::iter::from_fn(|| greedy.begin_call().ok()));
+        let [greedy, modest] = [(); 2].map(|()| Client::of(&seats, HERE).unwrap());
+        let calls = Vec::from_iter(std::iter::from_fn(|| greedy.0.begin_call().ok()));
         assert_eq!(calls.len(), CALLS_MAX);
-        assert!(modest.begin_call().is_ok() && eviction.notified().now_or_never().is_some());
+        assert!(modest.0.begin_call().is_ok() && greedy.is_closed().await);
     }
 
-    #[test]
-    fn a_connection_that_does_not_read_leaves_memory_for_others_and_then_loses_its_own() {
+    #[tokio::test]
+    async fn a_connection_that_does_not_read_leaves_memory_for_others_and_then_loses_its_own() {
         let seats = Seats::new(3, 16 * MIB);
-        let [(greedy, eviction), (modest, _)] = [(); 2].map(|()| seats.admit(HERE).unwrap());
-        let held = Vec::from_iter(std::iter::from_fn(|| greedy.hold(MIB).ok()));
+        let [greedy, modest] = [(); 2].map(|()| Client::of(&seats, HERE).unwrap());
+        let held = Vec::from_iter(std::iter::from_fn(|| greedy.0.hold(MIB).ok()));
         assert_eq!(held.len(), 8);
-        assert!(modest.hold(8 * MIB).is_ok());
-        seats.0.lock().uses.values_mut().for_each(|it| it.progressed -= STALL_TIME_MAX);
-        assert!(modest.hold(9 * MIB).is_ok() && eviction.notified().now_or_never().is_some());
+        assert!(modest.0.hold(8 * MIB).is_ok());
+        seats.0.lock().connections.state_mut(greedy.0.number).unwrap().progressed -= STALL_TIME_MAX;
+        assert!(modest.0.hold(9 * MIB).is_ok() && greedy.is_closed().await);
         drop(held);
-        assert_eq!(seats.0.lock().bytes, 0);
+        assert_eq!(seats.0.lock().budget.reserved(), 0);
     }
 }

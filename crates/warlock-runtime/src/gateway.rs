@@ -14,14 +14,11 @@ use std::os::unix::net::UnixStream;
 use std::sync::{Arc, OnceLock};
 
 use rustix::process::{Resource, Rlimit, setrlimit};
-use tokio::net::TcpStream;
-use tokio_rustls::server::TlsStream;
 use warlock_bridge::limits::LINKS_MAX;
-use warlock_bridge::listener::Encryption;
 use warlock_gateway::limits::WORKER_BYTES_MAX;
 use warlock_gateway::server::{self, Limits, Options, Site, Standing, Statistics};
 use warlock_gateway::sockets::{Merger, Voters};
-use warlock_gateway::{App, AppPort, Budget, CertificateNames, Gateway, Node, Peer};
+use warlock_gateway::{App, AppPort, Budget, Gateway, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::access::openness::{Openness, Port};
 use warlock_node::status::State;
@@ -31,10 +28,12 @@ use warlock_store::{Class, CommandSpec, Renewal};
 
 use self::announcer::Announcer;
 use self::apps::Apps;
-use self::port::{ApiThread, adopt, connect, shake_hands};
+use self::port::{ApiThread, adopt, connect};
 use crate::process::{clock, files, program};
 use crate::resp::{FrontHandle, Relay};
 use crate::tls::Certificates;
+use crate::settings::{BackendKind, Settings};
+use crate::tls::{Certificates, PortTls};
 
 /// Makes this program the process in which the gateway merges Yjs updates.
 pub const WORKER_FLAG: &str = "--yjs-worker";
@@ -53,7 +52,6 @@ pub struct GatewayServer {
 
 /// The node as the gateway sees it.
 struct Host {
-    certificates: Arc<Certificates>,
     /// Set once the node takes clients.
     node: OnceLock<(Arc<Shared>, Relay)>,
     apps: Apps,
@@ -92,7 +90,8 @@ impl GatewayServer {
         let (node, apps, announced) = Default::default();
         let budget = Budget::new(settings.client.memory_max);
         let statistics = Arc::new(Statistics::new(Arc::clone(&budget)));
-        let host = Arc::new(Host { certificates, node, apps, announced });
+        let tls = Arc::new(PortTls(certificates, |current| &current.for_gateway));
+        let host = Arc::new(Host { node, apps, announced });
         let registry = settings.registry.is_enabled.then(|| {
             let expires_max = settings.registry.expires_max.as_secs();
             warlock_registry::router(warlock_registry::Options { expires_max })
@@ -118,7 +117,7 @@ impl GatewayServer {
             }
             let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
             let routers = server::routers(gateway, Vec::from_iter(registry), merger, voters);
-            server::serve(listener, of_app, site, routers, options, stages).await;
+            server::serve(listener, of_app, site, tls, routers, options, stages).await;
         })?;
         Ok(Self { host, address, share, statistics, thread })
     }
@@ -222,18 +221,6 @@ fn host_of<'a>(client: &'a str, peer: &'a str) -> Option<&'a str> {
 fn is_own_machine(address: &str) -> bool {
     let is_own = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
     address.starts_with("localhost:") || address.parse().is_ok_and(|it: SocketAddr| is_own(it.ip()))
-}
-
-impl Encryption for Host {
-    type Encrypted = TlsStream<TcpStream>;
-
-    async fn shake_hands(
-        &self,
-        stream: TcpStream,
-        address: SocketAddr,
-    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
-        shake_hands(&self.certificates, |current| &current.for_gateway, stream, address).await
-    }
 }
 
 impl Site for Host {

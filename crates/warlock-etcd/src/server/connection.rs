@@ -6,17 +6,14 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use warlock_bridge::auth::Caller;
-use warlock_bridge::link::{CertificateNames, Peer};
-use warlock_bridge::listener::Encryption;
+use warlock_bridge::listener::{Encryption, open};
 
 use super::condition::Conditions;
 use super::routes;
@@ -26,9 +23,6 @@ use crate::limits::{
 use crate::seats::Seat;
 use crate::services::{Api, Client};
 
-/// The first byte of a TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
-
 /// Bytes of requests that a stream and a connection may send ahead. A stream that is not read must
 /// leave room for the others.
 const STREAM_WINDOW: u32 = 256 * 1024;
@@ -37,32 +31,15 @@ const CONNECTION_WINDOW: u32 = 16 * STREAM_WINDOW;
 /// Unsent bytes beyond which a stream is not asked for its next response.
 const UNSENT_BYTES: usize = 32 * 1024;
 
-/// A socket, plain or encrypted. One type for both halves the code that is compiled for HTTP.
-pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
-
-impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
-
-type Opened = (Box<dyn Socket>, Option<CertificateNames>);
-
-/// [`Encryption`] as an object.
-pub(super) trait Handshake: Send + Sync {
-    fn accept(&self, socket: TcpStream, address: SocketAddr) -> BoxFuture<'_, Option<Opened>>;
-}
-
-impl<E: Encryption> Handshake for E {
-    fn accept(&self, socket: TcpStream, address: SocketAddr) -> BoxFuture<'_, Option<Opened>> {
-        let boxed = |(socket, names)| -> Opened { (Box::<E::Encrypted>::new(socket), names) };
-        self.shake_hands(socket, address).map(move |done| done.map(boxed)).boxed()
-    }
-}
-
 pub(super) async fn run(
     (socket, address): (TcpStream, SocketAddr),
     api: Arc<Api>,
-    tls: Arc<dyn Handshake>,
+    tls: Arc<dyn Encryption>,
     seat: Seat,
     conditions: Conditions,
 ) {
+    let probes = TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL / 6);
+    let Ok(()) = SockRef::from(&socket).set_tcp_keepalive(&probes) else { return };
     let Ok(Some((socket, peer))) = timeout(HANDSHAKE_TIME_MAX, open(socket, address, &*tls)).await
     else {
         return;
@@ -88,24 +65,6 @@ pub(super) async fn run(
     if let Err(error) = result {
         tracing::debug!(%address, %error, "the connection of an etcd client has failed");
     }
-}
-
-async fn open(
-    socket: TcpStream,
-    address: SocketAddr,
-    tls: &dyn Handshake,
-) -> Option<(Box<dyn Socket>, Peer)> {
-    socket.set_nodelay(true).ok()?;
-    let probes = TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL / 6);
-    SockRef::from(&socket).set_tcp_keepalive(&probes).ok()?;
-    let mut first = [0];
-    socket.peek(&mut first).await.ok()?;
-    let is_tls = first == [TLS_HANDSHAKE];
-    let (socket, certificate): Opened = match is_tls {
-        true => tls.accept(socket, address).await?,
-        false => (Box::new(socket), None),
-    };
-    Some((socket, Peer { address, is_tls, certificate, app: None }))
 }
 
 fn builder() -> Builder<TokioExecutor> {

@@ -18,10 +18,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warlock_bridge::auth::Gateway;
 use warlock_bridge::budget::Budget;
-use warlock_bridge::listener::Stage;
+use warlock_bridge::listener::{Encryption, Stage};
 
 use self::condition::Conditions;
-use self::connection::Handshake;
 use crate::host::Host;
 use crate::limits::{REPLY_BYTES_MAX, START_TIME_MAX};
 use crate::seats::Seats;
@@ -49,6 +48,7 @@ pub struct Options {
 pub async fn serve<H: Host>(
     listener: TcpListener,
     host: Arc<H>,
+    tls: Arc<dyn Encryption>,
     options: Options,
     stage: watch::Receiver<Stage>,
 ) {
@@ -56,19 +56,15 @@ pub async fn serve<H: Host>(
     let budget = Budget::for_replies(options.memory, 2 * REPLY_BYTES_MAX);
     let gateway =
         Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
-    let api = Api {
-        gateway,
-        cluster: Arc::<H>::clone(&host),
-        readers: Readers::new(Arc::<H>::clone(&host)),
-    };
+    let api = Api { gateway, cluster: Arc::<H>::clone(&host), readers: Readers::new(host) };
     let seats = Seats::new(options.connections, options.memory);
-    run(listener, Arc::new(api), host, seats, stage).await;
+    run(listener, Arc::new(api), tls, seats, stage).await;
 }
 
 async fn run(
     listener: TcpListener,
     api: Arc<Api>,
-    tls: Arc<dyn Handshake>,
+    tls: Arc<dyn Encryption>,
     seats: Seats,
     mut stage: watch::Receiver<Stage>,
 ) {
@@ -90,7 +86,7 @@ async fn run(
 async fn accept(
     listener: TcpListener,
     api: &Arc<Api>,
-    tls: &Arc<dyn Handshake>,
+    tls: &Arc<dyn Encryption>,
     seats: &Seats,
     conditions: &Conditions,
 ) -> Infallible {
@@ -109,22 +105,10 @@ async fn accept(
             sleep(PAUSE).await;
             continue;
         };
-        let Some((seat, eviction)) = seats.admit(socket.1.ip()) else { continue };
-        let served = connection::run(
-            socket,
-            Arc::clone(api),
-            Arc::clone(tls),
-            seat.clone(),
-            conditions.clone(),
-        );
-        tokio::spawn(async move {
-            // Its own task spares the connection a look at the signal whenever it wakes.
-            let mut task = tokio::spawn(served);
-            tokio::select! {
-                _ = &mut task => seat.leave(),
-                () = eviction.notified() => task.abort(),
-            }
-        });
-        tokio::task::yield_now().await;
+        let (api, tls, address) = (Arc::clone(api), Arc::clone(tls), socket.1.ip());
+        if seats.admit(address, |seat| connection::run(socket, api, tls, seat, conditions.clone()))
+        {
+            tokio::task::yield_now().await;
+        }
     }
 }

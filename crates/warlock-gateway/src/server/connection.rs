@@ -16,26 +16,19 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::time::{Instant, Sleep, sleep, timeout, timeout_at};
+use tokio::time::{Sleep, sleep, timeout};
 use warlock_bridge::auth::Visit;
 use warlock_bridge::link::{AppPort, Peer};
+use warlock_bridge::listener::{Encryption, open};
 
-use super::Encryption;
 use super::body::Outgoing;
 use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
 use super::stream::Watched;
 use super::table::{Phase, Seat};
 
-/// The first byte that a TLS client sends.
-const TLS_HANDSHAKE: u8 = 0x16;
-
 /// What answers the requests of a port.
 pub(super) trait Responder: Send + Sync + 'static {
-    type Encryption: Encryption;
-
-    fn encryption(&self) -> &Self::Encryption;
-
     fn answer(
         &self,
         request: Request<Incoming>,
@@ -50,37 +43,10 @@ pub(super) async fn run<R: Responder>(
     port: Option<AppPort>,
     seat: Seat,
     responder: Arc<R>,
+    encryption: Arc<dyn Encryption>,
 ) {
-    let (deadline, mut first) = (Instant::now() + seat.limits().head_time, [0]);
-    if stream.set_nodelay(true).is_err()
-        || !matches!(timeout_at(deadline, stream.peek(&mut first)).await, Ok(Ok(1)))
-    {
-        return;
-    }
-    let mut peer =
-        Peer { address, is_tls: first[0] == TLS_HANDSHAKE, certificate: None, app: None };
-    if !peer.is_tls {
-        return serve(stream, peer, port, Arc::new(seat), responder).await;
-    }
-    // The state of TLS is large, and a plain connection shall not carry room for it.
-    let encrypted = Box::pin(async move {
-        let handshake =
-            timeout_at(deadline, responder.encryption().shake_hands(stream, address)).await;
-        if let Ok(Some((stream, certificate))) = handshake {
-            peer.certificate = certificate;
-            serve(stream, peer, port, Arc::new(seat), responder).await;
-        }
-    });
-    encrypted.await;
-}
-
-async fn serve<R: Responder, T: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
-    stream: T,
-    peer: Peer,
-    port: Option<AppPort>,
-    seat: Arc<Seat>,
-    responder: Arc<R>,
-) {
+    let opened = timeout(seat.limits().head_time, open(stream, address, &*encryption)).await;
+    let (Ok(Some((stream, peer))), seat) = (opened, Arc::new(seat)) else { return };
     let (limits, own) = (*seat.limits(), Arc::clone(&seat));
     let visit = Visit::default();
     let stream = Watched::new(stream, Arc::clone(&seat), visit.clone());

@@ -115,12 +115,6 @@ impl<S: Site> Front<S> {
 }
 
 impl<S: Site> Responder for Front<S> {
-    type Encryption = S;
-
-    fn encryption(&self) -> &S {
-        &self.site
-    }
-
     async fn answer(
         &self,
         request: Request<Incoming>,

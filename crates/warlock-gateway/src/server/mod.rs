@@ -46,7 +46,7 @@ use crate::{apps, feeds, logins, routes, sockets};
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 /// What the node does for the connections of its gateway.
-pub trait Site: Encryption {
+pub trait Site: Send + Sync + 'static {
     /// Whether the node takes a request now that comes with or without TLS.
     fn standing(&self, is_tls: bool) -> Standing;
 
@@ -136,6 +136,7 @@ pub async fn serve<S: Site>(
     listener: TcpListener,
     of_app: Option<(TcpListener, AppPort)>,
     site: Arc<S>,
+    encryption: Arc<dyn Encryption>,
     routers: Routers,
     options: Options,
     mut stage: watch::Receiver<Stage>,
@@ -145,10 +146,10 @@ pub async fn serve<S: Site>(
     let front = Arc::new(Front::new(node, site, routers, Sites::new(hosts, origins), wordings));
     let accept_for_app = async {
         let Some((listener, port)) = of_app else { return pending().await };
-        accept(listener, Some(port), &table, &front).await;
+        accept(listener, Some(port), &table, &front, &encryption).await;
     };
     tokio::select! {
-        () = accept(listener, None, &table, &front) => {}
+        () = accept(listener, None, &table, &front, &encryption) => {}
         () = accept_for_app => {}
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
     }
@@ -165,6 +166,7 @@ async fn accept<R: Responder>(
     port: Option<AppPort>,
     table: &Arc<ConnectionTable>,
     front: &Arc<R>,
+    encryption: &Arc<dyn Encryption>,
 ) {
     // Accepted sockets inherit it. Without it, slow downloads only give way sooner.
     _ = SockRef::from(&listener).set_tcp_notsent_lowat(limits::UNSENT_BYTES);
@@ -173,7 +175,7 @@ async fn accept<R: Responder>(
             Ok((stream, address)) => {
                 let (port, front) = (port.clone(), Arc::clone(front));
                 let made_room = table.admit(address.ip(), |seat| {
-                    connection::run(stream, address, port, seat, front)
+                    connection::run(stream, address, port, seat, front, Arc::clone(encryption))
                 });
                 if made_room {
                     // The connection that gave way closes its socket when its task runs.

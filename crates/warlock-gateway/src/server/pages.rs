@@ -20,16 +20,11 @@ use super::limits::BUFFER_LENGTH;
 use super::table::{ConnectionTable, Seat};
 use super::{Encryption, Limits, Statistics, accept};
 
-struct Pages<E> {
-    encryption: E,
-    router: Router,
-}
-
 /// Serves `router` for ever, with at most `sockets` connections. A request has its [`Peer`] among
 /// its extensions, and no body. It needs a runtime with a single thread.
 pub async fn serve_pages(
     listener: TcpListener,
-    encryption: impl Encryption,
+    encryption: Arc<dyn Encryption>,
     router: Router,
     sockets: usize,
 ) {
@@ -43,16 +38,10 @@ pub async fn serve_pages(
     // Clients that read no response give way once they hold a quarter of the connections.
     let statistics = Statistics::new(Budget::new(sockets / 4 * BUFFER_LENGTH));
     let table = ConnectionTable::new(limits, Arc::new(statistics));
-    accept(listener, None, &table, &Arc::new(Pages { encryption, router })).await;
+    accept(listener, None, &table, &Arc::new(router), &encryption).await;
 }
 
-impl<E: Encryption> Responder for Pages<E> {
-    type Encryption = E;
-
-    fn encryption(&self) -> &E {
-        &self.encryption
-    }
-
+impl Responder for Router {
     async fn answer(
         &self,
         request: Request<Incoming>,
@@ -62,7 +51,7 @@ impl<E: Encryption> Responder for Pages<E> {
         let mut request = request.map(|_| Body::empty());
         request.extensions_mut().insert(peer);
         let Ok(response) = match seat.refusal.clone() {
-            None => self.router.clone().call(request).await,
+            None => self.clone().call(request).await,
             Some(refusal) => Ok(([("connection", "close")], refusal).into_response()),
         };
         response.map(|body| Outgoing::new(body, seat, false))

@@ -3,7 +3,7 @@
 //! When either runs out, a connection that does nothing with it gives way. So clients that connect
 //! and then stall cannot keep others out.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use warlock_bridge::budget::{Budget, Purpose, Reservation, Shortage};
+use warlock_bridge::listener::{Connection, Connections};
 
 use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
@@ -35,22 +36,16 @@ pub(super) struct ConnectionTable {
 
 #[derive(Default)]
 struct Entries {
-    open: BTreeMap<u64, Entry>,
-    next: u64,
+    connections: Connections<Arc<Mutex<Activity>>>,
     /// The search for a connection that gives way goes round, and goes on at this number.
     hand: u64,
-    by_address: HashMap<IpAddr, usize>,
     /// The memory of the connections that hold any.
     holders: BTreeMap<u64, Reservation>,
     /// The tasks that tell their clients that there is no room, the oldest first.
     refusals: VecDeque<AbortHandle>,
 }
 
-struct Entry {
-    address: IpAddr,
-    activity: Arc<Mutex<Activity>>,
-    task: AbortHandle,
-}
+type Entry = Connection<Arc<Mutex<Activity>>>;
 
 /// What a connection is doing.
 pub(super) struct Activity {
@@ -111,15 +106,15 @@ impl ConnectionTable {
         run: impl FnOnce(Seat) -> F,
     ) -> bool {
         let (address, mut entries) = (address.to_canonical(), self.entries.lock());
-        let own = entries.by_address.get(&address).copied().unwrap_or(0);
+        let own = entries.connections.count_of(address);
         let among = (own >= self.limits.connections_of_address()).then_some(address);
-        let is_full = entries.open.len() >= self.limits.connections;
+        let is_full = entries.connections.open().len() >= self.limits.connections;
         let crowded = is_full.then_some(Refusal::Crowded(self.limits.connections));
         let lack = among.map(|_| Refusal::Greedy(own)).or(crowded);
         let resting = lack.as_ref().and_then(|_| entries.resting(among));
         resting.into_iter().for_each(|number| self.evict(&mut entries, number));
-        let (number, activity) = (entries.next, Arc::new(Mutex::new(Activity::new())));
-        entries.next += 1;
+        let (number, activity) =
+            (entries.connections.next_number(), Arc::new(Mutex::new(Activity::new())));
         let refusal = lack.filter(|_| resting.is_none());
         let is_refused = refusal.is_some();
         let seat =
@@ -128,17 +123,16 @@ impl ConnectionTable {
         if is_refused {
             return entries.refuse(task, self.limits.refusals);
         }
-        entries.open.insert(number, Entry { address, activity, task });
-        *entries.by_address.entry(address).or_default() += 1;
-        self.statistics.connections.store(entries.open.len() as u64, Ordering::Relaxed);
+        entries.connections.insert(number, Entry { address, task, state: activity });
+        self.statistics.connections.fetch_add(1, Ordering::Relaxed);
         resting.is_some()
     }
 
     /// Tells every connection to end after its running request.
     pub(super) fn stop(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
-        for entry in self.entries.lock().open.values() {
-            let mut activity = entry.activity.lock();
+        for entry in self.entries.lock().connections.open().values() {
+            let mut activity = entry.state.lock();
             match activity.waker.take().filter(|_| activity.phase != Phase::Upgraded) {
                 Some(waker) => waker.wake(),
                 None => entry.task.abort(),
@@ -148,8 +142,8 @@ impl ConnectionTable {
 
     /// Returns when no HTTP connection is left, after [`Self::stop`].
     pub(super) async fn emptied(&self) {
-        let is_http = |entry: &Entry| entry.activity.lock().phase != Phase::Upgraded;
-        while self.entries.lock().open.values().any(is_http) {
+        let is_http = |entry: &Entry| entry.state.lock().phase != Phase::Upgraded;
+        while self.entries.lock().connections.open().values().any(is_http) {
             self.departures.notified().await;
         }
     }
@@ -163,7 +157,7 @@ impl ConnectionTable {
     fn evict_stalled(&self, patience: Duration) -> bool {
         let mut entries = self.entries.lock();
         let due = |number: &u64| {
-            let activity = entries.open.get(number)?.activity.lock();
+            let activity = entries.connections.open().get(number)?.state.lock();
             let due = match activity.blocked {
                 Some(since) if activity.response_bytes > BUFFER_LENGTH => {
                     since + self.limits.download_stall_time
@@ -189,13 +183,8 @@ impl ConnectionTable {
 
     fn remove(&self, entries: &mut Entries, number: u64) -> Option<Entry> {
         entries.holders.remove(&number);
-        let entry = entries.open.remove(&number)?;
-        let own = entries.by_address.entry(entry.address).or_insert(1);
-        *own -= 1;
-        if *own == 0 {
-            entries.by_address.remove(&entry.address);
-        }
-        self.statistics.connections.store(entries.open.len() as u64, Ordering::Relaxed);
+        let entry = entries.connections.remove(number)?;
+        self.statistics.connections.fetch_sub(1, Ordering::Relaxed);
         Some(entry)
     }
 }
@@ -203,10 +192,11 @@ impl ConnectionTable {
 impl Entries {
     /// A connection that has long had no request running, from `address` if there is one.
     fn resting(&mut self, address: Option<IpAddr>) -> Option<u64> {
-        let round = self.open.range(self.hand..).chain(self.open.range(..self.hand));
+        let open = self.connections.open();
+        let round = open.range(self.hand..).chain(open.range(..self.hand));
         let own = round.filter(|(_, entry)| address.is_none_or(|it| it == entry.address));
         let resting = own.filter_map(|(number, entry)| {
-            let activity = entry.activity.lock();
+            let activity = entry.state.lock();
             activity.is_resting().then_some((activity.since, *number))
         });
         let hand = &mut self.hand;

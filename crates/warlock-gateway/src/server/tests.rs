@@ -17,7 +17,7 @@ use tokio::net::TcpSocket;
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use warlock_bridge::link::CertificateNames;
+use warlock_bridge::listener::Handshake;
 
 use super::*;
 
@@ -37,15 +37,11 @@ impl Plain {
     }
 }
 
-impl Encryption for Plain {
-    type Encrypted = TcpStream;
+struct NoTls;
 
-    async fn shake_hands(
-        &self,
-        _: TcpStream,
-        _: SocketAddr,
-    ) -> Option<(TcpStream, Option<CertificateNames>)> {
-        None
+impl Encryption for NoTls {
+    fn shake_hands(&self, _: TcpStream, _: SocketAddr) -> Handshake<'_> {
+        Box::pin(async { None })
     }
 }
 
@@ -106,7 +102,15 @@ impl Server {
         let site = Arc::new(Plain::open());
         let (stage, stages) = watch::channel(Stage::Serving);
         let routers = Routers { own: router, ..Routers::default() };
-        let task = tokio::spawn(serve(listener, None, Arc::clone(&site), routers, options, stages));
+        let task = tokio::spawn(serve(
+            listener,
+            None,
+            Arc::clone(&site),
+            Arc::new(NoTls),
+            routers,
+            options,
+            stages,
+        ));
         Self { address, site, statistics, stage, task }
     }
 

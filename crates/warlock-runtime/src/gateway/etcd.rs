@@ -6,24 +6,23 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tokio::net::TcpStream;
-use tokio_rustls::server::TlsStream;
 use warlock_bridge::limits::LINKS_MAX;
-use warlock_bridge::listener::Encryption;
 use warlock_etcd::limits::CONNECTIONS_MAX;
 use warlock_etcd::messages::{Member, ResponseHeader};
 use warlock_etcd::{Cluster, Facts, Options};
-use warlock_gateway::{CertificateNames, Node, Peer};
+use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
 use warlock_node::status::{Role, State};
 use warlock_settings::Settings;
 
-use super::port::{ApiThread, adopt, connect, shake_hands};
+use super::port::{ApiThread, adopt, connect};
 use super::{Share, host_of};
 use crate::process::readiness::unready;
 use crate::process::{clock, files};
 use crate::resp::{FrontHandle, Relay};
 use crate::tls::Certificates;
+use crate::settings::Settings;
+use crate::tls::{Certificates, PortTls};
 
 /// The port of the etcd API, before it is served.
 pub struct EtcdPort {
@@ -36,7 +35,6 @@ struct Host {
     node: u16,
     shared: Arc<Shared>,
     relay: Relay,
-    certificates: Arc<Certificates>,
 }
 
 impl EtcdPort {
@@ -66,10 +64,11 @@ impl EtcdPort {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = adopt(self.listener, &runtime)?;
         let (node, relay) = (settings.node_id.number(), front.relay(address));
-        let host = Arc::new(Host { node, shared, relay, certificates });
+        let host = Arc::new(Host { node, shared, relay });
+        let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
         let options = Options { connections, links, memory: settings.client.memory_max };
         ApiThread::start("etcd", runtime, |stages| {
-            warlock_etcd::serve(listener, host, options, stages)
+            warlock_etcd::serve(listener, host, tls, options, stages)
         })
     }
 }
@@ -91,18 +90,6 @@ impl Node for Host {
 
     fn is_behind(&self) -> bool {
         self.shared.stalls.is_behind(clock::now())
-    }
-}
-
-impl Encryption for Host {
-    type Encrypted = TlsStream<TcpStream>;
-
-    async fn shake_hands(
-        &self,
-        stream: TcpStream,
-        address: SocketAddr,
-    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
-        shake_hands(&self.certificates, |current| &current.for_etcd, stream, address).await
     }
 }
 

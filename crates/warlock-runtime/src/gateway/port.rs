@@ -1,22 +1,16 @@
-//! What the gateway and the etcd API both need: a thread, TLS, and connections to the I/O workers.
+//! What the gateway and the etcd API both need: a thread, and connections to the I/O workers.
 
 use std::io;
-use std::net::{SocketAddr, TcpListener};
+use std::net::TcpListener;
 use std::os::unix::net::UnixStream;
-use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use rustls::ServerConfig;
-use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
 use warlock_bridge::listener::Stage;
-use warlock_gateway::{CertificateNames, Peer};
+use warlock_gateway::Peer;
 
 use crate::resp::{BACKLOG, Relay};
-use crate::tls::{Certificates, Current};
 
 /// The thread of an API. Dropping it closes all connections.
 pub struct ApiThread {
@@ -74,22 +68,4 @@ pub(super) fn connect(relay: &Relay, peer: &Peer) -> io::Result<UnixStream> {
     });
     let app_user = peer.app.as_ref().map(|app| app.user.clone());
     relay.connect(peer.address, peer.is_tls, certificate, app_user)
-}
-
-pub(super) async fn shake_hands(
-    certificates: &Certificates,
-    config: fn(&Current) -> &Arc<ServerConfig>,
-    stream: TcpStream,
-    address: SocketAddr,
-) -> Option<(TlsStream<TcpStream>, Option<CertificateNames>)> {
-    let current = certificates.current();
-    let handshake = TlsAcceptor::from(Arc::clone(config(&current))).accept(stream).await;
-    let stream = handshake.inspect_err(|it| certificates.note_failure(address, it)).ok()?;
-    let names = stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
-    let names = names.map(|it| CertificateNames {
-        common_name: it.common_name,
-        uris: it.uris,
-        issued: it.issued,
-    });
-    Some((stream, names))
 }

@@ -10,7 +10,7 @@ mod guard;
 mod page;
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
@@ -24,12 +24,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
-use tokio::net::TcpStream;
 use tokio::sync::oneshot;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
-use warlock_bridge::link::{CertificateNames, Peer};
-use warlock_bridge::listener::Encryption;
+use warlock_bridge::link::Peer;
 use warlock_gateway::server::{Statistics, serve_pages};
 use warlock_node::Shared;
 use warlock_node::status::Status;
@@ -42,7 +38,7 @@ use crate::metrics::{Metrics, PREFIX};
 use crate::process::clock;
 use crate::process::files::HTTP_MAX;
 use crate::process::readiness::{RECOVERING, unready};
-use crate::tls::Certificates;
+use crate::tls::{Certificates, PortTls};
 
 /// The thread that serves HTTP. Dropping it stops it.
 pub struct HttpServer {
@@ -71,23 +67,6 @@ impl Sources {
     }
 }
 
-/// Speaks TLS to the clients whose first byte asks for it (A10).
-struct Tls(Arc<Certificates>);
-
-impl Encryption for Tls {
-    type Encrypted = TlsStream<TcpStream>;
-
-    async fn shake_hands(
-        &self,
-        stream: TcpStream,
-        address: SocketAddr,
-    ) -> Option<(Self::Encrypted, Option<CertificateNames>)> {
-        let handshake =
-            TlsAcceptor::from(Arc::clone(&self.0.current().for_http)).accept(stream).await;
-        Some((handshake.inspect_err(|error| self.0.note_failure(address, error)).ok()?, None))
-    }
-}
-
 const NO_SUCH_PAGE: &str = "this port has /, /metrics, /healthz and /readyz; the HTTP API is on \
                             the port of gateway.listen\n";
 
@@ -102,7 +81,7 @@ pub fn start(listener: TcpListener, certificates: Arc<Certificates>) -> io::Resu
         let _entered = runtime.enter();
         tokio::net::TcpListener::from_std(listener)?
     };
-    let encryption = Tls(Arc::clone(&certificates));
+    let encryption = Arc::new(PortTls(Arc::clone(&certificates), |current| &current.for_http));
     let (awaits_backend, node, gateway, arrival) = Default::default();
     let sources = Arc::new(Sources { certificates, awaits_backend, node, gateway, arrival });
     let router = Router::new()

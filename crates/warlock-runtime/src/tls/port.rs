@@ -1,0 +1,37 @@
+//! The TLS of the ports that speak HTTP.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use rustls::ServerConfig;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsAcceptor;
+use warlock_bridge::link::CertificateNames;
+use warlock_bridge::listener::{Encryption, Handshake, Socket};
+
+use super::{Certificates, Current};
+
+/// The node's certificates, and which of their configurations a port uses.
+pub(crate) struct PortTls(
+    pub(crate) Arc<Certificates>,
+    pub(crate) fn(&Current) -> &Arc<ServerConfig>,
+);
+
+impl Encryption for PortTls {
+    fn shake_hands(&self, stream: TcpStream, address: SocketAddr) -> Handshake<'_> {
+        let Self(certificates, config) = self;
+        Box::pin(async move {
+            let current = certificates.current();
+            let handshake = TlsAcceptor::from(Arc::clone(config(&current))).accept(stream).await;
+            let stream = handshake.inspect_err(|it| certificates.note_failure(address, it)).ok()?;
+            let names =
+                stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
+            let names = names.map(|it| CertificateNames {
+                common_name: it.common_name,
+                uris: it.uris,
+                issued: it.issued,
+            });
+            Some((Box::new(stream) as Box<dyn Socket>, names))
+        })
+    }
+}
