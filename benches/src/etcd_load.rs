@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use tokio::runtime::Runtime;
 use tokio::task::{JoinSet, LocalSet};
-use warlock_etcd::messages::{
+use warlock_etcd_messages::{
     Compare, Empty, LeaseGrantRequest, LeaseResponse, LockRequest, LockResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, RequestOp, StatusResponse, TxnRequest, TxnResponse,
     UnlockRequest,

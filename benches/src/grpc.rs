@@ -8,7 +8,7 @@ use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Request};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
-use warlock_etcd::messages::Message;
+use warlock_etcd_messages::Message;
 
 use crate::{Context as _, Error, Result};
 

@@ -3,8 +3,7 @@
 use std::sync::atomic::AtomicU64;
 
 use warlock_bridge::link::Node;
-
-use crate::messages::{Member, ResponseHeader};
+use warlock_etcd_messages::{Member, ResponseHeader};
 
 /// The node that the API runs in.
 pub trait Host: Node + Cluster {}

@@ -14,13 +14,11 @@
 //! | `seats` | the open connections, and the memory that each holds |
 //! | `host` | what the node knows of its cluster |
 //! | `status` | errors, with the codes and texts of etcd |
-//! | `messages` | requests and responses, in protobuf and JSON |
 //! | `limits` | every limit |
 
 mod commands;
 mod host;
 pub mod limits;
-pub mod messages;
 mod seats;
 mod server;
 mod services;

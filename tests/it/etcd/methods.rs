@@ -5,7 +5,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value as Json;
-use warlock_etcd::messages::{self, Message};
+use warlock_etcd_messages::{self as messages, Message};
 
 pub(super) struct Method {
     /// Its path in gRPC, and that in JSON below `/v3/`.

@@ -121,7 +121,6 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     (
         "warlock-etcd",
         &[
-            "base64",
             "bytes",
             "futures-util",
             "http-body-util",
@@ -137,8 +136,10 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "tracing",
             "warlock-bridge",
             "warlock-errors",
+            "warlock-etcd-messages",
         ],
     ),
+    ("warlock-etcd-messages", &["base64", "bytes", "itoa", "prost", "serde_json"]),
     (
         "warlock-gateway",
         &[
@@ -237,6 +238,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "warlock-client",
             "warlock-errors",
             "warlock-etcd",
+            "warlock-etcd-messages",
             "warlock-gateway",
             "warlock-node",
             "warlock-paxos",

@@ -10,7 +10,7 @@ use super::{Findings, SourceFile, files};
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster output cli manual"),
     ("bridge", "listener auth link problem budget limits fuzzing"),
-    ("etcd", "server services watches commands seats host status messages limits"),
+    ("etcd", "server services watches commands seats host status limits"),
     (
         "gateway",
         "server console apps routes logins sockets feeds parameters text json limits declare",

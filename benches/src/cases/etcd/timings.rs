@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::{sleep, timeout};
-use warlock_etcd::messages::{RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse};
+use warlock_etcd_messages::{RangeRequest, WatchCreateRequest, WatchRequest, WatchResponse};
 
 use crate::etcd_load::{put, range};
 use crate::grpc::{Channel, runtime};

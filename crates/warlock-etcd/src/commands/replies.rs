@@ -1,12 +1,12 @@
 //! Reads the replies of the `ETCD.*` commands. Each ends with some numbers.
 
 use warlock_bridge::link::Reply;
-
-use super::requests::Operation;
-use crate::messages::{
+use warlock_etcd_messages::{
     DeleteRangeResponse, Event, KeyValue, PutResponse, RangeResponse, ResponseHeader, ResponseOp,
     TxnRequest, TxnResponse,
 };
+
+use super::requests::Operation;
 use crate::status::{Result, UNEXPECTED};
 
 /// The result of one operation of a transaction.

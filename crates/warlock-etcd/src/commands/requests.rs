@@ -1,11 +1,11 @@
 //! Writes the words of `ETCD.TXN`. The store checks them.
 
 use warlock_bridge::link::Command;
-
-use crate::messages::{
+use warlock_etcd_messages::{
     COMPARE_TARGETS, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, SORT_ORDERS,
     SORT_TARGETS, TxnRequest, word,
 };
+
 use crate::status::{Code, Result, Status};
 
 /// The relations of comparisons, in the order of their numbers.

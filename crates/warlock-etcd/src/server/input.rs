@@ -5,10 +5,10 @@ use futures_util::{StreamExt, stream};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use tokio::time::{Instant, timeout, timeout_at};
+use warlock_etcd_messages::{Json, Message};
 
 use super::wire::{Splitter, Wire};
 use crate::limits::REQUEST_TIME_MAX;
-use crate::messages::{Json, Message};
 use crate::seats::{Held, Seat};
 use crate::services::Messages;
 use crate::status::{Code, Result, Status, TIMED_OUT};

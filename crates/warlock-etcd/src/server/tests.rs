@@ -5,11 +5,11 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use warlock_bridge::link::Command;
+use warlock_etcd_messages::{Message, PutRequest, RangeRequest, TxnRequest, WatchRequest};
 
 use super::wire::{Splitter, Wire};
 use crate::commands::Operation;
 use crate::limits::{JSON_BYTES_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
-use crate::messages::{Message, PutRequest, RangeRequest, TxnRequest, WatchRequest};
 use crate::status::{Code, Result, TOO_LARGE, TOO_MANY_OPERATIONS};
 
 const TXN: &str = r#"{"compare":[{"key":"YQ==","target":"MOD","result":1,"modRevision":"7"}],

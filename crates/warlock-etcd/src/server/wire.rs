@@ -1,11 +1,11 @@
 //! How gRPC and JSON delimit and encode messages.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use warlock_etcd_messages::{Empty, Json, Message, TxnRequest};
 
 use crate::limits::{
     JSON_BYTES_MAX, JSON_COMMAS_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX, TXN_ENTRIES_MAX,
 };
-use crate::messages::{Empty, Json, Message, TxnRequest};
 use crate::status::{Code, Result, Status, TOO_LARGE, TOO_MANY_OPERATIONS};
 
 /// A flag for compression, and the length.

@@ -2,9 +2,9 @@
 
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::{Command, Peer, Reply};
+use warlock_etcd_messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 
 use super::{Call, Client};
-use crate::messages::{AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Empty};
 use crate::status::{Code, Result, Status};
 
 pub(crate) async fn authenticate(

@@ -7,14 +7,14 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use warlock_etcd_messages::{
+    ALARM_ACTIONS, AlarmRequest, Empty, HeaderResponse, MemberListRequest, MemberListResponse,
+    StatusResponse, word,
+};
 
 use super::Call;
 use crate::host::{Cluster, Facts};
 use crate::limits::MEMBERS_TIME_MAX;
-use crate::messages::{
-    ALARM_ACTIONS, AlarmRequest, Empty, HeaderResponse, MemberListRequest, MemberListResponse,
-    StatusResponse, word,
-};
 use crate::status::{Code, NO_LEADER, NO_SPACE, Result};
 use crate::watches::probe;
 

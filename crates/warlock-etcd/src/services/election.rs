@@ -5,14 +5,14 @@ use std::collections::VecDeque;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::Command;
+use warlock_etcd_messages::{
+    CampaignRequest, CampaignResponse, Event, HeaderResponse, KeyValue, LeaderKey, LeaderRequest,
+    LeaderResponse, ProclaimRequest, ResignRequest, WatchCreateRequest,
+};
 
 use super::queue::{Queue, if_created};
 use super::{Call, Messages};
 use crate::commands::{Outcome, Words};
-use crate::messages::{
-    CampaignRequest, CampaignResponse, Event, HeaderResponse, KeyValue, LeaderKey, LeaderRequest,
-    LeaderResponse, ProclaimRequest, ResignRequest, WatchCreateRequest,
-};
 use crate::status::{COMPACTED, Code, Result, Status};
 use crate::watches::{News, Watcher};
 

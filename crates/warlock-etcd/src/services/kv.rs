@@ -1,15 +1,15 @@
 //! The KV service.
 
 use warlock_bridge::link::Command;
-
-use super::Call;
-use crate::commands::{Operation, Outcome, Words};
-use crate::limits::{RANGE_PAGE_BYTES, REPLY_BYTES_MAX};
-use crate::messages::{
+use warlock_etcd_messages::{
     CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, Message,
     PutRequest, PutResponse, RangeRequest, RangeResponse, SORT_ORDERS, TxnRequest, TxnResponse,
     word,
 };
+
+use super::Call;
+use crate::commands::{Operation, Outcome, Words};
+use crate::limits::{RANGE_PAGE_BYTES, REPLY_BYTES_MAX};
 use crate::status::{COMPACTED, REPLY_TOO_LARGE, Result, UNEXPECTED};
 
 pub(crate) async fn range(call: &Call, request: RangeRequest) -> Result<RangeResponse> {

@@ -3,14 +3,14 @@
 use futures_util::{StreamExt, TryStreamExt};
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::{Command, Reply};
+use warlock_etcd_messages::{
+    Empty, HeaderResponse, LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+};
 
 use super::{Call, Messages};
 use crate::commands::{Words, list, numbers};
 use crate::limits::RENEWALS_MAX;
-use crate::messages::{
-    Empty, HeaderResponse, LeaseGrantRequest, LeaseId, LeaseLeasesResponse, LeaseResponse,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-};
 use crate::status::Result;
 
 pub(crate) async fn grant(call: &Call, request: LeaseGrantRequest) -> Result<LeaseResponse> {

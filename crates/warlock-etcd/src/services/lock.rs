@@ -1,10 +1,11 @@
 //! The Lock service.
 
-use super::queue::Queue;
-use super::{Call, kv};
-use crate::messages::{
+use warlock_etcd_messages::{
     DeleteRangeRequest, HeaderResponse, LockRequest, LockResponse, UnlockRequest,
 };
+
+use super::queue::Queue;
+use super::{Call, kv};
 use crate::status::Result;
 
 pub(crate) async fn lock(call: &Call, request: LockRequest) -> Result<LockResponse> {

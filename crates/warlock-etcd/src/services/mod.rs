@@ -16,9 +16,9 @@ use futures_util::stream::BoxStream;
 use hyper::header::HeaderValue;
 use warlock_bridge::auth::{Caller, Gateway};
 use warlock_bridge::link::Peer;
+use warlock_etcd_messages::{HeaderResponse, ResponseHeader};
 
 use crate::host::Cluster;
-use crate::messages::{HeaderResponse, ResponseHeader};
 use crate::seats::Seat;
 use crate::status::Result;
 use crate::watches::{Readers, Watcher};

@@ -6,10 +6,10 @@
 use bytes::Bytes;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::Command;
+use warlock_etcd_messages::{Event, KeyValue, LeaseGrantRequest, WatchCreateRequest};
 
 use super::{Call, lease};
 use crate::commands::{Outcome, Words, span};
-use crate::messages::{Event, KeyValue, LeaseGrantRequest, WatchCreateRequest};
 use crate::status::{Code, Result, Status};
 use crate::watches::News;
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, future, stream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use warlock_etcd_messages::{Event, Message, WatchCreateRequest, WatchRequest, WatchResponse};
 
 use super::{Call, Messages};
 use crate::limits::{PROGRESS_INTERVAL, PROGRESS_REQUESTS_MAX, REQUEST_BYTES_MAX};
-use crate::messages::{Event, Message, WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::status::{Result, Status};
 use crate::watches::{News, Watcher};
 

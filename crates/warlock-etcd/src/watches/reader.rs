@@ -13,13 +13,13 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use warlock_bridge::auth::{Caller, LoginKey};
 use warlock_bridge::link::Command;
+use warlock_etcd_messages::{Event, Message};
 
 use super::inbox::{Due, Inbox};
 use super::index::Index;
 use crate::commands::{Page, Words};
 use crate::host::Cluster;
 use crate::limits::{CATCHING_UP_MAX, TAIL_BYTES, WATCHES_MAX};
-use crate::messages::{Event, Message};
 use crate::status::{Result, Status};
 
 /// After a failed read or subscription.

@@ -8,13 +8,13 @@ use bytes::Bytes;
 use tokio::sync::OwnedSemaphorePermit;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::Command;
+use warlock_etcd_messages::{Event, Message, WatchCreateRequest};
 
 use super::inbox::{Due, Inbox};
 use super::index::Span;
 use super::reader::{RETRY_PAUSE, Reader, Readers, probe};
 use crate::commands::{Page, Words, span};
 use crate::limits::EVENTS_BYTES;
-use crate::messages::{Event, Message, WatchCreateRequest};
 use crate::seats::Seat;
 use crate::status::{BUSY, Code, Result, Status};
 

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use warlock_bridge::limits::LINKS_MAX;
 use warlock_etcd::limits::CONNECTIONS_MAX;
-use warlock_etcd::messages::{Member, ResponseHeader};
 use warlock_etcd::{Cluster, Facts, Options};
+use warlock_etcd_messages::{Member, ResponseHeader};
 use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
 use warlock_node::status::{Role, State};

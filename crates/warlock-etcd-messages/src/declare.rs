@@ -7,7 +7,7 @@ macro_rules! messages {
     ($($name:ident { $($tag:tt $field:ident $(as $json:literal)?: $kind:tt),* $(,)? })*) => {$(
         messages!(@fields $name [] $($tag $field $kind)*);
 
-        impl $crate::messages::json::Fields for $name {
+        impl $crate::json::Fields for $name {
             fn visit(&self, _visit: &mut dyn FnMut(Field, &dyn Json)) {
                 $(_visit(messages!(@field $field $kind $($json)?), &self.$field);)*
             }

@@ -1,3 +1,5 @@
+//! Internal crate of Warlock: its Rust interface may change in any release.
+//!
 //! The requests and responses of etcd 3.5. Messages with equal fields share one type.
 
 #![expect(missing_docs, reason = "the API reference of etcd describes each field")]
@@ -22,7 +24,7 @@ pub const EVENT_KINDS: &[&str] = &["PUT", "DELETE"];
 pub const FILTERS: &[&str] = &["NOPUT", "NODELETE"];
 
 /// The value of an enumeration that has this number.
-pub(crate) fn word(words: &[&'static str], number: i32) -> Option<&'static str> {
+pub fn word(words: &[&'static str], number: i32) -> Option<&'static str> {
     words.get(usize::try_from(number).ok()?).copied()
 }
 
@@ -195,11 +197,11 @@ messages! {
 impl Event {
     pub const PUT: i32 = 0;
 
-    pub(crate) fn key(&self) -> &[u8] {
+    pub fn key(&self) -> &[u8] {
         self.kv.as_ref().map_or(&[], |kv| &kv.key)
     }
 
-    pub(crate) fn revision(&self) -> i64 {
+    pub fn revision(&self) -> i64 {
         self.kv.as_ref().map_or(0, |kv| kv.mod_revision)
     }
 }
