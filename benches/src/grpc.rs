@@ -2,18 +2,15 @@
 
 use std::net::SocketAddr;
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, Request};
 use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
-use warlock_etcd_messages::Message;
+use warlock_etcd_messages::{Message, PREFIX_LENGTH, frame};
 
 use crate::{Context as _, Error, Result};
-
-/// Bytes before each message: a flag and its length.
-const PREFIX: usize = 5;
 
 /// Flow control must not hold up a page of a list.
 const WINDOW: u32 = 16 << 20;
@@ -71,12 +68,7 @@ impl Channel {
             .context("request")?;
         let mut channel = self.0.clone().ready().await.context("channel")?;
         let (response, mut requests) = channel.send_request(request, false).context("headers")?;
-        let length = message.encoded_len();
-        let mut frame = BytesMut::with_capacity(PREFIX + length);
-        frame.put_u8(0);
-        frame.put_u32(u32::try_from(length).context("message length")?);
-        message.encode(&mut frame).context("message")?;
-        requests.send_data(frame.freeze(), is_last).context("message")?;
+        requests.send_data(frame(message).into(), is_last).context("message")?;
         let (head, body) = response.await.context("response")?.into_parts();
         if head.headers.contains_key("grpc-status") {
             check_status(&head.headers)?;
@@ -88,10 +80,13 @@ impl Channel {
 impl Replies {
     pub(crate) async fn next<R: Message + Default>(&mut self) -> Result<R> {
         loop {
-            let end = self.input.get(1..PREFIX).map(|mut it| PREFIX + it.get_u32() as usize);
+            let end = self
+                .input
+                .get(1..PREFIX_LENGTH)
+                .map(|mut it| PREFIX_LENGTH + it.get_u32() as usize);
             if let Some(end) = end.filter(|end| *end <= self.input.len()) {
                 let frame = self.input.split_to(end).freeze();
-                return R::decode(frame.slice(PREFIX..)).context("reply");
+                return R::decode(frame.slice(PREFIX_LENGTH..)).context("reply");
             } else if !self.read().await? {
                 return Err(Error::new("a stream has ended without a reply"));
             }

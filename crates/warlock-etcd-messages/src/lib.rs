@@ -7,11 +7,14 @@
 mod declare;
 mod json;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes};
 pub use prost::Message;
 
 use self::declare::messages;
 pub use self::json::{Field, Json};
+
+/// Bytes before a message in gRPC: whether it is compressed, and its length.
+pub const PREFIX_LENGTH: usize = 5;
 
 /// The values of each enumeration, in the order of their numbers.
 pub const SORT_ORDERS: &[&str] = &["NONE", "ASCEND", "DESCEND"];
@@ -26,6 +29,16 @@ pub const FILTERS: &[&str] = &["NOPUT", "NODELETE"];
 /// The value of an enumeration that has this number.
 pub fn word(words: &[&'static str], number: i32) -> Option<&'static str> {
     words.get(usize::try_from(number).ok()?).copied()
+}
+
+/// A message as gRPC sends it. It must be shorter than 4 GiB.
+pub fn frame(message: &impl Message) -> Vec<u8> {
+    let length = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX_LENGTH + length);
+    bytes.put_u8(0);
+    bytes.put_u32(u32::try_from(length).expect("its sender limits the length of a message"));
+    message.encode(&mut bytes).expect("a vector grows");
+    bytes
 }
 
 messages! {
@@ -190,6 +203,8 @@ messages! {
         10 is_learner as "isLearner": bool,
     }
     AuthenticateRequest { 1 name: string, 2 password: string }
+    // etcd also takes a name and a password that are not UTF-8.
+    RawAuthenticateRequest { 1 name: bytes, 2 password: bytes }
     AuthenticateResponse { 1 header: ResponseHeader, 2 token: string }
     AuthStatusResponse { 1 header: ResponseHeader, 2 enabled: bool }
 }

@@ -59,7 +59,6 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "hex",
             "http",
             "percent-encoding",
-            "prost",
             "ratatui",
             "rustix",
             "rustls",
@@ -75,6 +74,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "tracing-core",
             "warlock-client",
             "warlock-errors",
+            "warlock-etcd-messages",
             "warlock-node",
             "warlock-rdb",
             "warlock-resp",
@@ -320,6 +320,7 @@ const UNREACHABLE: &[(&str, &[&str], &str)] = &[
         &["warlock-server"],
         "whatever an operator does to a cluster is public protocol",
     ),
+    ("warlock-admin", &["axum", "hyper", "warlock-etcd"], "it is only a client of etcd's API"),
 ];
 
 /// One row of `cargo metadata`, as far as the rules need it.

@@ -1,7 +1,6 @@
 //! Copies one revision of a running etcd into the cluster, and verifies it.
 
 mod grpc;
-mod messages;
 mod source;
 mod target;
 
@@ -10,14 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use prost::Message;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use warlock_client::internal::Login;
 use warlock_errors::{AdminExit, ErrorCode};
+use warlock_etcd_messages::{KeyValue, Message, RangeRequest};
 
-use self::messages::{Pair, Range};
-use self::source::{Source, split_scheme};
+use self::source::{Source, all_keys, split_scheme};
 use self::target::Target;
 use super::cluster::Cluster;
 use super::limits::PAUSE;
@@ -109,7 +107,7 @@ impl Job<'_> {
         let revision = self.summary.source_revision;
         self.summary.revision = self.target.begin(revision)?;
         self.progress.begin(Phase::Copying, self.summary.keys);
-        let copy_page = |pairs: &[Pair]| {
+        let copy_page = |pairs: &[KeyValue]| {
             for pair in pairs {
                 self.digest.update(pair.encode_length_delimited_to_vec());
                 self.summary.bytes += (pair.key.len() + pair.value.len()) as u64;
@@ -117,7 +115,7 @@ impl Job<'_> {
             }
             self.target.add_keys(pairs).map(|()| self.progress.advance(pairs.len() as u64))
         };
-        self.source.scan(Range { revision, ..Range::all() }, copy_page).await?;
+        self.source.scan(RangeRequest { revision, ..all_keys() }, copy_page).await?;
 
         self.progress.begin(Phase::Finishing, 0);
         let mut ids = BTreeSet::from_iter(self.source.lease_ids().await?);
@@ -162,16 +160,16 @@ impl Job<'_> {
     async fn count_changes(&mut self) -> Result<u64, Failure> {
         let (revision, mut changed) = (self.summary.source_revision, 0);
         let mut missing = std::mem::take(&mut self.keys_by_lease);
-        let count_page = |pairs: &[Pair]| {
+        let count_page = |pairs: &[KeyValue]| {
             for pair in pairs {
-                changed += u64::from(pair.revision > revision);
-                if pair.created <= revision {
+                changed += u64::from(pair.mod_revision > revision);
+                if pair.create_revision <= revision {
                     missing.entry(pair.lease).and_modify(|keys| *keys = keys.saturating_sub(1));
                 }
             }
             Ok(())
         };
-        self.source.scan(Range { omits_values: true, ..Range::all() }, count_page).await?;
+        self.source.scan(RangeRequest { keys_only: true, ..all_keys() }, count_page).await?;
         for (id, keys) in missing {
             if keys > 0 && (id == NO_LEASE || self.source.time_to_live(id).await?.is_some()) {
                 changed += keys;

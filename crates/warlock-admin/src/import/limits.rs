@@ -40,7 +40,7 @@ pub(super) const MANIFEST_LENGTH: usize = 1024 * 1024;
 pub(super) const PAGE_KEYS: &str = "500";
 
 /// Keys of a page from etcd. With values of 1.5 MiB, it stays below the 2 GiB that etcd can send.
-pub(super) const ETCD_PAGE_KEYS: u64 = 1000;
+pub(super) const ETCD_PAGE_KEYS: i64 = 1000;
 
 /// Bytes that such a page should have.
 pub(super) const ETCD_PAGE_LENGTH: u32 = 4 * 1024 * 1024;

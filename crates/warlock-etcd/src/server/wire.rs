@@ -1,15 +1,12 @@
 //! How gRPC and JSON delimit and encode messages.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use warlock_etcd_messages::{Empty, Json, Message, TxnRequest};
+use bytes::{Buf, Bytes, BytesMut};
+use warlock_etcd_messages::{Empty, Json, Message, PREFIX_LENGTH, TxnRequest, frame};
 
 use crate::limits::{
     JSON_BYTES_MAX, JSON_COMMAS_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX, TXN_ENTRIES_MAX,
 };
 use crate::status::{Code, Result, Status, TOO_LARGE, TOO_MANY_OPERATIONS};
-
-/// A flag for compression, and the length.
-const PREFIX_LENGTH: usize = 5;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wire {
@@ -84,12 +81,7 @@ impl Wire {
             message.write(&mut text, &[]);
             return (text + after).into_bytes();
         }
-        let length = message.encoded_len();
-        let mut bytes = Vec::with_capacity(PREFIX_LENGTH + length);
-        bytes.put_u8(0);
-        bytes.put_u32(u32::try_from(length).expect("the links limit the length of a reply"));
-        message.encode(&mut bytes).expect("a vector grows");
-        bytes
+        frame(message)
     }
 }
 

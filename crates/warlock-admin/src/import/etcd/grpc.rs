@@ -6,16 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::client::{Builder, SendRequest};
 use percent_encoding::percent_decode;
-use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use warlock_client::internal::Tls;
+use warlock_etcd_messages::{Message, PREFIX_LENGTH, frame};
 
 use crate::import::limits::{CONNECT_TIMEOUT, ETCD_PAGE_LENGTH, ETCD_REPLY_LENGTH};
-
-/// Bytes before a message: whether it is compressed, and its length.
-const PREFIX_LENGTH: usize = 5;
 
 /// It holds a token, and so has no `Debug`.
 pub(super) struct Channel {
@@ -75,9 +72,7 @@ impl Channel {
         let mut sender = timeout(self.patience, self.sender.clone().ready()).await??;
         let (response, mut stream) =
             sender.send_request(request.body(()).map_err(io::Error::other)?, false)?;
-        let length = u32::try_from(message.encoded_len()).map_err(io::Error::other)?;
-        let frame = [&[0][..], &length.to_be_bytes(), &message.encode_to_vec()].concat();
-        stream.send_data(frame.into(), true)?;
+        stream.send_data(frame(message).into(), true)?;
 
         let (head, mut body) = timeout(self.patience, response).await??.into_parts();
         let mut reply = Vec::new();

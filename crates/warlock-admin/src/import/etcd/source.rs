@@ -2,14 +2,16 @@
 
 use std::time::{Duration, Instant};
 
-use prost::Message;
 use tokio::time::sleep;
 use warlock_client::Credentials;
 use warlock_client::internal::{Address, Tls};
 use warlock_errors::ErrorCode;
+use warlock_etcd_messages::{
+    AuthenticateResponse, HeaderResponse, KeyValue, LeaseId, LeaseLeasesResponse,
+    LeaseTimeToLiveResponse, Message, RangeRequest, RangeResponse, RawAuthenticateRequest,
+};
 
 use super::grpc::{CallError, Channel, decode};
-use super::messages::{Lease, Leases, Login, Page, Pair, Range, Reply, TimeToLive, Token};
 use crate::cli::Import;
 use crate::cluster::login::{password_in, unusable, with_files};
 use crate::import::limits::{ETCD_PAGE_KEYS, ETCD_PAGE_LENGTH, PAUSE};
@@ -29,7 +31,7 @@ pub(super) struct Source {
     /// The first is the one in use.
     pub(super) members: Vec<String>,
     tls: Option<Tls>,
-    login: Option<Login>,
+    login: Option<RawAuthenticateRequest>,
     timeout: Duration,
     channel: Option<Channel>,
     /// The id in the first reply.
@@ -53,10 +55,11 @@ impl Source {
         let password = password
             .or_else(|| ["ETCDCTL_PASSWORD", "REDISCLI_AUTH"].into_iter().find_map(password_in));
         let user = endpoints.iter().find_map(|it| it.user.clone());
+        let password = password.unwrap_or_default().into();
         Ok(Self {
             members: endpoints.into_iter().map(|it| it.node).collect(),
             tls: has_tls.then(|| Tls::new(&trust)).transpose().map_err(unusable)?,
-            login: user.map(|user| Login { user, password: password.unwrap_or_default() }),
+            login: user.map(|user| RawAuthenticateRequest { name: user.into(), password }),
             timeout,
             channel: None,
             cluster: None,
@@ -65,42 +68,44 @@ impl Source {
 
     /// The newest revision, and the number of its keys.
     pub(super) async fn head(&mut self) -> Result<(i64, u64), Failure> {
-        let page: Page = self.ask("KV/Range", &Range { only_counts: true, ..Range::all() }).await?;
-        Ok((page.header.revision, page.count))
+        let range = RangeRequest { count_only: true, ..all_keys() };
+        let page: RangeResponse = self.ask("KV/Range", &range).await?;
+        Ok((page.header.unwrap_or_default().revision, page.count.cast_unsigned()))
     }
 
     /// Visits a range in pages. etcd limits only their keys, so each is sized by the one before.
     pub(super) async fn scan(
         &mut self,
-        mut range: Range,
-        mut visit: impl FnMut(&[Pair]) -> Result<(), Failure>,
+        mut range: RangeRequest,
+        mut visit: impl FnMut(&[KeyValue]) -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         range.limit = 1;
         loop {
-            let page: Page = match self.call("KV/Range", &range).await {
+            let page: RangeResponse = match self.call("KV/Range", &range).await {
                 Err(CallError::TooLong) if range.limit > 1 => {
                     range.limit = 1;
                     continue;
                 }
                 result => result.map_err(|error| self.failure(&error))?,
             };
-            visit(&page.pairs)?;
-            let Some(last) = page.pairs.last().filter(|_| page.has_more) else { return Ok(()) };
-            let fitting = range.limit * u64::from(ETCD_PAGE_LENGTH) / page.encoded_len() as u64;
+            visit(&page.kvs)?;
+            let Some(last) = page.kvs.last().filter(|_| page.more) else { return Ok(()) };
+            let fitting = range.limit * i64::from(ETCD_PAGE_LENGTH) / page.encoded_len() as i64;
             range.limit = fitting.clamp(1, ETCD_PAGE_KEYS.min(range.limit * 2));
-            range.key = [&last.key[..], &[0]].concat();
+            range.key = [&last.key[..], &[0]].concat().into();
         }
     }
 
     pub(super) async fn lease_ids(&mut self) -> Result<Vec<i64>, Failure> {
-        let list: Leases = self.ask("Lease/LeaseLeases", &()).await?;
+        let list: LeaseLeasesResponse = self.ask("Lease/LeaseLeases", &()).await?;
         Ok(list.leases.iter().map(|it| it.id).collect())
     }
 
     /// The seconds that a lease was granted for, unless it has ended.
     pub(super) async fn time_to_live(&mut self, id: i64) -> Result<Option<u64>, Failure> {
-        let reply: TimeToLive = self.ask("Lease/LeaseTimeToLive", &Lease { id }).await?;
-        Ok((reply.left >= 0).then_some(reply.granted))
+        let reply: LeaseTimeToLiveResponse =
+            self.ask("Lease/LeaseTimeToLive", &LeaseId { id }).await?;
+        Ok((reply.ttl >= 0).then_some(reply.granted_ttl.cast_unsigned()))
     }
 
     async fn ask<T: Message + Default>(
@@ -148,7 +153,8 @@ impl Source {
             None => self.connect().await?,
         };
         let reply = channel.call(method, request).await?;
-        let cluster = decode::<Reply>(reply.clone())?.header.cluster;
+        let cluster =
+            decode::<HeaderResponse>(reply.clone())?.header.unwrap_or_default().cluster_id;
         if *self.cluster.get_or_insert(cluster) != cluster {
             return Err(CallError::OtherCluster);
         }
@@ -163,7 +169,7 @@ impl Source {
             channel.token = match channel.call("Auth/Authenticate", login).await {
                 // Authentication is not enabled.
                 Err(CallError::Status(FAILED_PRECONDITION, _)) => None,
-                reply => Some(decode::<Token>(reply?)?.token),
+                reply => Some(decode::<AuthenticateResponse>(reply?)?.token),
             };
         }
         Ok(channel)
@@ -185,6 +191,11 @@ impl Source {
             )
         }
     }
+}
+
+/// All keys at the newest revision.
+pub(super) fn all_keys() -> RangeRequest {
+    RangeRequest { key: vec![0].into(), range_end: vec![0].into(), ..RangeRequest::default() }
 }
 
 /// Whether a URL of etcd asks for TLS, and what follows its scheme.

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use warlock_errors::ErrorCode;
+use warlock_etcd_messages::KeyValue;
 use warlock_resp::Value;
 
-use super::messages::Pair;
 use crate::import::cluster::Cluster;
 use crate::import::connection::{Requests, bytes, items};
 use crate::import::endpoint::Endpoint;
@@ -32,10 +32,10 @@ impl Target {
         integer(&reply).ok_or_else(|| Failure::unexpected("ETCD.IMPORT"))
     }
 
-    pub(super) fn add_keys(&mut self, pairs: &[Pair]) -> Result<(), Failure> {
+    pub(super) fn add_keys(&mut self, pairs: &[KeyValue]) -> Result<(), Failure> {
         let (mut words, mut length) = (Vec::new(), 0);
         for (index, pair) in pairs.iter().enumerate() {
-            let numbers = [pair.created, pair.revision, pair.version, pair.lease];
+            let numbers = [pair.create_revision, pair.mod_revision, pair.version, pair.lease];
             words.extend([pair.key.clone(), pair.value.clone()]);
             words.extend(numbers.map(|it| Bytes::from(it.to_string())));
             length += pair.key.len() + pair.value.len();
@@ -75,18 +75,18 @@ impl Target {
     }
 
     /// The next keys at a revision, and none at the end.
-    pub(super) fn page(&mut self, revision: i64, after: &[u8]) -> Result<Vec<Pair>, Failure> {
+    pub(super) fn page(&mut self, revision: i64, after: &[u8]) -> Result<Vec<KeyValue>, Failure> {
         let options = format!("TO \0 REV {revision} BYTES {PIPELINE_LENGTH}");
         let start = [after, &[0]].concat();
         let mut words = vec![&b"ETCD.TXN_RO"[..], b"GET", &start];
         words.extend(options.split(' ').map(str::as_bytes));
         self.list(&words, |pair| {
             let [key, value, created, revision, version, lease] = items(pair) else { return None };
-            Some(Pair {
+            Some(KeyValue {
                 key: Bytes::copy_from_slice(bytes(key)),
                 value: Bytes::copy_from_slice(bytes(value)),
-                created: integer(created)?,
-                revision: integer(revision)?,
+                create_revision: integer(created)?,
+                mod_revision: integer(revision)?,
                 version: integer(version)?,
                 lease: integer(lease)?,
             })
