@@ -227,6 +227,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "sha2",
             "strsim",
             "subtle",
+            "syn",
             "tempfile",
             "thiserror",
             "tokio",
