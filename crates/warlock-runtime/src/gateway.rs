@@ -31,8 +31,6 @@ use self::apps::Apps;
 use self::port::{ApiThread, adopt, connect};
 use crate::process::{clock, files, program};
 use crate::resp::{FrontHandle, Relay};
-use crate::tls::Certificates;
-use crate::settings::{BackendKind, Settings};
 use crate::tls::{Certificates, PortTls};
 
 /// Makes this program the process in which the gateway merges Yjs updates.

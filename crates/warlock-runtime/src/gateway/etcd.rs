@@ -20,8 +20,6 @@ use super::{Share, host_of};
 use crate::process::readiness::unready;
 use crate::process::{clock, files};
 use crate::resp::{FrontHandle, Relay};
-use crate::tls::Certificates;
-use crate::settings::Settings;
 use crate::tls::{Certificates, PortTls};
 
 /// The port of the etcd API, before it is served.

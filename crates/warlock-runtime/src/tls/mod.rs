@@ -10,7 +10,6 @@ mod dates;
 pub mod files;
 mod hosts;
 pub mod limits;
-pub(crate) mod limits;
 mod port;
 mod renewal;
 mod subject;
@@ -30,8 +29,6 @@ use crate::process::clock;
 
 pub use certificates::Certificates;
 pub use current::Current;
-pub(crate) use certificates::Certificates;
-pub(crate) use current::Current;
 pub(crate) use port::PortTls;
 
 /// The first byte that a TLS client sends. No other protocol on a node's ports begins with it.
