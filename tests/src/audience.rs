@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use warlock_sim::actors::{Actor, Journal, Pace, Phase, Role, Step, Tally};
-use warlock_sim::check::{TtlBound, Violation, judge_journal};
+use warlock_checkers::actors::{Actor, Journal, Pace, Phase, Role, Step, Tally};
+use warlock_checkers::check::{TtlBound, Violation, judge_journal};
 
 use crate::wait::{PATIENCE, poll};
 

@@ -1,7 +1,7 @@
 //! Has all checkers of histories judge what clients saw.
 
-use crate::check::{Budget, Rules, TtlBound, Violation, judge_history};
-use crate::history::History;
+use warlock_checkers::check::{Budget, Rules, TtlBound, Violation, judge_history};
+use warlock_checkers::history::History;
 
 /// At most so many choices for each group of keys. A run has a few thousand operations at most.
 const TRIES_MAX: u64 = 3_000_000;

@@ -1,18 +1,13 @@
 //! Internal crate of Warlock: its Rust interface may change in any release.
 //!
-//! Whole Warlock clusters on one thread and in virtual time, everything drawn from one seed, and
-//! the checkers that judge what happened.
+//! Whole Warlock clusters on one thread and in virtual time, everything drawn from one seed.
+//! `warlock-checkers` judges what happened.
 
-pub mod actors;
-pub mod check;
-pub mod forms;
-pub mod history;
 pub mod links;
 pub mod model;
 pub mod mutants;
 
 mod judge;
-mod random;
 pub mod report;
 pub mod rooms;
 mod run;

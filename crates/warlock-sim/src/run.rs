@@ -3,7 +3,8 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::check::{Severity, Violation};
+use warlock_checkers::check::{Severity, Violation};
+
 use crate::world::{Counters, World};
 
 /// What a run is asked to do; everything else is drawn from its seed.

@@ -27,21 +27,21 @@ mod upgrade;
 
 use std::collections::BTreeMap;
 
-use warlock_node::incarnation_of;
-use warlock_paxos::{Batch, FeatureVersion, Membership, NodeId, Slot};
-use warlock_wal::FaultyDisk;
-
-use crate::check::{
+use actors::ClientActors;
+use clients::Client;
+use clock::{Clock, TRUE_RATE};
+use warlock_checkers::check::{
     Accepts, AcknowledgedSlots, Agreement, Ballots, Dates, Declines, Digests, Held, Immutability,
     LeaseExclusion, LowerViews, ReadLeases, Readers, SingleApplication, Views, Violation,
     Watermarks,
 };
-use crate::history::History;
-use crate::random::Random;
+use warlock_checkers::history::History;
+use warlock_checkers::random::Random;
+use warlock_node::incarnation_of;
+use warlock_paxos::{Batch, FeatureVersion, Membership, NodeId, Slot};
+use warlock_wal::FaultyDisk;
+
 use crate::run::Options;
-use actors::ClientActors;
-use clients::Client;
-use clock::{Clock, TRUE_RATE};
 pub use counters::Counters;
 use network::Network;
 use node::clock_record::ClockRecord;

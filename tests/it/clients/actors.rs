@@ -3,7 +3,7 @@
 use std::env;
 use std::time::Instant;
 
-use warlock_sim::actors::Phase;
+use warlock_checkers::actors::Phase;
 use warlock_tests::{Audience, Cluster, eventually};
 
 /// Masters that are killed, unless `WARLOCK_KILLED_MASTERS` says how many.

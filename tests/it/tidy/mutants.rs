@@ -2,13 +2,13 @@
 //! what ships as a program.
 
 use std::collections::BTreeMap;
-use std::path::Path;
-use std::{env, fs};
 
 use super::{Findings, files, required};
 
 /// What says `mutant!` the way it is meant: sites are in the code under test and in its host.
 const PLACES: &[&str] = &[
+    "crates/warlock-data/src/",
+    "crates/warlock-keyspace/src/",
     "crates/warlock-node/src/",
     "crates/warlock-paxos/src/",
     "crates/warlock-rdb/src/",
@@ -49,17 +49,6 @@ fn mutants_and_their_sites_belong_together() {
         findings.add(LIST, format!("{name} has no site: add mutant!({name}), or remove it"));
     }
     findings.assert_none();
-}
-
-#[test]
-fn the_catalogue_lists_every_mutant() {
-    const PAGE: &str = "docs/internals/mutants.md";
-    let written = warlock_sim::mutants::catalogue();
-    if env::var_os("UPDATE").is_some() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE);
-        return fs::write(path, written).unwrap();
-    }
-    assert!(required(PAGE) == written, "{PAGE} is out of date: regenerate it with UPDATE=1");
 }
 
 /// The places of each mutant.

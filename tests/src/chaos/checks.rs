@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::slice;
 
-use warlock_paxos::NodeId;
-use warlock_resp::Value as Received;
-use warlock_sim::check::{
+use warlock_checkers::check::{
     Budget, TtlBound, Violation, durability, linearizability_in_order, reply_class,
     single_application, strict_serializability, time_to_live,
 };
-use warlock_sim::history::{FinalState, History};
+use warlock_checkers::history::{FinalState, History};
+use warlock_paxos::NodeId;
+use warlock_resp::Value as Received;
 
 use super::keys::Generation;
 use super::record::{Record, twin, value_of};

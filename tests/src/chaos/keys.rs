@@ -179,7 +179,7 @@ const fn use_of(key: usize) -> Use {
     }
 }
 
-/// Where the value is (`warlock_sim::forms`): every other ten keys are no plain ones.
+/// Where the value is (`warlock_checkers::forms`): every other ten keys are no plain ones.
 const fn form_of(key: usize) -> &'static str {
     let is_other = (key / 10) % 2 == 1;
     match use_of(key) {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use warlock_sim::actors;
+use warlock_checkers::actors;
 
 use super::fault::Kind;
 use super::keys::locked;

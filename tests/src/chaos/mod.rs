@@ -42,7 +42,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use warlock_sim::actors::Phase;
+use warlock_checkers::actors::Phase;
 
 use crate::{Audience, Programs};
 use arena::Arena;

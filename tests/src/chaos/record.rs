@@ -1,10 +1,10 @@
 //! What clients note: each operation, when it began and ended, and what came of it.
 
 use serde_json::{Value as Json, json};
+use warlock_checkers::forms::Form;
+use warlock_checkers::history::{ClientId, Command, History, Operation, Outcome, Reply, Value};
 use warlock_paxos::NodeId;
 use warlock_resp::Value as Received;
-use warlock_sim::forms::Form;
-use warlock_sim::history::{ClientId, Command, History, Operation, Outcome, Reply, Value};
 use warlock_support::client::{Fate, text};
 
 /// How refusals of right requests begin.

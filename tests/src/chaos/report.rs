@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use warlock_sim::actors::Tally;
+use warlock_checkers::actors::Tally;
 
 use super::keys::Keys;
 use super::meter::{Counts, Meter};

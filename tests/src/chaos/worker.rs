@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use warlock_checkers::forms::ELEMENT_LENGTH;
 use warlock_resp::Value;
-use warlock_sim::forms::ELEMENT_LENGTH;
 use warlock_support::client::{Client, Fate};
 
 use super::keys::{Keys, look_at};

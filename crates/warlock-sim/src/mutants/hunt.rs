@@ -216,7 +216,8 @@ fn control_tests(rows: &[Row]) -> Result<(), HuntError> {
 fn run_tests(mutant: Option<&str>, package: &str, arguments: &[&str]) -> Result<Output, HuntError> {
     let mut command = Command::new(env!("CARGO"));
     // The profile `sim` would take far longer to compile the tests than they take to run.
-    command.args(["test", "--quiet", "--package", package]).args(arguments);
+    command.args(["test", "--quiet", "--profile", "deep", "--package", package]).args(arguments);
+    command.env("WARLOCK_TEST_DEEP", "1");
     run(command, mutant)
 }
 

@@ -1,6 +1,6 @@
 //! Every deliberate mistake, in one place.
 
-use crate::random::Random;
+use warlock_checkers::random::Random;
 
 /// A mistake that is built in at one or more places of the code under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -421,7 +421,7 @@ pub const MUTANTS: &[Mutant] = &[
         "ResetTogether",
         "several nodes reset at the same time",
         "warlock-store",
-        &["--lib", "parts::"],
+        &["--lib", "one_node_may_forget"],
     ),
     tested(
         "P6",

@@ -6,12 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use warlock_checkers::random::Random;
 use warlock_paxos::{Instant, Span};
 use warlock_room::{Event, Kind, PeerId, Phase, Room, Settings};
 
 use super::Totals;
 use super::tab::{Tab, Truth};
-use crate::random::Random;
 
 const MS: u64 = 1_000_000;
 

@@ -1,8 +1,8 @@
 //! Creates, narrows, widens, disables and deletes users, and changes their passwords.
 
+use warlock_checkers::ledger::{Account, Act, Answer, Change, Effects, Ledger, Right, Rights};
 use warlock_resp::Value;
 
-use super::ledger::{Account, Act, Answer, Change, Effects, Ledger, Right, Rights};
 use super::person::{Expected, Person};
 
 /// What every user may do.

@@ -1,8 +1,9 @@
 //! What clients ask for that have a user.
 
-use super::ledger::{Account, Act, Answer, Ledger, RequestId, Right};
+use warlock_checkers::actors::LOCK_MS;
+use warlock_checkers::ledger::{Account, Act, Answer, Ledger, RequestId, Right};
+
 use super::person::{Duty, Expected, Person};
-use crate::actors::LOCK_MS;
 
 /// Words end at spaces, so the script has none.
 const SCRIPT: &str = "return\tredis.call('set',ARGV[1],1)";

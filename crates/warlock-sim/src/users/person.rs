@@ -2,11 +2,10 @@
 
 use std::collections::VecDeque;
 
+use warlock_checkers::actors::{Pace, Phase, Step};
+use warlock_checkers::ledger::{Act, Answer, Ledger, Request, RequestId};
+use warlock_checkers::random::Random;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
-
-use super::ledger::{Act, Answer, Ledger, Request, RequestId};
-use crate::actors::{Pace, Phase, Step};
-use crate::random::Random;
 
 /// What a person does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

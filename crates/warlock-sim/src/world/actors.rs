@@ -1,20 +1,21 @@
-//! Connects [client actors](crate::actors) and [people](crate::users) to the nodes, in the runs
+//! Connects [client actors](warlock_checkers::actors) and [people](crate::users) to the nodes, in the runs
 //! that have any.
 //!
 //! To a node they are ordinary clients, numbered after the others.
 
 use bytes::Bytes;
+use warlock_checkers::actors::etcd::Calls;
+use warlock_checkers::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, Step};
+use warlock_checkers::check::Violation;
+use warlock_checkers::ledger::{Act, Answer, Ledger, Request};
+use warlock_checkers::random::Random;
 use warlock_store::Feature;
 
 use super::World;
 use super::players::Player;
 use super::profile::{FaultProfile, LONG_COMMAND, MICROSECOND, MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
-use crate::actors::etcd::Calls;
-use crate::actors::{Actor, Journal, Pace, Phase, Role, SingleCall, Step};
-use crate::check::Violation;
-use crate::random::Random;
-use crate::users::{Act, Answer, Duty, Ledger, Person, Request};
+use crate::users::{Duty, Person};
 
 /// Tells the source that all of this is drawn from apart.
 const SALT: u64 = 0xa0d1_e9ce;
@@ -354,11 +355,11 @@ impl World {
         let bound = crate::judge::ttl_bound(&self.time_losses, Self::RHO_PER_MILLE);
         if has_users {
             self.count_people();
-            return crate::check::judge_ledger(&self.actors.ledger, &bound);
+            return warlock_checkers::check::judge_ledger(&self.actors.ledger, &bound);
         }
         self.count_actors();
         self.actors.journal.refuses_late = !self.has_frozen && self.profile.weights.upgrade == 0;
-        crate::check::judge_journal(&self.actors.journal, &bound)
+        warlock_checkers::check::judge_journal(&self.actors.journal, &bound)
     }
 
     fn count_people(&mut self) {

@@ -8,14 +8,14 @@ mod workload;
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use warlock_checkers::forms::Form;
+use warlock_checkers::history::{ClientId, Key, OpId, Outcome};
 use warlock_resp::{ReplyLimits, ReplyParser};
+use workload::{Asked, Shape, get};
 
 use super::World;
 use super::profile::{MICROSECOND, MILLISECOND};
 use super::queue::{Event, NodeIndex};
-use crate::forms::Form;
-use crate::history::{ClientId, Key, OpId, Outcome};
-use workload::{Asked, Shape, get};
 
 /// How long a client waits beyond the time that a node takes to give up itself.
 const PATIENCE: u64 = 1500 * MILLISECOND;

@@ -1,9 +1,8 @@
 //! The clocks of one node: readings that relate to true time only within the bounds that the
 //! protocol assumes.
 
+use warlock_checkers::random::Random;
 use warlock_paxos::{Instant, LogTime, mutant};
-
-use crate::random::Random;
 
 /// Rates are given in millionths of the true rate.
 pub(super) const TRUE_RATE: u64 = 1_000_000;

@@ -1,11 +1,11 @@
 //! Judges a run whose actors are clients of etcd keys.
 
+use warlock_checkers::actors::Phase;
+use warlock_checkers::actors::etcd::Call;
+use warlock_checkers::check::{Violation, judge_etcd, no_oddity};
 use warlock_store::limits::ETCD_HISTORY_LEAST;
 
 use super::World;
-use crate::actors::Phase;
-use crate::actors::etcd::Call;
-use crate::check::{Violation, judge_etcd, no_oddity};
 
 impl World {
     /// No node has more history than the budget that was set before the first write (E7).

@@ -5,13 +5,13 @@ mod contention;
 mod holders;
 mod undo;
 
+use warlock_checkers::actors::Phase;
+use warlock_checkers::check::{Liveness, LivenessBounds, Violation};
 use warlock_paxos::NodeId;
 
 use super::World;
 use super::profile::{MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
-use crate::actors::Phase;
-use crate::check::{Liveness, LivenessBounds, Violation};
 
 /// How long clients go on with their work after the faults.
 const CALM_WORK: u64 = 1500 * MILLISECOND;

@@ -2,6 +2,8 @@
 
 mod read_leases;
 
+use warlock_checkers::check::{Refusal, Violation, lease_cover, may_elect};
+use warlock_checkers::history::{OpId, Outcome};
 use warlock_node::RoleStates;
 use warlock_node::ToReplica;
 use warlock_paxos::limits::WALL_AHEAD_ERROR_MICROS;
@@ -17,8 +19,6 @@ use super::node::SimNode;
 use super::node::clock_record::ClockErrors;
 use super::profile::{MICROSECOND, MILLISECOND, SECOND};
 use super::queue::NodeIndex;
-use crate::check::{Refusal, Violation, lease_cover, may_elect};
-use crate::history::{OpId, Outcome};
 
 /// After this time under one master commands that were asked before are done: its node was dialled
 /// again after a pause, a commander has asked again after four leases, and what then was too much

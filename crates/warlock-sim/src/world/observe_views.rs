@@ -1,11 +1,11 @@
 //! What the checkers of memberships are told.
 
+use warlock_checkers::check::{grants_outlast_views, leaver_is_silent};
 use warlock_paxos::{Ballot, Incarnation, Membership, NodeId, Record, View};
 
 use super::World;
 use super::profile::MILLISECOND;
 use super::queue::NodeIndex;
-use crate::check::{grants_outlast_views, leaver_is_silent};
 
 impl World {
     /// A node starts with a membership, or is told one that is in force.

@@ -10,6 +10,7 @@ mod priorities;
 
 use std::collections::BTreeMap;
 
+use warlock_checkers::random::Random;
 use warlock_node::api::operations::Operation;
 use warlock_node::api::worker::ConnectionId;
 use warlock_node::assembly::Embedder;
@@ -23,7 +24,6 @@ use super::World;
 use super::network::Cut;
 use super::profile::MILLISECOND;
 use super::queue::{Event, NodeIndex};
-use crate::random::Random;
 use crate::run::Options;
 
 /// Machines that there are at most in one run, those that went included.

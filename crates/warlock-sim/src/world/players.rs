@@ -1,7 +1,9 @@
-//! Lets the world drive [actors](crate::actors) and [people](crate::users) alike.
+//! Lets the world drive [actors](warlock_checkers::actors) and [people](crate::users) alike.
 
-use crate::actors::{Actor, Journal, SingleCall, Step};
-use crate::users::{Ledger, Person};
+use warlock_checkers::actors::{Actor, Journal, SingleCall, Step};
+use warlock_checkers::ledger::Ledger;
+
+use crate::users::Person;
 
 /// Who sits at a connection.
 pub(super) enum Player {

@@ -3,12 +3,12 @@
 
 use std::fmt;
 
+use warlock_checkers::random::Random;
 use warlock_paxos::FeatureVersion;
 use warlock_paxos::limits::PROMISE_BYTES_MAX;
 
 use super::actors::Cast;
 use super::operator::Changes;
-use crate::random::Random;
 use crate::run::Options;
 
 /// Tells the source that memory faults are drawn from apart.

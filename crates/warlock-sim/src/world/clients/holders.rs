@@ -4,11 +4,12 @@
 //! their own, so they still ask a holder that is cut off. They read what others have just written
 //! or seen.
 
+use warlock_checkers::history::{Key, OpId};
+
 use super::super::World;
 use super::super::profile::{MILLISECOND, READERS};
 use super::super::queue::NodeIndex;
 use super::workload::{Asked, Shape, request};
-use crate::history::{Key, OpId};
 
 impl World {
     pub(super) const fn is_reader(&self, client: usize) -> bool {

@@ -1,11 +1,11 @@
 //! What clients make of replies: the class of each, and whether it can be a reply to what was
 //! asked.
 
+use warlock_checkers::history::{Key, OpId, Outcome, Reply};
 use warlock_resp::Value;
 
 use super::super::World;
 use super::workload::Shape;
-use crate::history::{Key, OpId, Outcome, Reply};
 
 /// The property that a wrong reply breaks.
 const PROPERTY: &str = "replies";

@@ -1,11 +1,11 @@
 //! What clients ask for.
 
+use warlock_checkers::forms::{ELEMENT_LENGTH, Form};
+use warlock_checkers::history::{Command, Key, Value};
 use warlock_resp::encode_request;
 use warlock_store::Feature;
 
 use super::super::World;
-use crate::forms::{ELEMENT_LENGTH, Form};
-use crate::history::{Command, Key, Value};
 
 /// A command on its way.
 pub(in super::super) struct Asked {

@@ -10,6 +10,7 @@
 //! snapshot from this one: that would be a second fault.
 
 use bytes::Bytes;
+use warlock_checkers::check::Violation;
 use warlock_paxos::{Batch, Fault, Incarnation, Notice, Origin, Proposal, Slot};
 use warlock_store::entry;
 
@@ -17,7 +18,6 @@ use super::super::World;
 use super::super::node::{MemoryError, SimNode};
 use super::super::profile::{MILLISECOND, SECOND};
 use super::super::queue::NodeIndex;
-use crate::check::Violation;
 
 /// The last database.
 const HIDDEN: u8 = 15;

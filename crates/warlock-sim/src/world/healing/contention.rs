@@ -1,13 +1,13 @@
 //! A step of runs with locks or queues: a stream of clients with short time limits waits in the
 //! healthy cluster, and one lock or element becomes free.
 
+use warlock_checkers::actors::SingleCall;
+use warlock_checkers::check::{Violation, claimed_in_time};
 use warlock_resp::Value;
 use warlock_store::Feature;
 
 use super::super::World;
 use super::super::profile::{MILLISECOND, SECOND};
-use crate::actors::SingleCall;
-use crate::check::{Violation, claimed_in_time};
 
 const WAITERS: u64 = 32;
 

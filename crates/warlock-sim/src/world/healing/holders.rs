@@ -1,10 +1,11 @@
 //! The last step of some runs with read leases: a healthy node gets a lease, and then dies or
 //! hangs. Writes wait for it once.
 
+use warlock_checkers::check::{Violation, write_waits_once};
+
 use super::super::World;
 use super::super::profile::{MILLISECOND, SECOND};
 use super::super::queue::NodeIndex;
-use crate::check::{Violation, write_waits_once};
 
 /// How long a healthy node may take to get its lease: the longest back-off, and some heartbeats.
 const GRANTED: u64 = 35 * SECOND;

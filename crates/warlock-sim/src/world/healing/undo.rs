@@ -1,13 +1,13 @@
 //! Whatever happened to a node after a flush, the state that it has kept from before is the one
 //! that all replicas had there.
 
+use warlock_checkers::check::Violation;
 use warlock_node::{History, RecoveryError, UndoLimits};
 use warlock_paxos::{Slot, Span};
 use warlock_wal::FaultyDisk;
 
 use super::super::World;
 use super::super::queue::NodeIndex;
-use crate::check::Violation;
 
 /// The start of a time without faults.
 #[derive(Clone, Copy)]

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use warlock_checkers::check::Views;
 use warlock_node::{Bootstrap, compare_clusters};
 use warlock_paxos::{InForce, Membership, Message, NodeId};
 use warlock_wal::Lineage;
 
 use super::super::World;
 use super::super::queue::NodeIndex;
-use crate::check::Views;
 
 impl World {
     /// Who founds the cluster, as correct settings say.

@@ -1,9 +1,10 @@
 //! When things happen on one machine: pauses of its process, its timer and its disk latency.
 //! All times are nanoseconds of virtual time.
 
+use warlock_checkers::random::Random;
+
 use super::super::profile::MICROSECOND;
 use super::super::queue::Event;
-use crate::random::Random;
 
 /// The pauses and the timer of a process.
 #[derive(Default)]

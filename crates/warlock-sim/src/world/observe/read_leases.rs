@@ -1,11 +1,11 @@
 //! What the checker of read leases is told.
 
+use warlock_checkers::check::{Refusal, Violation, read_lease_cover};
 use warlock_paxos::{Instant, NodeId, Span};
 
 use super::super::World;
 use super::super::node::SimNode;
 use super::super::queue::NodeIndex;
-use crate::check::{Refusal, Violation, read_lease_cover};
 
 /// A slot that is applied so soon after the end of a lease has waited for that.
 const JUST_AFTER: Span = Span::from_millis(100);

@@ -1,5 +1,7 @@
 //! Operators give voters priorities. The master must follow them, and not too eagerly.
 
+use warlock_checkers::check::Violation;
+use warlock_checkers::history::seconds;
 use warlock_node::status::{Role, State, placed};
 use warlock_paxos::limits::PRIORITY_PATIENCE;
 use warlock_paxos::{Ballot, NodeId, Seat};
@@ -8,8 +10,6 @@ use warlock_store::access::{Act, Change, PlacementChange};
 use super::super::World;
 use super::super::profile::{MILLISECOND, SECOND};
 use super::super::queue::{Event, NodeIndex};
-use crate::check::Violation;
-use crate::history::seconds;
 
 const PROPERTY: &str = "priority";
 

@@ -10,7 +10,7 @@ pub(super) fn is_majority(nodes: &[NodeId], belongs: impl Fn(NodeId) -> bool) ->
 
 /// Whether those of whom `belongs` is true are enough to elect: a majority of the voters, and in a
 /// transition of the voters before, too (M2).
-pub(crate) fn may_elect(membership: &Membership, belongs: impl Fn(NodeId) -> bool) -> bool {
+pub fn may_elect(membership: &Membership, belongs: impl Fn(NodeId) -> bool) -> bool {
     let of = |nodes: &[NodeId]| is_majority(nodes, &belongs);
     of(membership.voters()) && membership.previous().is_none_or(|nodes| of(nodes))
 }

@@ -5,22 +5,22 @@ use std::ops::Range;
 use crate::random::Random;
 
 /// Keys are single letters.
-pub(crate) type Span = Range<u8>;
+pub type Span = Range<u8>;
 
-pub(crate) const ALL_KEYS: Span = b'a'..b'g';
+pub const ALL_KEYS: Span = b'a'..b'g';
 
 /// What the operations of one transaction share.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Operands {
+pub struct Operands {
     /// No other transaction has it.
-    pub(crate) value: String,
-    pub(crate) lease: i64,
+    pub value: String,
+    pub lease: i64,
     /// A revision that a client has seen.
-    pub(crate) old: i64,
+    pub old: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Operation {
+pub enum Operation {
     Get { span: Span, is_old: bool, limit: usize },
     Put(u8),
     Delete(Span),
@@ -28,15 +28,15 @@ pub(crate) enum Operation {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Comparison {
-    pub(crate) field: &'static str,
-    pub(crate) span: Span,
+pub struct Comparison {
+    pub field: &'static str,
+    pub span: Span,
     pub(crate) relation: &'static str,
     pub(crate) operand: i64,
 }
 
 impl Operation {
-    pub(crate) const LIST: Self = Self::Get { span: ALL_KEYS, is_old: false, limit: 9 };
+    pub const LIST: Self = Self::Get { span: ALL_KEYS, is_old: false, limit: 9 };
 
     /// One that changes only `writable` keys, each at most once, and nests up to `depth` times.
     pub(super) fn drawn(random: &mut Random, writable: Span, depth: u8, with: &Operands) -> Self {

@@ -9,7 +9,7 @@ use super::Violation;
 use crate::actors::SingleCall;
 
 /// Judges the `waiters` for one lock or element that is free from `freed_ns` on.
-pub(crate) fn claimed_in_time(freed_ns: u64, waiters: &[&SingleCall]) -> Result<(), Violation> {
+pub fn claimed_in_time(freed_ns: u64, waiters: &[&SingleCall]) -> Result<(), Violation> {
     let mut first_miss_ns = u64::MAX;
     let mut winner_sent_ns = u64::MAX;
     for waiter in waiters {

@@ -40,13 +40,13 @@ pub enum Move {
 /// What is asked of `LOCK.ACQUIRE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
-    pub(crate) names: &'static [&'static str],
+    pub names: &'static [&'static str],
     /// How many may hold it together; any number if none.
-    pub(crate) permits: Option<usize>,
-    pub(crate) ttl_ms: Option<u64>,
-    pub(crate) session: Option<DeedId>,
+    pub permits: Option<usize>,
+    pub ttl_ms: Option<u64>,
+    pub session: Option<DeedId>,
     /// `BLOCK` or `QUEUE`, and for how many milliseconds.
-    pub(crate) wait: Option<(&'static str, u64)>,
+    pub wait: Option<(&'static str, u64)>,
 }
 
 /// What a script does between its two writes.

@@ -4,7 +4,7 @@
 //! request. An answer is right if some account that the name may have had meanwhile explains it.
 
 use super::{TtlBound, Violation};
-use crate::users::{Account, Act, Answer, Ledger, Request, RequestId, Right};
+use crate::ledger::{Account, Act, Answer, Ledger, Request, RequestId, Right};
 
 /// Judges the ledger of a run that has been closed.
 ///
@@ -17,7 +17,7 @@ use crate::users::{Account, Act, Answer, Ledger, Request, RequestId, Right};
 ///
 /// # Errors
 /// The first of them that does not hold.
-pub(crate) fn judge_ledger(ledger: &Ledger, bound: &TtlBound) -> Result<(), Violation> {
+pub fn judge_ledger(ledger: &Ledger, bound: &TtlBound) -> Result<(), Violation> {
     if let Some(oddity) = ledger.oddities.first() {
         return Err(Violation::safety("replies", &[], oddity.clone()));
     }
@@ -142,7 +142,7 @@ mod tests {
     use std::ops::Range;
 
     use super::*;
-    use crate::users::{Change, Rights};
+    use crate::ledger::{Change, Rights};
 
     const FULL: Account =
         Account { user: 0, birth: 1, password: 1, is_enabled: true, rights: Rights::ALL };

@@ -104,13 +104,13 @@ fn same(history: &History, told: &Reply, reply: &Plain) -> bool {
 /// What kind of histories to generate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
-    pub(crate) operations: u64,
-    pub(crate) clients: u64,
-    pub(crate) keys: u64,
+    pub operations: u64,
+    pub clients: u64,
+    pub keys: u64,
     /// Of a thousand operations, how many end unknown.
     pub(crate) unknown_per_mille: u64,
     /// Which commands: each key has one kind if this is `false`.
-    pub(crate) mixed: bool,
+    pub mixed: bool,
 }
 
 /// A history that happened: a plain store, asked at one moment between invocation and response.

@@ -9,22 +9,22 @@ const RECONNECT_NS: u64 = 1000;
 
 /// One command on a connection of its own.
 #[derive(Debug)]
-pub(crate) struct SingleCall {
-    pub(crate) command: String,
-    pub(crate) sent_ns: u64,
+pub struct SingleCall {
+    pub command: String,
+    pub sent_ns: u64,
     /// The reply, and when it came. A lost connection counts as an error reply.
-    pub(crate) outcome: Option<(Value, u64)>,
-    pub(crate) due_ns: u64,
+    pub outcome: Option<(Value, u64)>,
+    pub due_ns: u64,
     input: Vec<u8>,
 }
 
 impl SingleCall {
     /// A call at `due_ns`. Spaces separate the words of `command`.
-    pub(crate) const fn new(command: String, due_ns: u64) -> Self {
+    pub const fn new(command: String, due_ns: u64) -> Self {
         Self { command, sent_ns: u64::MAX, outcome: None, due_ns, input: Vec::new() }
     }
 
-    pub(crate) const fn step(&mut self, now_ns: u64) -> Step {
+    pub const fn step(&mut self, now_ns: u64) -> Step {
         if now_ns < self.due_ns {
             return Step::Rest;
         }
@@ -32,7 +32,7 @@ impl SingleCall {
         Step::Connect
     }
 
-    pub(crate) fn connected(&mut self, now_ns: u64) -> Step {
+    pub fn connected(&mut self, now_ns: u64) -> Step {
         self.sent_ns = now_ns;
         self.due_ns = u64::MAX;
         let words: Vec<&[u8]> = self.command.split(' ').map(str::as_bytes).collect();
@@ -41,7 +41,7 @@ impl SingleCall {
         Step::Send(request)
     }
 
-    pub(crate) fn receive(&mut self, bytes: &[u8], now_ns: u64) -> Step {
+    pub fn receive(&mut self, bytes: &[u8], now_ns: u64) -> Step {
         self.input.extend_from_slice(bytes);
         let parsed = ReplyParser::new(ReplyLimits::DEFAULT).parse(&self.input);
         let Some((reply, _)) = parsed.expect("nodes send valid replies") else { return Step::Rest };
@@ -49,7 +49,7 @@ impl SingleCall {
         Step::HangUp
     }
 
-    pub(crate) fn closed(&mut self, now_ns: u64) {
+    pub fn closed(&mut self, now_ns: u64) {
         self.outcome = Some((Value::Error(String::from("the connection was closed")), now_ns));
     }
 }

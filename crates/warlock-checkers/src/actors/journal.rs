@@ -21,27 +21,27 @@ pub struct Journal {
     /// stood still.
     pub refuses_late: bool,
     /// In the order in which they were asked.
-    pub(crate) deeds: Vec<Deed>,
+    pub deeds: Vec<Deed>,
     pub(crate) hearings: Vec<Hearing>,
     /// What repeaters were told of their calls, in that order.
-    pub(crate) told: Vec<super::Told>,
+    pub told: Vec<super::Told>,
     /// What the followers of the feed were told.
-    pub(crate) readings: Vec<Reading>,
-    pub(crate) sharing: super::sharer::Sharing,
-    pub(crate) etcd: super::etcd::Calls,
+    pub readings: Vec<Reading>,
+    pub sharing: super::sharer::Sharing,
+    pub etcd: super::etcd::Calls,
     /// Deeds without a fate.
-    pub(crate) open: BTreeSet<DeedId>,
+    pub open: BTreeSet<DeedId>,
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.
-    pub(crate) settled: Vec<(u64, u64)>,
+    pub settled: Vec<(u64, u64)>,
     /// Masters that were killed, and when they were dead.
     pub(crate) deaths: Vec<(u16, u64)>,
     /// Nodes whose process ended while offers were in force, and when it did.
-    pub(crate) ends: Vec<(u16, u64)>,
+    pub ends: Vec<(u16, u64)>,
     /// The message that was published when all queues had been emptied.
     pub(crate) last_word: Option<DeedId>,
     /// Replies that nothing asked can have, in words.
-    pub(crate) oddities: Vec<String>,
-    pub(crate) tally: Tally,
+    pub oddities: Vec<String>,
+    pub tally: Tally,
 }
 
 /// How far a run is.
@@ -58,20 +58,20 @@ pub enum Phase {
 
 /// The place of a deed in its journal, and the element, message or value that it made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct DeedId(pub(crate) usize);
+pub struct DeedId(pub usize);
 
 /// Something that an actor asked for.
 #[derive(Clone, Copy, Debug)]
 pub struct Deed {
-    pub(crate) actor: usize,
-    pub(crate) node: u16,
-    pub(crate) what: What,
-    pub(crate) fate: Fate,
-    pub(crate) asked_ns: u64,
+    pub actor: usize,
+    pub node: u16,
+    pub what: What,
+    pub fate: Fate,
+    pub asked_ns: u64,
     /// From when on a pop is known to have had its place in the log.
     pub(crate) placed_ns: Option<u64>,
     /// The end of all times while it is open.
-    pub(crate) ended_ns: u64,
+    pub ended_ns: u64,
 }
 
 /// What a deed is to do.
@@ -130,15 +130,15 @@ pub enum Fate {
 /// One connection that listens to everything that is announced.
 #[derive(Clone, Debug)]
 pub struct Hearing {
-    pub(crate) actor: usize,
-    pub(crate) node: u16,
+    pub actor: usize,
+    pub node: u16,
     /// When it asked for its subscriptions.
-    pub(crate) asked_ns: u64,
+    pub asked_ns: u64,
     /// When the last of them was confirmed.
     pub(crate) confirmed_ns: u64,
     /// What came since, in its order.
-    pub(crate) heard: Vec<Heard>,
-    pub(crate) is_open: bool,
+    pub heard: Vec<Heard>,
+    pub is_open: bool,
 }
 
 /// What comes over a connection that listens.
@@ -207,7 +207,7 @@ impl Journal {
         self.ends.push((node, now_ns));
     }
 
-    pub(crate) fn begin(&mut self, actor: usize, node: u16, what: What, asked_ns: u64) -> DeedId {
+    pub fn begin(&mut self, actor: usize, node: u16, what: What, asked_ns: u64) -> DeedId {
         let (id, fate) = (DeedId(self.deeds.len()), Fate::Open);
         let (placed_ns, ended_ns) = (None, u64::MAX);
         self.deeds.push(Deed { actor, node, what, fate, asked_ns, placed_ns, ended_ns });
@@ -216,13 +216,13 @@ impl Journal {
     }
 
     /// A pop has its place in the log by now.
-    pub(crate) fn place(&mut self, id: DeedId, now_ns: u64) {
+    pub fn place(&mut self, id: DeedId, now_ns: u64) {
         let placed_ns = &mut self.deeds[id.0].placed_ns;
         self.tally.placed += u64::from(placed_ns.is_none());
         placed_ns.get_or_insert(now_ns);
     }
 
-    pub(crate) fn end(&mut self, id: DeedId, fate: Fate, now_ns: u64) {
+    pub fn end(&mut self, id: DeedId, fate: Fate, now_ns: u64) {
         let deed = &mut self.deeds[id.0];
         (deed.fate, deed.ended_ns) = (fate, now_ns);
         self.open.remove(&id);
@@ -262,11 +262,11 @@ impl Journal {
         })
     }
 
-    pub(crate) fn deed(&self, id: DeedId) -> &Deed {
+    pub fn deed(&self, id: DeedId) -> &Deed {
         &self.deeds[id.0]
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (DeedId, &Deed)> {
+    pub fn iter(&self) -> impl Iterator<Item = (DeedId, &Deed)> {
         self.deeds.iter().enumerate().map(|(place, deed)| (DeedId(place), deed))
     }
 
@@ -292,7 +292,7 @@ impl Journal {
     }
 
     /// Whether the reply to a deed may wait for what others do.
-    pub(crate) fn waits(&self, id: DeedId) -> bool {
+    pub fn waits(&self, id: DeedId) -> bool {
         let what = self.deed(id).what;
         let take = if let What::Contend(Move::Retake(take)) = what { take } else { id };
         matches!(what, What::Pop { timeout_ms: Some(_), .. })
@@ -300,7 +300,7 @@ impl Journal {
     }
 
     /// A deed, for a person.
-    pub(crate) fn describe(&self, id: DeedId) -> String {
+    pub fn describe(&self, id: DeedId) -> String {
         let Some(deed) = self.deeds.get(id.0) else { return format!("{id} (of nobody)") };
         let Deed { actor, node, what, fate, asked_ns, ended_ns, .. } = *deed;
         let fate = match fate {
@@ -317,12 +317,12 @@ impl Journal {
 
 impl Deed {
     /// Whether it was executed for certain.
-    pub(crate) const fn is_done(&self) -> bool {
+    pub const fn is_done(&self) -> bool {
         matches!(self.fate, Fate::Done(_) | Fate::Number(_))
     }
 
     /// The element that it took, if it is a pop.
-    pub(crate) const fn taken(&self) -> Option<DeedId> {
+    pub const fn taken(&self) -> Option<DeedId> {
         match (self.what, self.fate) {
             (What::Pop { .. }, Fate::Done(element)) => element,
             _ => None,
@@ -331,7 +331,7 @@ impl Deed {
 }
 
 impl Fate {
-    pub(crate) const fn number(self) -> Option<u64> {
+    pub const fn number(self) -> Option<u64> {
         if let Self::Number(number) = self { Some(number) } else { None }
     }
 }
@@ -351,10 +351,10 @@ impl Tally {
 }
 
 impl Queue {
-    pub(crate) const ALL: [Self; 4] = [Self::Busy, Self::Quiet, Self::Ranked, Self::Stream];
+    pub const ALL: [Self; 4] = [Self::Busy, Self::Quiet, Self::Ranked, Self::Stream];
 
     /// Itself and no other.
-    pub(crate) const fn alone(self) -> &'static [Self] {
+    pub const fn alone(self) -> &'static [Self] {
         match self {
             Self::Busy => &[Self::Busy],
             Self::Quiet => &[Self::Quiet],

@@ -30,7 +30,7 @@ struct Replay<'a> {
 }
 
 /// Returns how many revisions it has replayed.
-pub(crate) fn judge_etcd(calls: &Calls, bound: &TtlBound) -> Result<u64, Violation> {
+pub fn judge_etcd(calls: &Calls, bound: &TtlBound) -> Result<u64, Violation> {
     let uncertain = calls.all.iter().filter(|it| it.reply.is_none()).collect();
     let states = BTreeMap::from([(1, Keys::new())]);
     let mut replay = Replay { calls, bound, states, events: BTreeMap::new(), uncertain };

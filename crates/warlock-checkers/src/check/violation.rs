@@ -34,12 +34,12 @@ pub struct Violation {
 
 impl Violation {
     /// Something happened that never may.
-    pub(crate) fn safety(property: &'static str, nodes: &[NodeId], sentence: String) -> Self {
+    pub fn safety(property: &'static str, nodes: &[NodeId], sentence: String) -> Self {
         Self::new(Severity::Safety, property, nodes, sentence)
     }
 
     /// Something did not happen in time.
-    pub(crate) fn liveness(property: &'static str, nodes: &[NodeId], sentence: String) -> Self {
+    pub fn liveness(property: &'static str, nodes: &[NodeId], sentence: String) -> Self {
         Self::new(Severity::Liveness, property, nodes, sentence)
     }
 

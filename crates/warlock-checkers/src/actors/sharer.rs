@@ -33,7 +33,7 @@ pub(super) enum Question {
 
 /// What both sharers know, as tabs of one user do.
 #[derive(Debug, Default)]
-pub(crate) struct Sharing {
+pub struct Sharing {
     expires_ms: Option<u64>,
     /// The highest serial number that was sent, and that was acknowledged, by object and client.
     sent: [[u64; 2]; 2],
@@ -89,7 +89,7 @@ impl Actor {
 
 impl Sharing {
     /// Records by how many microseconds a wall clock is wrong.
-    pub(crate) const fn note_clock(&mut self, offset: i64) {
+    pub const fn note_clock(&mut self, offset: i64) {
         self.is_forgotten |= offset.unsigned_abs() / 1000 > CLIENT_MS / 3;
     }
 

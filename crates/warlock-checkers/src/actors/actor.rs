@@ -203,7 +203,7 @@ impl Actor {
     }
 
     /// A new etcd revision was just revealed. Now is when a node that lags would answer wrongly.
-    pub(crate) fn prompt(&mut self, now_ns: u64) {
+    pub fn prompt(&mut self, now_ns: u64) {
         let is_idle = self.role == Role::EtcdFollower && self.connection.expected.is_empty();
         if is_idle && self.random.chance(300) {
             self.due_ns = now_ns;

@@ -50,9 +50,9 @@ mod users;
 mod violation;
 
 pub use actors::judge_journal;
-pub(crate) use actors::{judge_etcd, no_oddity};
+pub use actors::{judge_etcd, no_oddity};
 pub use history::*;
-pub(crate) use progress::claimed_in_time;
+pub use progress::claimed_in_time;
 pub use protocol::*;
-pub(crate) use users::judge_ledger;
+pub use users::judge_ledger;
 pub use violation::{Severity, Violation};

@@ -34,7 +34,7 @@ pub use immutability::Immutability;
 pub use leavers::{grants_outlast_views, leaver_is_silent};
 pub use liveness::{Liveness, LivenessBounds};
 pub use lower_views::LowerViews;
-pub(crate) use majority::may_elect;
+pub use majority::may_elect;
 pub use read_leases::{ReadLeases, write_waits_once};
 pub use readers::Readers;
 pub use views::Views;

@@ -6,7 +6,7 @@ use std::fmt;
 
 use warlock_resp::Value;
 
-pub(crate) use self::operation::{ALL_KEYS, Comparison, Operands, Operation, Span};
+pub use self::operation::{ALL_KEYS, Comparison, Operands, Operation, Span};
 use self::operation::{span_in, span_words};
 use super::actor::Expected;
 use super::{Actor, Role};
@@ -17,13 +17,13 @@ pub(crate) const LEASE_SECONDS: u64 = 2;
 
 /// All calls of a run, and what the clients have learnt from them.
 #[derive(Debug, Default)]
-pub(crate) struct Calls {
-    pub(crate) all: Vec<Call>,
+pub struct Calls {
+    pub all: Vec<Call>,
     /// The history gets the least budget before the first write, and values are long.
-    pub(crate) overflows: bool,
+    pub overflows: bool,
     is_budget_set: bool,
     /// The highest revision in any reply.
-    pub(crate) newest: i64,
+    pub newest: i64,
     /// The revision up to which the follower has all events.
     followed: i64,
     /// The follower has lost events to a compaction.
@@ -32,18 +32,18 @@ pub(crate) struct Calls {
 }
 
 #[derive(Debug)]
-pub(crate) struct Call {
-    pub(crate) request: Request,
+pub struct Call {
+    pub request: Request,
     /// The highest revision in any reply before it was sent.
-    pub(crate) known: i64,
-    pub(crate) asked_ns: u64,
-    pub(crate) ended_ns: u64,
+    pub known: i64,
+    pub asked_ns: u64,
+    pub ended_ns: u64,
     /// A result or a refusal. None if the outcome is unknown.
-    pub(crate) reply: Option<Value>,
+    pub reply: Option<Value>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Request {
+pub enum Request {
     SetBudget,
     Write(Operation, Operands),
     Read(Operation, Operands),
@@ -65,18 +65,18 @@ impl Actor {
 }
 
 impl Calls {
-    pub(crate) fn new(overflows: bool) -> Self {
+    pub fn new(overflows: bool) -> Self {
         Self { overflows, ..Self::default() }
     }
 
-    pub(crate) fn begin(&mut self, request: Request, asked_ns: u64) -> usize {
+    pub fn begin(&mut self, request: Request, asked_ns: u64) -> usize {
         let known = self.newest.max(1);
         self.all.push(Call { request, known, asked_ns, ended_ns: u64::MAX, reply: None });
         self.all.len() - 1
     }
 
     /// Takes a result, or an error after which the call has had no effect.
-    pub(crate) fn end(&mut self, number: usize, reply: Value, now_ns: u64) {
+    pub fn end(&mut self, number: usize, reply: Value, now_ns: u64) {
         let call = &mut self.all[number];
         (call.reply, call.ended_ns) = (Some(reply), now_ns);
         self.is_budget_set |= matches!(call.reply, Some(Value::Simple(_)));
@@ -134,7 +134,7 @@ impl Call {
     }
 
     /// The newest revision, according to its result.
-    pub(crate) fn revision(&self) -> Option<i64> {
+    pub fn revision(&self) -> Option<i64> {
         let field = match self.fields() {
             [_, _, newest] | [_, _, _, newest] | [_, _, newest, _, _] => newest,
             _ => self.reply.as_ref()?,
@@ -142,7 +142,7 @@ impl Call {
         if let Value::Integer(revision) = field { Some(*revision) } else { None }
     }
 
-    pub(crate) fn refusal(&self) -> Option<&str> {
+    pub fn refusal(&self) -> Option<&str> {
         if let Some(Value::Error(text)) = &self.reply { Some(text) } else { None }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 
 /// Something that a user may do or not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Right {
+pub enum Right {
     /// Read the keys `k:*`.
     Read,
     /// Write them.
@@ -24,38 +24,38 @@ pub(crate) enum Right {
 
 /// A set of rights.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Rights(pub(crate) u8);
+pub struct Rights(pub u8);
 
 /// A user at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Account {
+pub struct Account {
     /// The place of its name in the ledger.
-    pub(crate) user: usize,
+    pub user: usize,
     /// Its first password. A name that is deleted and created again is another user.
-    pub(crate) birth: u64,
+    pub birth: u64,
     /// No two accounts ever have the same.
-    pub(crate) password: u64,
-    pub(crate) is_enabled: bool,
-    pub(crate) rights: Rights,
+    pub password: u64,
+    pub is_enabled: bool,
+    pub rights: Rights,
 }
 
 /// A change of a user that was not refused.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Change {
-    pub(crate) sent_ns: u64,
+pub struct Change {
+    pub sent_ns: u64,
     /// `u64::MAX` if its outcome is unknown. The user is not changed again then.
-    pub(crate) acknowledged_ns: u64,
+    pub acknowledged_ns: u64,
     /// None if it deletes the user.
-    pub(crate) account: Option<Account>,
+    pub account: Option<Account>,
 }
 
 /// The place of a request in its ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RequestId(pub(crate) usize);
+pub struct RequestId(pub usize);
 
 /// What a client asks for, or is told unasked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Act {
+pub enum Act {
     /// Log in with the name and password of this account.
     LogIn(Account),
     /// Read a key.
@@ -92,7 +92,7 @@ pub(crate) enum Act {
 
 /// What came of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// It may have been executed.
     Unknown,
     /// It was not executed, for another reason than rights.
@@ -106,52 +106,52 @@ pub(crate) enum Answer {
 
 /// One request and its answer. All times are nanoseconds of true time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Request {
-    pub(crate) node: u16,
+pub struct Request {
+    pub node: u16,
     /// The login of its connection; none for user 0.
-    pub(crate) login: Option<RequestId>,
-    pub(crate) act: Act,
-    pub(crate) began_ns: u64,
+    pub login: Option<RequestId>,
+    pub act: Act,
+    pub began_ns: u64,
     /// It cannot have been executed earlier: `EXEC` or its element was sent then.
-    pub(crate) ready_ns: u64,
+    pub ready_ns: u64,
     /// `u64::MAX` while its answer is unknown.
-    pub(crate) ended_ns: u64,
-    pub(crate) answer: Answer,
+    pub ended_ns: u64,
+    pub answer: Answer,
 }
 
 /// The record of one run.
 #[derive(Debug, Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     /// The changes of each name. One is sent only when the one before is acknowledged.
-    pub(crate) users: Vec<Vec<Change>>,
-    pub(crate) requests: Vec<Request>,
+    pub users: Vec<Vec<Change>>,
+    pub requests: Vec<Request>,
     /// The keys and locks that are named after requests, as found in the end.
-    pub(crate) effects: Option<Effects>,
+    pub effects: Option<Effects>,
     /// When which node has sent something while it knew no master.
-    pub(crate) masterless: Vec<(u16, u64)>,
+    pub masterless: Vec<(u16, u64)>,
     /// What no node may say.
-    pub(crate) oddities: Vec<String>,
+    pub oddities: Vec<String>,
     /// How many changes were acknowledged.
-    pub(crate) acknowledged: u64,
+    pub acknowledged: u64,
     /// The name that the last of them changed.
-    pub(super) latest: usize,
+    pub latest: usize,
     /// The last lock that was taken, with its token.
-    pub(super) grant: Option<(RequestId, i64)>,
+    pub grant: Option<(RequestId, i64)>,
 }
 
 /// What the last look at the cluster has found.
 #[derive(Debug, Default)]
-pub(crate) struct Effects {
-    pub(crate) asked_ns: u64,
-    pub(crate) names: BTreeSet<String>,
+pub struct Effects {
+    pub asked_ns: u64,
+    pub names: BTreeSet<String>,
 }
 
 impl Right {
-    pub(super) const ALL: [Self; 7] =
+    pub const ALL: [Self; 7] =
         [Self::Read, Self::Write, Self::Other, Self::Queue, Self::Lock, Self::News, Self::Script];
 
     /// The rule of `ACL SETUSER` that grants it.
-    pub(super) const fn rule(self) -> &'static str {
+    pub const fn rule(self) -> &'static str {
         match self {
             Self::Read => "%R~k:*",
             Self::Write => "%W~k:*",
@@ -165,23 +165,23 @@ impl Right {
 }
 
 impl Rights {
-    pub(crate) const ALL: Self = Self((1 << Right::ALL.len()) - 1);
+    pub const ALL: Self = Self((1 << Right::ALL.len()) - 1);
 
-    pub(crate) const fn has(self, right: Right) -> bool {
+    pub const fn has(self, right: Right) -> bool {
         self.0 >> right as u8 & 1 == 1
     }
 
-    pub(crate) const fn toggled(self, right: Right) -> Self {
+    pub const fn toggled(self, right: Right) -> Self {
         Self(self.0 ^ 1 << right as u8)
     }
 }
 
 impl Act {
     /// For how long a wait lasts at most, in milliseconds.
-    pub(crate) const WAIT_MS: u64 = 900;
+    pub const WAIT_MS: u64 = 900;
 
     /// The rights that it needs. A [fruitless](Answer::Fruitless) one has needed only the first.
-    pub(crate) const fn needs(self) -> &'static [Right] {
+    pub const fn needs(self) -> &'static [Right] {
         match self {
             Self::LogIn(_) | Self::Watch => &[],
             Self::Get | Self::List | Self::Notice(_) => &[Right::Read],
@@ -196,7 +196,7 @@ impl Act {
     }
 
     /// The prefixes of the keys and locks that it names after its request.
-    pub(crate) const fn makes(self) -> &'static [&'static str] {
+    pub const fn makes(self) -> &'static [&'static str] {
         match self {
             Self::Set | Self::Script | Self::Guard => &["k:"],
             Self::Transact => &["k:", "o:"],
@@ -219,7 +219,7 @@ impl Act {
 
 impl Ledger {
     /// Notes a request whose answer is not known yet.
-    pub(crate) fn begin(
+    pub fn begin(
         &mut self,
         node: u16,
         login: Option<RequestId>,
@@ -231,23 +231,23 @@ impl Ledger {
         RequestId(self.requests.len() - 1)
     }
 
-    pub(crate) fn end(&mut self, id: RequestId, answer: Answer, now_ns: u64) {
+    pub fn end(&mut self, id: RequestId, answer: Answer, now_ns: u64) {
         if answer != Answer::Unknown {
             (self.requests[id.0].answer, self.requests[id.0].ended_ns) = (answer, now_ns);
         }
     }
 
-    pub(crate) fn request(&self, id: RequestId) -> &Request {
+    pub fn request(&self, id: RequestId) -> &Request {
         &self.requests[id.0]
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (RequestId, &Request)> {
+    pub fn iter(&self) -> impl Iterator<Item = (RequestId, &Request)> {
         (0..).map(RequestId).zip(&self.requests)
     }
 
     /// The account that the connection of a request has logged in to, and when it asked for that.
     /// After a login that failed, the connection is user 0.
-    pub(crate) fn login_of(&self, request: &Request) -> Option<(Account, u64)> {
+    pub fn login_of(&self, request: &Request) -> Option<(Account, u64)> {
         let login = self.request(request.login?);
         let (Act::LogIn(account), Answer::Served) = (login.act, login.answer) else { return None };
         Some((account, login.began_ns))

@@ -5,19 +5,19 @@ use warlock_paxos::SplitMix64;
 
 /// A deterministic generator of 64-bit numbers.
 #[derive(Clone, Debug)]
-pub(crate) struct Random {
+pub struct Random {
     state: [u64; 4],
 }
 
 impl Random {
     /// The generator that `seed` names.
-    pub(crate) fn new(seed: u64) -> Self {
+    pub fn new(seed: u64) -> Self {
         let mut seeder = SplitMix64::new(seed);
         Self { state: [(); 4].map(|()| seeder.next_u64()) }
     }
 
     /// Sixty-four random bits.
-    pub(crate) fn bits(&mut self) -> u64 {
+    pub fn bits(&mut self) -> u64 {
         let [a, b, c, d] = &mut self.state;
         let result = b.wrapping_mul(5).rotate_left(7).wrapping_mul(9);
         let shifted = *b << 17;
@@ -31,7 +31,7 @@ impl Random {
     }
 
     /// A number below `bound`; 0 if that is 0.
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
+    pub fn below(&mut self, bound: u64) -> u64 {
         let product = u128::from(self.bits()) * u128::from(bound);
         u64::try_from(product >> 64).expect("the upper half of a product of two 64-bit numbers")
     }
@@ -40,23 +40,23 @@ impl Random {
     ///
     /// # Panics
     /// If `low` is above `high`.
-    pub(crate) fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
         assert!(low <= high, "{low}..={high} is empty");
         low + self.below(high - low + 1)
     }
 
     /// A position in something of length `length`; 0 if that is 0.
-    pub(crate) fn index(&mut self, length: usize) -> usize {
+    pub fn index(&mut self, length: usize) -> usize {
         usize::try_from(self.below(length as u64)).expect("below a length in memory")
     }
 
     /// True in `per_mille` of a thousand cases.
-    pub(crate) fn chance(&mut self, per_mille: u64) -> bool {
+    pub fn chance(&mut self, per_mille: u64) -> bool {
         per_mille > 0 && self.below(1000) < per_mille
     }
 
     /// True in `per_million` of a million cases; draws nothing for 0.
-    pub(crate) fn rarely(&mut self, per_million: u64) -> bool {
+    pub fn rarely(&mut self, per_million: u64) -> bool {
         per_million > 0 && self.below(1_000_000) < per_million
     }
 
@@ -64,13 +64,13 @@ impl Random {
     ///
     /// # Panics
     /// If there are none.
-    pub(crate) fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
         choices[self.index(choices.len())]
     }
 
     /// A span around `mean` as waiting times are: most are shorter, few much longer, none above
     /// nine times the mean.
-    pub(crate) fn around(&mut self, mean: u64) -> u64 {
+    pub fn around(&mut self, mean: u64) -> u64 {
         // Leading zeros of random bits are distributed geometrically: no floating point is needed.
         let bits = self.bits();
         let doublings = u64::from(bits.leading_zeros().min(15));
@@ -79,14 +79,14 @@ impl Random {
     }
 
     /// Puts `items` into a random order.
-    pub(crate) fn shuffle<T>(&mut self, items: &mut [T]) {
+    pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for end in (1..items.len()).rev() {
             items.swap(end, self.index(end + 1));
         }
     }
 
     /// A generator of its own, for choices that must not disturb those that follow here.
-    pub(crate) fn fork(&mut self) -> Self {
+    pub fn fork(&mut self) -> Self {
         Self::new(self.bits())
     }
 }

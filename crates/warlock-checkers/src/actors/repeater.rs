@@ -13,9 +13,9 @@ use super::{Actor, Journal, LOCK_MS};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Attempt {
     /// 0 for the request that opens the session.
-    pub(crate) serial: u64,
+    pub serial: u64,
     /// The highest serial of the session that had been answered before.
-    pub(crate) answered: u64,
+    pub answered: u64,
     /// The call was sent before, and has had no answer.
     pub(crate) is_retry: bool,
     /// When the session was asked for.
@@ -24,17 +24,17 @@ pub(crate) struct Attempt {
 
 /// What an attempt was told about its call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Told {
-    pub(crate) session: u64,
+pub struct Told {
+    pub session: u64,
     pub(crate) attempt: Attempt,
-    pub(crate) node: u16,
+    pub node: u16,
     pub(crate) at_ns: u64,
-    pub(crate) answer: Answer,
+    pub answer: Answer,
 }
 
 /// A reply that comes from the record of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// The number of the session, and perhaps the shared one.
     Counts(Vec<u64>),
     /// This serial has to come first.
@@ -134,7 +134,7 @@ impl Actor {
 
 impl Journal {
     /// The calls that were answered only when they were sent again.
-    pub(crate) fn retried_calls(&self) -> u64 {
+    pub fn retried_calls(&self) -> u64 {
         let is_one = |it: &&Told| it.attempt.is_retry && matches!(it.answer, Answer::Counts(_));
         self.told.iter().filter(is_one).count() as u64
     }

@@ -30,27 +30,27 @@ pub(crate) type EntryId = (u64, u64);
 
 /// An entry of the feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Entry {
-    pub(crate) id: EntryId,
-    pub(crate) event: String,
-    pub(crate) key: String,
-    pub(crate) slot: u64,
+pub struct Entry {
+    pub id: EntryId,
+    pub event: String,
+    pub key: String,
+    pub slot: u64,
     /// The deed whose number is the value.
-    pub(crate) value: Option<DeedId>,
+    pub value: Option<DeedId>,
 }
 
 /// What a follower was told in one round: entries, and afterwards the bounds of the feed.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reading {
-    pub(crate) node: u16,
-    pub(crate) asked_ns: u64,
-    pub(crate) ended_ns: u64,
+pub struct Reading {
+    pub node: u16,
+    pub asked_ns: u64,
+    pub ended_ns: u64,
     /// Its position; zero before its first entry.
-    pub(crate) after: EntryId,
-    pub(crate) entries: Vec<Entry>,
+    pub after: EntryId,
+    pub entries: Vec<Entry>,
     /// The newest id that was trimmed away.
-    pub(crate) floor: EntryId,
-    pub(crate) last: EntryId,
+    pub floor: EntryId,
+    pub last: EntryId,
 }
 
 /// What a follower keeps from one connection to the next.
@@ -64,14 +64,14 @@ pub(super) struct Following {
 pub(super) const SELECT_FED: &str = "SELECT 8";
 
 /// The key that expires.
-pub(crate) const EXPIRING: &str = "f:e";
+pub const EXPIRING: &str = "f:e";
 
 const SCRIPT: &str = "redis.call('set','f:s',ARGV[1])redis.call('del','f:s')\
                       return#string.rep('x',ARGV[2]+0)";
 
 impl Edit {
     /// The event and the key of each entry that it makes.
-    pub(crate) const fn entries(self) -> &'static [(&'static str, &'static str)] {
+    pub const fn entries(self) -> &'static [(&'static str, &'static str)] {
         match self {
             Self::Plain => &[("set", "f:p")],
             Self::Expiring => &[("set", EXPIRING), ("expire", EXPIRING)],
@@ -158,7 +158,7 @@ impl Actor {
 
 impl Reading {
     /// Whether entries are missing between its position and what it got.
-    pub(crate) fn has_gap(&self) -> bool {
+    pub fn has_gap(&self) -> bool {
         self.after != (0, 0) && self.entries.first().is_some_and(|it| it.id.1 != self.after.1 + 1)
     }
 }

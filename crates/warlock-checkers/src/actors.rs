@@ -10,27 +10,27 @@
 
 mod actor;
 mod contender;
-pub(crate) mod etcd;
+pub mod etcd;
 mod feeds;
 mod journal;
 mod repeater;
 mod roles;
-mod sharer;
+pub mod sharer;
 mod single;
 
 pub use actor::{Actor, Pace, Step};
 pub use contender::{Claim, Effort, Move};
 pub use feeds::Edit;
-pub(crate) use feeds::{EXPIRING, Entry, Reading};
+pub use feeds::{EXPIRING, Entry, Reading};
 pub use journal::{Deed, DeedId, Fate, Heard, Hearing, Journal, Phase, Queue, Tally, What};
 #[cfg(test)]
 pub(crate) use repeater::Attempt;
-pub(crate) use repeater::{Answer, Told};
+pub use repeater::{Answer, Told};
 pub use roles::Role;
-pub(crate) use single::SingleCall;
+pub use single::SingleCall;
 
 /// How many keys clients cache.
 pub(crate) const CACHED_KEYS: usize = 3;
 
 /// How long a lock is taken for, in milliseconds: longer than any run.
-pub(crate) const LOCK_MS: u64 = 86_400_000;
+pub const LOCK_MS: u64 = 86_400_000;

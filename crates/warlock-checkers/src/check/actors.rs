@@ -17,7 +17,7 @@ mod scripts;
 mod story;
 mod timeouts;
 
-pub(crate) use self::etcd::judge_etcd;
+pub use self::etcd::judge_etcd;
 use super::{TtlBound, Violation};
 use crate::actors::Journal;
 
@@ -63,6 +63,6 @@ pub fn judge_journal(journal: &Journal, bound: &TtlBound) -> Result<(), Violatio
 }
 
 /// No actor has had a reply that its request cannot have.
-pub(crate) fn no_oddity(journal: &Journal) -> Result<(), Violation> {
+pub fn no_oddity(journal: &Journal) -> Result<(), Violation> {
     journal.oddities.first().map_or(Ok(()), |it| Err(Violation::safety("replies", &[], it.clone())))
 }
