@@ -1,4 +1,5 @@
-# Generated from config/helm by scripts/chart --write. See docs/operating/kubernetes.md.
+# Generated from config/helm by scripts/stages/chart --write.
+# See docs/operating/kubernetes.md.
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -30,7 +30,7 @@ tool() { # name, arguments...
 
 build() { # the examples, or none for all
     local example all=(queue shopping chat)
-    if [[ ${1:-chat} == chat ]]; then scripts/wasm.sh; fi
+    if [[ ${1:-chat} == chat ]]; then scripts/stages/wasm.sh; fi
     npm run --silent --prefix $PACKAGE build
     for example in "${@:-${all[@]}}"; do tool vite build --logLevel warn "examples/$example"; done
 }
@@ -40,7 +40,7 @@ lint() { # --check or --write
     tool eslint .
     tool tsc
     tool tsc --project tests/releases
-    scripts/wasm.sh --clippy
+    scripts/stages/wasm.sh --clippy
 }
 
 # Browsers and nodes announce themselves by multicast, which must not leave this machine.

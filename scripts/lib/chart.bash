@@ -25,7 +25,7 @@ record() { # commit, empty directory
     done
     mkdir --parents "$records"
     cp "$2/values.yaml" "$records/"
-    echo "# Recorded from $1 by scripts/chart. Do not edit." >"$records/chart.list"
+    echo "# Recorded from $1 by scripts/stages/chart. Do not edit." >"$records/chart.list"
     grep '^[a-z]' tests/releases/values.list >>"$records/chart.list"
     check_release "$2" "$records"
 }

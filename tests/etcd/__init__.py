@@ -1,1 +1,1 @@
-"""Moves from a real etcd to Warlock. scripts/etcd.sh runs these tests."""
+"""Moves from a real etcd to Warlock. scripts/stages/etcd.sh runs these tests."""

@@ -68,7 +68,7 @@ impl Version {
     }
 }
 
-/// The last release, unless `scripts/test-releases --from` has chosen another.
+/// The last release, unless `scripts/stages/test-releases --from` has chosen another.
 fn old_release() -> Release {
     Release::at(env::var("WARLOCK_TEST_RELEASE").as_deref().unwrap_or("585a555a"))
 }

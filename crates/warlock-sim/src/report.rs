@@ -53,5 +53,5 @@ pub fn command(seed: u64, options: &Options) -> String {
     let backends = if options.backends { " --backends" } else { "" };
     let read_leases = if options.read_leases { " --read-leases" } else { "" };
     let etcd = if options.etcd { " --etcd" } else { "" };
-    format!("scripts/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}{etcd}")
+    format!("scripts/stages/sim.sh replay {seed}{nodes}{changes}{backends}{read_leases}{etcd}")
 }

@@ -1,4 +1,4 @@
-//! Real processes under chaos: see `scripts/chaos.sh`.
+//! Real processes under chaos: see `scripts/stages/chaos.sh`.
 
 use std::env;
 use std::path::PathBuf;

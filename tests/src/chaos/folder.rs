@@ -62,7 +62,8 @@ fn read_me(options: &Options, what: &str, figures: &Figures) -> String {
     let _ = write!(
         text,
         "{what}\n\n{figures}\n\n\
-         Same faults again: scripts/chaos.sh --minutes {minutes} --seed {seed} --nodes {nodes}\
+         Same faults again: scripts/stages/chaos.sh --minutes {minutes} --seed {seed} \
+         --nodes {nodes}\
          {old}{local_reads}\n\n\
          story.txt                  what was done to the cluster, in seconds since the start\n\
          histories/*.jsonl          one operation a line, times in nanoseconds since the start;\n\

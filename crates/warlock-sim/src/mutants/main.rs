@@ -54,7 +54,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if cfg!(not(warlock_mutants)) {
-        eprintln!("built without mutants: use scripts/mutants.sh");
+        eprintln!("built without mutants: use scripts/stages/mutants.sh");
         return ExitCode::from(2);
     }
     let Some(arguments) = parse(&words) else {

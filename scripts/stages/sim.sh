@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Runs seeds of the simulator on all cores, optimised and with every assertion on.
-#   scripts/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice] [--json]
-#                  [--read-leases] [--etcd]
-#   scripts/sim.sh replay SEED [--lines K] [--nodes N]
-#   scripts/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
+#   scripts/stages/sim.sh [--seeds N] [--from S] [--minutes M] [--nodes N] [--backends] [--twice]
+#                         [--json] [--read-leases] [--etcd]
+#   scripts/stages/sim.sh replay SEED [--lines K] [--nodes N]
+#   scripts/stages/sim.sh rooms [--seeds N] [--from S] [--replay SEED]
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 cargo build --quiet --profile sim --package warlock-sim
 program="${CARGO_TARGET_DIR:-target}/sim/warlock-sim"

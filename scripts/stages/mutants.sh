@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds deliberate mistakes into the code, one at a time, and requires that each is found.
 #
-#   scripts/mutants.sh                       all of them
-#   scripts/mutants.sh --random K [--draw N] K of them by chance, or by seed N
-#   scripts/mutants.sh [--seeds N] NAME...   these
+#   scripts/stages/mutants.sh                       all of them
+#   scripts/stages/mutants.sh --random K [--draw N] K of them by chance, or by seed N
+#   scripts/stages/mutants.sh [--seeds N] NAME...   these
 #
 # Exit code 1: one of them survived, by default 10,000 seeds.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # Mistakes change what every crate is compiled to, so they get a directory of their own.
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-target}/mutants"

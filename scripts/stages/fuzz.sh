@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Feeds hostile bytes to whatever reads bytes from outside, each target for some seconds.
 #
-#   scripts/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S] [--address-sanitizer] [TARGET...]
+#   scripts/stages/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S] [--address-sanitizer]
+#                          [TARGET...]
 #
 # Without arguments: 60 seconds for each target, as many at a time as there are processors, from
 # the inputs that earlier runs found worth keeping. With --seed: from the committed ones alone and
@@ -13,10 +14,10 @@
 # is all that is built in; --address-sanitizer is for the unsafe code of dependencies, takes a
 # build of its own, and is several times slower.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/../tests/fuzz"
+cd "$(dirname "${BASH_SOURCE[0]}")/../../tests/fuzz"
 
 usage() {
-    echo "usage: scripts/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S]" \
+    echo "usage: scripts/stages/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S]" \
         '[--address-sanitizer] [TARGET...]' >&2
     exit 2
 }

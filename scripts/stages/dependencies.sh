@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Checks the dependencies against deny.toml: bans, licences, sources and advisories.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 readonly VERSION=0.19.0 DATABASE=https://github.com/RustSec/advisory-db
 tools=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")/tools/cargo-deny

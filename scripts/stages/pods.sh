@@ -2,7 +2,7 @@
 # Plays config/kubernetes.yaml, and then a secured variant of the Helm chart, without Kubernetes.
 # The pods are founded, backed up, moved to new addresses and joined by another. Needs root.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 cargo build --quiet --locked --workspace --bins --profile test
 # shellcheck source=scripts/lib/pods.bash
@@ -47,7 +47,7 @@ for pod in 0 1 2; do stop "$pod"; done
 
 echo "pods: the chart with users, the disk backend and the gateway"
 values=security.secretName=users,backend.kind=disk,gateway.enabled=true
-apply < <(scripts/chart --render --set "$values")
+apply < <(scripts/stages/chart --render --set "$values")
 renew_pods
 head --bytes 32 /dev/urandom | base64 >"$place/secrets/security/token"
 echo 'user admin on >swordfish ~* &* +@all' >"$place/secrets/security/users.acl"
@@ -60,7 +60,7 @@ printf 'user = admin\npassword = swordfish\n[ca]\n%s\n' "$(cat "$place/secrets/c
 inside 3 "curl --silent --show-error --fail --noproxy '*' --cacert /etc/warlock/ca.pem \
     --user admin:swordfish --request PUT --data holder https://warlock:8379/v1/keys/lock"
 echo "pods: a fourth pod joins"
-apply < <(scripts/chart --render --set "$values,join=true,size=4")
+apply < <(scripts/stages/chart --render --set "$values,join=true,size=4")
 for pod in 2 1 0; do stop "$pod" && start "$pod" && await_ready "$pod"; done
 start 3
 admin --addr warlock token create ">$VOLUME/token"

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # Builds the WebAssembly module of rooms into crates/warlock-web/dist/room/room.wasm.
 #
-#   scripts/wasm.sh            builds it
-#   scripts/wasm.sh --clippy   lints its crate, which needs no WebAssembly target
+#   scripts/stages/wasm.sh            builds it
+#   scripts/stages/wasm.sh --clippy   lints its crate, which needs no WebAssembly target
 #
 # If the compiler lacks the target, rustup adds it. If that fails, micromamba installs a second
 # compiler in target/wasm-toolchain.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 readonly TARGET=wasm32-unknown-unknown VERSION=1.96.0 PACKAGE=crates/warlock-web
 built=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
@@ -17,7 +17,7 @@ if [[ $* == --clippy ]]; then
     rustfmt --check --edition 2024 $PACKAGE/wasm/src/lib.rs
     exec cargo clippy "${options[@]}" -- --deny warnings
 elif (($# > 0)); then
-    echo "usage: scripts/wasm.sh [--clippy]" >&2
+    echo "usage: scripts/stages/wasm.sh [--clippy]" >&2
     exit 2
 fi
 

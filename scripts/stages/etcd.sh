@@ -2,13 +2,13 @@
 # Moves data, Patroni and Kubernetes from a real etcd to Warlock. Needs root. It installs what it
 # needs below target/, with micromamba and pip.
 #
-#   scripts/etcd.sh [OPTION...]  runs tests/etcd with these options of pytest, such as -k patroni
+#   scripts/stages/etcd.sh [OPTION...]  runs tests/etcd with options of pytest, such as -k patroni
 #
 # WARLOCKD names the program to test, with warlock-admin beside it; the default is a debug build.
 # ETCD_SERVER names another etcd. KUBERNETES_BIN, POSTGRES_BIN and PATRONI_BIN name directories
 # with other copies of those programs.
 set -o errexit -o nounset -o pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=scripts/lib/stages.bash
 source scripts/lib/stages.bash
 # shellcheck source=scripts/lib/servers.bash
