@@ -8,5 +8,5 @@
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-cargo build --quiet --locked --workspace --profile test --bin warlock-backups
-exec "${CARGO_TARGET_DIR:-target}/debug/warlock-backups" "${1:-200}"
+cargo build --quiet --locked --workspace --profile deep --bin warlock-backups
+exec "${CARGO_TARGET_DIR:-target}/deep/warlock-backups" "${1:-200}"

@@ -29,5 +29,6 @@ else
     echo "SKIPPED shellcheck: it is not installed"
 fi
 step cargo clippy --workspace --all-targets --locked -- --deny warnings
-step cargo test --workspace --test it --locked --quiet -- tidy::
+# The packages of scripts/test, so that its build is used.
+step cargo test --workspace --exclude=warlock-{sim,benches} --test it --locked --quiet -- tidy::
 printf '\ncheck: all good\n'

@@ -9,7 +9,7 @@
 #   scripts/console.sh --shots DIR    saves a screenshot of every page, light, dark and narrow
 #   scripts/console.sh --bench        measures page loads, and writes beside 20 open consoles
 #
-# WARLOCKD names the program to test; the default is a debug build, or a release build for --bench.
+# WARLOCKD names the program to test; the default has the profile deep, or dist for --bench.
 # CHROMIUM names the browser, unless it is `chromium` on the path.
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -29,7 +29,7 @@ lint() { # --check or --write
 }
 
 run_tests() {
-    build_warlockd debug --workspace --bins --profile test
+    build_warlockd deep --workspace --bins --profile deep
     node --test --test-concurrency=1 --test-reporter=spec $TESTS/*.test.js
 }
 
@@ -40,10 +40,10 @@ case "${1:-}:$#" in
     --lint:1) lint --check ;;
     --fix:1) lint --write ;;
     --shots:2)
-        build_warlockd debug --workspace --bins --profile test
+        build_warlockd deep --workspace --bins --profile deep
         node $TESTS/shots.js "$2"
         ;;
-    --bench:1) build_warlockd release --release && node $TESTS/bench.js ;;
+    --bench:1) build_warlockd dist --profile dist && node $TESTS/bench.js ;;
     *)
         echo "usage: scripts/console.sh [--lint | --test | --fix | --shots DIR | --bench]" >&2
         exit 2

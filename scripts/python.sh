@@ -65,7 +65,7 @@ record() { # commit
 pytest() { timeout --foreground 1800 "$tools/bin/pytest" --quiet $PACKAGE/tests "$@"; }
 
 run_tests() { # the tests to repeat with the oldest redis-py, options of pytest...
-    build_warlockd debug --workspace --bins --tests --profile test
+    build_warlockd deep --workspace --bins --profile deep
     npm_install crates/warlock-web
     npm run --silent --prefix crates/warlock-web build
     install_wheel

@@ -14,7 +14,7 @@
 #   scripts/web.sh --bench [NAME]  runs the benchmarks, or one: objects, apps, traffic, backlogs
 #   scripts/web.sh --bench-rooms   what `scripts/bench rooms [--quick]` runs
 #
-# WARLOCKD names the program to test; the default is a debug build, or a release build for --bench.
+# WARLOCKD names the program to test; the default is a build of the profile deep, or dist for --bench.
 # CHROMIUM and FIREFOX name the browsers, unless they are `chromium` and `firefox-esr` on the path.
 set -o errexit -o nounset -o pipefail
 readonly CALLER=$PWD
@@ -53,7 +53,7 @@ isolated() { # command...
 }
 
 run_tests() {
-    build_warlockd debug --workspace --bins --profile test
+    build_warlockd deep --workspace --bins --profile deep
     # A new project with the packed archive, and the same tools as the package.
     PROJECT=$(mktemp --directory)
     trap 'rm --recursive --force "$PROJECT"' EXIT
@@ -96,12 +96,12 @@ case "${1:-}:$#" in
     --record:2) record "$2" ;;
     --bench-rooms:[12])
         build chat
-        build_warlockd release --release
+        build_warlockd dist --profile dist
         isolated node $PACKAGE/tests/bench-rooms.js "${@:2}"
         ;;
     --bench:[12])
         build
-        build_warlockd release --release
+        build_warlockd dist --profile dist
         isolated node $PACKAGE/tests/bench.js "${@:2}"
         ;;
     *)

@@ -14,7 +14,7 @@ npm_install() { # directory
 }
 
 # Sets WARLOCKD to a program that it builds, unless it is set.
-build_warlockd() { # debug or release, options of cargo...
+build_warlockd() { # the directory of the profile, options of cargo...
     if [[ -z ${WARLOCKD:-} ]]; then
         cargo build --locked "${@:2}"
         WARLOCKD=${CARGO_TARGET_DIR:-target}/$1/warlockd

@@ -3,8 +3,10 @@
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 export RUST_BACKTRACE=1 WARLOCK_TEST_CLIENTS=$target/clients
+# scripts/setup puts Redis there if it has no root.
+PATH=$PATH:$target/debug
 notes=$(mktemp --directory)
-touch "$notes"/{results,output}
+touch "$notes"/{results,output,counts}
 background_jobs=()
 clean() {
     for job in "${background_jobs[@]}"; do kill -- "-$job" 2>/dev/null || true; done
@@ -72,7 +74,13 @@ finish() {
     cat "$notes/results"
     if failures=$(grep --count FAILED "$notes/results"); then
         echo "$failures of $(wc --lines <"$notes/results") stages failed"
-        exit 1
+    else
+        echo "all stages passed in $((SECONDS / 60)) min $((SECONDS % 60)) s"
     fi
-    echo "all stages passed in $((SECONDS / 60)) min $((SECONDS % 60)) s"
+    # A stage that fails outside its tests, such as the build, counts as one failure.
+    awk -v "stages=$failures" '{ passed += $1; failed += $2; skipped += $3 } END {
+        failed = failed > stages ? failed : stages
+        if (NR || failed) printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
+    }' "$notes/counts"
+    exit $((failures > 0))
 }

@@ -21,19 +21,21 @@ readonly QUICK=(
 readonly ROLLING=rolling::
 # These take longest, so they start first.
 readonly LONG='^(lifecycle|manual::operating|faults::chaos|clients::largest)::'
-# The packages whose own tests scripts/test leaves to scripts/test-deep.
+# The packages of scripts/test. scripts/dev names the same, so that both share one build.
 # shellcheck disable=SC2034 # the scripts use it
-readonly UNSHIPPED='^(crates/warlock-sim|benches|tests|tests/support)$'
+readonly QUICK_PACKAGES=(--workspace --exclude warlock-sim --exclude warlock-benches)
+# scripts/test-deep runs the tests of these: they do not ship, or have seeded tests with more cases.
+# shellcheck disable=SC2034 # the scripts use it
+readonly DEEP='^(benches|tests|tests/support|crates/warlock-(checkers|sim|node|paxos|store|wal))$'
 
 readonly TEST_SECONDS_MAX=600
 # A test with a cluster waits for three quarters of its time.
 JOBS=${WARLOCK_TEST_JOBS:-$(($(nproc) < 6 ? $(nproc) + 1 : 6))}
 export WARLOCK_TEST_BUILD=$notes/build.json
 
-# Builds the programs and all tests. Always the whole workspace: a smaller selection has other
-# features and is compiled again. Nothing after it needs cargo, or waits for its lock.
-build() {
-    cargo build --workspace --bins --tests --profile test --locked \
+# Builds programs and tests. Nothing after it needs cargo, or waits for its lock.
+build() { # profile, the options of cargo that select packages
+    cargo build --bins --tests --locked --profile "$@" \
         --message-format=json-render-diagnostics >"$WARLOCK_TEST_BUILD" || return
     # A line for each test program: the directory of its package, and its path.
     sed --quiet --regexp-extended \
@@ -43,18 +45,33 @@ build() {
         "$notes/integration"
 }
 
+# Adds a program's tests to the summary. The test harness counts a skipped test as passed, and says
+# nothing if the program crashes.
+count_tests() { # its output, its exit status
+    awk -v "status=$2" '
+        /^test result: / { passed += $4; failed += $6 }
+        /^SKIPPED / { skipped++ }
+        END {
+            passed = passed > skipped ? passed - skipped : 0
+            print passed, (status && !failed ? 1 : failed + 0), skipped + 0
+        }' "$1" >>"$notes/counts"
+}
+
 # Runs a test program in the directory of its package, and prints one line unless it fails.
 run_program() { # label, directory, command...
-    local began=$SECONDS log=$notes/test-$BASHPID passed
+    local began=$SECONDS log=$notes/test-$BASHPID passed verdict=0
     if timeout --foreground "$TEST_SECONDS_MAX" env --chdir="$2" "${@:3}" &>"$log" </dev/null; then
         grep '^SKIPPED ' "$log" | tee --append "$notes/output" || true
-        passed=$(sed --quiet 's/^test result: ok\. \([0-9]*\) passed.*/\1/p' "$log" | tail -n 1)
+        passed=$(sed --quiet 's/^test result: ok\. \([0-9]*\) passed.*/\1/p' "$log" |
+            awk '{ sum += $1 } END { print sum }')
         printf 'ok %4d s  %s\n' $((SECONDS - began)) "${1/COUNT/$passed}"
     else
         cat "$log"
         echo "FAILED ${1/COUNT/its} after $((SECONDS - began)) s" | tee --append "$notes/output"
-        return 1
+        verdict=1
     fi
+    count_tests "$log" "$verdict"
+    return "$verdict"
 }
 
 # Runs the tests of the packages that grep selects, except for the integration tests.

@@ -13,11 +13,11 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 target="${CARGO_TARGET_DIR:-target}"
 # The daemon as it ships. The runner must unwind to clean up, which release builds do not.
 build() {
-    cargo build --quiet --locked --release --package warlock-server --package warlock-admin &&
-        cargo build --quiet --locked --workspace --profile test --bin warlock-chaos
+    cargo build --quiet --locked --profile dist &&
+        cargo build --quiet --locked --workspace --profile deep --bin warlock-chaos
 }
 if ! build; then
     echo "chaos: cannot be built" >&2
     exit 3
 fi
-exec "$target/debug/warlock-chaos" --programs "$target/release" "$@"
+exec "$target/deep/warlock-chaos" --programs "$target/dist" "$@"

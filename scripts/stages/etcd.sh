@@ -40,7 +40,7 @@ if [[ -z ${PATRONI_BIN:-} ]]; then
 fi
 [[ -x $tools/bin/python ]] || python3 -m venv "$tools"
 "$tools/bin/python" -m pip --quiet --disable-pip-version-check install "${packages[@]}"
-build_warlockd debug --workspace --bins --tests --profile test
+build_warlockd deep --workspace --bins --profile deep
 
 # In these namespaces all ports are free, and no process outlives the tests.
 unshare --net --pid --fork --kill-child --mount-proc sh -ec 'ip link set lo up; "$@"; exit' sh \

@@ -4,10 +4,10 @@
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-cargo build --quiet --locked --workspace --bins --profile test
+cargo build --quiet --locked --workspace --bins --profile deep
 # shellcheck source=scripts/lib/pods.bash
 source scripts/lib/pods.bash
-prepare "$(realpath "${CARGO_TARGET_DIR:-target}/debug")"
+prepare "$(realpath "${CARGO_TARGET_DIR:-target}/deep")"
 readonly VOLUME=/var/lib/warlock
 readonly ADMIN="warlock-admin --timeout 60s --credentials /etc/warlock/backup/credentials"
 

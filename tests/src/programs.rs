@@ -88,6 +88,12 @@ pub(crate) fn target() -> PathBuf {
     directory.to_owned()
 }
 
+/// The name of that profile.
+pub(crate) fn profile() -> String {
+    let directory = target().file_name().expect("target/PROFILE").to_string_lossy().into_owned();
+    if directory == "debug" { "test".to_owned() } else { directory }
+}
+
 fn built(name: &str) -> PathBuf {
     if let Some(directory) = ELSEWHERE.get() {
         return directory.join(name);
@@ -102,7 +108,9 @@ fn built(name: &str) -> PathBuf {
 }
 
 fn build() {
-    let status = build_command(&["--bins"]).status().expect("cargo can be started");
+    let status = build_command(&["--bin=warlockd", "--bin=warlock-admin", "--test=it"])
+        .status()
+        .expect("cargo can be started");
     assert!(status.success(), "the programs cannot be built");
 }
 
@@ -122,11 +130,9 @@ pub(crate) fn build_report() -> Vec<u8> {
 /// of libraries, which would be built all over again.
 fn build_command(targets: &[&str]) -> Command {
     let target = target();
-    let directory = target.file_name().and_then(|name| name.to_str()).expect("target/PROFILE");
-    let profile = if directory == "debug" { "test" } else { directory };
     let mut command = cargo();
     command
-        .args(["build", "--quiet", "--workspace", "--profile", profile])
+        .args(["build", "--quiet", "--workspace", "--profile", &profile()])
         .args(targets)
         .arg("--target-dir")
         .arg(target.parent().expect("a profile is in target/"))

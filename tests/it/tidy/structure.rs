@@ -22,15 +22,11 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     ("room", "room status member presence outbox ledger wire event limits"),
-    (
-        "server",
-        "cli daemon security cluster first_release runtime gateway http resp peer tls keyring \
-         backend metrics process settings",
-    ),
-    (
-        "store",
-        "conformance apply commands features snapshot keyspace storage access log value base",
-    ),
+    ("daemon", "cli daemon security cluster first_release"),
+    ("runtime", "runtime gateway http resp peer tls keyring backend metrics process"),
+    ("store", "conformance apply commands"),
+    ("keyspace", "features snapshot keyspace"),
+    ("data", "storage access log value base"),
     ("wal", "log snapshot undo identity disk error layout limits"),
 ];
 

@@ -11,7 +11,7 @@ use rustix::io::retry_on_intr;
 use tempfile::TempDir;
 
 use crate::Programs;
-use crate::programs::{cargo, root, target};
+use crate::programs::{cargo, profile, root, target};
 
 /// File names on one command line.
 const ARGUMENTS_MAX: usize = 1000;
@@ -30,15 +30,15 @@ pub(super) fn programs(commit: &str) -> Programs {
     if !directory.exists() {
         let sources = sources(commit);
         adopt_profiles(sources.path());
-        copy_dependencies(&sources.path().join("target/debug"));
+        let built = sources.path().join("target").join(target().file_name().expect("a profile"));
+        copy_dependencies(&built);
         let mut build = cargo_in(sources.path());
-        build.args(["build", "--locked", "--workspace", "--profile", "test"]);
+        build.args(["build", "--locked", "--workspace", "--profile", &profile()]);
         let status = build.args(["--bin", "warlockd", "--bin", "warlock-admin"]).status();
         assert!(status.is_ok_and(|it| it.success()), "cargo cannot build release {commit}");
         let staged = TempDir::new_in(&cache).expect("target/ can be written");
         for name in ["warlockd", "warlock-admin"] {
-            fs::copy(sources.path().join("target/debug").join(name), staged.path().join(name))
-                .expect("a program can be copied");
+            fs::copy(built.join(name), staged.path().join(name)).expect("a program can be copied");
         }
         fs::rename(staged.keep(), &directory).expect("a directory can be renamed");
     }
@@ -124,7 +124,8 @@ fn cargo_in(sources: &Path) -> Command {
     let crates = sources.join("crates");
     for name in file_names(&crates) {
         if crates.join(&name).join("Cargo.toml").exists() {
-            command.arg("--config").arg(format!("profile.test.package.{name}.opt-level=0"));
+            let setting = format!("profile.{}.package.{name}.opt-level=0", profile());
+            command.arg("--config").arg(setting);
         }
     }
     command
