@@ -46,7 +46,7 @@ impl DevCluster {
         let base_port = ports.number;
         let mut command = Command::new(warlockd());
         command.arg("dev").args(["--base-port", &base_port.to_string()]).args(arguments);
-        // A killed cluster cannot delete its data, which takes a gigabyte.
+        // A killed cluster cannot delete its data.
         command.env("TMPDIR", directory.path());
         let mut process = Process::start_with_output(&mut command, &output, &log);
         let line = eventually("the ready line", || {

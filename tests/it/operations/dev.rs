@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -22,6 +24,13 @@ fn set(node: SocketAddr, key: &str, value: &str) {
 #[track_caller]
 fn get(node: SocketAddr, key: &str) -> String {
     Client::connect(node).expect("the node is there").text(&["GET", key])
+}
+
+/// The bytes that `path` and everything below it take on the disk. Files may vanish meanwhile.
+fn allocated(path: &Path) -> u64 {
+    let below = fs::read_dir(path).into_iter().flatten().flatten();
+    let own = fs::symlink_metadata(path).map_or(0, |it| it.blocks() * 512);
+    own + below.map(|entry| allocated(&entry.path())).sum::<u64>()
 }
 
 #[test]
@@ -45,6 +54,8 @@ fn the_ready_line_says_where_everything_is() {
     assert!(version.contains("etcdserver"), "{version}");
     let data = dev.ready.data.clone();
     assert!(data.is_dir());
+    let bytes = allocated(&data);
+    assert!((1..100_000_000).contains(&bytes), "a temporary cluster takes {bytes} bytes");
     let finished = dev.interrupt();
     assert_eq!(finished.code, Some(0), "{}", finished.log);
     assert_eq!(dev.survivors(), Vec::<u32>::new());

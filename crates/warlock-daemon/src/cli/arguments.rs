@@ -132,7 +132,8 @@ pub(super) enum Action {
     /// Once a master serves, a line that starts with `ready` lists the addresses and process ids,
     /// and lines that start with `gateway`, `console` and `etcd` the URLs of the HTTP API, the
     /// console and the etcd API. Each change of master and each exit of a node then prints a line.
-    /// Settings given as flags apply to every node. Each node reserves 320 MB of disk.
+    /// Settings given as flags apply to every node. With --data-dir, each node reserves 320 MB of
+    /// disk. Without it, the nodes have small logs, and start with 6 MB each.
     Dev(dev::DevOptions),
     /// Serve a web app to the local network until Ctrl-C
     ///

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::process::ExitStatus;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use std::{fmt, io};
+use std::{env, fmt, io};
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
 use tokio::time::Instant;
@@ -22,6 +22,9 @@ use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
 use crate::cli::child::NodeProcess;
 
 const UNIX_SOCKET: &str = "client.unix_socket";
+
+/// The bytes of log between two snapshots that the nodes of a temporary cluster share.
+const TEMPORARY_LOG_BYTES: u64 = 16 * 1024 * 1024;
 
 /// The wait before a node is restarted doubles up to the maximum.
 const RESTART_WAITS: ExponentialBuilder = ExponentialBuilder::new()
@@ -170,7 +173,8 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     let apis = APIS
         .into_iter()
         .filter_map(|api| Some((api.setting, api.address(options, node)?.to_string())));
-    let own = own.into_iter().chain(apis).map(|(path, value)| (path.to_owned(), value));
+    let own = own.into_iter().chain(apis).chain(small_log(options));
+    let own = own.map(|(path, value)| (path.to_owned(), value));
     let is_shared = |flag: &str| !gives(flag, UNIX_SOCKET) && !Api::is_set_by(flag);
     let shared = options.settings.iter().filter(|(flag, _)| is_shared(flag));
     // The command lines of the nodes are printed.
@@ -182,6 +186,22 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     own.chain(shared).chain(socket).collect()
 }
 
+/// The settings that keep a temporary cluster under 100 MB. A node takes the space of five log
+/// files at its start, and keeps the log of its last two snapshots.
+fn small_log(options: &DevOptions) -> Vec<(&'static str, String)> {
+    let is_given = |path: &str| {
+        let variable = format!("WARLOCK_{}", path.to_uppercase().replace('.', "_"));
+        options.settings.iter().any(|(flag, _)| gives(flag, path))
+            || env::vars_os().any(|it| it.0.to_string_lossy().replace(['-', '.'], "_") == variable)
+    };
+    let after = TEMPORARY_LOG_BYTES / u64::from(options.nodes);
+    let settings =
+        [("wal.segment_bytes", "1mb".to_owned()), ("wal.snapshot_after_bytes", after.to_string())];
+    // The second must be at least the first, so it is lowered only together with it.
+    let is_left = |(path, _): &(&str, String)| options.data_dir.is_none() && !is_given(path);
+    settings.into_iter().take_while(is_left).collect()
+}
+
 /// Whether a flag gives the setting with this path.
 fn gives(flag: &str, path: &str) -> bool {
     setting_of(flag).unwrap_or(flag) == path
@@ -190,7 +210,7 @@ fn gives(flag: &str, path: &str) -> bool {
 /// The Unix socket of one node: the given path for node 1, and `NAME-2.sock` and so on beside it.
 fn unix_socket(options: &DevOptions, node: u16) -> Option<String> {
     let flag = options.settings.iter().rfind(|(flag, _)| gives(flag, UNIX_SOCKET));
-    let variable = || std::env::var("WARLOCK_CLIENT_UNIX_SOCKET").ok();
+    let variable = || env::var("WARLOCK_CLIENT_UNIX_SOCKET").ok();
     let mut path = flag.map(|it| it.1.clone()).or_else(variable).filter(|it| !it.is_empty())?;
     if node > 1 {
         let extension = Path::new(&path).extension().map_or(0, |it| it.len() + 1);

@@ -74,6 +74,23 @@ fn a_node_has_a_gateway_unless_it_is_turned_off_or_has_no_port() {
 }
 
 #[test]
+fn only_a_temporary_cluster_gets_a_small_log_and_given_settings_win() {
+    const MIB: u64 = 1024 * 1024;
+    let log = |options: DevOptions| {
+        let flags = children::settings(&options, 1, Path::new("data"));
+        let wal = Layers { flags, ..Layers::default() }.settings().unwrap().wal;
+        (wal.segment_bytes / MIB, wal.snapshot_after_bytes / MIB)
+    };
+    let with =
+        |path: &str| DevOptions { settings: vec![(path.into(), "32mb".into())], ..options() };
+    assert_eq!(log(options()), (1, 5));
+    assert_eq!(log(DevOptions { nodes: NODES_MAX, ..options() }), (1, 2));
+    assert_eq!(log(DevOptions { data_dir: Some("data".into()), ..options() }), (64, 256));
+    assert_eq!(log(with("wal.segment_bytes")), (32, 256));
+    assert_eq!(log(with("wal.snapshot_after_bytes")), (1, 32));
+}
+
+#[test]
 fn port_in_use_is_named_before_anything_starts() {
     let (taken, base_port) = loop {
         let taken = TcpListener::bind(loopback(0)).unwrap();
