@@ -17,7 +17,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `conformance` | the checks that every backend must pass |
+//! | `conformance` | the checks that every backend must pass; a default feature |
 //! | `apply` | the applier and the reader |
 //! | `commands` | the command table, the commands, and the executor that runs them |
 //!
@@ -25,6 +25,7 @@
 
 mod apply;
 mod commands;
+#[cfg(feature = "conformance")]
 pub mod conformance;
 
 pub use apply::applier::Applier;

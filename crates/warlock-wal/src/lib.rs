@@ -8,7 +8,8 @@
 //! [`Wal`], others for [`SnapshotWriter`] and [`SnapshotReceiver`].
 //!
 //! All access goes through the [`Disk`] trait: [`FsDisk`] is a real directory, [`FaultyDisk`] the
-//! double in memory that loses power, tears and reorders writes, and fails on demand.
+//! double in memory that loses power, tears and reorders writes, and fails on demand. That one
+//! needs the feature `faulty-disk`.
 //!
 //! The modules are layers, highest first: `log`, `snapshot`, `undo`, `identity`, `disk`, `error`,
 //! `layout` and `limits`. `docs/internals/format.md` describes the files.
@@ -23,6 +24,7 @@ mod snapshot;
 mod undo;
 
 pub use disk::anchored::{AnchoredPath, Displaced};
+#[cfg(feature = "faulty-disk")]
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use disk::fs::{FsDisk, FsFile};
 pub use disk::unreadable::read_lossy;

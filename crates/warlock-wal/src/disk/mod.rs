@@ -3,6 +3,7 @@
 pub(crate) mod anchored;
 pub(crate) mod block;
 mod direct;
+#[cfg(feature = "faulty-disk")]
 pub(crate) mod faulty;
 pub(crate) mod fs;
 mod reclaim;
