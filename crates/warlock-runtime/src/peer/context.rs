@@ -44,6 +44,8 @@ pub enum PeerEvent {
     Join { request: JoinRequest, reply: oneshot::Sender<JoinReply> },
     /// A node answers at the member's address or dials in its name, but no connection results.
     Refused { node: NodeId, reason: String },
+    /// The member refuses this node's secret, because it has been replaced.
+    SecretReplaced { node: NodeId },
     /// The process of this boot of a node has ended.
     Died { node: NodeId, start: Boot },
 }

@@ -205,6 +205,9 @@ impl Dialer {
                     format!("it runs, but cannot be reached at {}: {error}", self.address());
                 self.context.report_problem(self.link.node, &problem);
             }
+            if matches!(error, DialError::Handshake(it) if it.is_secret_replaced()) {
+                self.context.report(PeerEvent::SecretReplaced { node: self.link.node });
+            }
         })
     }
 

@@ -41,9 +41,7 @@ mod votes;
 pub use boots::BootBook;
 pub use callers::{Callers, await_callers};
 pub use context::PeerEvent;
-pub use handshake::{
-    Accept, Admission, FormerMember, HandshakeError, LocalIdentity, Mismatch, SECRET_REPLACED,
-};
+pub use handshake::{Accept, Admission, FormerMember, HandshakeError, LocalIdentity, Mismatch};
 pub use limits::{SEEK_TIME, SEEK_TIME_MAX};
 pub use secure::{Chains, Credentials, Session, Stream};
 pub use streams::{ChunkSender, Streams};

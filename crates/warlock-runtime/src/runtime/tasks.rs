@@ -94,13 +94,11 @@ async fn run_peers(
                 router.with_host(|host, now, _| host.note_encrypted(now, node));
             }
             PeerEvent::Refused { node, reason } => {
-                if reason.contains(crate::peer::SECRET_REPLACED) {
-                    // A secret is replaced only when all members hold it, so for a removed node
-                    // this means that the peer is in a view without it.
-                    router.note_view(node, None);
-                }
                 router.with_host(|host, now, _| host.note_refusal(now, node, reason));
             }
+            // A secret is replaced only when all members hold it, so for a removed node this means
+            // that the peer is in a view without it.
+            PeerEvent::SecretReplaced { node } => router.note_view(node, None),
             PeerEvent::Died { node, start } => {
                 if assembly::handle_death(&mut &*router, node, start) {
                     tracing::info!(%node, "the master's process has ended, so its lease is void");

@@ -16,7 +16,7 @@ pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
 pub(in crate::peer) const TLS_REQUIRED: &str = "TLS is required";
 
 /// How the refusal of a retired secret begins. A removed node then stops waiting for that member.
-pub const SECRET_REPLACED: &str = "the cluster's secret was replaced";
+pub(super) const SECRET_REPLACED: &str = "the cluster's secret was replaced";
 
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -79,7 +79,7 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// A refusal has no code on the wire. Every release identifies three refusals by the constants
+/// A refusal has no code on the wire. Every release identifies some refusals by the constants
 /// used here, so those texts are part of the protocol.
 impl HandshakeError {
     /// Whether a member of some cluster may be running at the address, hung or cut off from here.
@@ -102,6 +102,11 @@ impl HandshakeError {
     /// Whether the node at the address serves a cluster with the same origin and an older claim.
     pub fn gives_way(&self) -> bool {
         matches!(self, Self::Declined(reason) if reason == GIVES_WAY)
+    }
+
+    /// Whether the node at the address has retired the secret that this node has used.
+    pub(in crate::peer) fn is_secret_replaced(&self) -> bool {
+        self.refusal().contains(SECRET_REPLACED)
     }
 
     fn refusal(&self) -> &str {

@@ -22,8 +22,8 @@ use warlock_node::{BootstrapReply, JoinReply, Rejection, Statement};
 use warlock_paxos::{BootReport, Boots, Durable, Incarnation, MembershipRecord, NodeId, Span};
 use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
+pub use self::error::HandshakeError;
 pub(super) use self::error::{GIVES_WAY, TLS_REQUIRED};
-pub use self::error::{HandshakeError, SECRET_REPLACED};
 pub(super) use self::io::{Exchange, envelope, nonce, read_body, read_reply, write};
 pub use self::policy::Mismatch;
 pub(super) use self::policy::check_member;

@@ -7,7 +7,8 @@ use warlock_paxos::{Incarnation, Membership, NodeId};
 use warlock_store::{Feature, Version};
 use warlock_wal::ClusterId;
 
-use super::{Hello, LocalIdentity, Preamble, Purpose, SECRET_REPLACED, TLS_REQUIRED};
+use super::error::SECRET_REPLACED;
+use super::{Hello, LocalIdentity, Preamble, Purpose, TLS_REQUIRED};
 use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 
 /// Why this node refuses a peer.

@@ -120,7 +120,7 @@ async fn a_retired_secret_opens_nothing_and_its_connections_end() {
         let refused = dial(&address, old).await.unwrap_err();
         assert!(refused.to_string().contains("secret was replaced"), "{refused}");
         let refused = request::keys(&address, &identity(2), old, &key()).await.unwrap_err();
-        assert!(refused.to_string().contains("secret was replaced"), "{refused}");
+        assert!(refused.is_secret_replaced(), "{refused}");
     }
     let _ = soon("the end of the connection", open.read(&mut [0])).await;
 
