@@ -28,6 +28,7 @@ extern crate std;
 
 #[doc(hidden)]
 #[macro_use]
+#[path = "../../warlock-resp/src/mutants.rs"]
 pub mod mutants;
 
 mod acceptor;

@@ -2,7 +2,7 @@
 //!
 //! `mutant!(Name)` is the constant `false`. With `--cfg warlock_mutants` it is true if the variable
 //! `WARLOCK_MUTANT` is `Name`. The simulator lists all names. `warlock-paxos` and `warlock-resp`
-//! may not depend on each other, so each has this file, and a tidy test compares the two.
+//! may not depend on each other, so both compile this file.
 
 #[cfg(all(warlock_mutants, not(debug_assertions)))]
 compile_error!("warlock_mutants: a build without debug assertions might ship, mutants must not");

@@ -18,18 +18,8 @@ const PLACES: &[&str] = &[
     "crates/warlock-wal/src/",
 ];
 
-/// Where the macro is defined, once for each crate that may not see the other.
-const DEFINITIONS: [&str; 2] =
-    ["crates/warlock-paxos/src/mutants.rs", "crates/warlock-resp/src/mutants.rs"];
-
 /// The list of all mutants.
 const LIST: &str = "crates/warlock-sim/src/mutants/list.rs";
-
-#[test]
-fn both_definitions_of_mutants_are_the_same() {
-    let [one, other] = DEFINITIONS.map(required);
-    assert!(one == other, "{}: copy {} over it", DEFINITIONS[1], DEFINITIONS[0]);
-}
 
 #[test]
 fn mutants_and_their_sites_belong_together() {
