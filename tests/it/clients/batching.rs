@@ -102,7 +102,7 @@ fn failures(cluster: &Cluster, round: &Round, expected: &[Transcript]) -> Vec<St
                 return true;
             }
             failures.push(format!(
-                "{plan}\nbatch-budget {}, attempt {attempt}, {:?}, {} of {} jobs\n{difference}",
+                "batch-budget {}, attempt {attempt}, {:?}, {} of {} jobs, {plan}\n{difference}",
                 round.budget, seen.duration, seen.jobs, expected.jobs,
             ));
             false

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
-use warlock_data::base::limits::SEATS_PER_TRY;
+use warlock_data::base::limits::{RESERVING_CLIENTS_MAX, SEATS_PER_TRY};
 use warlock_data::base::placement::{Hasher, Key};
 use warlock_data::log::entry::{self, Entries};
 use warlock_resp::RequestSpans;
@@ -312,6 +312,23 @@ impl BlockedClients {
     /// Whether a member of a consumer group waits.
     pub const fn has_consumers(&self) -> bool {
         self.keys[1] > 0
+    }
+
+    /// The hashes of the keys to which blocked clients would move the elements of a key, also by
+    /// way of other keys.
+    pub fn destinations(&self, db: usize, key: Key<'_>) -> BTreeSet<u64> {
+        let (mut found, mut sources) = (BTreeSet::new(), SmallVec::<[u64; 2]>::new());
+        sources.extend((!self.links.is_empty()).then_some(key.hash));
+        let mut clients_left = RESERVING_CLIENTS_MAX;
+        while let Some(hash) = sources.pop() {
+            let queue = self.queue(db, Key { bytes: &[], hash }, Wanted::Element);
+            for (client, _) in queue.take(clients_left) {
+                let targets = self.link(client).into_iter().flat_map(|link| &link.to);
+                sources.extend(targets.copied().filter(|target| found.insert(*target)));
+                clients_left -= 1;
+            }
+        }
+        found
     }
 
     pub(super) fn link(&self, client: Client) -> Option<&Link> {

@@ -41,7 +41,8 @@ impl CommandSpec {
         if may_discard { Patience::UntilSettled } else { Patience::UntilLate }
     }
 
-    /// Adds the hashes of those keys of `request` that blocked clients may change.
+    /// Adds the hashes of those keys of `request` that blocked clients may change. A write
+    /// also changes the keys to which they move its elements.
     pub(crate) fn contested_keys(
         &self,
         (db, request): (usize, Request<'_>),
@@ -54,6 +55,9 @@ impl CommandSpec {
         self.visit_keys(request, |name, _| {
             let key = hasher.key(name);
             keys.extend(clients.is_contested(db, key).then_some(key.hash));
+            if self.class != Class::Read {
+                keys.extend(clients.blocked.destinations(db, key));
+            }
         });
     }
 

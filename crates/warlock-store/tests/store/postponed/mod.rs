@@ -41,6 +41,29 @@ fn only_the_commands_that_depend_on_an_offer_wait() {
 }
 
 #[test]
+fn a_push_waits_for_an_offer_at_the_key_to_which_it_would_be_moved() {
+    let mut cluster = Cluster::new();
+    cluster.silent = vec![2];
+    cluster.send(&[(21, "BLMPOP 0 1 far LEFT COUNT 2"), (12, "BLMOVE near far LEFT RIGHT 0")]);
+    cluster.send(&[(13, "BLMOVE q near LEFT RIGHT 0"), (11, "RPUSH far a")]);
+    cluster.send(&[(11, "RPUSH q b"), (14, "LLEN q")]);
+    assert_eq!((cluster.replies(11), cluster.replies(13)), (vec!["1".to_owned()], vec![]));
+    cluster.silent.clear();
+    cluster.settle();
+    assert_eq!(cluster.replies(21), ["[far [a]]"]);
+    assert_eq!(cluster.replies(12), ["b"]);
+}
+
+#[test]
+fn moved_elements_arrive_in_the_order_of_their_pushes() {
+    let mut cluster = Cluster::new();
+    cluster.send(&[(21, "BLMOVE p done LEFT RIGHT 0"), (12, "BLMOVE q done LEFT RIGHT 0")]);
+    cluster.send(&[(11, "RPUSH p first"), (11, "RPUSH q second"), (11, "LRANGE done 0 -1")]);
+    cluster.settle();
+    assert_eq!(cluster.replies(11), ["1", "1", "[first second]"]);
+}
+
+#[test]
 fn a_dead_waiter_delays_commands_for_a_bounded_time_and_takes_nothing() {
     let mut cluster = with_offer("a");
     cluster.send(&[(11, "RPUSH q b"), (11, "LTRIM q 0 9"), (11, "LRANGE q 0 -1")]);
