@@ -186,7 +186,7 @@ impl Applier {
         }
         self.keyspace.shared.publish_clock(clock);
         self.raise_version(slot);
-        self.executor.meter.switch(self.keyspace.shared.has(Feature::Postponement));
+        self.executor.meter.is_on = self.keyspace.shared.has(Feature::Postponement);
         self.executor.scripts.begin_batch(self.keyspace.shared.version());
         self.executor.pipeline.begin_batch(&mut self.keyspace);
         self.expire(EXPIRED_PER_BATCH);

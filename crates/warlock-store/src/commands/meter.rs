@@ -17,7 +17,7 @@ use super::step::Step;
 use super::to_usize;
 
 /// The replies and the work of the current entry, in bytes. Scripts count their own fuel.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Meter {
     /// The feature version in force postpones entries.
     pub(crate) is_on: bool,
@@ -26,13 +26,14 @@ pub(crate) struct Meter {
     scratch: Vec<u8>,
 }
 
-impl Meter {
-    /// Turns it on or off for a batch. A short read is then measured without an allocation.
-    pub(crate) fn switch(&mut self, is_on: bool) {
-        self.is_on = is_on;
-        self.scratch.reserve_exact(SHORT_VALUE);
+impl Default for Meter {
+    /// A short read is measured without an allocation.
+    fn default() -> Self {
+        Self { is_on: false, bytes: 0, scratch: Vec::with_capacity(SHORT_VALUE) }
     }
+}
 
+impl Meter {
     #[inline]
     pub(crate) const fn add(&mut self, bytes: u64) {
         self.bytes = self.bytes.saturating_add(bytes);
