@@ -43,7 +43,9 @@ fn race(replica: &mut Replica, write: impl Fn(&mut Replica, u64), look: impl Fn(
 
 fn read(reader: &Reader, line: &str) -> String {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    let reply = conformance::read(reader, 0, &words, NOW_US).expect("not in limbo");
+    // A read that meets the writer several times in a row is sent to the log.
+    let reply = (0..1000).find_map(|_| conformance::read(reader, 0, &words, NOW_US));
+    let reply = reply.expect("not in limbo");
     String::from_utf8(reply).unwrap()
 }
 
