@@ -3,6 +3,7 @@
 use std::env;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{PoisonError, RwLock};
 use std::thread;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ struct Score {
     /// The highest token that anybody has been given.
     highest: AtomicU64,
     is_over: AtomicBool,
+    /// Contenders hold it during a round.
+    working: RwLock<()>,
 }
 
 /// Ends the run, also if a thread panics.
@@ -58,7 +61,11 @@ fn no_token_goes_back_and_no_lock_has_two_holders() {
         while (grants() < wanted || faults < 3) && !score.is_over.load(Ordering::Relaxed) {
             let victim = if faults % 4 == 3 { cluster.follower() } else { cluster.master() };
             suffer(&mut cluster, victim, faults, await_work);
+            await_work();
+            // On a busy machine all nodes apply equally fast, so the victim would stay behind.
+            let rest = score.working.write().unwrap();
             cluster.await_ready();
+            drop(rest);
             await_work();
             faults += 1;
         }
@@ -97,6 +104,7 @@ fn contend(number: usize, nodes: &[SocketAddr], score: &Score) {
             if score.is_over.load(Ordering::Relaxed) {
                 return;
             }
+            let _working = score.working.read().unwrap_or_else(PoisonError::into_inner);
             if hold(&mut client, &format!("c{number}.{round}"), round, score).is_none() {
                 break;
             }
