@@ -68,6 +68,7 @@ run_program() { # label, directory, command...
     else
         cat "$log"
         echo "FAILED ${1/COUNT/its} after $((SECONDS - began)) s" | tee --append "$notes/output"
+        grep --max-count=2 --after-context=2 ' panicked at ' "$log" >>"$notes/output" || true
         verdict=1
     fi
     count_tests "$log" "$verdict"

@@ -12,7 +12,7 @@ use warlock_paxos::Message;
 use peer::frame::{FrameBuffer, FrameError, encode};
 
 // The sources and not the crate, so that no executor and no web framework is built for them.
-#[path = "../../../crates/warlock-server/src/peer"]
+#[path = "../../../crates/warlock-runtime/src/peer"]
 #[expect(dead_code, reason = "the server uses more of them")]
 mod peer {
     pub mod frame;

@@ -8,14 +8,8 @@
 use std::path::{Path, PathBuf};
 
 use libfuzzer_sys::fuzz_target;
-
-use settings::redis::{Includes, translate};
-use settings::{ClusterStart, Layers, Problem, keys};
-
-// The sources and not the crate, so that no web framework is built for them.
-#[path = "../../../crates/warlock-server/src/settings/mod.rs"]
-#[expect(dead_code, unused_imports, reason = "the server uses more of them")]
-mod settings;
+use warlock_settings::redis::{Includes, translate};
+use warlock_settings::{ClusterStart, Layers, Problem, keys};
 
 fuzz_target!(|text: &str| {
     let mut parts = text.split('\0');
