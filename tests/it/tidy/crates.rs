@@ -177,6 +177,16 @@ fn both_programs_use_the_same_features_of_the_node_and_the_client() {
 }
 
 #[test]
+fn the_programs_have_no_code_for_tests() {
+    let options = ["--edges=normal", "--prefix=none", "--format={p} {f}", "--offline"];
+    let features = cargo(&[&["tree"], &options[..]].concat());
+    assert!(features.contains("warlock-store") && features.contains("warlock-wal"));
+    for name in ["conformance", "faulty-disk", "utoipa"] {
+        assert!(!features.contains(name), "the default members have {name}");
+    }
+}
+
+#[test]
 fn pure_crates_need_no_operating_system() {
     let mut findings = Findings::default();
     for name in NO_STD_CRATES {

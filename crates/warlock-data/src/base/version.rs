@@ -182,8 +182,8 @@ mod tests {
     const HEAD: &str = "\
 # Features by version
 
-This page is generated from `crates/warlock-store/src/base/version.rs`. Do not edit it; run
-`UPDATE=1 cargo test --package warlock-store --lib base::version`.
+This page is generated from `crates/warlock-data/src/base/version.rs`. Do not edit it; run
+`UPDATE=1 cargo test --package warlock-data --lib base::version`.
 
 Each row is a variant of `Feature`, with the first [feature version](versions.md) that has it. New
 commands, directives and settings are listed in `crates/warlock-store/src/commands/legacy.rs`.
