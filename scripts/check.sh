@@ -30,5 +30,6 @@ else
 fi
 step cargo clippy --workspace --all-targets --locked -- --deny warnings
 # The packages of scripts/test, so that its build is used.
-step cargo test --workspace --exclude=warlock-{sim,benches} --test it --locked --quiet -- tidy::
+step cargo test --workspace --exclude=warlock-{sim,benches,checkers,support} --test it \
+    --locked --quiet -- tidy::
 printf '\ncheck: all good\n'

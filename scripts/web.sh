@@ -14,7 +14,7 @@
 #   scripts/web.sh --bench [NAME]  runs the benchmarks, or one: objects, apps, traffic, backlogs
 #   scripts/web.sh --bench-rooms   what `scripts/bench rooms [--quick]` runs
 #
-# WARLOCKD names the program to test; the default is a build of the profile deep, or dist for --bench.
+# WARLOCKD names the program to test; the default has the profile deep, or dist for --bench.
 # CHROMIUM and FIREFOX name the browsers, unless they are `chromium` and `firefox-esr` on the path.
 set -o errexit -o nounset -o pipefail
 readonly CALLER=$PWD

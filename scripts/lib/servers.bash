@@ -1,9 +1,8 @@
 # shellcheck shell=bash
-# The part of scripts/setup that installs servers which the system lacks, or has in an older
-# version. Without one, its tests are skipped.
+# The part of scripts/setup that installs servers which are newer than the system's. Without one,
+# its tests are skipped.
 
 servers=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/servers")
-unpacked_programs=${servers%/*}/debug
 
 server() { # variable that names one already, directory, package, version
     if [[ -n ${!1:-} || -x $servers/$2/bin/$3 ]]; then return; fi
@@ -40,27 +39,3 @@ etcd_server() {
     echo "setup: cannot install etcd 3.5: set ETCD_SERVER, or its tests are skipped" >&2
     [[ -z ${WARLOCK_TEST_STRICT:-} ]]
 }
-
-# Unpacks the system's Redis and the libraries that it lacks, without root, and puts redis-cli and
-# redis-server beside the programs of scripts/dev.
-unpack_redis() (
-    if [[ -x $unpacked_programs/redis-server ]]; then exit; fi
-    command -v apt-get >/dev/null && place=$(mktemp --directory) || exit
-    trap 'rm --recursive --force "$place"' EXIT
-    echo "setup: unpacking Redis into $servers/redis"
-    apt=(apt-get --quiet=2 -o Debug::NoLocking=1 -o "Dir::State::Lists=$place/lists"
-        -o "Dir::Cache=$place")
-    mkdir --parents "$place"/{lists,archives}/partial "$servers/redis" "$unpacked_programs" &&
-        "${apt[@]}" update 2>/dev/null &&
-        "${apt[@]}" install --download-only --reinstall --no-install-recommends \
-            redis-server redis-tools || exit
-    for package in "$place"/archives/*.deb; do
-        dpkg-deb --extract "$package" "$servers/redis" || exit
-    done
-    libraries=$servers/redis/usr/lib/$(cc -print-multiarch)
-    for name in redis-cli redis-benchmark redis-check-rdb redis-server; do
-        printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec %q "$@"\n' \
-            "$libraries" "$servers/redis/usr/bin/$name" >"$unpacked_programs/$name"
-        chmod +x "$unpacked_programs/$name"
-    done
-)

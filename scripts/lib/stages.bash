@@ -82,5 +82,5 @@ finish() {
         failed = failed > stages ? failed : stages
         if (NR || failed) printf "%d passed, %d failed, %d skipped\n", passed, failed, skipped
     }' "$notes/counts"
-    exit $((failures > 0))
+    if ((failures > 0)); then exit 1; fi
 }

@@ -3,7 +3,8 @@
 
 # scripts/test runs the integration tests whose names start with one of these.
 readonly QUICK=(
-    releases:: manual::sessions:: tidy::
+    manual::sessions:: tidy::
+    releases::{data::a_released_directory_opens_on_its,interfaces::every_released_reply,layout::}
     clients::{any_node,conversations,discovery,moving,protocol}::
     clients::blocking::the_clients_of_a_dead_master
     clients::expiry::a_key_expires_on_every_node
@@ -23,10 +24,7 @@ readonly ROLLING=rolling::
 readonly LONG='^(lifecycle|manual::operating|faults::chaos|clients::largest)::'
 # The packages of scripts/test. scripts/dev names the same, so that both share one build.
 # shellcheck disable=SC2034 # the scripts use it
-readonly QUICK_PACKAGES=(--workspace --exclude warlock-sim --exclude warlock-benches)
-# scripts/test-deep runs the tests of these: they do not ship, or have seeded tests with more cases.
-# shellcheck disable=SC2034 # the scripts use it
-readonly DEEP='^(benches|tests|tests/support|crates/warlock-(checkers|sim|node|paxos|store|wal))$'
+readonly QUICK_PACKAGES=(--workspace --exclude=warlock-{sim,benches,checkers,support})
 
 readonly TEST_SECONDS_MAX=600
 # A test with a cluster waits for three quarters of its time.

@@ -3,7 +3,6 @@
 #
 #   scripts/stages/fuzz.sh [--quick] [--seconds N] [--jobs N] [--seed S] [--address-sanitizer]
 #                          [TARGET...]
-#
 # Without arguments: 60 seconds for each target, as many at a time as there are processors, from
 # the inputs that earlier runs found worth keeping. With --seed: from the committed ones alone and
 # by the same choices each time, so that a verdict speaks of the code and not of luck.

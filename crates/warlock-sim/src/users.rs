@@ -1,6 +1,6 @@
 //! Clients that log in, and administrators who change their users meanwhile.
 //!
-//! A [`Person`] drives one connection at a time, like an [actor](warlock_checkers::actors), and records in a
+//! A [`Person`] drives one connection at a time, like an actor, and records in a
 //! ledger what it was told. Each write names its key after its request, so the keys that exist
 //! in the end show which requests had an effect.
 

@@ -1,5 +1,6 @@
 //! Rules about documents, transcripts and executable files.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt;
 
 use super::{Findings, files, required, root};
@@ -126,4 +127,19 @@ fn changelog_has_an_open_entry() {
     let first = changelog.lines().find(|line| line.starts_with("## "));
     let open = first.is_some_and(|heading| heading.contains("nreleased"));
     assert!(open, "CHANGELOG.md: start with an entry such as `## 0.2.0 (unreleased)`");
+}
+
+#[test]
+fn the_slow_tests_exist() {
+    let mut findings = Findings::default();
+    let sources = files().into_iter().filter(|file| file.extension() == "rs");
+    let text = String::from_iter(sources.map(|file| file.text()));
+    let functions = BTreeSet::from_iter(text.split("fn ").filter_map(|it| it.split('(').next()));
+    for test in required("tests/slow.list").lines().filter(|it| it.starts_with(char::is_lowercase))
+    {
+        if !functions.contains(test.rsplit("::").next().unwrap()) {
+            findings.add("tests/slow.list", format!("{test} is gone: rename or remove it"));
+        }
+    }
+    findings.assert_none();
 }

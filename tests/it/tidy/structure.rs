@@ -66,7 +66,9 @@ fn imports_point_to_lower_layers() {
 fn import_cycles_are_short() {
     let mut findings = Findings::default();
     let mut graph = BTreeMap::<(String, String), BTreeSet<String>>::new();
-    let is_product = |path: &str| path.starts_with("crates/") && !path.contains("-sim/");
+    let is_product = |path: &str| {
+        path.starts_with("crates/") && !path.contains("-sim/") && !path.contains("-checkers/")
+    };
     for file in files().iter().filter(|file| is_shipped(file) && is_product(&file.path)) {
         let Some((package, path)) = file.path.split_once("/src/") else { continue };
         let path = path.trim_end_matches(".rs").trim_end_matches("/mod");

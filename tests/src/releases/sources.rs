@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-/// The crates that the two programs consist of and that write replies or read variables.
-const CRATES: [&str; 5] = ["admin", "node", "resp", "server", "store"];
+/// The crates that write replies. A release may lack some of them.
+const REPLYING: &[&str] =
+    &["daemon", "data", "keyspace", "node", "resp", "runtime", "server", "settings", "store"];
 /// Files and directories that hold test code.
 const TEST_CODE: [&str; 6] =
     ["tests", "tests.rs", "conformance", "conformance.rs", "mutants.rs", "testing.rs"];
@@ -16,7 +17,7 @@ const NOT_ERRORS: [&str; 7] = ["HOME", "HTTP", "PEM", "POSIX", "REPLICAOF", "RES
 /// Adds error prefixes, error codes, gRPC methods and environment variables. `names` must have the
 /// commands.
 pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
-    for line in code(tree, &["errors", "node", "resp", "server", "store"]) {
+    for line in code(tree, &[REPLYING, &["errors"]].concat()) {
         for literal in line.split('"').skip(1).step_by(2) {
             let Some((word, rest)) = literal.trim_start_matches('-').split_once(' ') else {
                 continue;
@@ -36,7 +37,7 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
         names.extend(line.split('"').nth(1).map(|code| format!("error-code {code}")));
     }
     names.extend(etcd_paths(tree).0.iter().map(|method| format!("grpc {method}")));
-    for line in code(tree, &CRATES) {
+    for line in code(tree, &[REPLYING, &["admin"]].concat()) {
         for call in ["env::var(\"", "env::var_os(\"", ".env(\"", "password_in(\""] {
             names.extend(argument(&line, call).map(|name| format!("variable {name}")));
         }
@@ -45,7 +46,7 @@ pub(super) fn collect(tree: &Path, names: &mut BTreeSet<String>) {
 
 /// The paths that the HTTP server has handlers for.
 pub(super) fn routes(tree: &Path) -> BTreeSet<String> {
-    let lines = code(tree, &["server"]);
+    let lines = code(tree, &["runtime", "server"]);
     lines.iter().filter_map(|line| argument(line, ".route(\"")).map(str::to_owned).collect()
 }
 

@@ -1,4 +1,4 @@
-//! Administrative acts: the content of a [`Directive::Admin`](crate::log::directive::Directive::Admin).
+//! Administrative acts: the content of a `Directive::Admin`.
 
 use wincode::{SchemaRead, SchemaWrite};
 

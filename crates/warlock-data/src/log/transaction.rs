@@ -134,7 +134,7 @@ pub enum Stop<'a> {
     Count,
     /// Later commands reply in this protocol.
     Speak(Protocol),
-    /// A [`Directive::Admin`](crate::log::directive::Directive::Admin), applied after the last command.
+    /// A `Directive::Admin`, applied after the last command.
     Act(&'a [u8]),
     /// A [`Directive::Track`](crate::log::directive::Directive::Track), likewise.
     Track,
@@ -277,7 +277,7 @@ impl<'a> Watched<'a> {
     }
 }
 
-/// The content of a [`Directive::Watch`](crate::log::directive::Directive): database (1), ticket, oldest (8), and
+/// The content of a `Directive::Watch`: database (1), ticket, oldest (8), and
 /// each key behind its length (8).
 #[derive(Debug)]
 pub struct Registration<'a> {

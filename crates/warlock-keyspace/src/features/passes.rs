@@ -1,4 +1,4 @@
-//! Keeps the [passes](warlock_data::access::Pass) in a hidden database, each in a record of its own.
+//! Keeps the passes in a hidden database, each in a record of its own.
 
 use warlock_data::access::{Bearer, Pass, PassKey};
 use warlock_data::base::limits::{PARTS, PASSES_MAX};

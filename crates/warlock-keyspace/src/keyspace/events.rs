@@ -57,7 +57,7 @@ pub enum Event {
         /// How many: channels, patterns, shard channels.
         counts: [usize; 3],
     },
-    /// A transaction with [stops](warlock_data::log::transaction::Stop) was executed. It is the first event of its step.
+    /// A transaction with stops was executed. It is the first event of its step.
     Glimpsed {
         /// The client.
         connection: ConnectionId,

@@ -136,7 +136,7 @@ impl Settings {
         self.eviction != Policy::None && self.lock_bytes.is_some()
     }
 
-    /// Encodes the settings with these names for [`Directive::Configure`](warlock_data::log::directive::Directive).
+    /// Encodes the settings with these names for `Directive::Configure`.
     pub fn encode<'n>(&self, names: impl Iterator<Item = &'n str>) -> Vec<u8> {
         names.flat_map(|name| format!("{name}\n{}\n", self.get(name)).into_bytes()).collect()
     }

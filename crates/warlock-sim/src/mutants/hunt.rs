@@ -217,7 +217,6 @@ fn run_tests(mutant: Option<&str>, package: &str, arguments: &[&str]) -> Result<
     let mut command = Command::new(env!("CARGO"));
     // The profile `sim` would take far longer to compile the tests than they take to run.
     command.args(["test", "--quiet", "--profile", "deep", "--package", package]).args(arguments);
-    command.env("WARLOCK_TEST_DEEP", "1");
     run(command, mutant)
 }
 

@@ -1,4 +1,4 @@
-//! Connects [client actors](warlock_checkers::actors) and [people](crate::users) to the nodes, in the runs
+//! Connects client actors and [people](crate::users) to the nodes, in the runs
 //! that have any.
 //!
 //! To a node they are ordinary clients, numbered after the others.

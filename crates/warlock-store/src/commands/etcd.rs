@@ -8,7 +8,6 @@ use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, tra
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 
 use super::etcd_syntax::{has_verb, puts_nothing};
-use super::judge::visible_values;
 use super::spec::cost::nothing;
 use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
 use super::step::{Host, Step};
@@ -206,5 +205,5 @@ fn versions(mut args: Args<'_>) -> Outcome<Vec<Version<'_>>> {
 
 /// The keys that the selectors show which allow the command.
 fn visibility(step: &Step<'_, '_, '_>) -> KeyVisibility {
-    visible_values(step.scope.asker(), step.scope.db, step.request)
+    CommandSpec::visible_values(step.scope.asker(), step.scope.db, step.request)
 }

@@ -112,11 +112,13 @@ fn judge_as(
     authorize(account, spec, &spans.request(&bytes), db)
 }
 
-/// The keys whose values `request` may list. A selector that allows only other commands on a key,
-/// such as `EXISTS`, reveals its name but not its value.
-pub(super) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
-    let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
-    KeyVisibility::of(asker, |selector| {
-        spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
-    })
+impl CommandSpec {
+    /// The keys whose values `request` may list. A selector that allows only other commands on a
+    /// key, such as `EXISTS`, reveals its name but not its value.
+    pub(super) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {
+        let (spec, db) = (lookup(request.name()), u8::try_from(db).ok());
+        KeyVisibility::of(asker, |selector| {
+            spec.zip(db).is_some_and(|(spec, db)| is_allowed_by(selector, spec, request, db))
+        })
+    }
 }

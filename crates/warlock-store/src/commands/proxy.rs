@@ -1,4 +1,4 @@
-//! Commands that a [backing Redis](warlock_data::storage::redis) executes: how to interpret its replies,
+//! Commands that a backing Redis executes: how to interpret its replies,
 //! and the few commands that need several exchanges.
 
 pub(crate) mod catalog;

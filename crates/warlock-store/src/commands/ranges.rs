@@ -11,7 +11,6 @@ use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::Request;
 
 use super::args::Args;
-use super::judge::visible_values;
 use super::listing::query::{Form, Query};
 use super::step::Step;
 use super::strings::reply_if_string;
@@ -121,7 +120,7 @@ fn query(mut span: Span, mut args: Args<'_>) -> Outcome<Query> {
 fn list(step: &mut Step<'_, '_, '_>, query: &Query) -> Outcome {
     let (span, limit, is_reversed) = (&query.span, query.limit, query.is_reversed());
     let visibility = match query.has_values {
-        true => visible_values(step.scope.asker(), step.scope.db, step.request),
+        true => CommandSpec::visible_values(step.scope.asker(), step.scope.db, step.request),
         false => step.scope.visibility(),
     };
     let index = match step.scope.index()? {

@@ -183,10 +183,10 @@ fn a_reply_that_grows_with_each_name_ends_where_it_may() {
     let mut replica = Replica::new(small());
     (1..=200).for_each(|entry| apply(&mut replica, &format!("XADD stream {entry} f v")));
     let mut words = vec![&b"XREAD"[..], b"STREAMS"];
-    words.extend([&b"stream"[..]; 5000]);
-    words.extend([&b"0"[..]; 5000]);
+    words.extend([&b"stream"[..]].repeat(5000));
+    words.extend([&b"0"[..]].repeat(5000));
     replica.apply(&[b"HSET", b"hash", b"long", &[b'x'; 90_000]]);
-    let fields = [&[&b"HMGET"[..], b"hash"][..], &[&b"long"[..]; 100_000]].concat();
+    let fields = [&[&b"HMGET"[..], b"hash"][..], &[&b"long"[..]].repeat(100_000)].concat();
     replica.reader.limit_replies(100_000);
     for words in [words, fields] {
         let reply = replica.read(&words, replica.log_time_us).expect("nothing expires");

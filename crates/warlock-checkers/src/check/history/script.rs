@@ -6,30 +6,30 @@ use crate::history::{ClientId, Command, History, Key, Operation, Outcome, Reply,
 
 /// A history in the making.
 #[derive(Debug, Default)]
-pub struct Script {
+pub(crate) struct Script {
     history: History,
 }
 
 /// Adds an operation whose outcome nobody knows.
-pub fn unknown(mut script: Script, command: &str, invoked_ns: u64) -> Script {
+pub(crate) fn unknown(mut script: Script, command: &str, invoked_ns: u64) -> Script {
     script.push(command, invoked_ns, None, Outcome::Unknown);
     script
 }
 
 /// Adds an operation that is answered "definitely not executed".
-pub fn failed(mut script: Script, command: &str, invoked_ns: u64, ended_ns: u64) -> Script {
+pub(crate) fn failed(mut script: Script, command: &str, invoked_ns: u64, ended_ns: u64) -> Script {
     let outcome = Outcome::NotExecuted("CLUSTERDOWN no master".into());
     script.push(command, invoked_ns, Some(ended_ns), outcome);
     script
 }
 
 impl Script {
-    pub fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::default()
     }
 
     /// Adds an operation that succeeded. Replies are read as the command demands; `-` is nothing.
-    pub fn op(mut self, command: &str, invoked: u64, ended: u64, reply: &str) -> Self {
+    pub(crate) fn op(mut self, command: &str, invoked: u64, ended: u64, reply: &str) -> Self {
         let parsed = self.command(command);
         let mut found = |text: &str| {
             if text == "-" { None } else { Some(self.history.value(text.as_bytes())) }
@@ -48,7 +48,7 @@ impl Script {
         self
     }
 
-    pub fn history(self) -> History {
+    pub(crate) fn history(self) -> History {
         self.history
     }
 

@@ -3,7 +3,7 @@
 //! A node may have died long before the master misses it, and what its clients take meanwhile is
 //! lost. What arrives for a blocked client therefore stays where it is, *on offer*, and the
 //! client's node is asked. It answers with the slot that it has reached
-//! ([`Directive::Alive`](warlock_data::log::directive::Directive::Alive)), and its clients take what had arrived by then.
+//! (`Directive::Alive`), and its clients take what had arrived by then.
 //! A node that has itself proposed the step which brings something need not be asked.
 
 use warlock_data::base::limits::CLIENTS;

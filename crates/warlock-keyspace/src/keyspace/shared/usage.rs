@@ -1,4 +1,4 @@
-//! What concerns the [records of use](warlock_data::storage::uses) of all shards: how they count, how
+//! What concerns the records of use of all shards: how they count, how
 //! much memory they get, and what a replica tells the others of them. No part of the state.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};

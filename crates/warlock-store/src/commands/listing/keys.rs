@@ -17,7 +17,6 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 use super::ListingStep;
 use super::found::Found;
 use super::query::{Form, Query};
-use crate::commands::judge::visible_values;
 use crate::commands::spec::{CommandSpec, KeyList, Listed};
 use crate::commands::{ranges, scan, to_usize};
 
@@ -82,8 +81,11 @@ impl KeyListing {
             KeyList::Range => ranges::range_query(request).ok()?,
             KeyList::Any => return None,
         };
-        query.visibility =
-            if query.has_values { visible_values(asker, db, request) } else { visibility };
+        query.visibility = if query.has_values {
+            CommandSpec::visible_values(asker, db, request)
+        } else {
+            visibility
+        };
         let index = shared.has_index.then(|| shared.read(0).tables[table].index().cloned());
         let is_long = match index.flatten().and_then(|index| query.positions(&index)) {
             None => true,
