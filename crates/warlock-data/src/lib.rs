@@ -12,6 +12,7 @@
 //! | `base` | limits, feature versions, errors, deadlines, hashing, numbers, patterns |
 
 #![expect(missing_docs, reason = "most items are public only for the other crates of the store")]
+#![expect(clippy::len_without_is_empty, reason = "no caller would use it")]
 
 pub mod access;
 pub mod base;

@@ -10,6 +10,7 @@
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 
 #![expect(missing_docs, reason = "most items are public only for the other crates of the store")]
+#![expect(clippy::len_without_is_empty, reason = "no caller would use it")]
 
 pub mod features;
 pub mod keyspace;

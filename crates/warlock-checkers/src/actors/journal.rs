@@ -22,7 +22,7 @@ pub struct Journal {
     pub refuses_late: bool,
     /// In the order in which they were asked.
     pub deeds: Vec<Deed>,
-    pub(crate) hearings: Vec<Hearing>,
+    pub hearings: Vec<Hearing>,
     /// What repeaters were told of their calls, in that order.
     pub told: Vec<super::Told>,
     /// What the followers of the feed were told.
@@ -34,11 +34,11 @@ pub struct Journal {
     /// Each is a time, and one from which on nothing goes to a wait that had ended before it.
     pub settled: Vec<(u64, u64)>,
     /// Masters that were killed, and when they were dead.
-    pub(crate) deaths: Vec<(u16, u64)>,
+    pub deaths: Vec<(u16, u64)>,
     /// Nodes whose process ended while offers were in force, and when it did.
     pub ends: Vec<(u16, u64)>,
     /// The message that was published when all queues had been emptied.
-    pub(crate) last_word: Option<DeedId>,
+    pub last_word: Option<DeedId>,
     /// Replies that nothing asked can have, in words.
     pub oddities: Vec<String>,
     pub tally: Tally,

@@ -81,8 +81,8 @@ impl Name {
     }
 }
 
-impl Marks {
-    pub fn new() -> Self {
+impl Default for Marks {
+    fn default() -> Self {
         Self {
             settled: AtomicU64::new(0),
             end: AtomicU64::new(0),
@@ -92,7 +92,9 @@ impl Marks {
             names: std::iter::repeat_with(AtomicU64::default).take(PENDING_MARKS).collect(),
         }
     }
+}
 
+impl Marks {
     /// Records that a batch below the slot `mark` may change anything in `area`.
     pub fn raise_area(&self, area: Area, mark: u64) {
         raise(&self.areas[area as usize], mark);

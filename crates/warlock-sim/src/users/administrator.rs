@@ -90,17 +90,15 @@ impl Person {
     }
 }
 
-impl Ledger {
-    /// Takes the reply to [`Person::look_for_effects`].
-    pub(super) fn note_effects(&mut self, asked_ns: u64, reply: &Value) {
-        let names = elements(reply).iter().flat_map(elements).filter_map(|name| {
-            let Value::Bulk(name) = name else { return None };
-            String::from_utf8(name.clone()).ok()
-        });
-        let lists = elements(reply);
-        if lists.len() == 2 && lists.iter().all(|it| matches!(it, Value::Array(_))) {
-            self.effects = Some(Effects { asked_ns, names: names.collect() });
-        }
+/// Takes the reply to [`Person::look_for_effects`].
+pub(super) fn note_effects(ledger: &mut Ledger, asked_ns: u64, reply: &Value) {
+    let names = elements(reply).iter().flat_map(elements).filter_map(|name| {
+        let Value::Bulk(name) = name else { return None };
+        String::from_utf8(name.clone()).ok()
+    });
+    let lists = elements(reply);
+    if lists.len() == 2 && lists.iter().all(|it| matches!(it, Value::Array(_))) {
+        ledger.effects = Some(Effects { asked_ns, names: names.collect() });
     }
 }
 

@@ -7,6 +7,8 @@ use warlock_checkers::ledger::{Act, Answer, Ledger, Request, RequestId};
 use warlock_checkers::random::Random;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
+use super::administrator::note_effects;
+
 /// What a person does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Duty {
@@ -212,7 +214,7 @@ impl Person {
             (Expected::Queued, _) => self.line.is_transaction_denied |= answer == Answer::Denied,
             (Expected::Begun(id), Answer::Served) => self.queue_writes(id),
             (Expected::Begun(id), _) => ledger.end(id, answer, now_ns),
-            (Expected::Effects(ns), Answer::Served) => ledger.note_effects(ns, value),
+            (Expected::Effects(ns), Answer::Served) => note_effects(ledger, ns, value),
             (Expected::Aside | Expected::Effects(_), _) => {}
         }
         let has_lost_login = matches!(value, Value::Error(text) if is_logged_out(text));

@@ -62,7 +62,7 @@ impl Forecast {
         if batch.slot < self.reader.next_slot() {
             return;
         }
-        let marks = self.reader.shared.pending.get_or_init(Marks::new);
+        let marks = self.reader.shared.pending.get_or_init(Marks::default);
         let (end, keyspace) = (batch.slot + 1, applier.map(Applier::keyspace));
         let mut footprint = Footprint::new((&self.reader, marks), keyspace, end);
         for mut entries in proposals {
@@ -95,7 +95,7 @@ impl Forecast {
     }
 
     fn review(&mut self, applier: &Applier) {
-        let marks = self.reader.shared.pending.get_or_init(Marks::new);
+        let marks = self.reader.shared.pending.get_or_init(Marks::default);
         let (settled, clock) = (self.reader.next_slot(), applier.keyspace().state.clock);
         while let Some(first) = self.batches.first_entry().filter(|it| *it.key() < settled) {
             first.remove();

@@ -290,7 +290,7 @@ mod tests {
 
     #[test]
     fn a_command_adds_no_more_than_its_forecast() {
-        let (mut replica, marks) = (Replica::new(crate::new(4)), Marks::new());
+        let (mut replica, marks) = (Replica::new(crate::new(4)), Marks::default());
         let fields = String::from_iter((0..100).map(|it| format!(" {it:01000} v")));
         let mut lines = vec![format!("HSETEX long EX 9999 FIELDS 100{fields}")];
         for it in 0..140 {
