@@ -234,6 +234,7 @@ impl Item {
     }
 
     /// Overwrites a small value in place if encoding and size are equal. Returns whether it did.
+    #[inline]
     pub fn overwrite(
         &mut self,
         encoding: Encoding,

@@ -356,6 +356,7 @@ impl Shared {
         self.next_slot.store(checkpoint.next_slot, Ordering::Release);
     }
 
+    #[inline]
     pub fn publish_stats(&self, db: usize, state: &State) {
         let State { stats, clock, order, .. } = state;
         let db_stats = &stats.databases[db];

@@ -266,7 +266,7 @@ impl Applier {
     }
 
     /// Executes an entry, and returns whether it has taken effect.
-    #[inline]
+    #[inline(always)]
     fn attempt(
         &mut self,
         (head, request): (Head, &Request<'_>),

@@ -93,6 +93,7 @@ impl Outboxes {
     }
 
     /// Runs an entry and keeps its reply, which follows `events` events.
+    #[inline(always)]
     pub(super) fn collect(
         &mut self,
         recipient: Option<Recipient>,

@@ -45,30 +45,46 @@ impl Applier {
     ) -> Applied {
         let caller = head.caller.filter(|_| self.executor.meter.is_on);
         let living = Living::Proposer(self.keyspace.state.clients.origin());
-        let is_applied = match caller {
-            Some(caller) if self.may_postpone() => {
-                let (client, id) = (self.client(caller), self.next_id());
-                if is_behind(&self.keyspace.state, client) {
-                    return self.postpone(caller, None, head, request);
-                }
-                let outcome = match self.obstacle(client, Some(id), head, request) {
-                    Some(cause) => Err(cause),
-                    None => self.attempt_beside_offers(id, (head, request), reply, fuel, living),
-                };
-                match outcome {
-                    Ok(is_applied) => is_applied,
-                    Err(cause) => return self.postpone(caller, Some(cause), head, request),
-                }
-            }
-            Some(_) | None => self.attempt((head, request), reply, fuel, living),
-        };
-        if !is_applied {
+        if let Some(caller) = caller
+            && self.may_postpone()
+        {
+            return self.apply_beside_obstacles(caller, (head, request), reply, fuel, living);
+        }
+        if !self.attempt((head, request), reply, fuel, living) {
             return Applied::OutOfFuel;
         }
         if let Some(caller) = caller {
             self.charge(self.client(caller), head, request);
         }
         Applied::Done
+    }
+
+    /// The same for an entry that [may have to wait](Self::may_postpone). Most batches have none.
+    #[inline(never)]
+    fn apply_beside_obstacles(
+        &mut self,
+        caller: Caller,
+        (head, request): (Head, &Request<'_>),
+        reply: &mut ReplyWriter<'_>,
+        fuel: Option<&mut u64>,
+        living: Living,
+    ) -> Applied {
+        let (client, id) = (self.client(caller), self.next_id());
+        if is_behind(&self.keyspace.state, client) {
+            return self.postpone(caller, None, head, request);
+        }
+        let outcome = match self.obstacle(client, Some(id), head, request) {
+            Some(cause) => Err(cause),
+            None => self.attempt_beside_offers(id, (head, request), reply, fuel, living),
+        };
+        match outcome {
+            Ok(true) => {
+                self.charge(self.client(caller), head, request);
+                Applied::Done
+            }
+            Ok(false) => Applied::OutOfFuel,
+            Err(cause) => self.postpone(caller, Some(cause), head, request),
+        }
     }
 
     /// What the last entry has used of its batch.
