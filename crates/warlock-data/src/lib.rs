@@ -12,6 +12,7 @@
 //! | `base` | limits, feature versions, errors, deadlines, hashing, numbers, patterns |
 
 #![expect(missing_docs, reason = "most items are public only for the other crates of the store")]
+#![expect(rustdoc::private_intra_doc_links, reason = "it is documented with its private items")]
 #![expect(clippy::len_without_is_empty, reason = "no caller would use it")]
 
 pub mod access;

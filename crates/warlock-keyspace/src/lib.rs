@@ -10,6 +10,7 @@
 //! | `keyspace` | the state, and the scope through which a step accesses it |
 
 #![expect(missing_docs, reason = "most items are public only for the other crates of the store")]
+#![expect(rustdoc::private_intra_doc_links, reason = "it is documented with its private items")]
 #![expect(clippy::len_without_is_empty, reason = "no caller would use it")]
 
 pub mod features;

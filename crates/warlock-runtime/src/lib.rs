@@ -17,6 +17,7 @@
 //! | `process` | clocks, signals, limits, logging, systemd and the watcher |
 
 #![expect(missing_docs, reason = "items are public only for warlock-daemon")]
+#![expect(rustdoc::private_intra_doc_links, reason = "it is documented with its private items")]
 
 pub mod backend;
 pub mod gateway;
