@@ -45,11 +45,11 @@ stage() { # name, command...
 }
 
 # Runs stages beside the others, at this priority. `finish` prints their output.
-in_background() { # nice value, command...
-    local log=$notes/background-${#background_jobs[@]}
+in_background() { # what to add to the nice value, command...
+    local log=$notes/background-${#background_jobs[@]} priority=$(($(nice) + $1))
     # The job gets a process group, so that it can be ended with this script.
     set -o monitor
-    { renice --priority "$1" "$BASHPID" >/dev/null && "${@:2}"; } >"$log" 2>&1 </dev/null &
+    { renice --priority "$priority" "$BASHPID" >/dev/null && "${@:2}"; } >"$log" 2>&1 </dev/null &
     background_jobs+=("$!")
     set +o monitor
 }
