@@ -15,6 +15,7 @@
 //! | `deliver n1->n2 [KIND]` | delivers what waits on a link, or only messages of one kind |
 //! | `drop`, `duplicate`, `reverse n1->n2 [KIND]` | loses, doubles or reverses what waits there |
 //! | `drop all` | loses everything that waits |
+//! | `held n1` | prints the log positions that n1 has reported to its host |
 //! | `network` | lists what waits |
 //! | `stabilize` | delivers until nothing waits |
 //! | `tick 100ms` | lets time pass, while messages wait |
@@ -169,6 +170,7 @@ fn drive(scene: &mut Scene, verb: &str, words: &[&str]) {
         "hand-over" => scene.hand_over(node(words[0]), words.get(1).map(|to| node(to))),
         "down" => scene.peer_down(node(words[0]), node(words[1])),
         "status" => scene.status(),
+        "held" => scene.say_held(node(words[0])),
         _ => panic!("{verb:?} is no command"),
     }
 }

@@ -152,6 +152,8 @@ impl Leadership {
         }
         if self.lease.has_round(ack.round) {
             self.replication.note_ack(from, ack);
+            // The reply to the last `P2a` may be lost, or arrive later and bring nothing new.
+            self.publish_held(out);
         }
         let before = self.lease.end();
         let grant = match mutant!(AskedLeaseTrusted) {

@@ -225,7 +225,7 @@ impl Leadership {
         Stamp { log_time, seed: cx.random.next_u64(), feature_version: self.feature_version }
     }
 
-    fn publish_held(&self, out: &mut Outputs) {
+    pub(super) fn publish_held(&self, out: &mut Outputs) {
         out.notify(Notice::Held(self.replication.held_below(self.window.decided())));
     }
 

@@ -109,6 +109,8 @@ struct Host {
     installing: Option<Slot>,
     serve: Option<Instant>,
     holding: holders::Holding,
+    /// The log positions that the node last reported to its host.
+    held: Vec<(NodeId, Slot)>,
     submitted: VecDeque<u64>,
     reads: BTreeMap<u64, u64>,
     told: Ballot,
@@ -241,6 +243,11 @@ impl Cluster {
         let decided = self.checker.decided();
         self.require("the same log everywhere", 2 * election, |cluster| {
             cluster.members().iter().all(|host| host.applied() >= decided)
+        });
+        // `WAIT` depends on these reports, also while no further slot is decided.
+        self.require("report of each member's position on each member", election, |cluster| {
+            let members = cluster.members();
+            members.iter().all(|host| members.iter().all(|it| host.reports(it.id, decided)))
         });
     }
 
@@ -504,6 +511,7 @@ impl Host {
             installing: None,
             serve: None,
             holding: holders::Holding::default(),
+            held: Vec::new(),
             submitted: VecDeque::new(),
             reads: BTreeMap::new(),
             told: Ballot::ZERO,
@@ -526,6 +534,10 @@ impl Host {
         let Some(node) = &self.node else { return false };
         let by_leader = node.leader.serves_until().is_some_and(|end| now < end);
         self.serve.is_some_and(|end| now < end) || by_leader
+    }
+
+    fn reports(&self, node: NodeId, slot: Slot) -> bool {
+        self.held.iter().any(|&(id, held)| id == node && held >= slot)
     }
 
     fn applied(&self) -> Slot {

@@ -38,6 +38,8 @@ struct Host {
     machine: Vec<Batch>,
     receiving: Vec<u8>,
     serving: bool,
+    /// The log positions that the node last reported to its host.
+    held: Vec<(NodeId, Slot)>,
 }
 
 /// The cluster, and what happened in it since it was last asked.
@@ -89,6 +91,7 @@ impl Scene {
             machine: Vec::new(),
             receiving: Vec::new(),
             serving: false,
+            held: Vec::new(),
         };
         self.hosts.insert(id, host);
         self.start(id);
@@ -187,6 +190,12 @@ impl Scene {
         let answer = if until.is_some_and(|end| now < end) { "answered" } else { "refused" };
         let applied = host.machine.len();
         self.say(&format!("{id} local read {answer} after s{applied}"));
+    }
+
+    /// Prints the log positions that `WAIT` sees on this node.
+    pub(crate) fn say_held(&mut self, id: NodeId) {
+        let held = Notice::Held(self.hosts[&id].held.clone());
+        self.say(&format!("{id} {held}"));
     }
 
     pub(crate) fn hand_over(&mut self, id: NodeId, to: Option<NodeId>) {
@@ -487,8 +496,8 @@ impl Scene {
                 receiving.extend_from_slice(bytes);
             }
             Notice::InstallSnapshot { slot } => self.install(id, slot),
-            Notice::Held(_)
-            | Notice::RoundTrips(_)
+            Notice::Held(held) => self.hosts.get_mut(&id).expect("a member").held = held,
+            Notice::RoundTrips(_)
             | Notice::Clocks { .. }
             | Notice::Log(Event::ClockStarted { .. }) => {}
             Notice::Pending { ref batch, .. } if !batch.proposals().is_empty() => {

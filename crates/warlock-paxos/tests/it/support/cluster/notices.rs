@@ -60,7 +60,10 @@ impl Cluster {
                 self.hosts[index].holding.pending.push((slot, batch));
             }
             Notice::ReadLease(end) => self.hosts[index].holding.end = end,
-            Notice::Held(held) => self.check_held(&held),
+            Notice::Held(held) => {
+                self.check_held(&held);
+                self.hosts[index].held = held;
+            }
             Notice::ReadLog { to, from, .. } => self.with(index, |node, _, _| {
                 node.with_replica(|replica, out| {
                     replica.handle_log_read(to, from, Vec::new(), out);
