@@ -93,6 +93,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// From now on omits strings that would take the reply past `room` bytes, or a stricter limit.
+    #[inline]
     pub fn limit(&mut self, room: usize) {
         self.start = self.out.len();
         self.room = self.room.min(room);
@@ -149,6 +150,7 @@ impl<'a> ReplyWriter<'a> {
     }
 
     /// Puts an error in the place of the reply if something was left out.
+    #[inline]
     pub fn refuse_if_cut(&mut self, text: &str) {
         if self.is_cut {
             self.out.truncate(self.start);

@@ -31,6 +31,7 @@ impl Hasher {
         self.seed != 0
     }
 
+    #[inline]
     pub fn key(self, bytes: &[u8]) -> Key<'_> {
         Key { bytes, hash: self.hash(bytes) }
     }
@@ -62,6 +63,7 @@ impl Default for Order {
 }
 
 impl Order {
+    #[inline]
     pub fn table(self, db: usize) -> usize {
         match db < DATABASES {
             true => usize::try_from(self.0 >> (PLACE_BITS * db) & PLACE).expect("a few bits"),

@@ -172,6 +172,7 @@ impl Segments {
     }
 
     /// The place of the segment for keys of this hash, if there is any.
+    #[inline]
     fn index(&self, hasher: Hasher, hash: u64) -> Option<usize> {
         match self.segments.len() {
             0 => None,

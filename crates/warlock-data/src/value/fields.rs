@@ -126,6 +126,7 @@ impl<'a> Fields<'a> {
         self.hasher
     }
 
+    #[inline]
     pub fn hash(&self, field: &[u8]) -> u32 {
         hash(field, self.hasher)
     }
@@ -191,6 +192,7 @@ impl<'a> Fields<'a> {
 }
 
 /// What the element of a field begins with in a tree.
+#[inline]
 pub fn hash(field: &[u8], hasher: Hasher) -> u32 {
     let [a, b, c, d, ..] = hasher.hash(field).to_be_bytes();
     u32::from_be_bytes([a, b, c, d])

@@ -38,6 +38,7 @@ const BY_FIELD: usize = 2;
 impl<'a> View<'a> for Hash<'a> {
     const NEW: Encoding = Encoding::SmallHash;
 
+    #[inline]
     fn of(encoding: Encoding, mut value: Value<'a>, hasher: Hasher) -> Self {
         let times = Times::take(&mut value);
         Self { fields: Fields::of(value, hasher, true), times, clock: Clock::default(), encoding }
@@ -55,6 +56,7 @@ impl<'a> View<'a> for Hash<'a> {
         (self.encoding, self.times.join(self.fields.into_value()))
     }
 
+    #[inline]
     fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }

@@ -125,15 +125,18 @@ impl Item {
         Some(Self::Small(bytes.into()))
     }
 
+    #[inline]
     pub fn key(&self) -> &[u8] {
         key_of(self.head()).expect(WHOLE)
     }
 
+    #[inline]
     pub fn encoding(&self) -> Encoding {
         Encoding::from_number(flags(self.head()) & ENCODING).expect("an item has an encoding")
     }
 
     /// Whether it may be a lock, and so is never evicted.
+    #[inline]
     pub fn is_pinned(&self) -> bool {
         flags(self.head()) & PINNED != 0
     }
@@ -150,10 +153,12 @@ impl Item {
 
     /// Whether its [footprint](Self::footprint) includes the nodes of its trees. Items that were
     /// made before `Feature::CompactValues` count little more than elements.
+    #[inline]
     pub fn counts_nodes(&self) -> bool {
         flags(self.head()) & COUNTS_NODES != 0
     }
 
+    #[inline]
     pub fn count_nodes(&mut self) {
         *self.flags_mut() |= COUNTS_NODES;
     }
@@ -174,10 +179,12 @@ impl Item {
         }
     }
 
+    #[inline]
     pub fn kind(&self) -> Kind {
         self.encoding().kind()
     }
 
+    #[inline]
     pub fn value(&self) -> Value<'_> {
         match self {
             Self::Small(bytes) => Value::Packed(Cow::Borrowed(&bytes[..value_end(bytes)])),
@@ -185,6 +192,7 @@ impl Item {
         }
     }
 
+    #[inline]
     pub fn deadline(&self) -> Option<Deadline> {
         let head = self.head();
         if !self.is_volatile() {
@@ -226,6 +234,7 @@ impl Item {
     }
 
     /// The item without its value if that is large.
+    #[inline]
     pub fn head(&self) -> &[u8] {
         match self {
             Self::Small(bytes) => bytes,
@@ -259,6 +268,7 @@ impl Item {
     }
 
     /// Takes the value out. The item is invalid until the value is [put back](Self::set_value).
+    #[inline]
     pub fn take_value(&mut self) -> Value<'static> {
         match self {
             // Its memory goes with it, and comes back.
@@ -396,6 +406,7 @@ impl Item {
     }
 
     /// The same for no more than its key, as a rule.
+    #[inline]
     pub(crate) fn prefetch_key(&self) {
         match self {
             Self::Small(bytes) => prefetch::all(&bytes[bytes.len().saturating_sub(HEAD_INLINE)..]),
@@ -403,10 +414,12 @@ impl Item {
         }
     }
 
+    #[inline]
     fn is_volatile(&self) -> bool {
         flags(self.head()) & VOLATILE != 0
     }
 
+    #[inline]
     fn flags_mut(&mut self) -> &mut u8 {
         self.head_mut().last_mut().expect(WHOLE)
     }
@@ -464,6 +477,7 @@ fn packed(
     bytes.into_boxed_slice()
 }
 
+#[inline]
 fn write_deadline(bytes: &mut [u8], deadline: Option<Deadline>) {
     if let Some(deadline) = deadline {
         let end = trailer_start(bytes);
@@ -471,24 +485,29 @@ fn write_deadline(bytes: &mut [u8], deadline: Option<Deadline>) {
     }
 }
 
+#[inline]
 fn flags(bytes: &[u8]) -> u8 {
     *bytes.last().expect(WHOLE)
 }
 
 /// Bytes of the length of the key and of the flags.
+#[inline]
 const fn trailer_length(flags: u8) -> usize {
     1 + if flags & LONG_KEY != 0 { size_of::<u32>() } else { 1 }
 }
 
+#[inline]
 fn trailer_start(bytes: &[u8]) -> usize {
     bytes.len() - trailer_length(flags(bytes))
 }
 
+#[inline]
 const fn deadline_length(flags: u8) -> usize {
     if flags & VOLATILE != 0 { DEADLINE } else { 0 }
 }
 
 /// Where the value ends in the bytes of an item, and the key begins.
+#[inline]
 fn value_end(bytes: &[u8]) -> usize {
     key_range(bytes).expect(WHOLE).start
 }

@@ -209,6 +209,7 @@ impl Value<'_> {
     }
 
     /// The bytes of those elements that are long; all of them if it is small.
+    #[inline]
     pub fn long_bytes(&self) -> u64 {
         match self {
             Self::Packed(bytes) => bytes.len() as u64,

@@ -24,6 +24,7 @@ pub struct SortedSet<'a> {
 impl<'a> View<'a> for SortedSet<'a> {
     const NEW: Encoding = Encoding::SmallSortedSet;
 
+    #[inline]
     fn of(encoding: Encoding, value: Value<'a>, hasher: Hasher) -> Self {
         Self { by_score: Elements::of(value), encoding, hasher, packing: Packing::Few }
     }
@@ -36,6 +37,7 @@ impl<'a> View<'a> for SortedSet<'a> {
         (self.encoding, self.by_score.into_value())
     }
 
+    #[inline]
     fn is_empty(&self) -> bool {
         self.by_score.is_empty()
     }

@@ -20,6 +20,7 @@ const BLOCK: usize = 4 * 1024;
 #[derive(Clone, Debug)]
 pub struct Text<'a>(Value<'a>);
 
+#[inline]
 pub fn value_of(bytes: &[u8]) -> Value<'_> {
     if bytes.len() <= PACKED_MAX { Value::Packed(Cow::Borrowed(bytes)) } else { in_blocks(bytes) }
 }

@@ -231,6 +231,7 @@ impl Clients {
     }
 
     /// The connection of this node that sent what is being applied, if its entry names one.
+    #[inline]
     pub fn own_caller(&self, caller: Option<Caller>) -> Option<ConnectionId> {
         caller.filter(|_| self.own == Some(self.origin)).map(|caller| caller.connection)
     }

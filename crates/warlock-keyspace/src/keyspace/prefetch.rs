@@ -42,6 +42,7 @@ pub trait Words<'c>: Copy {
 }
 
 impl<'c> Words<'c> for Request<'c> {
+    #[inline]
     fn word(self, index: usize) -> &'c [u8] {
         self.arg(index).unwrap_or_default()
     }

@@ -207,6 +207,7 @@ impl<'a> Scope<'a> {
         self.shared.redis.as_ref().expect("only the backend redis proxies commands")
     }
 
+    #[inline]
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         self.hasher.key(bytes)
     }
@@ -217,6 +218,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether the data takes far more memory than it may.
+    #[inline]
     pub fn is_overfull(&self) -> bool {
         matches!(&self.role, Role::Writer(state) if state.is_overfull())
     }
@@ -235,6 +237,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The applier's own part of the state, for a command in the log.
+    #[inline]
     pub fn state(&self) -> &State {
         match &self.role {
             Role::LogReader(state) => state,
@@ -434,6 +437,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether a key with this deadline is there.
+    #[inline]
     pub fn sees(&self, deadline: Option<Deadline>) -> Outcome<bool> {
         match self.moment.presence(deadline) {
             Presence::Absent => Ok(false),
@@ -494,6 +498,7 @@ impl<'a> Scope<'a> {
 
     /// Whether all that was seen was there at one moment. Log time does not wait for readers: a
     /// key may have expired before another one, that was locked later, became what was seen.
+    #[inline]
     pub fn is_consistent(&self) -> bool {
         if !self.is_outside_log() {
             return true;

@@ -197,6 +197,7 @@ impl Shared {
     }
 
     /// How keys are placed. It changes once, while there is no key yet.
+    #[inline]
     pub fn hasher(&self) -> Hasher {
         Hasher { seed: self.seed.load(Ordering::Acquire), shard_bits: self.shards.bits }
     }
@@ -214,6 +215,7 @@ impl Shared {
     }
 
     /// Gets the lock of a shard on its way from memory, with the first table beside it.
+    #[inline]
     pub fn prefetch(&self, shard: usize) {
         prefetch_index(&self.shards.locks, shard);
     }
@@ -235,6 +237,7 @@ impl Shared {
         self.shards.locks[shard].try_read()
     }
 
+    #[inline]
     pub fn reply_max(&self) -> usize {
         self.reply_max.load(Ordering::Relaxed)
     }
@@ -254,6 +257,7 @@ impl Shared {
         self.version.store(version, Ordering::Release);
     }
 
+    #[inline]
     pub fn work_max(&self) -> u64 {
         self.work_max.load(Ordering::Relaxed)
     }
@@ -264,6 +268,7 @@ impl Shared {
         self.work_max.store(fitting.clamp(TRANSACTION_WORK_MAX, STEP_WORK_MAX), Ordering::Relaxed);
     }
 
+    #[inline]
     pub fn clock(&self) -> Clock {
         Clock {
             log_time_us: self.clock.log_time_us.load(Ordering::Acquire),
@@ -279,6 +284,7 @@ impl Shared {
         *self.checkpoint.read()
     }
 
+    #[inline]
     pub fn order(&self) -> Order {
         Order(self.order.load(Ordering::Acquire))
     }

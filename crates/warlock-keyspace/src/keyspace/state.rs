@@ -219,6 +219,7 @@ impl State {
     }
 
     /// Whether the data is far beyond its limit, which commands in flight can cause.
+    #[inline]
     pub fn is_overfull(&self) -> bool {
         let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE));
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
@@ -265,6 +266,7 @@ impl State {
     }
 
     /// Saves an item that is about to change, for undo and snapshots. `shard` is write-locked.
+    #[inline]
     pub fn keep(&mut self, shard: usize, db: usize, key: Key<'_>, item: Option<&Item>) {
         match &mut self.undo {
             Some(undo) if undo.has_flushed(db) => return,

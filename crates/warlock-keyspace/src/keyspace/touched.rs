@@ -26,6 +26,7 @@ impl Default for Touched {
 
 impl Touched {
     /// A key with this hash is touched in `slot`.
+    #[inline]
     pub fn note(&mut self, table: usize, hash: u64, slot: u64) {
         let group = group(table, hash);
         let last = std::mem::replace(&mut self.slots[group], slot);
@@ -35,6 +36,7 @@ impl Touched {
         }
     }
 
+    #[inline]
     pub fn prefetch(&self, table: usize, hash: u64) {
         prefetch::one(&self.slots[group(table, hash)]);
     }

@@ -48,6 +48,7 @@ impl<'t> Descent<'t> {
     }
 
     /// The packed elements at its end, once it is there.
+    #[inline]
     pub fn leaf(&self) -> Option<&'t [u8]> {
         if let Node::Leaf(leaf) = &self.child.node { Some(leaf) } else { None }
     }

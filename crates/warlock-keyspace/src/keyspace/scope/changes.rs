@@ -287,6 +287,7 @@ impl Scope<'_> {
         }
     }
 
+    #[inline]
     pub fn state_mut(&mut self) -> &mut State {
         let Role::Writer(state) = &mut self.role else { unreachable!("{WRITER}") };
         state

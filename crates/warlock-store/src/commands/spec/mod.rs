@@ -390,12 +390,14 @@ impl CommandSpec {
 
     /// Where `request` is executed: not every subcommand is of the class of its family.
     #[must_use]
+    #[inline]
     pub fn class_of(&self, request: &Request<'_>) -> Class {
         self.specific(request).map_or(self.class, |spec| spec.class)
     }
 
     /// The subcommand that `request` names, if this is a family.
     #[must_use]
+    #[inline]
     pub fn specific(&self, request: &Request<'_>) -> Option<&'static Self> {
         if self.subcommands.is_empty() {
             return None;

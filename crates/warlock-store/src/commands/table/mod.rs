@@ -228,6 +228,7 @@ const fn letters_of(name: &[u8]) -> u64 {
 }
 
 /// The same in lower case.
+#[inline]
 const fn start_of(name: &[u8]) -> u64 {
     // The top bit of each byte that is from A to Z becomes the bit of lower case.
     let word = letters_of(name);
