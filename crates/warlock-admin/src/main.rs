@@ -1,40 +1,5 @@
-//! Internal crate of Warlock: its Rust interface may change in any release.
-//!
-//! `warlock-admin` inspects and operates a cluster, using only the public protocol.
-//!
-//! Each module imports only modules below it in this list:
-//!
-//! - `commands`: one function for each subcommand.
-//! - `import`: copies data from Redis or etcd.
-//! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
-//! - `output`: results, progress and failures, as text or JSON.
-//! - `cli`: the command line, and the manual pages and completions that are generated from it.
+//! `warlock-admin`. All code is in the library, which can compile beside `warlockd`.
 
-mod cli;
-mod cluster;
-mod commands;
-mod import;
-mod output;
-
-use std::process::ExitCode;
-
-use crate::output::Output;
-
-fn main() -> ExitCode {
-    let words = Vec::from_iter(std::env::args_os());
-    let arguments = match cli::parse(&words) {
-        Ok(arguments) => arguments,
-        Err(error) => match output::usage_failure(&error) {
-            Some(failure) if words.iter().any(|word| word == "--json") => {
-                return Output::of_this_process(true).fail(&failure);
-            }
-            Some(_) | None => output::exit_with(&error),
-        },
-    };
-    let output = Output::of_this_process(arguments.json);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("the system lets a process wait for sockets");
-    runtime.block_on(commands::run(&arguments, &output)).unwrap_or_else(|it| output.fail(&it))
+fn main() -> std::process::ExitCode {
+    warlock_admin::main()
 }
