@@ -10,6 +10,7 @@ mod tests;
 mod wire;
 
 use std::convert::Infallible;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -58,7 +59,19 @@ pub async fn serve<H: Host>(
         Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
     let api = Api { gateway, cluster: Arc::<H>::clone(&host), readers: Readers::new(host) };
     let seats = Seats::new(options.connections, options.memory);
-    run(listener, Arc::new(api), tls, seats, stage).await;
+    boxed_run(listener, Arc::new(api), tls, seats, stage).await;
+}
+
+/// A future is compiled in the crate that polls it. The box keeps the whole server in this crate.
+#[inline(never)]
+fn boxed_run(
+    listener: TcpListener,
+    api: Arc<Api>,
+    tls: Arc<dyn Encryption>,
+    seats: Seats,
+    stage: watch::Receiver<Stage>,
+) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(run(listener, api, tls, seats, stage))
 }
 
 async fn run(

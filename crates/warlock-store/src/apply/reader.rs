@@ -109,7 +109,7 @@ impl Reader {
 
     /// Whether a read names a key that depends on an offer. It has to wait for that in the log.
     #[must_use]
-    #[inline]
+    #[inline(always)]
     pub fn meets_offer(&self, spec: &CommandSpec, request: Request<'_>) -> bool {
         let (unsettled, mut is_met) = (&self.shared.unsettled, false);
         if !unsettled.is_empty() {

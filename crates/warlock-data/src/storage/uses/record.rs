@@ -142,7 +142,7 @@ impl Record {
     }
 
     /// The record after one more use. `draw` gives a different number at each call.
-    #[inline]
+    #[inline(always)]
     pub(super) fn used(self, meter: Meter, draw: impl FnOnce() -> u32) -> Self {
         let Use { age, mut count } = self.at(meter);
         if let Ranking::Frequency { log_factor, .. } = meter.ranking {

@@ -35,7 +35,7 @@ pub enum Applied {
 impl Applier {
     /// [Applies](Self::apply) an entry, or postpones it if it names its caller and cannot have its
     /// result yet. With `fuel`, it is only [tried](Self::try_apply).
-    #[inline]
+    #[inline(always)]
     pub fn apply_or_postpone(
         &mut self,
         head: Head,

@@ -72,7 +72,7 @@ impl CommandSpec {
 
     /// Ends the count. The keys of the other reads are counted now, so that the read itself is the
     /// one that fetches them from a disk, within its limits.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn count_after(
         &self,
         request: &Request<'_>,
