@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::decimal;
 use crate::error::ProtocolError;
+use crate::frames::Body;
 use crate::limits::ReplyLimits;
 use crate::value::Value;
 
@@ -111,27 +112,21 @@ impl ReplyParser {
         let Some(end) = self.find_line_end(input)? else {
             return Ok(Item::Incomplete);
         };
-        let kind = input[self.position];
-        let text = &input[self.position + 1..end];
+        let line = &input[self.position..end];
         self.position = end + 2;
         self.scanned = 0;
-        match kind {
-            b'+' => Ok(Item::Value(Value::Simple(lossy(text)))),
-            b'-' => Ok(Item::Value(Value::Error(lossy(text)))),
-            b':' => integer(text).map(|value| Item::Value(Value::Integer(value))),
-            b'_' if text.is_empty() => Ok(Item::Value(Value::Null)),
-            b'#' => boolean(text).map(|value| Item::Value(Value::Boolean(value))),
-            b',' => double(text).map(|value| Item::Value(Value::Double(value))),
-            b'(' => big_number(text).map(|digits| Item::Value(Value::BigNumber(digits))),
-            b'$' => self.begin_string(input, StringKind::Bulk, text),
-            b'!' => self.begin_string(input, StringKind::Error, text),
-            b'=' => self.begin_string(input, StringKind::Verbatim, text),
-            b'*' => self.begin_aggregate(AggregateKind::Array, text),
-            b'%' => self.begin_aggregate(AggregateKind::Map, text),
-            b'~' => self.begin_aggregate(AggregateKind::Set, text),
-            b'>' => self.begin_aggregate(AggregateKind::Push, text),
-            b'|' => self.begin_aggregate(AggregateKind::Attribute, text),
-            _ => Err(ProtocolError::InvalidReply),
+        match (line[0], Body::announced(line)?) {
+            (kind, Body::Nothing) => scalar(kind, &line[1..]).map(Item::Value),
+            (_, Body::Null) if matches!(line, b"$-1" | b"*-1") => Ok(Item::Value(Value::Null)),
+            (_, Body::Null) => Err(ProtocolError::InvalidReply),
+            (b'!', Body::String(length)) => self.begin_string(input, StringKind::Error, length),
+            (b'=', Body::String(length)) => self.begin_string(input, StringKind::Verbatim, length),
+            (_, Body::String(length)) => self.begin_string(input, StringKind::Bulk, length),
+            (b'%', Body::Elements(count)) => self.begin_aggregate(AggregateKind::Map, count),
+            (b'~', Body::Elements(count)) => self.begin_aggregate(AggregateKind::Set, count),
+            (b'>', Body::Elements(count)) => self.begin_aggregate(AggregateKind::Push, count),
+            (_, Body::Elements(count)) => self.begin_aggregate(AggregateKind::Array, count),
+            (_, Body::Attributes(count)) => self.begin_aggregate(AggregateKind::Attribute, count),
         }
     }
 
@@ -174,12 +169,8 @@ impl ReplyParser {
         &mut self,
         input: &[u8],
         kind: StringKind,
-        text: &[u8],
+        length: usize,
     ) -> Result<Item, ProtocolError> {
-        if text == b"-1" && kind == StringKind::Bulk {
-            return Ok(Item::Value(Value::Null));
-        }
-        let length = announced(text)?;
         if length > self.limits.bulk_length {
             return Err(ProtocolError::ReplyTooLong);
         }
@@ -219,16 +210,11 @@ impl ReplyParser {
         }))
     }
 
-    fn begin_aggregate(&mut self, kind: AggregateKind, text: &[u8]) -> Result<Item, ProtocolError> {
-        if text == b"-1" && kind == AggregateKind::Array {
-            return Ok(Item::Value(Value::Null));
-        }
-        let announced = announced(text)?;
-        let remaining = match kind {
-            AggregateKind::Map | AggregateKind::Attribute => announced.checked_mul(2),
-            AggregateKind::Array | AggregateKind::Set | AggregateKind::Push => Some(announced),
-        }
-        .ok_or(ProtocolError::ReplyTooManyValues)?;
+    fn begin_aggregate(
+        &mut self,
+        kind: AggregateKind,
+        remaining: usize,
+    ) -> Result<Item, ProtocolError> {
         self.values = self.values.saturating_add(remaining);
         if self.values > self.limits.values {
             return Err(ProtocolError::ReplyTooManyValues);
@@ -299,13 +285,18 @@ impl Aggregate {
     }
 }
 
-/// The length or count on a header line.
-fn announced(text: &[u8]) -> Result<usize, ProtocolError> {
-    if text.starts_with(b"?") {
-        return Err(ProtocolError::StreamedReply);
+/// The value that a line of this kind holds.
+fn scalar(kind: u8, text: &[u8]) -> Result<Value, ProtocolError> {
+    match kind {
+        b'+' => Ok(Value::Simple(lossy(text))),
+        b'-' => Ok(Value::Error(lossy(text))),
+        b':' => integer(text).map(Value::Integer),
+        b'_' if text.is_empty() => Ok(Value::Null),
+        b'#' => boolean(text).map(Value::Boolean),
+        b',' => double(text).map(Value::Double),
+        b'(' => big_number(text).map(Value::BigNumber),
+        _ => Err(ProtocolError::InvalidReply),
     }
-    let value = decimal::parse(text).ok_or(ProtocolError::InvalidReply)?;
-    usize::try_from(value).map_err(|_| ProtocolError::InvalidReply)
 }
 
 fn integer(text: &[u8]) -> Result<i64, ProtocolError> {

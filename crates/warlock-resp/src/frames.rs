@@ -1,6 +1,61 @@
-//! Where replies end, for whoever passes them on without decoding them.
+//! The framing of replies: what follows the first line of a value, and where a reply ends.
 
 use crate::{ProtocolError, decimal};
+
+/// What the first line of a value announces. Every reader of replies frames them with this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Body {
+    /// The line is the whole value.
+    Nothing,
+    /// The line has a negative length, which is the null of RESP2.
+    Null,
+    /// So many bytes, and a line end.
+    String(usize),
+    /// So many values. A pair counts as two.
+    Elements(usize),
+    /// So many values, and then the value that they are about.
+    Attributes(usize),
+}
+
+impl Body {
+    /// Reads a first line, without its end.
+    ///
+    /// # Errors
+    /// No value begins so, or the value is streamed.
+    #[inline]
+    pub fn announced(line: &[u8]) -> Result<Self, ProtocolError> {
+        let (kind, text) = line.split_first().ok_or(ProtocolError::InvalidReply)?;
+        let (body, per_unit): (fn(usize) -> Self, usize) = match *kind {
+            b'+' | b'-' | b':' | b',' | b'#' | b'_' | b'(' => return Ok(Self::Nothing),
+            b'$' | b'=' | b'!' => (Self::String, 1),
+            b'*' | b'~' | b'>' => (Self::Elements, 1),
+            b'%' => (Self::Elements, 2),
+            b'|' => (Self::Attributes, 2),
+            got => return Err(ProtocolError::UnknownReplyType { got }),
+        };
+        if text.starts_with(b"?") {
+            return Err(ProtocolError::StreamedReply);
+        }
+        let length = decimal::parse(text).ok_or(ProtocolError::InvalidReply)?;
+        Ok(usize::try_from(length).map_or(Self::Null, |it| body(it.saturating_mul(per_unit))))
+    }
+
+    /// The bytes that follow the line.
+    #[must_use]
+    pub const fn bytes(self) -> usize {
+        if let Self::String(length) = self { length.saturating_add(2) } else { 0 }
+    }
+
+    /// The values that follow the line, if it opens an aggregate.
+    #[must_use]
+    pub const fn values(self) -> Option<usize> {
+        match self {
+            Self::Nothing | Self::Null | Self::String(_) => None,
+            Self::Elements(count) => Some(count),
+            Self::Attributes(count) => Some(count.saturating_add(1)),
+        }
+    }
+}
 
 /// Goes through replies of either protocol version. It remembers where it stopped, and takes no
 /// memory however deep they are.
@@ -29,19 +84,8 @@ impl Frames {
             let Some(line) = rest.windows(2).position(|pair| pair == b"\r\n") else {
                 return Ok(None);
             };
-            let length = || {
-                let length = decimal::parse(&rest[1..line]).ok_or(ProtocolError::InvalidReply)?;
-                Ok(usize::try_from(length).ok())
-            };
-            let (bytes, elements) = match rest[0] {
-                b'+' | b'-' | b':' | b',' | b'#' | b'_' | b'(' => (0, 0),
-                b'$' | b'=' | b'!' => (length()?.map_or(0, |length| length + 2), 0),
-                b'*' | b'~' | b'>' => (0, length()?.unwrap_or(0)),
-                b'%' => (0, length()?.unwrap_or(0) * 2),
-                // Attributes stand before the value that they are about.
-                b'|' => (0, length()?.unwrap_or(0) * 2 + 1),
-                got => return Err(ProtocolError::UnknownReplyType { got }),
-            };
+            let body = Body::announced(&rest[..line])?;
+            let (bytes, elements) = (body.bytes(), body.values().unwrap_or(0));
             if rest.len() - line - 2 < bytes {
                 return Ok(None);
             }

@@ -31,7 +31,7 @@ mod value;
 pub use decode::ReplyParser;
 pub use encode::encode_request;
 pub use error::ProtocolError;
-pub use frames::Frames;
+pub use frames::{Body, Frames};
 pub use glance::glance;
 pub use limits::{ReplyLimits, RequestLimits};
 pub use parser::{Progress, RequestParser};

@@ -6,7 +6,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use redis_protocol::resp3::decode::complete::decode_range;
 use redis_protocol::resp3::types::RangeFrame;
-use warlock_resp::decimal;
+use warlock_resp::Body;
 
 use super::reply::Reply;
 use crate::limits::REPLY_DEPTH_MAX;
@@ -62,11 +62,7 @@ struct Aggregate {
 struct Head {
     kind: u8,
     line: usize,
-    bytes: usize,
-    /// `None` unless it is an aggregate.
-    elements: Option<usize>,
-    /// The null of RESP2, which has a negative length.
-    is_null: bool,
+    body: Body,
 }
 
 impl Decoder {
@@ -91,9 +87,10 @@ impl Decoder {
                 }));
             }
             let Some(head) = self.head(input)? else { return Ok(None) };
-            let (length, elements) = (head.line + head.bytes, head.elements.unwrap_or(0));
+            let (length, elements) =
+                (head.line + head.body.bytes(), head.body.values().unwrap_or(0));
             let size = self.size.saturating_add(length).saturating_add(size_of::<Reply>());
-            let is_too_deep = head.elements.is_some() && self.open.len() == REPLY_DEPTH_MAX;
+            let is_too_deep = head.body.values().is_some() && self.open.len() == REPLY_DEPTH_MAX;
             self.is_dropped = self.is_dropped || is_too_deep || !may_take(size);
             if !self.is_dropped && input.len() < length {
                 input.reserve(length - input.len() + READ_LENGTH);
@@ -125,29 +122,15 @@ impl Decoder {
             self.scanned = input.len().saturating_sub(1);
             return Ok(None);
         };
-        let (kind, end) = (input[0], self.scanned + end);
-        let plain = Head { kind, line: end + 2, bytes: 0, elements: None, is_null: false };
-        if b"+-:,#_(".contains(&kind) {
-            return Ok(Some(plain));
-        }
-        let length = input.get(1..end).and_then(decimal::parse).ok_or(Malformed)?;
-        let Ok(length) = usize::try_from(length) else {
-            return Ok(Some(Head { is_null: true, ..plain }));
-        };
-        Ok(Some(match kind {
-            b'$' | b'=' | b'!' => Head { bytes: length + 2, ..plain },
-            b'*' | b'~' | b'>' => Head { elements: Some(length), ..plain },
-            b'%' => Head { elements: Some(length * 2), ..plain },
-            // Attributes stand before the value that they are about.
-            b'|' => Head { elements: Some(length * 2 + 1), ..plain },
-            _ => return Err(Malformed),
-        }))
+        let end = self.scanned + end;
+        let body = Body::announced(&input[..end]).map_err(|_| Malformed)?;
+        Ok(Some(Head { kind: input[0], line: end + 2, body }))
     }
 
     /// Consumes the value at the start of `input`. Returns it, unless it opens an aggregate.
     fn take(&mut self, head: Head, input: &mut BytesMut) -> Result<Option<Reply>, Malformed> {
-        let length = head.line + head.bytes;
-        if head.kind == b'$' && head.bytes > LONG_STRING {
+        let length = head.line + head.body.bytes();
+        if head.kind == b'$' && head.body.bytes() > LONG_STRING {
             // The string keeps the buffer, which would otherwise stay this large.
             let rest = BytesMut::from(&input[length..]);
             let frame = std::mem::replace(input, rest).freeze();
@@ -160,7 +143,7 @@ impl Decoder {
 
     /// The value in `frame`, unless it opens an aggregate.
     fn begin(&mut self, head: Head, frame: &[u8]) -> Result<Option<Reply>, Malformed> {
-        let Some(length) = head.elements else { return single(head, frame).map(Some) };
+        let Some(length) = head.body.values() else { return single(head, frame).map(Some) };
         let elements = Vec::with_capacity(length.min(64));
         let aggregate = Aggregate { kind: head.kind, length, elements };
         if length == 0 {
@@ -197,11 +180,11 @@ fn single(head: Head, frame: &[u8]) -> Result<Reply, Malformed> {
     let bulk =
         |(start, end): (usize, usize)| Reply::Bulk(Bytes::copy_from_slice(&frame[start..end]));
     let text = |(start, end): (usize, usize)| String::from_utf8_lossy(&frame[start..end]).into();
-    if head.is_null {
+    if head.body == Body::Null {
         return Ok(Reply::Null);
     }
     // A script may name any format, and the library knows only two.
-    if head.kind == b'=' && head.bytes >= "txt:\r\n".len() {
+    if head.kind == b'=' && head.body.bytes() >= "txt:\r\n".len() {
         return Ok(bulk((head.line + "txt:".len(), frame.len() - 2)));
     }
     Ok(match decode_range(frame).ok().flatten().ok_or(Malformed)?.0 {
