@@ -127,6 +127,7 @@ pub mod internal {
     pub use crate::app::{App, AppError, Existing};
     pub use crate::login::Login;
     pub use crate::login::address::{Address, is_socket_path};
+    pub use crate::login::records;
     pub use crate::login::tls::Tls;
 }
 

@@ -4,11 +4,12 @@
 //! decrypted, and a write counts plaintext as taken only when its ciphertext has left. So what the
 //! loop knows of unread input and unsent replies is as true as on a plain connection.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Cursor, ErrorKind, Read, Write};
 use std::mem;
 use std::sync::Arc;
 
-use rustls::ServerConnection;
+use rustls::{Connection, ServerConnection};
+use warlock_client::internal::records;
 use warlock_node::client::CertificateNames;
 use warlock_paxos::Instant;
 
@@ -20,7 +21,7 @@ use crate::tls::limits::HANDSHAKE_MAX;
 
 /// A session that is not established yet.
 pub(super) struct Handshake {
-    tls: ServerConnection,
+    tls: Connection,
     certificates: Arc<Current>,
     began: Instant,
     received: usize,
@@ -31,7 +32,7 @@ impl Handshake {
         let config = Arc::clone(&certificates.for_clients);
         let mut tls = ServerConnection::new(config).map_err(io::Error::other)?;
         tls.set_buffer_limit(Some(SEALED_MAX));
-        Ok(Self { tls, certificates, began: now, received: 0 })
+        Ok(Self { tls: tls.into(), certificates, began: now, received: 0 })
     }
 
     /// Goes on until the socket has to be waited for. Returns whether the handshake is complete.
@@ -85,7 +86,7 @@ impl Handshake {
 
 /// An established session.
 pub(super) struct Session {
-    tls: ServerConnection,
+    tls: Connection,
     /// Bytes that it holds when idle, including the client's certificates.
     base: usize,
     /// At most this many bytes of an incomplete record have arrived.
@@ -109,21 +110,21 @@ impl Session {
         }
         // Ciphertext goes behind room for the record that is incomplete. Plaintext is shorter than
         // its ciphertext, so it fills the front without reaching what is still to be decrypted.
-        let mut start = RECORD_LENGTH_MAX;
-        let received = socket.read(&mut scratch[start..])?;
+        let received = socket.read(&mut scratch[RECORD_LENGTH_MAX..])?;
         if received == 0 {
             // Many clients send no close_notify. A request that was cut off is never executed.
             return Ok((0, false));
         }
-        let (end, mut length, mut has_ended) = (start + received, 0, false);
-        while start < end && !has_ended {
-            start += self.tls.read_tls(&mut &scratch[start..end])?;
-            let state = self.tls.process_new_packets().map_err(io::Error::other)?;
-            let plain = length + state.plaintext_bytes_to_read();
-            let room = scratch[..start].get_mut(length..plain).ok_or(ErrorKind::InvalidData)?;
-            self.tls.reader().read_exact(room)?;
-            (length, has_ended) = (plain, state.peer_has_closed());
-        }
+        let (end, mut length) = (RECORD_LENGTH_MAX + received, 0);
+        let mut sealed = Cursor::new(&mut scratch[..end]);
+        sealed.set_position(RECORD_LENGTH_MAX as u64);
+        let has_ended = records::unseal(&mut self.tls, &mut sealed, |sealed, plain| {
+            let (start, is_free) = (length, (length + plain.len()) as u64 <= sealed.position());
+            length += plain.len();
+            let room = sealed.get_mut().get_mut(start..length).filter(|_| is_free);
+            room.ok_or(ErrorKind::InvalidData)?.copy_from_slice(plain);
+            Ok(())
+        })?;
         let earlier = if length == 0 { self.partial } else { 0 };
         self.partial = (earlier + received).min(RECORD_LENGTH_MAX);
         match length {
@@ -169,17 +170,11 @@ impl Session {
 }
 
 /// Sends the ciphertext that waits. Returns whether all of it has left.
-fn send(tls: &mut ServerConnection, socket: &mut impl Write) -> io::Result<bool> {
-    while tls.wants_write() {
-        match tls.write_tls(socket) {
-            Ok(0) => return Err(ErrorKind::WriteZero.into()),
-            Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
+fn send(tls: &mut Connection, socket: &mut impl Write) -> io::Result<bool> {
+    match records::send(tls, socket) {
+        Err(error) if error.kind() == ErrorKind::WouldBlock => Ok(false),
+        sent => sent.map(|()| true),
     }
-    Ok(true)
 }
 
 #[cfg(test)]

@@ -47,11 +47,6 @@ impl Socket {
         };
         Ok(rustix::net::shutdown(&self.0, how)?)
     }
-
-    /// Reads, and leaves the bytes in the socket.
-    pub(super) fn peek(&self, buffer: &mut [u8]) -> io::Result<usize> {
-        Ok(rustix::net::recv(&self.0, buffer, RecvFlags::PEEK)?.0)
-    }
 }
 
 impl Read for &Socket {

@@ -1,18 +1,27 @@
 //! A blocking socket, with or without TLS, which one thread may read while another one writes.
 
+use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rustls::ClientConnection;
-use warlock_client::internal::Tls;
+use rustls::Connection;
+use warlock_client::internal::{Tls, records};
 
 use super::socket::Socket;
+
+/// Bytes of ciphertext in one read of the socket.
+const READ_LENGTH: usize = 16 * 1024;
 
 /// Shared references read and write, as those of a `TcpStream` do.
 pub(in crate::import) struct Stream {
     /// For timeouts and the shutdown only.
     pub(in crate::import) socket: Socket,
-    tls: Option<Mutex<ClientConnection>>,
+    tls: Option<Mutex<Session>>,
+}
+
+struct Session {
+    tls: Connection,
+    unread: VecDeque<u8>,
 }
 
 impl Stream {
@@ -22,6 +31,7 @@ impl Stream {
         while let Some(session) = session.as_mut().filter(|it| it.is_handshaking()) {
             session.complete_io(&mut &socket).map_err(Tls::in_handshake)?;
         }
+        let session = session.map(|tls| Session { tls: tls.into(), unread: VecDeque::new() });
         Ok(Self { socket, tls: session.map(Mutex::new) })
     }
 }
@@ -30,19 +40,22 @@ impl Read for &Stream {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let mut socket = &self.socket;
         let Some(tls) = &self.tls else { return socket.read(buffer) };
+        let (mut sealed, mut length) = ([0; READ_LENGTH], 0);
         loop {
-            let read = locked(tls).reader().read(buffer);
-            match read {
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                // The protocols above notice an end that comes too early.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(0),
-                read => return read,
+            let mut session = locked(tls);
+            let Session { tls, unread } = &mut *session;
+            let has_ended =
+                records::unseal(tls, &mut &sealed[..length], |_, plain| unread.write_all(plain))?;
+            if has_ended || !unread.is_empty() {
+                return unread.read(buffer);
             }
             // The wait is outside the lock, so that it does not hold up a writer.
-            socket.peek(&mut [0])?;
-            let mut session = locked(tls);
-            session.read_tls(&mut socket)?;
-            session.process_new_packets().map_err(io::Error::other)?;
+            drop(session);
+            length = socket.read(&mut sealed)?;
+            // The protocols above notice an end that comes too early.
+            if length == 0 {
+                return Ok(0);
+            }
         }
     }
 }
@@ -51,15 +64,9 @@ impl Write for &Stream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let mut socket = &self.socket;
         let Some(tls) = &self.tls else { return socket.write(bytes) };
-        let mut session = locked(tls);
-        let length = session.writer().write(bytes)?;
-        while session.wants_write() {
-            match session.write_tls(&mut socket) {
-                // The caller would write the bytes again, which the session has already taken.
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                written => _ = written?,
-            }
-        }
+        let tls = &mut locked(tls).tls;
+        let length = tls.writer().write(bytes)?;
+        records::send(tls, &mut socket)?;
         Ok(length)
     }
 
@@ -68,6 +75,6 @@ impl Write for &Stream {
     }
 }
 
-fn locked(tls: &Mutex<ClientConnection>) -> MutexGuard<'_, ClientConnection> {
+fn locked(tls: &Mutex<Session>) -> MutexGuard<'_, Session> {
     tls.lock().unwrap_or_else(PoisonError::into_inner)
 }

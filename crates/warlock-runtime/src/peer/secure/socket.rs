@@ -1,7 +1,7 @@
 //! The two ends of a lane after its handshake. They drive TLS themselves: several threads write one
 //! end, and the other delivers all that one read of the socket brought, as without TLS.
 
-use std::io::{self, BufRead as _, IoSlice, Read as _, Write as _};
+use std::io::{self, IoSlice, Read as _, Write as _};
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
@@ -9,6 +9,7 @@ use rustls::Connection;
 use tokio::io::{AsyncReadExt as _, Interest};
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
+use warlock_client::internal::records;
 
 use super::Stream;
 use crate::peer::limits::READ_BUFFER_LENGTH;
@@ -44,14 +45,9 @@ impl Outgoing {
         };
         let (mut tls, mut taken) = (tls.lock(), 0);
         loop {
-            while tls.wants_write() {
-                match tls.write_tls(&mut Unblocked(&self.socket)) {
-                    Ok(0) if taken == 0 => return Err(io::ErrorKind::WriteZero.into()),
-                    Err(error) if taken == 0 => return Err(error),
-                    // The next call finds a lasting error again.
-                    Ok(0) | Err(_) => return Ok(taken),
-                    Ok(_) => {}
-                }
+            if let Err(error) = records::send(&mut tls, &mut Unblocked(&self.socket)) {
+                // The next call finds a lasting error again.
+                return if taken == 0 { Err(error) } else { Ok(taken) };
             }
             match tls.writer().write_vectored(slices)? {
                 0 => return Ok(taken),
@@ -156,16 +152,9 @@ impl Incoming {
 
 /// Appends to `out` what `tls` has decrypted, and all that `sealed` completes.
 fn unseal(tls: &mut Connection, mut sealed: &[u8], out: &mut BytesMut) -> io::Result<()> {
-    loop {
-        let mut reader = tls.reader();
-        while let Ok(plain @ [_, ..]) = reader.fill_buf() {
-            out.extend_from_slice(plain);
-            let count = plain.len();
-            reader.consume(count);
-        }
-        if sealed.is_empty() || tls.read_tls(&mut sealed)? == 0 {
-            return Ok(());
-        }
-        tls.process_new_packets().map_err(io::Error::other)?;
-    }
+    let append = |_: &mut _, plain: &[u8]| {
+        out.extend_from_slice(plain);
+        Ok(())
+    };
+    records::unseal(tls, &mut sealed, append).map(drop)
 }
