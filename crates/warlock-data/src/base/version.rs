@@ -173,6 +173,9 @@ features! {
     /// Commands such as `LREM`, `PFADD` and `SINTERCARD` are charged for the work that they do.
     /// Before, they pay for their worst case.
     MeteredWork since 4,
+    /// Ending or extending the lock request of another user needs the right to all its names.
+    /// Before, the name in the command suffices.
+    WholeClaimRights since 4,
 }
 
 #[cfg(test)]

@@ -113,6 +113,15 @@ fn judge_as(
 }
 
 impl CommandSpec {
+    /// Whether a user may run a command on locks for this name. A lock belongs to no database.
+    pub(super) fn is_allowed_on_lock(
+        (access, user): (&Access, User),
+        command: &str,
+        name: &[u8],
+    ) -> bool {
+        judge_words(access, (user, 0), &[command.as_bytes(), name]).is_ok()
+    }
+
     /// The keys whose values `request` may list. A selector that allows only other commands on a
     /// key, such as `EXISTS`, reveals its name but not its value.
     pub(super) fn visible_values(asker: Asker, db: usize, request: Request<'_>) -> KeyVisibility {

@@ -282,6 +282,7 @@ fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (ms, (token, claim)) = (parse_ttl(step.arg(3))?, held(step)?);
     Locks::with(step.scope, |locks| {
         locks.require_own_claim(&claim)?;
+        require_all_names(locks, "lock.extend", &claim)?;
         locks.extend(token, claim, ms)
     })?;
     step.ok()
@@ -291,6 +292,7 @@ fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (token, claim) = held(step)?;
     Locks::with(step.scope, |locks| {
         locks.require_own_claim(&claim)?;
+        require_all_names(locks, "lock.release", &claim)?;
         locks.note_ending(&claim.names[0], &claim.owner)?;
         locks.end(token, &claim, RELEASED)
     })?;
@@ -303,6 +305,11 @@ fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
         if let Some((number, claim)) = locks.claim_of(name, owner)? {
             if claim.user != User::ANONYMOUS && locks.lasts(number, &claim)? {
                 locks.require_own_claim(&claim)?;
+            }
+            if let Err(denial) = require_all_names(locks, "lock.cancel", &claim)
+                && locks.lasts(number, &claim)?
+            {
+                return Err(denial);
             }
             if claim.missing.is_none() && locks.lasts(number, &claim)? {
                 return Ok(Some(number));
@@ -327,11 +334,17 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
     args.end()?;
     let (holders, sweep) = if let Some(token) = token {
         let claim = held_by(step, token)?;
-        Locks::with(step.scope, |locks| locks.force_one(token, &claim))?;
+        Locks::with(step.scope, |locks| {
+            require_all_names(locks, "lock.force", &claim)?;
+            locks.force_one(token, &claim)
+        })?;
         (vec![(token, claim)], None)
     } else {
         let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
-        let sweep = sweeping(step, |locks| locks.force(name, &holders))?;
+        let sweep = sweeping(step, |locks| {
+            holders.iter().try_for_each(|it| require_all_names(locks, "lock.force", &it.1))?;
+            locks.force(name, &holders)
+        })?;
         (holders, sweep)
     };
     if let Some((token, claim)) = holders.first() {
@@ -345,6 +358,24 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         step.scope.state_mut().events.push(Event::Audited("LOCK.FORCE", line));
     }
     count_after(step, sweep, holders.len())
+}
+
+/// A command names one lock, but acts on the whole claim. Unless the claim is the user's own, the
+/// user must therefore be allowed to run `command` for each of its names (A6).
+fn require_all_names(locks: &Locks<'_, '_>, command: &str, claim: &Claim) -> Outcome {
+    const FOREIGN_NAMES: CommandError = CommandError::refused(
+        "NOPERM this lock was requested together with one that this user has no right to: log in \
+         as a user who has the right to all of them",
+    );
+    if claim.names.len() == 1
+        || locks.has_made(claim)
+        || !locks.scope.shared.has(Feature::WholeClaimRights)
+    {
+        return Ok(());
+    }
+    let who = (&*locks.scope.state().access, locks.user());
+    let is_allowed = |name: &Word| CommandSpec::is_allowed_on_lock(who, command, name);
+    claim.names.iter().all(is_allowed).then_some(()).ok_or(FOREIGN_NAMES)
 }
 
 /// Does the first step of work on many claims.

@@ -69,7 +69,7 @@ fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
-        let was_open = locks.own_session(id)?.is_some();
+        let was_open = locks.own_session_to_end(id)?.is_some();
         let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
         Ok((was_open, is_done || !locks.has(Feature::LockSweeps)))
     })?;

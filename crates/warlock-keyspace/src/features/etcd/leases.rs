@@ -65,7 +65,8 @@ pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
 pub fn revoke(scope: &mut Scope<'_>, id: i64, may_force: bool) -> Outcome {
     let number = Space::of(scope)?.session_of(id).ok_or(NOT_FOUND)?;
     Locks::with(scope, |locks| {
-        let session = if may_force { locks.session(number) } else { locks.own_session(number) };
+        let session =
+            if may_force { locks.session(number) } else { locks.own_session_to_end(number) };
         session?.ok_or(NOT_FOUND)?;
         locks.dissolve(number, RELEASED, &mut { DISSOLVED_AT_ONCE }).map(drop)
     })

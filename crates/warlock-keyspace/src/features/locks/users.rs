@@ -69,12 +69,42 @@ impl Locks<'_, '_> {
         Ok(Some(session))
     }
 
-    fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+    /// As [`Self::own_session`], for a write that ends the session. Users may have taken locks in a
+    /// session of user 0, so user 0 needs the right to these.
+    pub fn own_session_to_end(&mut self, id: u64) -> Outcome<Option<Session>> {
+        let Some(session) = self.own_session(id)? else { return Ok(None) };
+        let is_anonymous = session.user == User::ANONYMOUS && self.user() == User::ANONYMOUS;
+        if is_anonymous && self.scope.shared.has(Feature::WholeClaimRights) {
+            let access = Arc::clone(&self.scope.state().access);
+            if let Ok(account) = access.users.acting(User::ANONYMOUS)
+                && !account.has_all_keys()
+                && !self.may_write_claims(account, id)?
+            {
+                return Err(FOREIGN_HOLDINGS);
+            }
+        }
+        Ok(Some(session))
+    }
+
+    /// Whether the user of the step made the claim. User 0 also acts for `default`.
+    pub fn has_made(&self, claim: &Claim) -> bool {
+        claim.user == self.user() || (claim.user, self.user()) == (User::DEFAULT, User::ANONYMOUS)
+    }
+
+    fn may_write_claims(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+        let skips_own = self.scope.shared.has(Feature::WholeClaimRights);
         for number in self.claims_of(id, usize::MAX)? {
-            let names = self.claim(number)?.map(|claim| claim.names).unwrap_or_default();
-            if !names.iter().all(|name| account.may_write_lock(name)) {
+            let claim = self.claim(number)?.filter(|it| !(skips_own && self.has_made(it)));
+            if claim.is_some_and(|it| !it.names.iter().all(|name| account.may_write_lock(name))) {
                 return Ok(false);
             }
+        }
+        Ok(true)
+    }
+
+    fn may_write_holdings(&mut self, account: &Account, id: u64) -> Outcome<bool> {
+        if !self.may_write_claims(account, id)? {
+            return Ok(false);
         }
         let (mark, mut may_write) = (Deadline::of_session(id), true);
         for table in 0..DATABASES {

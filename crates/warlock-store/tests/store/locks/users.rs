@@ -92,6 +92,83 @@ fn what_user_0_made_under_the_first_version_stays_anybodys() {
     }
 }
 
+/// A cluster of a feature version, in which Alice has all commands but only the name `a`.
+fn with_narrow_user(version: u32) -> Trio {
+    let mut trio = Trio::new();
+    trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
+    add_users(&mut trio);
+    trio.set_user("alice resetkeys ~a +@all");
+    trio
+}
+
+#[test]
+fn a_foreign_claim_needs_the_right_to_all_its_names_from_version_4_on() {
+    for line in [
+        "LOCK.RELEASE a TOKEN",
+        "LOCK.EXTEND a TOKEN 30000",
+        "LOCK.CANCEL a first",
+        "LOCK.CANCEL a second",
+        "LOCK.FORCE a test",
+        "LOCK.FORCE a test TOKEN TOKEN",
+        "LOCK.GUARD a TOKEN LOCK.RELEASE a TOKEN",
+        "EVAL return\tredis.call(unpack(ARGV)) 0 LOCK.RELEASE a TOKEN",
+    ] {
+        for version in [3, 4] {
+            let mut trio = with_narrow_user(version);
+            let token = trio.ask(ANONYMOUS, "LOCK.ACQUIRE a first PX 9000 ALSO b");
+            trio.ask(ANONYMOUS, "LOCK.ACQUIRE a second PX 9000 QUEUE 0 ALSO c");
+            let line =
+                line.replace("TOKEN", &token).replace(&format!("test {token}"), "test TOKEN");
+            if version == 4 {
+                let before = super::line(&mut trio, "a");
+                assert_eq!(trio.ask(ALICE, &line), "-NOPERM", "{line}");
+                // The right to another command on these names does not count.
+                trio.set_user("alice (~b ~c +set)");
+                assert_eq!(trio.ask(ALICE, &line), "-NOPERM", "{line}");
+                assert_eq!(super::line(&mut trio, "a"), before, "{line}");
+                assert_eq!(trio.ask(ALICE, &format!("LOCK.GUARD a {token} INCR a")), "1");
+                trio.set_user("alice ~b ~c");
+            }
+            assert!(!trio.ask(ALICE, &line).starts_with('-'), "{version}: {line}");
+        }
+    }
+}
+
+#[test]
+fn a_force_that_is_denied_for_one_holder_frees_none() {
+    let mut trio = with_narrow_user(4);
+    let token = trio.ask(BOB, "LOCK.ACQUIRE a narrow PX 9000 SHARED");
+    trio.ask(BOB, "LOCK.ACQUIRE a wide PX 9000 SHARED ALSO b");
+    assert_eq!(trio.ask(ALICE, "LOCK.FORCE a test"), "-NOPERM");
+    assert_eq!(trio.ask(ALICE, &format!("LOCK.FORCE a test TOKEN {token}")), "1");
+}
+
+#[test]
+fn a_user_ends_its_own_claim_after_it_has_lost_one_of_the_names() {
+    let mut trio = with_narrow_user(4);
+    let session = trio.ask(ANONYMOUS, "SESSION.OPEN 9000");
+    let token = trio.ask(BOB, "LOCK.ACQUIRE a first PX 9000 ALSO b");
+    trio.ask(BOB, &format!("LOCK.ACQUIRE c first SESSION {session}"));
+    trio.set_user("bob resetkeys ~a");
+    assert_eq!(trio.ask(BOB, &format!("LOCK.EXTEND a {token} 30000")), "OK");
+    assert_eq!(trio.ask(BOB, &format!("LOCK.RELEASE a {token}")), "OK");
+    assert_eq!(trio.ask(ALICE, &format!("SESSION.CLOSE {session}")), "-NOPERM");
+    assert_eq!(trio.ask(BOB, &format!("SESSION.CLOSE {session}")), "1");
+}
+
+#[test]
+fn user_0_needs_the_right_to_the_locks_of_others_in_its_session() {
+    for (version, reply) in [(3, "1"), (4, "-NOPERM")] {
+        let mut trio = with_narrow_user(version);
+        let [own, shared] = [(); 2].map(|()| trio.ask(ANONYMOUS, "SESSION.OPEN 9000"));
+        trio.ask(ANONYMOUS, &format!("LOCK.ACQUIRE b first SESSION {own}"));
+        trio.ask(BOB, &format!("LOCK.ACQUIRE c first SESSION {shared}"));
+        trio.set_user("default resetkeys ~a");
+        assert_eq!(trio.ask(ANONYMOUS, &format!("SESSION.CLOSE {own}")), "1");
+        assert_eq!(trio.ask(ANONYMOUS, &format!("SESSION.CLOSE {shared}")), reply);
+    }
+}
+
 #[test]
 fn user_0_acts_for_default() {
     let mut trio = with_users();
