@@ -11,8 +11,8 @@ use crate::limits::CREDENTIALS_BYTES_MAX;
 /// A user, its password or certificate, and the authority that signs the nodes' certificates. Pass
 /// them to [`Client::with_credentials`](crate::Client::with_credentials).
 ///
-/// `warlock-admin secure init` and `cert issue` write them to a file, which [`read`](Self::read)
-/// reads. Every part of the file is optional:
+/// `warlock-admin user add`, `secure init` and `cert issue` write them to a file, which
+/// [`read`](Self::read) reads. Every part of the file is optional:
 ///
 /// ```text
 /// # A comment.
@@ -108,14 +108,22 @@ impl Credentials {
         create_private(path, &text).and_then(|()| sync_directory(path)).map_err(failed(path))
     }
 
-    /// As [`create`](Self::create), but replaces an existing file in one step.
+    /// As [`create`](Self::create), but replaces an existing file in one step. It keeps its owner
+    /// if possible, and a symbolic link keeps pointing to it.
     ///
     /// # Errors
     /// If the file cannot be written; as for [`to_text`](Self::to_text).
     pub fn write(&self, path: impl AsRef<Path>) -> Result<(), CredentialsError> {
         let (path, text) = (path.as_ref(), self.to_text()?);
+        let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         let draft = path.with_added_extension(format!("{}.new", std::process::id()));
         create_private(&draft, &text).map_err(failed(path))?;
+        #[cfg(unix)]
+        if let Ok(old) = fs::metadata(path) {
+            use std::os::unix::fs::{MetadataExt, lchown};
+            // Otherwise an update by root would take the file from its owner.
+            let _if_allowed = lchown(&draft, Some(old.uid()), Some(old.gid()));
+        }
         let renamed = fs::rename(&draft, path).inspect_err(|_| drop(fs::remove_file(&draft)));
         renamed.and_then(|()| sync_directory(path)).map_err(failed(path))
     }
