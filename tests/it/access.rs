@@ -5,7 +5,9 @@
 mod apps;
 mod certificates;
 mod openness;
+mod operators;
 mod routes;
+mod users;
 
 use warlock_tests::{Client, text};
 

@@ -6,6 +6,7 @@ mod help;
 mod host;
 pub(crate) mod placement;
 pub(crate) mod security;
+pub(crate) mod user;
 pub(crate) mod values;
 pub(crate) mod watch;
 
@@ -136,6 +137,9 @@ pub(crate) enum Action {
     /// Use or replace the cluster's certificate authority.
     #[command(subcommand)]
     Cert(CertAction),
+    /// Create the users of applications.
+    #[command(subcommand)]
+    User(user::UserAction),
     /// List the administrative acts that are on record, oldest first.
     ///
     /// The cluster keeps the last 10,000. The setting audit.file writes them to a file as well.
@@ -510,6 +514,7 @@ impl Arguments {
             | Action::Upgrade(UpgradeAction::Finish)
             | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)
             | Action::Cert(CertAction::RotateCa { .. })
+            | Action::User(_)
             | Action::LocalReads(LocalReadsAction::Add { .. } | LocalReadsAction::Remove { .. })
             | Action::Priority(Priority { priority: Some(_), .. })
             | Action::TransferMaster { .. } => 30,

@@ -11,7 +11,7 @@ pub(super) const SECURE: &str = "\
 To secure a running cluster, with no restart:
   warlock-admin secure init --out admin.credentials
   export WARLOCK_CREDENTIALS=admin.credentials
-  warlock-admin exec ACL SETUSER app on '>PASSWORD' '~app:*' +@all -@admin
+  warlock-admin user add app --prefix app: --out app.credentials
   warlock-admin cert ca > ca.pem
   (move the clients to TLS and their users)
   warlock-admin secure enforce";
@@ -68,10 +68,14 @@ pub(crate) enum CertAction {
     ///
     /// For the first step, every member must be up. The cluster then trusts both authorities. Give
     /// every client the output of `cert ca`, issue client certificates again, and then run it with
-    /// --finish. The file of --credentials is updated in both steps.
+    /// --finish. The file of --credentials is updated in both steps, and --finish renews the
+    /// certificate in it. --finish is refused if it would lock out an administrator.
     RotateCa {
         /// Have the new authority sign the nodes' certificates, and stop trusting the old one.
         #[arg(long)]
         finish: bool,
+        /// Finish although another administrator has only a certificate of the old authority.
+        #[arg(long, requires = "finish")]
+        force: bool,
     },
 }

@@ -11,6 +11,7 @@ use warlock_node::status::MembershipFacts;
 use super::distance::{Distance, REQUEST_MAX};
 use super::query::describe;
 use super::status::Status;
+use super::survey::single_try;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -63,6 +64,11 @@ impl Operator {
         Ok(Self { client: self.client.current_node().await?, ..self })
     }
 
+    /// The same operator with another client, such as one with another login.
+    pub(crate) fn through(&self, client: Client) -> Self {
+        Self { client, options: self.options.clone(), ..*self }
+    }
+
     /// Sends `command` to the master, until the reply is final. Later requests go there too.
     pub(crate) async fn ask_master(&mut self, command: &Command) -> Result<Value, Failure> {
         self.learn_addresses().await;
@@ -71,7 +77,7 @@ impl Operator {
             let reason = match self.client.call(command).await {
                 Ok(value) => return Ok(value),
                 Err(Error::Server(reply)) => match split_reply(&reply) {
-                    ("NOTMASTER", master, _) => self.redirect(master),
+                    ("NOTMASTER", master, _) => self.redirect(master).await?,
                     ("TRYAGAIN", reason, _) => reason.to_owned(),
                     _ => return Err(failure(Error::Server(reply))),
                 },
@@ -148,10 +154,10 @@ impl Operator {
 
     /// Tries the master first from now on, and returns the progress to show. `master` is the rest
     /// of a `NOTMASTER` reply: the node, and its address if that is known.
-    fn redirect(&mut self, master: &str) -> String {
+    async fn redirect(&mut self, master: &str) -> Result<String, Failure> {
         let searching = "looking for the master".to_owned();
         let Some(address) = master.split(' ').nth(1).filter(|it| !it.is_empty()) else {
-            return searching;
+            return Ok(searching);
         };
         let known = &mut self.options.addresses;
         let was_first = known[0] == address;
@@ -159,19 +165,64 @@ impl Operator {
         known.insert(0, address.to_owned());
         // Reconnect even if it was tried first: it may be back.
         self.client = self.client.with_options(self.options.clone());
-        match was_first {
-            true => format!(
+        if !was_first {
+            return Ok(searching);
+        }
+        // The client has passed over the master, and does not say why.
+        match self.greet(address).await {
+            Err(failure) if is_lasting(&failure) => {
+                Err(self.refused_by("the master", address, failure))
+            }
+            _ => Ok(format!(
                 "the master is at {address} (client.advertise), which cannot be reached from \
                  here, or leads to another node: name it with --addr, or run this elsewhere"
-            ),
-            false => searching,
+            )),
         }
+    }
+
+    /// Fails if the other members refuse this client. A master checks that before it transfers the
+    /// leadership for a command that its successor must finish.
+    pub(crate) async fn require_access_beyond(&self, master: u16) -> Result<(), Failure> {
+        let (status, mut refusal) = (self.status().await?, None);
+        let others = status.members().iter().filter(|it| it.id != master && !it.is_down());
+        for address in others.filter_map(|node| node.addr.as_deref()) {
+            match self.greet(address).await {
+                Ok(()) => return Ok(()),
+                Err(failure) if is_lasting(&failure) => refusal = Some((address, failure)),
+                Err(_) => {}
+            }
+        }
+        refusal.map_or(Ok(()), |(at, it)| Err(self.refused_by("the next master", at, it)))
+    }
+
+    async fn greet(&self, address: &str) -> Result<(), Failure> {
+        Ok(single_try(address.to_owned(), &self.client, None).identify().await.map(drop)?)
+    }
+
+    fn refused_by(&self, who: &str, address: &str, failure: Failure) -> Failure {
+        self.output.progress_end();
+        if failure.message.contains("protected mode") {
+            let message = format!(
+                "{who} at {address} must carry out this command, and needs a login from this \
+                 machine, because the cluster is in protected mode"
+            );
+            return Failure::new(failure.code, message).advise(
+                "Pass --credentials FILE. If the cluster has no administrator yet, `warlock-admin \
+                 secure init --out FILE` creates one.",
+            );
+        }
+        Failure { message: format!("{who} at {address}: {}", failure.message), ..failure }
     }
 
     /// Whether too little time is left for another attempt.
     fn is_late(&self) -> bool {
         self.deadline.saturating_duration_since(Instant::now()) <= PAUSE
     }
+}
+
+/// Whether a node runs, but refuses the login or a certificate. Waiting does not help then.
+fn is_lasting(failure: &Failure) -> bool {
+    failure.is_denied() || failure.code == ErrorCode::CertificateRefused
 }
 
 /// The failure of an operator command. Its message omits the prefix of a refusal.

@@ -12,7 +12,7 @@ use crate::cli::values::peer_address;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, warlock};
 use crate::cluster::status::{Node, Status};
-use crate::cluster::survey::try_once;
+use crate::cluster::survey::{single_try, try_once};
 use crate::output::failure::Failure;
 use crate::output::{Output, reply};
 
@@ -41,6 +41,25 @@ pub(super) async fn peer_of(
         Err(failure) if failure.code == ErrorCode::CannotConnect => Ok(written),
         Err(failure) => Err(failure.advise("Name the member's peer address, such as node1:7379.")),
         peer => peer,
+    }
+}
+
+/// Fails at once if the node that is to join admits no client from here. A node without a cluster
+/// has no users and no certificate, so neither waiting nor a login helps.
+pub(super) async fn require_open(client: &Client) -> Result<(), Failure> {
+    const NEXT: &str = "Run `warlock-admin join` on the machine of that node, without --addr and \
+                        --credentials.";
+    let [address] = &client.addresses()[..] else { return Ok(()) };
+    match single_try(address.clone(), client, None).identify().await.map_err(Failure::from) {
+        Err(failure) if failure.message.contains("closed until it has founded or joined") => {
+            let message = format!(
+                "the node at {address} is protected, and accepts no login from another machine \
+                 until it has joined a cluster"
+            );
+            Err(Failure::new(failure.code, message).advise(NEXT))
+        }
+        Err(failure) if failure.code == ErrorCode::TlsUnavailable => Err(failure.advise(NEXT)),
+        _ => Ok(()),
     }
 }
 

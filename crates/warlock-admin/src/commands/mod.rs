@@ -64,6 +64,9 @@ async fn run_as(
     }
     // Every other client is made from this one, so that all belong to the same cluster.
     let client = Client::with_login(options, login.clone());
+    if matches!(arguments.action, Action::Join { .. }) {
+        catch_up::require_open(&client).await?;
+    }
     match dispatch(arguments, client.clone(), login.clone(), output).await {
         // These two give the reason themselves.
         result if matches!(arguments.action, Action::WaitReady | Action::Import(_)) => result,
@@ -125,6 +128,7 @@ async fn dispatch(
         Action::Lease { length } => lease::run(*length, &operator, output).await?,
         Action::Secure(action) => security::secure(action, arguments, &operator, output).await?,
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
+        Action::User(action) => security::user(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
         Action::Join { member, observer } => {
             let member = catch_up::peer_of(member, login, arguments.timeout()).await?;

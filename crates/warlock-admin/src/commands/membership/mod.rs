@@ -50,6 +50,7 @@ impl<'a> Change<'a> {
         let (dry_run, output) = (self.consent.dry_run, self.output);
         let is_alone = self.operator.membership().await?.seated("voter").len() == 1;
         if self.operator.status().await?.master == Some(node) && !is_alone && !dry_run {
+            self.operator.require_access_beyond(node).await?;
             hand_over(&mut self.operator, None, node).await?;
         }
         self.run(&["READDRESS", &node.to_string(), peer]).await?;
@@ -72,6 +73,7 @@ impl<'a> Change<'a> {
             if is_master {
                 // A master that may not leave keeps the leadership.
                 self.request(change, true, confirmed).await?;
+                self.operator.require_access_beyond(node).await?;
                 hand_over(&mut self.operator, None, node).await?;
             }
             self.request(change, true, confirmed).await?;

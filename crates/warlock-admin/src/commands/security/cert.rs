@@ -9,10 +9,11 @@ use warlock_errors::ErrorCode;
 
 use super::init::create;
 use super::report::Report;
+use super::retirement::{renew_own, require_none_stranded};
 use super::{await_keys, require_all_up, text_of};
 use crate::cli::Arguments;
 use crate::cli::security::CertAction;
-use crate::cluster::login::{credentials, unusable};
+use crate::cluster::login::{credentials, login, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
 use crate::output::Output;
@@ -35,12 +36,40 @@ pub(in crate::commands) async fn cert(
         CertAction::Issue { user, ttl, out } => {
             issue(user, *ttl, out.as_deref(), arguments, operator.client(), output).await
         }
-        CertAction::RotateCa { finish } => rotate(*finish, arguments, operator, output).await,
+        &CertAction::RotateCa { finish, force } => {
+            rotate((finish, force), arguments, operator, output).await
+        }
     }
 }
 
 async fn authorities(client: &Client) -> Result<String, Failure> {
     text_of(client, &warlock("CERT").arg("CA")).await
+}
+
+/// What a new credentials file must trust, unless there is no TLS or its authority is unknown here.
+pub(super) async fn authority_for_clients(
+    report: &Report,
+    arguments: &Arguments,
+    client: &Client,
+) -> Result<Option<String>, Failure> {
+    match report.authority {
+        _ if report.own_certificate => Ok(credentials(&arguments.login)?.ca),
+        Some(_) => authorities(client).await.map(Some),
+        None => Ok(None),
+    }
+}
+
+/// A new client certificate and its private key, as PEM.
+pub(super) async fn issue_pair(
+    user: &str,
+    ttl: Duration,
+    client: &Client,
+) -> Result<(String, String), Failure> {
+    let seconds = ttl.as_secs().to_string();
+    let pem =
+        text_of(client, &warlock("CERT").arg("ISSUE").arg(user).arg("TTL").arg(seconds)).await?;
+    let end = pem.rfind(END).ok_or_else(|| Failure::unexpected("CERT ISSUE"))? + END.len();
+    Ok((format!("{}\n", &pem[..end]), pem[end..].trim_start().to_owned()))
 }
 
 async fn issue(
@@ -52,26 +81,21 @@ async fn issue(
     output: &Output,
 ) -> Result<(), Failure> {
     let (report, ca) = (Report::of(client).await?, authorities(client).await?);
-    let seconds = ttl.as_secs().to_string();
-    let pem =
-        text_of(client, &warlock("CERT").arg("ISSUE").arg(user).arg("TTL").arg(seconds)).await?;
-    let end = pem.rfind(END).ok_or_else(|| Failure::unexpected("CERT ISSUE"))? + END.len();
-    let (certificate, key) = (format!("{}\n", &pem[..end]), pem[end..].trim_start().to_owned());
+    let (certificate, key) = issue_pair(user, ttl, client).await?;
     if report.policy.get("tls-auth-clients-user").is_some_and(|it| it == "off") {
         let text = "certificates log nobody in until `CONFIG SET tls-auth-clients-user CN`";
         output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
     let Some(file) = file else {
         let object = json!({ "user": user, "certificate": certificate, "key": key, "ca": ca });
-        output.show(&object, &pem);
+        output.show(&object, &format!("{certificate}{key}"));
         return Ok(());
     };
     let mut issued = Credentials::default();
     // With the name, a client notices if the certificate leaves it logged in as `default`.
     issued.user = Some(user.to_owned());
     (issued.certificate, issued.key) = (Some(certificate), Some(key));
-    let own = credentials(&arguments.login)?.ca.filter(|_| report.own_certificate);
-    issued.ca = own.or(Some(ca).filter(|_| !report.own_certificate));
+    issued.ca = authority_for_clients(&report, arguments, client).await?;
     create(&issued, file)?;
     let name = file.display().to_string();
     let text = format!("the credentials of the user {user} are in {name}\n");
@@ -80,24 +104,35 @@ async fn issue(
 }
 
 async fn rotate(
-    is_finishing: bool,
+    (is_finishing, is_forced): (bool, bool),
     arguments: &Arguments,
     operator: &Operator,
     output: &Output,
 ) -> Result<(), Failure> {
-    let (client, command) = (operator.client(), warlock("CERT").arg("ROTATE-CA"));
-    let before = authorities(client).await?;
+    let (mut client, command) = (operator.client().clone(), warlock("CERT").arg("ROTATE-CA"));
+    let before = authorities(&client).await?;
     let report = if is_finishing {
         // The first step may have been run with another copy of the file.
         replace_trusted(arguments, "", &before)?;
-        operator.ask(&command.arg("FINISH")).await?;
-        Report::of(client).await?
+        if let [old, _new] = &certificates(&before)[..] {
+            if let Some(user) = renew_own(old, arguments, &client).await? {
+                let text = format!("renewed the certificate of {user} in the credentials file");
+                output.remark(&format!("note: {text}"), &json!({ "note": text }));
+                // The old authority is retired only if the new certificate logs in.
+                client = Client::with_login(client.options().clone(), login(arguments)?);
+            }
+            if !is_forced {
+                require_none_stranded(&client).await?;
+            }
+        }
+        operator.through(client.clone()).ask(&command.arg("FINISH")).await?;
+        Report::of(&client).await?
     } else {
         require_all_up(operator).await?;
         operator.ask(&command).await?;
         await_keys(operator, output).await?
     };
-    let ca = authorities(client).await?;
+    let ca = authorities(&client).await?;
     replace_trusted(arguments, &before, &ca)?;
     let text = match is_finishing {
         true => "the new certificate authority is the only one\n",
@@ -133,7 +168,7 @@ fn replace_trusted(arguments: &Arguments, old: &str, new: &str) -> Result<(), Fa
 }
 
 /// The certificates of a PEM text, each with the same line ends.
-fn certificates(pem: &str) -> Vec<String> {
+pub(super) fn certificates(pem: &str) -> Vec<String> {
     let blocks = pem.split_inclusive(END).filter(|block| block.ends_with(END));
     blocks.map(|block| block.trim().lines().flat_map(|it| [it.trim(), "\n"]).collect()).collect()
 }

@@ -74,7 +74,7 @@ pub(super) async fn init(
     Ok(())
 }
 
-fn draw_password() -> Result<String, Failure> {
+pub(super) fn draw_password() -> Result<String, Failure> {
     let mut random = [0; 32];
     getrandom::fill(&mut random).map_err(|it| unusable(format!("cannot draw a password: {it}")))?;
     Ok(hex::encode(random))

@@ -1,9 +1,12 @@
 //! `secure`, `cert` and `audit`.
 
+mod account;
 mod audit;
 mod cert;
 mod init;
 mod report;
+mod retirement;
+mod user;
 
 use serde_json::json;
 use warlock_client::{Client, Command, Value};
@@ -12,6 +15,7 @@ use warlock_errors::ErrorCode;
 pub(super) use self::audit::audit;
 pub(super) use self::cert::cert;
 use self::report::{Report, Reports};
+pub(super) use self::user::user;
 use crate::cli::Arguments;
 use crate::cli::security::SecureAction;
 use crate::cluster::operator::Operator;

@@ -1,0 +1,77 @@
+//! The arguments of `user`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+/// Each prefix becomes several patterns, and a user has at most 1,024.
+pub(crate) const PREFIXES_MAX: usize = 32;
+/// With [`PREFIXES_MAX`], this keeps the rules of a user below 64 KiB.
+const PREFIX_BYTES_MAX: usize = 100;
+
+const EXAMPLES: &str = "\
+Examples:
+  warlock-admin user add shop --prefix shop: --out shop.credentials
+  warlock-admin user add reports --prefix shop: --prefix stock: --read-only --out r.credentials
+  warlock-admin user add patroni --prefix /service/ --etcd --out patroni.credentials";
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum UserAction {
+    /// Create the user of an application, and its credentials file.
+    ///
+    /// The user gets the keys, locks and channels that begin with a prefix, as well as sessions,
+    /// transactions and scripts. It cannot administer the cluster, flush databases or scripts, or
+    /// change functions. The command prints the redis-cli line that logs in as this user.
+    ///
+    /// It never changes an existing user or file. It can be repeated with the same arguments, also
+    /// after an interruption.
+    #[command(after_help = EXAMPLES)]
+    Add(NewUser),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NewUser {
+    /// The name of the user.
+    #[arg(value_parser = name)]
+    pub(crate) name: String,
+    /// Allow the keys, locks and channels that begin with this text of up to 100 bytes. It is no
+    /// pattern: * and ? stand for themselves. Repeat the flag for up to 32 prefixes.
+    #[arg(long, value_name = "TEXT", value_parser = prefix, required_unless_present = "all_keys")]
+    pub(crate) prefix: Vec<String>,
+    /// Allow all keys, locks and channels, in place of --prefix.
+    #[arg(long, conflicts_with = "prefix")]
+    pub(crate) all_keys: bool,
+    /// Allow only reading and subscribing.
+    #[arg(long)]
+    pub(crate) read_only: bool,
+    /// Also allow the etcd API, for the same prefixes.
+    #[arg(long)]
+    pub(crate) etcd: bool,
+    /// The credentials file to create. Only its owner can read it. Under sudo, that is the user who
+    /// ran sudo.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) out: PathBuf,
+}
+
+fn name(text: &str) -> Result<String, &'static str> {
+    match text.is_empty() || has_blanks(text) {
+        true => Err("a name is one word, without spaces or control characters"),
+        false => Ok(text.to_owned()),
+    }
+}
+
+fn prefix(text: &str) -> Result<String, String> {
+    if text.is_empty() {
+        Err("it is empty. To allow all keys, pass --all-keys".to_owned())
+    } else if has_blanks(text) {
+        Err("a rule cannot hold spaces or control characters: end the prefix before them".into())
+    } else if text.len() > PREFIX_BYTES_MAX {
+        Err(format!("a prefix has at most {PREFIX_BYTES_MAX} bytes"))
+    } else {
+        Ok(text.to_owned())
+    }
+}
+
+fn has_blanks(text: &str) -> bool {
+    text.contains(|it: char| it.is_whitespace() || it.is_control())
+}

@@ -1,0 +1,187 @@
+//! `user add`: creates the user of an application, and its credentials file.
+
+mod file;
+mod recipe;
+mod redis_cli;
+
+use std::fs;
+use std::path::{self, Path};
+
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use warlock_client::internal::Login;
+use warlock_client::{Client, Command, Credentials, Error, Value};
+use warlock_errors::ErrorCode;
+
+use self::recipe::Recipe;
+use super::account::Account;
+use super::cert::authority_for_clients;
+use super::init::draw_password;
+use super::report::Report;
+use crate::cli::Arguments;
+use crate::cli::user::{NewUser, PREFIXES_MAX, UserAction};
+use crate::cluster::login::{login, unusable};
+use crate::cluster::operator::Operator;
+use crate::output::Output;
+use crate::output::failure::Failure;
+
+/// Milliseconds for which a killed command keeps others from adding the same user.
+const TURN_MS: &str = "15000";
+
+/// What a run has done.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Created,
+    /// The file was there, and the user was not.
+    Completed,
+    Unchanged,
+}
+
+pub(in crate::commands) async fn user(
+    UserAction::Add(user): &UserAction,
+    arguments: &Arguments,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    let invalid = |message: String| Failure::new(ErrorCode::InvalidUsage, message);
+    if user.prefix.len() > PREFIXES_MAX {
+        return Err(invalid(format!("a user gets at most {PREFIXES_MAX} prefixes")));
+    }
+    let path = path::absolute(&user.out).map_err(|it| invalid(format!("--out: {it}")))?;
+    let client = operator.client();
+    let ca = authority_for_clients(&Report::of(client).await?, arguments, client).await?;
+    let turn = await_turn(&user.name, &path, operator).await?;
+    let added = add(user, &path, ca, operator).await;
+    if let Some(release) = turn {
+        let _expires = client.call(&release).await;
+    }
+    output.progress_end();
+    let (credentials, outcome) = added?;
+
+    let note = |text: String| output.remark(&format!("note: {text}"), &json!({ "note": text }));
+    for prefix in user.prefix.iter().filter(|it| it.ends_with('*')) {
+        note(format!("a prefix is no pattern: only names that begin with {prefix} are allowed"));
+    }
+    let node = client.current_node().await?.addresses().swap_remove(0);
+    let has_tls = login(arguments)?.tls_for(&node).is_some();
+    if has_tls && credentials.ca.is_none() {
+        note("the file has no CA: its clients need TLS with the system's authorities".to_owned());
+    } else if let Err(failure) = try_login(&credentials, &node, client).await {
+        note(format!("the file does not log in at {node}: {}", failure.message));
+    }
+    let line = redis_cli::line(&node, &path, &credentials, has_tls);
+    let (name, file) = (&user.name, path.display().to_string());
+    let text = match outcome {
+        Outcome::Created => format!("Created the user {name}. Its credentials are in {file}"),
+        Outcome::Completed => format!("Created the user {name}, with the password in {file}"),
+        Outcome::Unchanged => format!("The user {name} exists. Its credentials are in {file}"),
+    };
+    let object = json!({
+        "user": name,
+        "credentials": file,
+        "created": outcome != Outcome::Unchanged,
+        "rules": Recipe::of(user).rules(),
+        "redis_cli": line,
+    });
+    output.show(&object, &format!("{text}\nTo connect with redis-cli:\n"));
+    if !output.json {
+        // A line that is wrapped could not be copied.
+        output.print(format!("  {line}\n").as_bytes());
+    }
+    Ok(())
+}
+
+/// Creates what is missing of the file and the user, and returns the contents of the file.
+async fn add(
+    user: &NewUser,
+    path: &Path,
+    ca: Option<String>,
+    operator: &Operator,
+) -> Result<(Credentials, Outcome), Failure> {
+    let (name, recipe) = (&user.name, Recipe::of(user));
+    let found = file::read(path, name)?;
+    if let Some(account) = Account::of(operator.client(), name).await? {
+        let found = require_same(user, &account, found)?;
+        return Ok((found, Outcome::Unchanged));
+    }
+    let (credentials, outcome) = if let Some(found) = found {
+        file::require_unfinished(path, &found, ca.as_deref())?;
+        (found, Outcome::Completed)
+    } else {
+        let mut drawn = Credentials::new(name, draw_password()?);
+        drawn.ca = ca;
+        file::create(path, &drawn)?;
+        (drawn, Outcome::Created)
+    };
+    let command = Command::new("ACL").args(["SETUSER", name, "on"]);
+    let command = command.arg(format!("#{}", hash(&credentials))).args(recipe.rules());
+    match operator.ask(&command).await {
+        Ok(_) => Ok((credentials, outcome)),
+        Err(failure) if matches!(failure.code, ErrorCode::Unknown | ErrorCode::TimedOut) => {
+            Err(failure.advise("Keep the file, and run the same command again to finish."))
+        }
+        Err(failure) => {
+            if outcome == Outcome::Created {
+                let _is_harmless = fs::remove_file(path);
+            }
+            Err(failure)
+        }
+    }
+}
+
+/// Accepts an existing user only if it is what this command makes, with the password in the file.
+fn require_same(
+    user: &NewUser,
+    account: &Account,
+    found: Option<Credentials>,
+) -> Result<Credentials, Failure> {
+    let difference = match found {
+        Some(found) if account.hashes.contains(&hash(&found)) => {
+            if !account.is_enabled {
+                "is off".to_owned()
+            } else if Recipe::described(&account.fields) != Some(Recipe::of(user)) {
+                "has other rights".to_owned()
+            } else {
+                return Ok(found);
+            }
+        }
+        _ => format!("its password is not in {}", user.out.display()),
+    };
+    let message = format!("the user {} exists, and {difference}; nothing was changed", user.name);
+    Err(Failure::new(ErrorCode::UserExists, message))
+}
+
+/// `ACL SETUSER` would merge two users of one name, so concurrent commands take turns by a lock.
+/// A repeated command has the same owner, and does not wait. Returns the command that releases it.
+async fn await_turn(
+    name: &str,
+    path: &Path,
+    operator: &Operator,
+) -> Result<Option<Command>, Failure> {
+    let (lock, machine) = (format!("__user__:{name}"), rustix::system::uname());
+    let place = [machine.nodename().to_bytes(), path.as_os_str().as_encoded_bytes()].concat();
+    let owner = hex::encode(&Sha256::digest(place)[..16]);
+    let acquire = Command::new("LOCK.ACQUIRE").args([&lock, &owner, "PX", TURN_MS]);
+    loop {
+        match operator.client().call(&acquire).await {
+            Ok(Value::Integer(token)) => {
+                return Ok(Some(Command::new("LOCK.RELEASE").arg(&lock).arg(token.to_string())));
+            }
+            Ok(_) => operator.pause(&format!("another command is adding {name}")).await?,
+            // Users can be added without the right to locks, and when the memory is full.
+            Err(Error::Server(_)) => return Ok(None),
+            Err(error) => return Err(error.into()),
+        }
+    }
+}
+
+async fn try_login(credentials: &Credentials, node: &str, admin: &Client) -> Result<(), Failure> {
+    let mut options = admin.options().clone();
+    options.addresses = vec![node.to_owned()];
+    let login = Login::new(credentials).map_err(unusable)?;
+    Ok(Client::with_login(options, login).identify().await.map(drop)?)
+}
+
+fn hash(credentials: &Credentials) -> String {
+    hex::encode(Sha256::digest(credentials.password.as_deref().unwrap_or_default()))
+}
