@@ -91,7 +91,7 @@ def test_a_control_plane_moves_and_survives_a_failover(warlock: Warlock) -> None
     event = {"metadata": {"name": "leased"}, "involvedObject": {"namespace": "default"}}
     assert request("POST", "/api/v1/namespaces/default/events", event).status == 201
     warlock.secure()
-    warlock.admin("exec ACL SETUSER kubernetes on ~* +@etcd")
+    warlock.admin("user add kubernetes --all-keys --etcd --out kubernetes.credentials")
     warlock.admin("exec CONFIG SET tls-auth-clients-user CN")
     Path("kubernetes.pem").write_text(warlock.admin("cert issue kubernetes"))
     before = wait_for(lambda: it if (it := objects()) == objects() else {})

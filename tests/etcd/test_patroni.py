@@ -65,7 +65,8 @@ def test_postgres_stays_primary_through_the_move_and_a_failover(warlock: Warlock
     wait_for(lambda: sql(2, "select count(*) from orders") and roles() == ["Leader", "Replica"])
     started = sql(1, "select pg_postmaster_start_time()")
     warlock.secure()
-    warlock.admin("exec ACL SETUSER patroni on >PASSWORD ~/service/shop/* +@etcd")
+    warlock.admin("user add patroni --prefix /service/shop/ --etcd --out patroni.credentials")
+    warlock.admin("exec ACL SETUSER patroni >PASSWORD")
 
     patronictl("pause --wait")
     stop_patroni()

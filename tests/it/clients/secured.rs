@@ -13,7 +13,9 @@ fn secured(role: &str) -> (Secured, u16) {
     let mut cluster = Cluster::builder().set("client.role", &format!("\"{role}\"")).start();
     let follower = cluster.follower();
     let secured = Secured::new(cluster);
-    secured.exec("ACL SETUSER app on >secret ~app:* &[-+]* +@all -@admin +role -function -migrate");
+    let file = secured.cluster.directory().join("app.credentials");
+    secured.done(&["user", "add", "app", "--prefix", "app:", "--out", file.to_str().unwrap()]);
+    secured.exec("ACL SETUSER app >secret");
     (secured, follower)
 }
 

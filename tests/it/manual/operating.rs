@@ -91,7 +91,7 @@ fn a_protected_cluster_gets_a_user_and_a_node_with_a_token() {
     let install = Page::read("docs/operating/install.md");
     let [secure, _] = install.take("Let clients in");
     machines.run(1, secure);
-    let password = machines.run(1, "cat app.pass");
+    let password = machines.run(1, "sed -n 's/^password = //p' app.credentials");
     machines.connect(2).ok(&["AUTH", "app", password.trim()]);
 
     let page = Page::read("docs/operating/membership.md");

@@ -115,8 +115,8 @@ impl Shell {
     }
 
     fn app(&self) -> Credentials {
-        let password = fs::read_to_string(self.directory.join("app.password")).expect("it exists");
-        let credentials = Credentials::new("app", password.trim());
+        let credentials = Credentials::read(self.directory.join("app.credentials"));
+        let credentials = credentials.expect("it exists");
         credentials.with_ca_file(self.directory.join("ca.pem")).expect("it exists")
     }
 }
