@@ -1,12 +1,16 @@
 # Generated from config/helm by scripts/stages/chart --write.
 # See docs/operating/kubernetes.md.
 ---
+# The backups outlast the release.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   name: warlock-backups
-  # The backups outlast the release.
-  annotations: { helm.sh/resource-policy: keep }
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
+  annotations:
+    helm.sh/resource-policy: keep
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -16,6 +20,9 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: warlock-backup
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
 spec:
   schedule: "17 3 * * *"
   concurrencyPolicy: Forbid
@@ -23,13 +30,23 @@ spec:
     spec:
       backoffLimit: 2
       template:
+        metadata:
+          labels:
+            app.kubernetes.io/instance: warlock
+            app.kubernetes.io/name: warlock
         spec:
           restartPolicy: Never
+          # Keep the variables of Services named warlock* apart from the WARLOCK_ settings.
           enableServiceLinks: false
-          securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
+          securityContext:
+            fsGroup: 10001
+            runAsGroup: 10001
+            runAsNonRoot: true
+            runAsUser: 10001
+            seccompProfile:
+              type: RuntimeDefault
           containers:
             - name: backup
-              image: warlock:0.4.0
               command:
                 - warlock-admin
                 - --addr=warlock:6379
@@ -38,14 +55,19 @@ spec:
                 - backup
                 - /backups
                 - --keep=14
-              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true }
+              image: warlock:0.4.0
+              securityContext:
+                allowPrivilegeEscalation: false
+                capabilities:
+                  drop:
+                  - ALL
+                readOnlyRootFilesystem: true
               volumeMounts:
                 - { name: backups, mountPath: /backups }
                 - { name: login, mountPath: /etc/warlock/backup }
           volumes:
             - name: backups
-              persistentVolumeClaim: { claimName: warlock-backups }
+              persistentVolumeClaim:
+                claimName: warlock-backups
             - name: login
-              secret:
-                secretName: warlock-backup
-                defaultMode: 288
+              secret: { secretName: warlock-backup, defaultMode: 288 }

@@ -5,6 +5,9 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: warlock
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
 spec:
   maxUnavailable: 1
   selector:
@@ -16,6 +19,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: warlock-nodes
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -29,6 +35,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: warlock
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
 spec:
   selector: { app: warlock }
   ports:
@@ -38,6 +47,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: warlock
+  labels:
+    app.kubernetes.io/instance: warlock
+    app.kubernetes.io/name: warlock
 spec:
   serviceName: warlock-nodes
   replicas: 3
@@ -47,21 +59,37 @@ spec:
     matchLabels: { app: warlock }
   template:
     metadata:
-      labels: { app: warlock }
+      labels:
+        app: warlock
+        app.kubernetes.io/instance: warlock
+        app.kubernetes.io/name: warlock
     spec:
+      terminationGracePeriodSeconds: 30
       # Keep the variables of Services named warlock* apart from the WARLOCK_ settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
-      securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, runAsNonRoot: true }
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app: warlock }
+          - labelSelector:
+              matchLabels:
+                app: warlock
+            topologyKey: kubernetes.io/hostname
       containers:
         - name: warlockd
           image: warlock:0.4.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
@@ -90,23 +118,23 @@ spec:
           # /healthz answers while the node reads its disk; this covers the time before that.
           startupProbe:
             httpGet: { path: /healthz, port: http }
-            periodSeconds: 2
             failureThreshold: 300
+            periodSeconds: 2
           # A rolling update must not stop the next pod before all peers have found this one.
           readinessProbe:
             httpGet: { path: /readyz/peers, port: http }
             periodSeconds: 2
           livenessProbe:
             httpGet: { path: /healthz, port: http }
-            periodSeconds: 10
             failureThreshold: 6
-          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true }
+            periodSeconds: 10
           volumeMounts:
             - { name: data, mountPath: /var/lib/warlock }
             # warlock-admin import buffers what its source sends here.
             - { name: tmp, mountPath: /tmp }
       volumes:
         - { name: tmp, emptyDir: {} }
+  # Kubernetes does not let these change, so they have none of the common labels.
   volumeClaimTemplates:
     - metadata:
         name: data

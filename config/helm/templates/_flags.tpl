@@ -1,6 +1,6 @@
 {{/* The flags of warlockd, one on each line. The shell of the pod expands the variables. */}}
 {{- define "warlock.ownFlags" -}}
-{{- $name := .Release.Name -}}
+{{- $name := include "warlock.name" . -}}
 {{- $domain := .Values.clusterDomain -}}
 {{- $service := printf "%s.$NAMESPACE" $name -}}
 {{- $services := printf "%s,%s,%s.svc,%s.svc.%s" $name $service $service $service $domain -}}
@@ -41,6 +41,9 @@
 {{- if .Values.tls.trustsClients }}
 --tls.ca_file /etc/warlock/tls/ca.crt
 {{- end }}
+{{- end }}
+{{- if (.Values.etcd).enabled }}
+--etcd.listen 0.0.0.0:2379
 {{- end }}
 {{- if .Values.gateway.enabled }}
 --gateway.listen 0.0.0.0:8379

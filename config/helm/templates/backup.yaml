@@ -1,10 +1,12 @@
 {{- if .Values.backup.enabled -}}
+{{- $name := include "warlock.name" . -}}
+{{- if not .Values.backup.existingClaim -}}
+# The backups outlast the release.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: {{ .Release.Name }}-backups
-  # The backups outlast the release.
-  annotations: { helm.sh/resource-policy: keep }
+  name: {{ $name }}-backups
+  {{- include "warlock.metadata" (dict "root" . "annotations" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 spec:
   accessModes: [ReadWriteOnce]
   {{- with .Values.backup.className }}
@@ -13,10 +15,16 @@ spec:
   resources:
     requests: { storage: {{ .Values.backup.size }} }
 ---
+{{ end -}}
+{{- $command := list "warlock-admin" (printf "--addr=%s:6379" $name) -}}
+{{- $command = concat $command (list "--credentials=/etc/warlock/backup/credentials" "--timeout=60m") -}}
+{{- $command = concat $command (list "backup" "/backups" (printf "--keep=%d" (int .Values.backup.keep))) -}}
+{{- $secret := .Values.backup.secretName | default (print $name "-backup") -}}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ $name }}-backup
+  {{- include "warlock.metadata" (dict "root" .) | nindent 2 }}
 spec:
   schedule: {{ quote .Values.backup.schedule }}
   concurrencyPolicy: Forbid
@@ -24,30 +32,5 @@ spec:
     spec:
       backoffLimit: 2
       template:
-        spec:
-          restartPolicy: Never
-          enableServiceLinks: false
-          securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001 }
-          containers:
-            - name: backup
-              image: {{ .Values.image }}
-              command:
-                - warlock-admin
-                - --addr={{ .Release.Name }}:6379
-                - --credentials=/etc/warlock/backup/credentials
-                - --timeout=60m
-                - backup
-                - /backups
-                - --keep={{ .Values.backup.keep }}
-              securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true }
-              volumeMounts:
-                - { name: backups, mountPath: /backups }
-                - { name: login, mountPath: /etc/warlock/backup }
-          volumes:
-            - name: backups
-              persistentVolumeClaim: { claimName: {{ .Release.Name }}-backups }
-            - name: login
-              secret:
-                secretName: {{ .Values.backup.secretName | default (print .Release.Name "-backup") }}
-                defaultMode: 288
+        {{- include "warlock.backupPod" (dict "root" . "command" $command "secret" $secret) | nindent 8 }}
 {{- end }}

@@ -1,8 +1,12 @@
+{{- if ne (toString (.Values.podDisruptionBudget).enabled) "false" -}}
+{{- $name := include "warlock.name" . -}}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  {{- include "warlock.metadata" (dict "root" .) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app: {{ .Release.Name }} }
+    matchLabels: { app: {{ $name }} }
+{{- end }}

@@ -1,11 +1,13 @@
 {{- if .Values.monitoring.podMonitor -}}
+{{- $name := include "warlock.name" . -}}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  {{- include "warlock.metadata" (dict "root" . "labels" .Values.monitoring.labels) | nindent 2 }}
 spec:
   selector:
-    matchLabels: { app: {{ .Release.Name }} }
+    matchLabels: { app: {{ $name }} }
   podMetricsEndpoints:
     - port: http
       {{- with .Values.monitoring.loginSecretName }}
@@ -16,7 +18,7 @@ spec:
       {{- with .Values.monitoring.caSecretName }}
       scheme: https
       tlsConfig:
-        serverName: {{ $.Release.Name }}
+        serverName: {{ $name }}
         ca:
           secret: { name: {{ . }}, key: ca.crt }
       {{- end }}

@@ -1,3 +1,7 @@
+{{- $name := include "warlock.name" . -}}
+{{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9379" -}}
+{{- $annotations := list (and .Values.monitoring.annotations $scrape | default dict) .Values.podAnnotations -}}
+{{- $annotations = include "warlock.strings" $annotations | fromYaml -}}
 {{- $secrets := list -}}
 {{- range list "security" "tls" -}}
 {{- if (get $.Values .).secretName }}{{ $secrets = append $secrets . }}{{ end -}}
@@ -5,37 +9,40 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
+  {{- include "warlock.metadata" (dict "root" . "annotations" .Values.statefulSetAnnotations) | nindent 2 }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ .Values.size }}
   # Start all pods at once: no node becomes ready alone, at bootstrap or after a full stop.
   podManagementPolicy: Parallel
+  {{- with .Values.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   selector:
-    matchLabels: { app: {{ .Release.Name }} }
+    matchLabels: { app: {{ $name }} }
   template:
     metadata:
-      labels: { app: {{ .Release.Name }} }
-      {{- if .Values.monitoring.annotations }}
-      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "9379" }
-      {{- end }}
+      {{- include "warlock.metadata" (dict "root" . "isPod" true "isNode" true "labels" .Values.podLabels "annotations" $annotations) | nindent 6 }}
     spec:
-      # Keep the variables of Services named warlock* apart from the WARLOCK_ settings.
-      enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
-      securityContext: { runAsUser: 10001, runAsGroup: 10001, fsGroup: 10001, runAsNonRoot: true }
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app: {{ .Release.Name }} }
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 30 }}
+      {{- include "warlock.pod" . | nindent 6 }}
+      {{- include "warlock.placement" . | nindent 6 }}
+      {{- with .Values.initContainers }}
+      initContainers: {{- toYaml . | nindent 8 }}
+      {{- end }}
       containers:
         - name: warlockd
-          image: {{ .Values.image }}
+          {{- include "warlock.container" . | nindent 10 }}
           env:
             - name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            {{- range .Values.extraEnv }}
+            - {{ merge (include "warlock.strings" (list (pick . "value")) | fromYaml) . | toJson }}
+            {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           # Pod addresses change, pod names do not. warlock-0 is node 1. The list of initial members
           # is only used to bootstrap the cluster; further nodes join. Peers share a namespace and
           # use short names. Clients may run in any namespace and are given the full name.
@@ -47,29 +54,25 @@ spec:
               exec warlockd
               {{- include "warlock.flags" . | nindent 14 }}
           ports:
-            - { name: clients, containerPort: 6379 }
+            {{- range $key, $port := include "warlock.clientPorts" . | fromYaml }}
+            - { name: {{ $key }}, containerPort: {{ $port }} }
+            {{- end }}
             - { name: peers, containerPort: 7379 }
             - { name: http, containerPort: 9379 }
-            {{- if .Values.gateway.enabled }}
-            - { name: gateway, containerPort: 8379 }
-            {{- end }}
           {{- with .Values.resources }}
           resources: {{ toJson . }}
           {{- end }}
           # /healthz answers while the node reads its disk; this covers the time before that.
           startupProbe:
             httpGet: { path: /healthz, port: http }
-            periodSeconds: 2
-            failureThreshold: 300
+            {{- include "warlock.override" (list (dict "periodSeconds" 2 "failureThreshold" 300) .Values.startupProbe) | nindent 12 }}
           # A rolling update must not stop the next pod before all peers have found this one.
           readinessProbe:
             httpGet: { path: /readyz/peers, port: http }
-            periodSeconds: 2
+            {{- include "warlock.override" (list (dict "periodSeconds" 2) .Values.readinessProbe) | nindent 12 }}
           livenessProbe:
             httpGet: { path: /healthz, port: http }
-            periodSeconds: 10
-            failureThreshold: 6
-          securityContext: { allowPrivilegeEscalation: false, readOnlyRootFilesystem: true }
+            {{- include "warlock.override" (list (dict "periodSeconds" 10 "failureThreshold" 6) .Values.livenessProbe) | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/warlock }
             # warlock-admin import buffers what its source sends here.
@@ -77,12 +80,22 @@ spec:
             {{- range $secrets }}
             - { name: {{ . }}, mountPath: /etc/warlock/{{ . }} }
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
         - { name: tmp, emptyDir: {} }
         {{- range $secrets }}
         - name: {{ . }}
           secret: { secretName: {{ (get $.Values .).secretName }}, defaultMode: 288 }
         {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+  # Kubernetes does not let these change, so they have none of the common labels.
   volumeClaimTemplates:
     - metadata:
         name: data
