@@ -109,7 +109,7 @@ serviceAccount:
   annotations: {}
 # Warlock does not use the API of Kubernetes. false keeps the token out of the pods.
 automountServiceAccountToken: true
-# Each key replaces that key of the default, and null removes it. The default is runAsUser,
+# Each key replaces that key of the default, and "" removes it. The default is runAsUser,
 # runAsGroup and fsGroup 10001, runAsNonRoot, and the seccompProfile RuntimeDefault.
 podSecurityContext: {}
 # The same for containers. The default drops all capabilities, allows no privilege escalation, and

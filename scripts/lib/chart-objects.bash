@@ -58,8 +58,10 @@ check_subchart() { # directory for the parent
     cp --recursive config/helm "$1/charts/warlock"
     echo '{apiVersion: v2, name: parent, version: 1.0.0,
         dependencies: [{name: warlock, version: "*", condition: warlock.enabled}]}' >"$1/Chart.yaml"
+    echo 'warlock: {podSecurityContext: {runAsUser: ""}}' >"$1/values.yaml"
     manifest=$(helm template shop "$1" --set "$values")
     [[ $manifest == *"name: registry"* ]] || fail "global.imagePullSecrets has no effect"
+    [[ $manifest != *runAsUser* ]] || fail "a parent cannot remove runAsUser"
     ! grep --invert-match 'instance: shop$' <<<"$manifest" | grep shop ||
         fail "these lines ignore fullnameOverride"
 }

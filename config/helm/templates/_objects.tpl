@@ -21,12 +21,15 @@ every value that is newer than 0.3.0 may be absent, and the templates know its d
 {{- toYaml $all -}}
 {{- end }}
 
-{{/* Takes a map of defaults and a map that replaces some of its keys. null removes a key. */}}
+{{/*
+Takes a map of defaults and a map that replaces some of its keys. null removes a key. So does "",
+because Helm 4 does not pass null from the values of a parent chart.
+*/}}
 {{- define "warlock.override" -}}
 {{- $all := first . -}}
 {{- range $key, $value := last . -}}
 {{- $_ := set $all $key $value -}}
-{{- if kindIs "invalid" $value }}{{ $_ := unset $all $key }}{{ end -}}
+{{- if has (toJson $value) (list "null" `""`) }}{{ $_ := unset $all $key }}{{ end -}}
 {{- end -}}
 {{- toYaml $all -}}
 {{- end }}
