@@ -58,10 +58,12 @@ impl Machines {
         self.write_settings(number, &lines.join("\n"));
     }
 
-    /// Deletes the section `[cluster.initial_members]` from a machine's settings.
+    /// Deletes the section `[cluster.initial_members]` from a machine's settings, if it is there.
     pub(super) fn delete_initial_members(&self, number: u16) {
         let settings = self.settings(number);
-        let (before, rest) = settings.split_once("\n[cluster.initial_members]").expect("it exists");
+        let Some((before, rest)) = settings.split_once("\n[cluster.initial_members]") else {
+            return;
+        };
         let (_, after) = rest.split_once("\n[").expect("another section follows");
         self.write_settings(number, &format!("{before}\n[{after}"));
     }
@@ -133,6 +135,11 @@ impl Machines {
         Client::connect(address(number, 6379)).expect("the node listens")
     }
 
+    /// Suspends the node of a machine, which then neither responds nor refuses connections.
+    pub(super) fn freeze(&self, number: u16) {
+        self.nodes[&number].0.signal(Signal::STOP);
+    }
+
     /// Kills the node of a machine.
     pub(super) fn kill(&mut self, number: u16) {
         self.nodes.remove(&number).expect("the node runs");
@@ -174,7 +181,9 @@ impl Machines {
         let mut command = Command::new("sh");
         // An echo of the answer could appear anywhere in the output.
         let terminal = r#"echo "$1" | script --quiet --return --echo never -c "$0" /dev/null"#;
-        command.args(["-c", terminal, line, answer]).current_dir(self.home(number));
+        // `script` waits two seconds for an answer to be read, so discard one that is left.
+        let drained = format!("trap 'dd iflag=nonblock >/dev/null 2>&1' EXIT; {line}");
+        command.args(["-c", terminal, &drained, answer]).current_dir(self.home(number));
         command.env("PATH", format!("{programs}:.:{inherited}")).env("NO_COLOR", "1");
         // The stand-in for the default address.
         command.env("WARLOCK_ADDR", address(number, 6379).to_string());
