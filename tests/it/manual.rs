@@ -12,3 +12,4 @@ mod operating;
 pub(crate) mod page;
 mod proxies;
 mod sessions;
+mod standby;

@@ -5,7 +5,7 @@ use warlock_tests::{eventually, text};
 use super::machines::Machines;
 use super::page::Page;
 
-const HEALTHY: &str = "healthy, survives 1 failure";
+pub(super) const HEALTHY: &str = "healthy, survives 1 failure";
 
 /// Follows "Three machines with systemd", and stores one key.
 fn three_machines() -> Machines {
@@ -17,7 +17,7 @@ fn three_machines() -> Machines {
 }
 
 /// The same up to "Let clients in". The stand-ins for all machines are on loopback.
-fn three_protected_machines() -> Machines {
+pub(super) fn three_protected_machines() -> Machines {
     let page = Page::read("docs/operating/install.md");
     let [settings] = page.take("Configure the nodes");
     let [start, check] = page.take("Start the nodes");
@@ -38,7 +38,7 @@ fn three_protected_machines() -> Machines {
 }
 
 /// Adapts the `node_id` and the listen addresses of an example to another machine.
-fn for_machine(settings: &str, shown: u16, number: u16) -> String {
+pub(super) fn for_machine(settings: &str, shown: u16, number: u16) -> String {
     settings
         .replace(&format!("node_id = {shown}"), &format!("node_id = {number}"))
         .replace(&format!("listen = \"10.0.0.{shown}"), &format!("listen = \"10.0.0.{number}"))
