@@ -19,7 +19,7 @@ use warlock_node::apply::tracker::{Position, Tracker};
 use warlock_paxos::{Batch, Slot};
 use warlock_wal::AnchoredPath;
 
-use crate::process::log;
+use crate::process::{journal, log};
 
 /// In the data directory: the slot that is being replayed, or 0, as 8 bytes in little-endian order.
 const REPLAY_FILE: &str = "replaying";
@@ -43,6 +43,11 @@ pub fn report_panics() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
         print(info);
+        let priority = journal::prefix(tracing::Level::ERROR);
+        if !priority.is_empty() {
+            let line = info.to_string().replace('\n', " ");
+            let _ = writeln!(io::stderr(), "{priority}warlockd: {line}");
+        }
         report();
     }));
 }

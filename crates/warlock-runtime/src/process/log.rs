@@ -26,6 +26,8 @@ use tracing_subscriber::{Registry, reload};
 use warlock_paxos::NodeId;
 use warlock_settings::{LogFormat, LogLevel, LogSettings};
 
+use super::journal;
+
 /// Lines that wait for standard error; more are dropped.
 const LINES_WAITING_MAX: usize = 4096;
 
@@ -49,7 +51,7 @@ pub(crate) fn is_started() -> bool {
 }
 
 /// Changes the level for all threads.
-pub(crate) fn set_level(level: LogLevel) {
+pub fn set_level(level: LogLevel) {
     if let Some((current, filter)) = &mut *LEVEL.lock()
         && filter.reload(targets(level)).is_ok()
     {
@@ -136,7 +138,8 @@ fn write(items: &Receiver<Item>, lost: &AtomicU64) {
         }
         let count = lost.swap(0, Ordering::Relaxed);
         if count > 0 {
-            let _ = writeln!(stderr, "... {count} log lines were dropped here");
+            let priority = journal::prefix(Level::WARN);
+            let _ = writeln!(stderr, "{priority}... {count} log lines were dropped here");
         }
     }
 }
@@ -190,6 +193,7 @@ where
         let level = *event.metadata().level();
         let part = part(event.metadata().target());
         let node = NodeId::new(NODE.load(Ordering::Relaxed));
+        writer.write_str(journal::prefix(level))?;
         match self.0 {
             LogFormat::Text => {
                 let (on, off) = if writer.has_ansi_escapes() { colours(level) } else { ("", "") };

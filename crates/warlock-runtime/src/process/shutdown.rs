@@ -30,7 +30,7 @@ impl Shutdown {
         Ok(self)
     }
 
-    /// Ignores SIGHUP, which log rotation sends. Tokio never removes a handler.
+    /// Keeps SIGHUP from ending the process. Tokio never removes a handler.
     pub fn without_terminal(self) -> io::Result<Self> {
         signal(SignalKind::hangup()).map(|_| self)
     }

@@ -74,6 +74,11 @@ impl Manager {
         }
     }
 
+    /// Whether a manager has started this process, and expects to hear from it.
+    pub fn is_present() -> bool {
+        env::var_os(SOCKET).is_some()
+    }
+
     pub const fn listens(&self) -> bool {
         self.line.is_some()
     }
@@ -93,6 +98,11 @@ impl Manager {
     /// active, so the watchdog is given time until the new program feeds it.
     pub fn tell_restarting(&self, reason: &dyn std::fmt::Display) {
         self.tell(&format!("STATUS=restarting: {reason}\n{EXTEND}"));
+    }
+
+    /// Reports what the start waits for. The watchdog runs if the node has restarted itself.
+    pub fn tell_waiting(&self, reason: &dyn std::fmt::Display) {
+        self.tell(&format!("STATUS=waiting to start: {reason}\nWATCHDOG=1\n{EXTEND}"));
     }
 
     pub fn tell_failure(&self, error: &dyn std::fmt::Display) {
