@@ -85,6 +85,26 @@ pub(crate) fn cautions(values: &Values) -> Vec<String> {
     cautions
 }
 
+/// A limit of 0 asks for a share of the memory, which always fits.
+pub(crate) fn memory_excess(values: &Values, limit: u64, source: &str) -> Option<String> {
+    let of_data = match values.text("backend.kind") {
+        "disk" => Some("backend.cache_max"),
+        "redis" if !values.text("backend.address").is_empty() => None,
+        _ => Some("backend.memory_max"),
+    };
+    let paths = of_data.into_iter().chain(["client.memory_max"]);
+    let given: Vec<_> = paths.map(|it| (it, values.number(it))).filter(|it| it.1 > 0).collect();
+    let sum = given.iter().fold(0, |sum: u64, it| sum.saturating_add(it.1));
+    let named = Vec::from_iter(given.iter().map(|(path, bytes)| format!("{path} = {bytes}")));
+    (sum > 0 && sum >= limit).then(|| {
+        format!(
+            "{} does not fit into the {limit} bytes of {source}: the kernel would kill the node. \
+             Give the data at most half of that memory",
+            named.join(" plus ")
+        )
+    })
+}
+
 fn lacks_unit(values: &Values, path: &'static str) -> Option<String> {
     let number = plain(values.origin(path).0).filter(|it| (1..MEMORY_DOUBTFUL).contains(it))?;
     Some(format!("a number without a unit is bytes; did you mean {number}mb?"))

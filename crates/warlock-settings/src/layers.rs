@@ -92,13 +92,7 @@ impl Layers {
         &self,
         knows_its_cluster: impl FnOnce(&Path) -> bool,
     ) -> Result<Settings, Problems> {
-        let mut reading = Reading::new(self.resolver);
-        if let Some((path, text)) = &self.file {
-            reading.file(path, text);
-        }
-        reading.environment(&self.environment);
-        reading.flags(&self.flags);
-        self.expand_home(&mut reading);
+        let mut reading = self.read();
         let is_member = knows_its_cluster(Path::new(reading.values.text("data_dir")));
         if !reading.unparsed {
             reading.required(is_member);
@@ -112,6 +106,39 @@ impl Layers {
         } else {
             Err(Problems(reading.problems))
         }
+    }
+
+    /// Whether a flag or a variable gives the key with this path.
+    #[must_use]
+    pub fn overrides(&self, path: &'static str) -> bool {
+        let values = self.read().values;
+        values.has(path) && matches!(values.origin(path).1, Place::Flag(_) | Place::Environment(_))
+    }
+
+    /// The paths of the keys to which `other` gives another value.
+    #[must_use]
+    pub fn differences(&self, other: &Self) -> Vec<&'static str> {
+        let (own, other) = (self.read().values, other.read().values);
+        let value = |values: &Values, path| values.has(path).then(|| values.value(path).clone());
+        let paths = keys().iter().map(|key| key.path);
+        paths.filter(|path| value(&own, *path) != value(&other, *path)).collect()
+    }
+
+    /// Names the memory limits that do not fit into the `limit` in bytes that `source` sets.
+    #[must_use]
+    pub fn memory_excess(&self, limit: u64, source: &str) -> Option<String> {
+        check::memory_excess(&self.read().values, limit, source)
+    }
+
+    fn read(&self) -> Reading {
+        let mut reading = Reading::new(self.resolver);
+        if let Some((path, text)) = &self.file {
+            reading.file(path, text);
+        }
+        reading.environment(&self.environment);
+        reading.flags(&self.flags);
+        self.expand_home(&mut reading);
+        reading
     }
 
     fn expand_home(&self, reading: &mut Reading) {

@@ -28,8 +28,14 @@ pub(crate) fn memory_for_clients() -> usize {
 /// Bytes that this process may take, by the strictest of all who have a say.
 fn memory() -> Option<u64> {
     let of_process = [Resource::Data, Resource::As].map(|kind| getrlimit(kind).current);
-    let limits = [of_machine(), cgroup::memory_limit(Path::new("/"))];
+    let limits = [of_machine(), memory_of_group()];
     limits.into_iter().chain(of_process).flatten().min()
+}
+
+/// The memory limit of this process's control group in bytes, if it has one.
+#[must_use]
+pub fn memory_of_group() -> Option<u64> {
+    cgroup::memory_limit(Path::new("/"))
 }
 
 fn of_machine() -> Option<u64> {

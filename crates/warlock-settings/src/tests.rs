@@ -650,3 +650,17 @@ fn a_unix_socket_has_an_octal_mode_and_a_short_path() {
     assert!(path(107).is_ok());
     assert!(path(108).unwrap_err().to_string().contains("has 108 bytes"));
 }
+
+#[test]
+fn memory_limits_are_compared_with_that_of_the_process() {
+    let excess = |text: &str| {
+        let layers = Layers { file: Some(("w.toml".into(), text.to_owned())), ..Layers::default() };
+        layers.memory_excess(1 << 30, "MemoryMax=").unwrap_or_default()
+    };
+    assert_eq!(excess(""), "");
+    assert_eq!(excess("backend.memory_max = 1073741823"), "");
+    assert!(excess("backend.memory_max = '1gb'").starts_with("backend.memory_max = 1073741824 "));
+    assert!(excess("backend.memory_max = '600mb'\nclient.memory_max = '600mb'").contains("plus"));
+    assert_eq!(excess("backend = { kind = 'disk', memory_max = '9gb' }"), "");
+    assert!(excess("backend = { kind = 'disk', cache_max = '2gb' }").contains("cache_max"));
+}
