@@ -22,4 +22,5 @@ mod stop;
 mod system_calls;
 mod tls;
 mod tools;
+mod units;
 pub(crate) mod upgrade;

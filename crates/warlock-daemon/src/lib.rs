@@ -10,11 +10,13 @@
 //! | `cluster` | bootstrap, join, restore, recover, migrate, and the detection of rival clusters |
 //! | `security` | the audit file, `reset-admin`, and new keys for administrative commands |
 //! | `first_release` | a reader for the data directories of the first release |
+//! | `unit` | the systemd unit of a node: its directory, user, sandbox and volume |
 
 mod cli;
 mod cluster;
 mod daemon;
 mod first_release;
 mod security;
+mod unit;
 
 pub use cli::main;

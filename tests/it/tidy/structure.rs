@@ -22,7 +22,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("paxos", "invariants node leader acceptor replica role wire membership base mutants"),
     ("room", "room status member presence outbox ledger wire event limits"),
-    ("daemon", "cli daemon security cluster first_release"),
+    ("daemon", "cli daemon security cluster first_release unit"),
     ("runtime", "runtime gateway http resp peer tls keyring backend metrics process"),
     ("store", "conformance apply commands"),
     ("keyspace", "features snapshot keyspace"),

@@ -2,47 +2,65 @@
 
 use std::ffi::OsString;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::net::{IpAddr, ToSocketAddrs as _};
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs as _};
 use std::path::Path;
 
 use warlock_runtime::tls::files::Files;
 use warlock_settings::redis::{Includes, advice, is_redis_conf, translate};
-use warlock_settings::{ClusterStart, Layers, Settings};
+use warlock_settings::{ClusterStart, Layers, Problems, Settings};
 use warlock_wal::holds_membership;
 
+use super::stand_in::{self, Purpose};
 use super::{Failure, Flags, complain, print};
 use crate::cluster::bootstrap_policy::check_files;
 use crate::cluster::join_file::is_migrating;
 use crate::first_release::is_first_release;
+use crate::unit::{Unit, sandbox};
 
 /// What Redis loads from its directory when it starts.
 const REDIS_DATA: [&str; 3] = ["dump.rdb", "appendonlydir", "appendonly.aof"];
 
 /// The settings of a node. They must name its cluster, unless its data directory does.
-pub(super) fn read(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
-    layered(file, flags, knows_its_cluster)
+pub(super) fn of_node(layers: &Layers) -> Result<Settings, Failure> {
+    layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))
 }
 
 fn knows_its_cluster(data: &Path) -> bool {
     holds_membership(data) || is_migrating(data)
 }
 
-/// The settings of a command on the data directory of a stopped node. They need not name a cluster.
-pub(super) fn read_offline(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
-    let settings = layered(file, flags, |_| true)?;
-    settings.warnings.iter().for_each(|warning| complain(warning));
-    Ok(settings)
+/// The settings as far as they depend on neither a name server nor the data directory.
+pub(super) fn draft(layers: &Layers) -> Result<Settings, Problems> {
+    without_look_ups(layers).settings_over(|_| true)
 }
 
-fn layered(
+pub(super) fn is_valid_but_for_names(layers: &Layers) -> bool {
+    of_node(&without_look_ups(layers)).is_ok()
+}
+
+/// The same layers, in which each host name stands for a reserved address of its own.
+pub(super) fn without_look_ups(layers: &Layers) -> Layers {
+    let invent = |host: &str| {
+        let bits = crc32c::crc32c(host.as_bytes()) | 0xf000_0000;
+        Ok(vec![Ipv4Addr::from_bits(bits).into()])
+    };
+    Layers { resolver: Some(invent), ..layers.clone() }
+}
+
+/// The settings of a command on the data directory of a stopped node, and their unit. They need not
+/// name a cluster.
+pub(super) fn read_offline(
     file: Option<&Path>,
     flags: Flags,
-    knows_its_cluster: fn(&Path) -> bool,
-) -> Result<Settings, Failure> {
-    layers(file, flags)?.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))
+) -> Result<(Settings, Option<Unit>), Failure> {
+    let mut layers = layers(file, flags)?;
+    let unit = stand_in::find_unit(&mut layers, Purpose::Open)?;
+    let settings = layers.settings_over(|_| true).map_err(|it| Failure::usage(&it))?;
+    settings.warnings.iter().for_each(|warning| complain(warning));
+    Ok((settings, unit))
 }
 
-fn layers(file: Option<&Path>, flags: Flags) -> Result<Layers, Failure> {
+pub(super) fn layers(file: Option<&Path>, flags: Flags) -> Result<Layers, Failure> {
     // Variables that are not Unicode are not Warlock's.
     let unicode = |(name, value): (OsString, OsString)| {
         Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -64,12 +82,7 @@ fn resolve(host: &str) -> io::Result<Vec<IpAddr>> {
 pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
     let layers = layers(Some(file), flags)?;
     let Some((_, text)) = layers.file.as_ref().filter(|(_, text)| is_redis_conf(text)) else {
-        let settings = layers.settings_over(knows_its_cluster).map_err(|it| Failure::usage(&it))?;
-        let files = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
-        let mut text = summary(file, &settings)?;
-        text.extend(files.notices().iter().map(|it| format!("note: {}\n", it.message)));
-        text.extend(files.flaw().map(|it| format!("note: tls.cert_file: {it}\n")));
-        return print(text.as_bytes());
+        return check_settings(file, layers);
     };
     if !layers.flags.is_empty() {
         return Err(Failure::usage("a redis.conf is converted as it is: leave the flags out"));
@@ -83,6 +96,36 @@ pub(super) fn check(file: &Path, flags: Flags) -> Result<(), Failure> {
         let _ = write!(io::stderr(), "{note}{}", notes.collect::<String>());
     }
     Ok(())
+}
+
+fn check_settings(file: &Path, mut layers: Layers) -> Result<(), Failure> {
+    let unit = stand_in::find_unit(&mut layers, Purpose::Check)?;
+    let settings = of_node(&layers)?;
+    let files = Files::open(&settings.tls).map_err(|it| Failure::usage(&it))?;
+    let mut notes = Vec::from_iter(files.notices().into_iter().map(|it| it.message));
+    notes.extend(files.flaw().map(|it| format!("tls.cert_file: {it}")));
+    match &unit {
+        Some(unit) => {
+            notes.extend(sandbox::conflicts(unit, &settings));
+            notes.extend(memory_excess(&layers, unit));
+        }
+        None => notes.extend(memory_excess_here(&layers)),
+    }
+    let mut text = summary(file, &settings)?;
+    text.extend(notes.iter().map(|it| format!("note: {it}\n")));
+    print(text.as_bytes())
+}
+
+/// Names the memory limits that do not fit into `MemoryMax=` of the unit.
+pub(super) fn memory_excess(layers: &Layers, unit: &Unit) -> Option<String> {
+    let source = format!("MemoryMax= of {}", unit.name);
+    without_look_ups(layers).memory_excess(unit.memory_max()?, &source)
+}
+
+/// The same for the control group of this process.
+pub(super) fn memory_excess_here(layers: &Layers) -> Option<String> {
+    let source = "the control group (MemoryMax=, or the limit of a container)";
+    without_look_ups(layers).memory_excess(warlock_settings::memory_of_group()?, source)
 }
 
 /// What to do with a file that stands where `redis-server` takes one.

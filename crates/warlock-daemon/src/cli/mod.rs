@@ -7,7 +7,10 @@ mod config;
 mod dev;
 mod node;
 mod offline;
+mod reload;
 mod spelling;
+mod stand_in;
+mod waiting;
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -20,7 +23,7 @@ use clap::error::{ContextKind, ErrorKind};
 use warlock_errors::DaemonExit;
 use warlock_runtime::gateway::{self, WORKER_FLAG};
 use warlock_runtime::process::watcher::{self, WATCH_FLAG};
-use warlock_runtime::process::{fatal_entry, program};
+use warlock_runtime::process::{fatal_entry, journal, program};
 use warlock_terminal::{manual, wrap};
 
 use self::arguments::{Action, Cli, Flags};
@@ -51,7 +54,7 @@ pub fn main(version: &'static str) -> ExitCode {
     program::restore_name();
     fatal_entry::report_panics();
     let Err(Failure(exit, message)) = run(version) else { return ExitCode::SUCCESS };
-    complain(&message);
+    write_lines(journal::prefix(tracing::Level::ERROR), &message);
     exit.code().into()
 }
 
@@ -156,10 +159,14 @@ fn print(text: &[u8]) -> Result<(), Failure> {
 
 /// Writes each line to standard error, after the name of the program.
 fn complain(message: &str) {
+    write_lines("", message);
+}
+
+fn write_lines(priority: &str, message: &str) {
     let mut stderr = io::stderr().lock();
     for line in message.lines() {
         // Without a standard error, the exit status has to suffice.
-        let _ = writeln!(stderr, "warlockd: {line}");
+        let _ = writeln!(stderr, "{priority}warlockd: {line}");
     }
 }
 

@@ -1,10 +1,15 @@
 //! The dialogs of `log`, `restore`, `recover`, `migrate` and `reset-admin`.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
+use std::path::Path;
+
+use warlock_settings::Settings;
+use warlock_wal::open_backup;
 
 use super::arguments::{
     LogArguments, MigrateArguments, RecoverArguments, ResetAdminArguments, RestoreArguments,
 };
+use super::stand_in::{Purpose, become_user};
 use super::{Cli, Failure, Flags, complain, config, print};
 use crate::cluster::migrate::Migration;
 use crate::cluster::recover::Survey;
@@ -14,9 +19,16 @@ use crate::security;
 /// Explains the pause of a few seconds that follows.
 const LOOKING: &str = "looking for running nodes ...";
 
+/// Reads the settings, and continues as the user of their unit.
+fn open(file: Option<&Path>, flags: Flags) -> Result<Settings, Failure> {
+    let (settings, unit) = config::read_offline(file, flags)?;
+    become_user(unit.as_ref(), &settings.data_dir, Purpose::Open)?;
+    Ok(settings)
+}
+
 pub(super) fn log(arguments: LogArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
     let LogArguments { config, json } = arguments;
-    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let settings = open(config.or(cli.config).as_deref(), flags)?;
     if io::stderr().is_terminal() {
         complain(&format!("reading {} ...", settings.data_dir.display()));
     }
@@ -27,19 +39,24 @@ pub(super) fn log(arguments: LogArguments, cli: Cli, flags: Flags) -> Result<(),
 
 pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
     let RestoreArguments { file, config, copy, force } = arguments;
-    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let (settings, unit) = config::read_offline(config.or(cli.config).as_deref(), flags)?;
     if file.extension().is_some_and(|it| it == "unconfirmed") {
         complain("no master confirmed this backup: it may lack acknowledged writes");
     }
     if !force && file.is_file() {
         complain(LOOKING);
     }
-    print(restore::restore(&settings, &file, copy, force)?.as_bytes())
+    // Only root may be able to read it.
+    let input = open_backup(&file, tempfile::tempfile);
+    if input.is_ok() {
+        become_user(unit.as_ref(), &settings.data_dir, Purpose::Fill)?;
+    }
+    print(restore::restore(&settings, (&file, input), copy, force)?.as_bytes())
 }
 
 pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
     let RecoverArguments { config, before, yes, force, beside } = arguments;
-    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let settings = open(config.or(cli.config).as_deref(), flags)?;
     complain(LOOKING);
     let mut survey = Survey::take(&settings, before, yes)?;
     let _ = write!(io::stderr(), "{survey}");
@@ -70,7 +87,7 @@ pub(super) fn migrate(
     let MigrateArguments { config, yes, join, force } = arguments;
     // As a setting, the address is validated like any other.
     flags.extend(join.iter().map(|address| ("cluster.join".to_owned(), address.clone())));
-    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let settings = open(config.or(cli.config).as_deref(), flags)?;
     let migration = Migration::open(&settings)?;
     if let Some(address) = join.or(cli.join).filter(|_| yes) {
         if let Some(position) = migration.position(&complain) {
@@ -99,7 +116,7 @@ pub(super) fn reset_admin(
     flags: Flags,
 ) -> Result<(), Failure> {
     let ResetAdminArguments { config, user } = arguments;
-    let settings = config::read_offline(config.or(cli.config).as_deref(), flags)?;
+    let settings = open(config.or(cli.config).as_deref(), flags)?;
     let (directory, address) = (&settings.data_dir, &settings.client.advertise);
     complain(&format!("asking the node of {} ...", directory.display()));
     let password = security::reset_admin::request(directory, &user)?;

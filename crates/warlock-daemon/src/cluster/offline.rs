@@ -92,8 +92,7 @@ pub(super) fn next_steps(settings: &Settings, node: NodeId) -> String {
     let (address, name) = (&settings.peer.advertise, &settings.cluster.name);
     let mut text = format!(
         "{node} is a new cluster of one node, named {name:?}. Its data is in {}.\nThe node must \
-         run with this data_dir. The unit warlock@NAME uses /var/lib/warlock-NAME: for that, \
-         repeat this command with --data_dir.\nStart it before any other node; its settings may \
+         run with this data_dir.\nStart it before any other node; its settings may \
          stay as they are.\nThen have the others join, each with an EMPTY data directory:\n  \
          warlockd --config FILE --join {address}\n",
         settings.data_dir.display()

@@ -1,6 +1,8 @@
 //! `warlockd restore`: starts a new cluster from a backup.
 
 use std::error::Error;
+use std::fs::File;
+use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
@@ -12,9 +14,7 @@ use warlock_runtime::process::clock;
 use warlock_runtime::runtime::local_identity;
 use warlock_settings::{BackendKind, Durability, Settings};
 use warlock_store::RestoreError;
-use warlock_wal::{
-    AnchoredPath, Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader, open_backup,
-};
+use warlock_wal::{AnchoredPath, Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader};
 
 use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
@@ -64,7 +64,7 @@ pub(crate) enum Refusal {
 /// steps. A copy runs beside the original cluster. If `forced`, running nodes are not looked for.
 pub(crate) fn restore(
     settings: &Settings,
-    file: &Path,
+    (file, input): (&Path, io::Result<File>),
     is_copy: bool,
     forced: bool,
 ) -> Result<String, OfflineError<Refusal>> {
@@ -73,7 +73,7 @@ pub(crate) fn restore(
     }
     let has_redis = settings.backend.kind == BackendKind::Redis;
     // The backup is verified before the directory is touched.
-    let (backup, reader) = verify(file, has_redis)
+    let (backup, reader) = verify(input, has_redis)
         .map_err(|error| OfflineError::Refused(Refusal::Backup(file.to_owned(), error)))?;
     let options = directory::recovery_options(settings).in_directory(settings)?;
     let address = &settings.peer.advertise;
@@ -139,10 +139,10 @@ fn way_in(settings: &Settings) -> String {
 }
 
 fn verify(
-    file: &Path,
+    input: io::Result<File>,
     has_redis: bool,
 ) -> Result<(Backup, SnapshotReader<FsFile>), Box<dyn Error>> {
-    let file = open_backup(file, tempfile::tempfile)?;
+    let file = input?;
     let backup = Backup::read(FsFile::from(file.try_clone()?))?;
     if has_redis != backup.contents.keys.is_none() {
         return Err(RestoreError::OtherKind.into());

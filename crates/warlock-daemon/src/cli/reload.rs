@@ -1,0 +1,57 @@
+//! Answers SIGHUP, which `systemctl reload` sends.
+//!
+//! Certificates and the audit file need no signal: a node reads the former every second, and opens
+//! the latter for each write.
+
+use std::io;
+
+use tokio::signal::unix::{SignalKind, signal};
+use warlock_runtime::process::log;
+use warlock_settings::{Layers, LogLevel, Problems};
+
+use super::config;
+
+/// The only key that a reload applies.
+const LEVEL: &str = "log.level";
+
+/// Starts the thread that compares the settings file with `started` after each SIGHUP.
+pub(super) fn on_hangup(started: Layers) -> io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build()?;
+    let mut hangups = runtime.block_on(async { signal(SignalKind::hangup()) })?;
+    let (started, mut level) = (config::without_look_ups(&started), log::level());
+    let serve = move || {
+        while runtime.block_on(hangups.recv()).is_some() {
+            match read_again(&started) {
+                Ok((wanted, changed)) => {
+                    // Otherwise a level from CONFIG SET stays.
+                    if std::mem::replace(&mut level, wanted) != wanted {
+                        log::set_level(wanted);
+                    }
+                    report(changed);
+                }
+                Err(problems) => tracing::error!(
+                    "the settings were not reloaded, and the next start will fail: {}",
+                    problems.to_string().replace('\n', "; ")
+                ),
+            }
+        }
+    };
+    std::thread::Builder::new().name("reload".to_owned()).spawn(serve).map(drop)
+}
+
+/// The level that the settings have now, and the keys that have changed.
+fn read_again(started: &Layers) -> Result<(LogLevel, Vec<&'static str>), Problems> {
+    let mut current = started.clone();
+    if let Some((file, _)) = &started.file {
+        current.read_file(file)?;
+    }
+    Ok((config::draft(&current)?.log.level, current.differences(started)))
+}
+
+fn report(mut changed: Vec<&str>) {
+    changed.retain(|key| *key != LEVEL);
+    tracing::info!("reloaded: {LEVEL}, the certificates and audit.file follow their files");
+    if !changed.is_empty() {
+        tracing::warn!("these changed settings need a restart: {}", changed.join(", "));
+    }
+}
