@@ -7,6 +7,7 @@
 //! - `commands`: one function for each subcommand.
 //! - `import`: copies data from Redis or etcd.
 //! - `cluster`: queries the nodes, finds the master, and judges the cluster's health.
+//! - `machine`: the settings, unit and stored credentials of the node on this machine.
 //! - `output`: results, progress and failures, as text or JSON.
 //! - `cli`: the command line, and the manual pages and completions that are generated from it.
 
@@ -14,6 +15,7 @@ mod cli;
 mod cluster;
 mod commands;
 mod import;
+mod machine;
 mod output;
 
 use std::process::ExitCode;
@@ -24,7 +26,7 @@ use crate::output::Output;
 #[must_use]
 pub fn main() -> ExitCode {
     let words = Vec::from_iter(std::env::args_os());
-    let arguments = match cli::parse(&words) {
+    let mut arguments = match cli::parse(&words) {
         Ok(arguments) => arguments,
         Err(error) => match output::usage_failure(&error) {
             Some(failure) if words.iter().any(|word| word == "--json") => {
@@ -38,5 +40,5 @@ pub fn main() -> ExitCode {
         .enable_all()
         .build()
         .expect("the system lets a process wait for sockets");
-    runtime.block_on(commands::run(&arguments, &output)).unwrap_or_else(|it| output.fail(&it))
+    runtime.block_on(commands::run(&mut arguments, &output)).unwrap_or_else(|it| output.fail(&it))
 }

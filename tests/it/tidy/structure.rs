@@ -8,7 +8,7 @@ use super::{Findings, SourceFile, files};
 /// The top-level modules of each layered crate, highest first. A module may import only the modules
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
-    ("admin", "commands import cluster output cli manual"),
+    ("admin", "commands import cluster machine output cli manual"),
     ("bridge", "listener auth link problem budget limits fuzzing"),
     ("etcd", "server services watches commands seats host status limits"),
     (

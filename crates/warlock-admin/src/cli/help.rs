@@ -4,6 +4,7 @@ use warlock_errors::AdminExit;
 
 pub(super) const MAIN: &str = "\
 Examples:
+  sudo warlock-admin init                       found a secured cluster on this machine
   warlock-admin status                          show the cluster, asking the local node
   warlock-admin --addr 10.0.0.2:6379 status     ask another node
   warlock-admin -h 10.0.0.2 -p 6379 status      the same, with the flags of redis-cli

@@ -9,6 +9,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 use warlock_client::internal::Address;
 
+use super::enrol::{Join, Target};
 use super::{Action, Arguments, values};
 
 /// Parses a command line, which starts with the name of the program. As in clap, a request for help
@@ -27,6 +28,9 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
         let message = "name the node either with --addr, or with -h and -p, or with -s";
         return Err(command.error(ErrorKind::ArgumentConflict, message));
     }
+    arguments.names_node = has_addr || has_host || arguments.socket.is_some();
+    arguments.is_addr_default =
+        !arguments.names_node && matches.value_source("addr") == Some(ValueSource::DefaultValue);
     if let Some(path) = &arguments.socket {
         arguments.addr = vec![Path::new(".").join(path).display().to_string()];
     }
@@ -41,9 +45,18 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
     })?;
     arguments.addr = arguments.urls.iter().map(|url| url.node.clone()).collect();
     // `join` asks the node behind a URL for its peer address.
-    let keeps_url = matches!(arguments.action, Action::Join { .. });
-    if let Action::Join { member: text, .. } | Action::Readdress { peer: text, .. } =
+    let keeps_url = matches!(arguments.action, Action::Join(_));
+    let mut has_token = false;
+    if let Action::Join(join) = &arguments.action {
+        has_token = !matches!(join.target(), Target::Member(_));
+        if !has_token && (join.place.advertise.is_some() || join.place.data_dir.is_some()) {
+            let message = "--advertise and --data-dir need a token, and this is not one";
+            return Err(command.error(ErrorKind::ArgumentConflict, message));
+        }
+    }
+    if let Action::Join(Join { target: Some(text), .. }) | Action::Readdress { peer: text, .. } =
         &mut arguments.action
+        && !has_token
     {
         let peer = values::peer_address(text).map_err(|mistake| {
             command.error(ErrorKind::ValueValidation, format!("invalid peer address: {mistake}"))

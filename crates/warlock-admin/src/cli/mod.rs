@@ -1,6 +1,7 @@
 //! The command line. The doc comments of the arguments are their `--help`.
 
 pub(crate) mod app;
+pub(crate) mod enrol;
 pub(crate) mod export;
 mod help;
 mod host;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use clap::{Arg, ArgAction, Args, Parser, Subcommand};
 use clap_complete::Shell;
+use warlock_client::Credentials;
 use warlock_client::internal::Address;
 
 use self::help::with_exits;
@@ -50,6 +52,14 @@ pub(crate) struct Arguments {
     #[arg(skip)]
     pub(crate) urls: Vec<Address>,
 
+    /// Whether a flag names the node.
+    #[arg(skip)]
+    pub(crate) names_node: bool,
+
+    /// Whether neither a flag nor `WARLOCK_ADDR` names the node.
+    #[arg(skip)]
+    pub(crate) is_addr_default: bool,
+
     /// Host of a node, as for redis-cli, in place of --addr. The default is 127.0.0.1.
     #[arg(short, long, global = true, value_parser = values::host)]
     host: Option<String>,
@@ -68,8 +78,8 @@ pub(crate) struct Arguments {
 
     /// Time limit for the whole command, such as 500ms, 5s or 2m. For import, the longest wait for
     /// a side that does not respond. For lock, --wait limits the time in the queue. The default is
-    /// 10m for join, reset and backup; 30s for other changes, wait-ready and import; else 5s. A
-    /// watch that has begun has no limit by default.
+    /// 10m for init, join, reset and backup; 30s for other changes, wait-ready and import; else 5s.
+    /// A watch that has begun has no limit by default.
     #[arg(long, global = true, value_name = "TIME", value_parser = values::duration)]
     pub(crate) timeout: Option<Duration>,
 
@@ -98,6 +108,27 @@ pub(crate) struct LoginFlags {
     /// The private key of --tls-cert, as PEM.
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) tls_key: Option<PathBuf>,
+
+    #[arg(skip)]
+    pub(crate) stored: Stored,
+}
+
+/// The part that the credentials of `init` or `join TOKEN` have in a command.
+#[derive(Debug, Default)]
+pub(crate) enum Stored {
+    #[default]
+    Unused,
+    /// The machine has some, and this user cannot read them.
+    OnlyForRoot,
+    Used(Credentials),
+}
+
+impl LoginFlags {
+    /// Whether a flag or its variable says how to log in.
+    pub(crate) fn is_given(&self) -> bool {
+        let has_file = self.credentials.as_ref().is_some_and(|it| !it.is_empty());
+        has_file || self.tls_ca.is_some() || self.tls_cert.is_some()
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -150,20 +181,26 @@ pub(crate) enum Action {
     },
     /// Show the digest of the node's state, and its slot.
     Digest,
-    /// Add the node to a cluster.
+    /// Found a secured cluster on this machine, and print the command for the other machines.
     ///
-    /// The node at --addr must run with an empty data directory and cluster.start = "join". It
-    /// copies the data first, and becomes a voter when it has caught up. A protected or secured
-    /// cluster wants a token from `token create` in the node's cluster.token_file.
-    Join {
-        /// Peer address of any member, such as node1:7379. Or its client address as a URL, such as
-        /// redis://node1:6379, where it is asked for its peer address.
-        #[arg(value_name = "HOST:PORT")]
-        member: String,
-        /// Join without a vote. An observer replicates the data and serves clients like a follower.
-        #[arg(long)]
-        observer: bool,
-    },
+    /// Run it as root. It writes /etc/warlock/warlock.toml, enables and starts warlockd.service,
+    /// and returns when the node serves. The cluster requires TLS and a login, and root on this
+    /// machine is an administrator.
+    ///
+    /// It never replaces data or edited settings. On a member it founds nothing: it starts the
+    /// node, repairs the login of root, and prints a new token.
+    #[command(after_help = enrol::INIT)]
+    Init(enrol::Init),
+    /// Add this machine, or a running node, to a cluster.
+    ///
+    /// With a token, run it as root. It sets up this machine as `init` does, and returns when the
+    /// node votes. It is safe to repeat.
+    ///
+    /// With an address, the node at --addr must run with an empty data directory and cluster.start
+    /// = "join". It copies the data first, and becomes a voter when it has caught up. A protected
+    /// or secured cluster wants a token from `token create` in the node's cluster.token_file.
+    #[command(after_help = enrol::JOIN)]
+    Join(enrol::Join),
     /// Create, list or revoke the tokens with which new nodes join.
     #[command(subcommand)]
     Token(TokenAction),
@@ -360,6 +397,9 @@ pub(crate) enum TokenAction {
     ///
     /// Put it into the file that cluster.token_file names on the new node. It is shown only once,
     /// because the cluster keeps only its hash. The cluster needs a CA: see `secure init`.
+    ///
+    /// Under sudo on a machine that `init` or `join` has set up, the token is also one for `sudo
+    /// warlock-admin join TOKEN`.
     Create {
         /// How long the token is valid, such as 10m or 24h. The limit is 365d.
         #[arg(long, value_name = "TIME", default_value = "1h", value_parser = values::duration)]
@@ -501,7 +541,8 @@ impl Arguments {
     pub(crate) fn timeout(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(match self.action {
             // These may have to copy all data.
-            Action::Join { .. } | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
+            Action::Join(_) | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
+            Action::Init(_) => 600,
             Action::WaitReady
             | Action::App(_)
             | Action::Import(_)

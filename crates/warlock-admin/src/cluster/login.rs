@@ -8,7 +8,7 @@ use warlock_client::internal::Login;
 use warlock_client::{Credentials, CredentialsError};
 use warlock_errors::ErrorCode;
 
-use crate::cli::{Arguments, LoginFlags};
+use crate::cli::{Arguments, LoginFlags, Stored};
 use crate::output::failure::Failure;
 
 /// The login for every connection to the cluster. The address comes first, then the credentials
@@ -41,8 +41,26 @@ pub(crate) fn explain_refusal(failure: Failure, login: &Login) -> Failure {
     failure
 }
 
+/// Says what to do about a refusal on a machine that has stored credentials.
+pub(crate) fn explain_stored(failure: Failure, stored: &Stored) -> Failure {
+    match stored {
+        Stored::OnlyForRoot if failure.is_denied() => failure.advise(
+            "Run the command with sudo: root has a login for the cluster of this machine. Or pass \
+             --credentials.",
+        ),
+        Stored::Used(_) if failure.code == ErrorCode::WrongPass => failure.advise(
+            "The cluster does not know the stored login of root. If this machine is a member, \
+             `sudo warlock-admin init` renews it.",
+        ),
+        Stored::Unused | Stored::OnlyForRoot | Stored::Used(_) => failure,
+    }
+}
+
 /// The credentials file, with what the `--tls` flags replace in it.
 pub(crate) fn credentials(flags: &LoginFlags) -> Result<Credentials, Failure> {
+    if let Stored::Used(credentials) = &flags.stored {
+        return Ok(credentials.clone());
+    }
     // An empty variable is one that is not set.
     let file = flags.credentials.as_ref().filter(|path| !path.is_empty());
     let credentials = file.map(Credentials::read).transpose().map_err(unusable)?;

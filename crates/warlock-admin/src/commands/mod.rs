@@ -3,6 +3,7 @@
 mod app;
 mod backup;
 mod catch_up;
+mod enrol;
 mod lease;
 mod locks;
 mod membership;
@@ -30,14 +31,16 @@ use warlock_terminal::manual::{completions, write_pages};
 
 use self::backup::Order;
 use self::membership::Change;
+use crate::cli::enrol::Join;
 use crate::cli::export::Export;
 use crate::cli::security::{CertAction, SecureAction};
 use crate::cli::{Action, Arguments, Consent, LockAction, UpgradeAction};
 use crate::cluster::addresses::require_one_cluster;
-use crate::cluster::login::{explain_refusal, login};
+use crate::cluster::login::{explain_refusal, explain_stored, login};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::explain;
 use crate::import::import;
+use crate::machine::root_user;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -45,9 +48,16 @@ use crate::output::failure::Failure;
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_millis(500);
 
 /// Runs the subcommand, and returns the exit status.
-pub(crate) async fn run(arguments: &Arguments, output: &Output) -> Result<ExitCode, Failure> {
+pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<ExitCode, Failure> {
+    if let Some(code) = enrol::run(arguments, output).await? {
+        return Ok(code);
+    }
+    if uses_cluster(&arguments.action) {
+        root_user::apply(arguments);
+    }
     let login = if uses_cluster(&arguments.action) { login(arguments)? } else { Login::default() };
-    run_as(arguments, &login, output).await.map_err(|failure| explain_refusal(failure, &login))
+    let outcome = run_as(arguments, &login, output).await;
+    outcome.map_err(|it| explain_stored(explain_refusal(it, &login), &arguments.login.stored))
 }
 
 async fn run_as(
@@ -130,11 +140,15 @@ async fn dispatch(
         Action::Cert(action) => security::cert(action, arguments, &operator, output).await?,
         Action::User(action) => security::user(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
-        Action::Join { member, observer } => {
+        Action::Init(_) => unreachable!("it needs no client, and has run"),
+        Action::Join(Join { target, observer, .. }) => {
+            let member = target.as_deref().unwrap_or_default();
             let member = catch_up::peer_of(member, login, arguments.timeout()).await?;
             catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
         }
-        Action::Token(action) => token::run(action, &client, output).await?,
+        Action::Token(action) => {
+            token::run(action, &arguments.login.stored, &client, output).await?
+        }
         Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave().await?,

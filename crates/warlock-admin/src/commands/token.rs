@@ -1,21 +1,26 @@
 //! `token`: creates, lists and revokes the tokens with which new nodes join.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use warlock_client::Client;
 
-use crate::cli::TokenAction;
+use super::enrol::Invitation;
+use crate::cli::{Stored, TokenAction};
 use crate::cluster::query::{parse, warlock};
+use crate::machine::Machine;
+use crate::machine::settings::{Found, SharedSettings};
 use crate::output::failure::Failure;
 use crate::output::{Output, counted, render};
 
 /// A new token. Its JSON form is a public interface.
 #[derive(Debug, Deserialize, Serialize)]
-struct Created {
-    id: String,
-    token: String,
-    ttl_seconds: u64,
-    uses: u64,
+pub(super) struct Created {
+    pub(super) id: String,
+    pub(super) token: String,
+    pub(super) ttl_seconds: u64,
+    pub(super) uses: u64,
 }
 
 /// All tokens. Its JSON form is a public interface.
@@ -38,19 +43,27 @@ struct Token {
 
 pub(super) async fn run(
     action: &TokenAction,
+    stored: &Stored,
     client: &Client,
     output: &Output,
 ) -> Result<(), Failure> {
     let command = warlock("TOKEN");
     match action {
         TokenAction::Create { ttl, uses } => {
-            let seconds = ttl.as_millis().div_ceil(1000).to_string();
-            let words = ["CREATE", "TTL", &seconds, "USES", &uses.to_string()];
-            let reply = client.call(&command.args(words)).await?;
-            let created: Created = parse(&reply, "TOKEN")?;
+            let shared = match stored {
+                Stored::Used(_) if let Found::Written(file) = Found::on(&Machine::this())? => {
+                    Some(file.settings.shared)
+                }
+                Stored::Used(_) | Stored::Unused | Stored::OnlyForRoot => None,
+            };
+            let is_for_machines = shared.is_some();
+            let created = create(client, *ttl, *uses, shared).await?;
             // Standard output has only the token, so that it can go straight into a file.
             output.show(&created, &format!("{}\n", created.token));
-            if !output.json {
+            if !output.json && is_for_machines {
+                let advice = "On a new machine, run `sudo warlock-admin join` with this token.";
+                output.remark(&format!("{advice} {}", created.terms()), &json!({}));
+            } else if !output.json {
                 let Created { id, ttl_seconds, uses, .. } = created;
                 let nodes = if uses == 1 { "one node".to_owned() } else { counted(uses, "node") };
                 let advice = format!(
@@ -76,4 +89,35 @@ pub(super) async fn run(
         }
     }
     Ok(())
+}
+
+/// Creates a token. With the `shared` settings of the cluster, it is one for `join TOKEN`.
+pub(super) async fn create(
+    client: &Client,
+    ttl: Duration,
+    uses: u16,
+    shared: Option<SharedSettings>,
+) -> Result<Created, Failure> {
+    let seconds = ttl.as_millis().div_ceil(1000).to_string();
+    let words = ["CREATE", "TTL", &seconds, "USES", &uses.to_string()];
+    let mut created: Created = parse(&client.call(&warlock("TOKEN").args(words)).await?, "TOKEN")?;
+    if let Some(shared) = shared {
+        created.token = Invitation::new(created.token, shared, client).await?.expose();
+    }
+    Ok(created)
+}
+
+impl Created {
+    /// What a token for `join TOKEN` allows.
+    pub(super) fn terms(&self) -> String {
+        let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
+        let unit = units.into_iter().find(|(length, _)| self.ttl_seconds.is_multiple_of(*length));
+        let (length, unit) = unit.unwrap_or((1, "second"));
+        format!(
+            "The token admits {} and expires in {}. Keep it secret: root on a machine that joins \
+             becomes an administrator.",
+            counted(self.uses, "machine"),
+            counted(self.ttl_seconds / length, unit)
+        )
+    }
 }

@@ -1,6 +1,9 @@
 //! Joins an existing cluster, as the settings or `warlock-admin join` request.
 
-use std::collections::BTreeSet;
+mod admission;
+
+use std::cell::RefCell;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -46,6 +49,8 @@ pub(crate) struct Joiner {
     /// The member's address from the settings, and whether to join as an observer. A refusal of
     /// this request stops the node.
     pub(super) by_settings: Option<(String, bool)>,
+    /// The peer addresses of the other members that the data directory or a reply has named.
+    known: RefCell<VecDeque<String>>,
 }
 
 impl Joiner {
@@ -57,7 +62,9 @@ impl Joiner {
         let local = local_identity(settings, identity.lock().incarnation());
         let address = settings.peer.advertise.clone();
         let token_file = settings.cluster.token_file.clone();
-        let mut joiner = Self { local, identity, address, token_file, by_settings: None };
+        let (by_settings, known) = (None, RefCell::default());
+        let mut joiner = Self { local, identity, address, token_file, by_settings, known };
+        joiner.learn(membership);
         joiner.begin(settings, membership);
         joiner
     }
@@ -91,6 +98,9 @@ impl Joiner {
         keeper: Rc<PolicyKeeper>,
         mut operators: UnboundedReceiver<(String, bool)>,
     ) {
+        if let Some(members) = admission::members() {
+            return admission::seek(&self, &keeper, &members).await;
+        }
         let router = keeper.router();
         let mut is_by_settings = self.by_settings.is_some();
         let mut order = match self.by_settings.take() {
@@ -204,7 +214,7 @@ impl Joiner {
                 }
                 Ok((JoinReply::Refused(reason), _)) => return Err(AdmissionError::Refused(reason)),
                 Err(why) => {
-                    address.clone_into(&mut target);
+                    target = self.next_target(&target, address);
                     why
                 }
             };
@@ -219,6 +229,21 @@ impl Joiner {
             }
             tokio::time::sleep(PAUSE).await;
         }
+    }
+
+    /// Whom to ask after `failed`. The member at `named` may have left since the admission.
+    fn next_target(&self, failed: &str, named: &str) -> String {
+        let mut known = self.known.borrow_mut();
+        if failed != named || known.is_empty() {
+            return named.to_owned();
+        }
+        known.rotate_left(1);
+        known[0].clone()
+    }
+
+    fn learn(&self, membership: &Membership) {
+        let others = membership.members().iter().filter(|it| it.address != self.address);
+        self.known.replace(others.map(|it| it.address.clone()).collect());
     }
 
     /// Durably records that this node belongs to a cluster, as `node`.
@@ -261,6 +286,7 @@ impl Joiner {
         let LocalIdentity { node: requested, incarnation, .. } = self.local;
         let Some((node, key)) = membership.node_of(incarnation).zip(key) else { return Ok(()) };
         self.record(keeper, node, key)?;
+        self.learn(membership);
         let router = keeper.router();
         if node != requested {
             // The roles were created with the requested id.

@@ -1,16 +1,17 @@
-//! What `warlockd migrate --join` leaves for the next start: the address to join, and a placeholder
-//! for the identity.
+//! What `warlockd migrate --join` and `warlock-admin join TOKEN` leave for the next start: the
+//! address to join and, after a migration, a placeholder for the identity.
 
 use std::fs;
 use std::io::{self};
 use std::path::Path;
 
+use warlock_runtime::process::files::{PRIVATE, replace};
 use warlock_settings::{ClusterStart, Settings};
 use warlock_wal::IDENTITY_FILE;
 
 use crate::first_release;
 
-/// Holds the peer address of the migrated node until this node has joined its cluster.
+/// Holds the peer address of a member until this node has joined its cluster.
 pub(super) const JOIN_FILE: &str = "join";
 
 /// Stands in for the identity until the node starts. Without one, the first release would take the
@@ -25,7 +26,12 @@ pub(crate) fn remove_placeholder(directory: &Path) -> io::Result<()> {
     if is_placeholder { fs::remove_file(path) } else { Ok(()) }
 }
 
-/// The address that `warlockd migrate --join` recorded in `directory`.
+/// Has the next start ask the member at `address` for this node's seat.
+pub(super) fn write_join_file(directory: &Path, address: &str) -> io::Result<()> {
+    replace(&directory.join(JOIN_FILE), address.as_bytes(), PRIVATE)
+}
+
+/// The address to join that is recorded in `directory`.
 pub(super) fn join_address(directory: &Path) -> Option<String> {
     Some(fs::read_to_string(directory.join(JOIN_FILE)).ok()?.trim().to_owned())
 }

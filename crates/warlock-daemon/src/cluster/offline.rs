@@ -12,7 +12,7 @@ use warlock_runtime::peer::{self, Callers, Chains, Credentials};
 use warlock_runtime::process::clock;
 use warlock_runtime::tls::Current;
 use warlock_runtime::tls::files::FileError;
-use warlock_settings::Settings;
+use warlock_settings::{ClusterStart, Settings};
 use warlock_wal::{AnchoredPath, Claim, ClusterKey, Rivals};
 
 use super::directory::DirectoryError;
@@ -97,6 +97,11 @@ pub(super) fn next_steps(settings: &Settings, node: NodeId) -> String {
          warlockd --config FILE --join {address}\n",
         settings.data_dir.display()
     );
+    if matches!(settings.cluster.start, ClusterStart::Join { address: None, .. }) {
+        text += "or, if `warlock-admin init` or `join` has set up this machine, run `sudo \
+                 warlock-admin init` here. It starts the node, and prints the command for the \
+                 others.\n";
+    }
     if !settings.cluster.initial_members.is_empty() {
         text += &format!(
             "or with cluster.start = \"join\" and cluster.join = {address:?} instead of \

@@ -4,6 +4,9 @@
 //! time before which certificates of that name become void. The
 //! running node proposes it, and removes the file when the log has applied it. The command holds a
 //! lock on the file, so a request whose password was lost with its command has no effect.
+//!
+//! `warlock-admin init` and `join` store the password first. Their request therefore has another
+//! name and no lock, and waits for as long as the node needs.
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
@@ -21,6 +24,8 @@ use super::secrets::random;
 
 /// The name of the request in the data directory.
 const FILE: &str = "reset-admin";
+/// The name of the request of `warlock-admin`.
+const ENROL_FILE: &str = "enrol-admin";
 const REQUEST_LENGTH_MAX: u64 = 1024;
 const NAME_LENGTH_MAX: usize = 128;
 
@@ -81,30 +86,40 @@ fn place(directory: &Path, content: &str) -> io::Result<File> {
 
 /// The content of a request whose command is still waiting.
 fn read_if_locked(path: &Path) -> Option<String> {
-    let (file, mut content) = (File::open(path).ok()?, String::new());
+    let file = File::open(path).ok()?;
     matches!(file.try_lock_shared(), Err(fs::TryLockError::WouldBlock)).then_some(())?;
+    read(file)
+}
+
+fn read(file: File) -> Option<String> {
+    let mut content = String::new();
     file.take(REQUEST_LENGTH_MAX).read_to_string(&mut content).ok().map(|_| content)
 }
 
 /// The node's side.
 #[derive(Debug)]
 pub(super) struct Requests {
-    path: AnchoredPath,
+    directory: AnchoredPath,
     proposed: Option<Instant>,
 }
 
 impl Requests {
     pub(super) fn new(directory: &AnchoredPath) -> Self {
-        Self { path: directory.join(FILE), proposed: None }
+        Self { directory: directory.clone(), proposed: None }
     }
 
     /// Proposes the request, if there is one, or confirms it.
     pub(super) fn serve(&mut self, shared: &Shared) {
-        let Some(request) = read_if_locked(&self.path) else { return };
-        let Some(act) = act(&request, &shared.store.access().users) else { return };
+        let (reset, enrol) = (self.directory.join(FILE), self.directory.join(ENROL_FILE));
+        let (path, command, request) = match read_if_locked(&reset) {
+            Some(request) => (reset, "warlockd reset-admin", Some(request)),
+            None => (enrol.clone(), "root of a member", File::open(&enrol).ok().and_then(read)),
+        };
+        let act = request.and_then(|it| act(command, &it, &shared.store.access().users));
+        let Some(act) = act else { return };
         if shared.store.audit(0, RECORDS_SEARCHED).iter().any(|it| it.text == act.text) {
             tracing::warn!("{}", act.text);
-            let _ = fs::remove_file(&self.path);
+            let _ = fs::remove_file(&path);
             self.proposed = None;
         } else if self.proposed.is_none_or(|it| it.elapsed() > REPETITION) {
             shared.propose(act);
@@ -113,7 +128,7 @@ impl Requests {
     }
 }
 
-fn act(request: &str, users: &Users) -> Option<Act> {
+fn act(command: &str, request: &str, users: &Users) -> Option<Act> {
     let mut words = request.split(' ');
     let (name, hash) = words.next().zip(words.next())?;
     // The command of release 0.2.0 names no time.
@@ -122,7 +137,7 @@ fn act(request: &str, users: &Users) -> Option<Act> {
     let reset = UsersChange::Set { name: name.to_owned(), rules: vec![b"reset".to_vec()] };
     let changes = [reset, UsersChange::admin(name.to_owned(), hash)].into_iter().chain(revocation);
     let changes = changes.map(Change::Users).collect();
-    Some(Act::of_node(format!("warlockd reset-admin: user {name}, request {id}"), changes))
+    Some(Act::of_node(format!("{command}: user {name}, request {id}"), changes))
 }
 
 #[cfg(test)]

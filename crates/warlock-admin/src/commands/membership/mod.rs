@@ -16,6 +16,7 @@ use crate::cli::Consent;
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, parse, warlock};
 use crate::cluster::survey::{SETTLING_MAX, survey};
+use crate::machine::root_user;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -127,7 +128,38 @@ impl<'a> Change<'a> {
         if is_secured && plan.removes_a_node() {
             self.output.remark(&format!("note: {ROTATE}"), &json!({ "warning": ROTATE }));
         }
+        for node in plan.removed().filter(|_| is_secured && !self.consent.dry_run) {
+            self.delete_root_user(node).await;
+        }
         Ok(())
+    }
+
+    /// Ends the login that `init` or `join TOKEN` gave to root on the machine of a removed node.
+    /// That may be the user of this command, so nothing can follow.
+    async fn delete_root_user(&self, node: u16) {
+        let (client, name) = (self.operator.client(), root_user::name(node));
+        let acl = |subcommand| Command::new("ACL").arg(subcommand).arg(&name);
+        if !matches!(client.call(&acl("GETUSER")).await, Ok(Value::Array(_) | Value::Map(_))) {
+            return;
+        }
+        let mut deleted = client.call(&acl("DELUSER")).await.map_err(Failure::from);
+        // The node that was asked may be the one that stops. A user that is gone is refused.
+        if deleted.as_ref().is_err_and(|it| it.code == ErrorCode::Unknown) {
+            deleted = client.call(&acl("DELUSER")).await.map_err(Failure::from);
+        }
+        let text = match deleted {
+            Err(failure) if failure.code != ErrorCode::WrongPass => format!(
+                "root on the machine of n{node} is still an administrator ({}). Run `warlock-admin \
+                 exec ACL DELUSER {name}` on a member",
+                failure.message
+            ),
+            Ok(_) | Err(_) => format!(
+                "root on the machine of n{node} is no longer an administrator. To add the machine \
+                 again, move its data directory aside, and run `sudo warlock-admin join` there \
+                 with a token from `sudo warlock-admin token create`"
+            ),
+        };
+        self.output.remark(&format!("note: {text}"), &json!({ "note": text }));
     }
 
     /// Whether the members hold the key of a certificate authority. An older node cannot say.

@@ -38,6 +38,13 @@ impl Plan {
         self.after.survives < self.before.survives || self.quorum_at_risk
     }
 
+    /// The nodes that are no members afterwards.
+    pub(super) fn removed(&self) -> impl Iterator<Item = u16> {
+        let Self { before, after, .. } = self;
+        let members = before.voters.iter().chain(&before.observers).copied();
+        members.filter(|it| !after.voters.contains(it) && !after.observers.contains(it))
+    }
+
     pub(super) const fn removes_a_node(&self) -> bool {
         let Self { before, after, .. } = self;
         after.voters.len() + after.observers.len() < before.voters.len() + before.observers.len()

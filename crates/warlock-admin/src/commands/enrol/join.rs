@@ -1,0 +1,177 @@
+//! `join TOKEN`: makes this machine a member of the cluster that the token names.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use warlock_errors::ErrorCode;
+
+use super::draft::{self, Draft, Kind};
+use super::invitation::{Invitation, NEW_TOKEN};
+use super::{Enrolment, member, occupied};
+use crate::cli::enrol::Join;
+use crate::machine::directory::{Content, Member};
+use crate::machine::settings::{NodeSettings, Written};
+use crate::machine::{address, root_user, write_file};
+use crate::output::failure::Failure;
+
+/// Has the node only ask these members for its admission. It prints a line for each answer: a word
+/// for the kind, and the reason.
+const ADMISSION: &str = "_WARLOCK_ADMISSION";
+
+/// Without `--timeout`: how long no member may be reachable, and how long one may put the node off.
+const UNREACHABLE_MAX: Duration = Duration::from_secs(5);
+const WAITING_MAX: Duration = Duration::from_secs(30);
+
+pub(super) async fn join(
+    enrolment: &Enrolment,
+    request: &Join,
+    invitation: &Invitation,
+) -> Result<(), Failure> {
+    let unfinished = Kind::Join.unfinished(&enrolment.machine);
+    let written = enrolment.written(unfinished.as_ref())?;
+    let content = written.as_ref().map(|it| Content::of(&it.settings.data_dir)).transpose()?;
+    let earlier = content.and_then(Content::member);
+    let is_new = earlier.is_none();
+    let (file, member) = match (written, earlier) {
+        (Some(file), Some(member)) => {
+            require_cluster(&file.settings.data_dir, &member, invitation)?;
+            require_same(enrolment, &file.settings, request)?;
+            (file, member)
+        }
+        (written, _) => {
+            let file = choose(enrolment, request, invitation, written, unfinished.as_ref())?;
+            enter(enrolment, file, invitation).await?
+        }
+    };
+    let serving = member::start(enrolment, &file, &member).await?;
+    let (object, text) = member::outcome(enrolment, (&file, &member), serving.as_ref(), is_new);
+    enrolment.output.show(&object, &text);
+    Ok(())
+}
+
+/// The settings of the new node. A machine that joins again keeps its address and its directory
+/// unless flags name others, and its whole file if that was edited.
+fn choose(
+    enrolment: &Enrolment,
+    request: &Join,
+    invitation: &Invitation,
+    written: Option<Written>,
+    unfinished: Option<&Written>,
+) -> Result<Written, Failure> {
+    if let Some(file) = written.as_ref().filter(|it| it.is_edited()) {
+        require_same(enrolment, &file.settings, request)?;
+        enrolment.check_directory(&file.settings.data_dir, false)?;
+        return Ok(file.clone());
+    }
+    let (place, earlier) = (&request.place, written.map(|it| it.settings));
+    let data_dir = place.data_dir.clone().or(earlier.as_ref().map(|it| it.data_dir.clone()));
+    let data_dir = data_dir.unwrap_or_else(|| enrolment.machine.default_data_dir());
+    let ran = enrolment.check_directory(&data_dir, draft::names(unfinished, &data_dir))?;
+    // The cluster assigns another id if this one was ever used.
+    let node = ran.or(earlier.as_ref().map(|it| it.node)).unwrap_or(1);
+    let host = match (&place.advertise, earlier) {
+        (Some(host), _) => address::check(host).map(|()| host.clone())?,
+        (None, Some(it)) if address::check(&it.host).is_ok() => it.host,
+        (None, _) => address::choose(&invitation.members)?,
+    };
+    let (is_observer, shared) = (request.observer, invitation.shared.clone());
+    Ok(NodeSettings { node, data_dir, host, is_observer, shared }.to_file())
+}
+
+/// Gets the admission, and gives the machine its settings.
+async fn enter(
+    enrolment: &Enrolment,
+    file: Written,
+    invitation: &Invitation,
+) -> Result<(Written, Member), Failure> {
+    let (machine, NodeSettings { data_dir, host, .. }) = (&enrolment.machine, &file.settings);
+    let members = invitation.members.join(",");
+    enrolment
+        .step(&format!("asking {members} to admit {host}, with data in {}", data_dir.display()));
+    let mut draft = Draft::begin(enrolment, Kind::Join, &file)?;
+    // An interrupted run may have got that far.
+    if Content::of(data_dir)?.member().is_none() {
+        let token = draft.hand("token", &invitation.join_token)?;
+        draft.start(|node| {
+            _ = node.env(ADMISSION, members).arg("--cluster.token_file").arg(token)
+        })?;
+        await_admission(enrolment, &mut draft).await?;
+    }
+    draft.is_kept = true;
+    let member = Content::of(data_dir)?.member().ok_or_else(|| Failure::unexpected("the join"))?;
+    require_cluster(data_dir, &member, invitation)?;
+    root_user::renew(machine, data_dir, &member)?;
+    let file = match file.is_edited() {
+        true => file,
+        false => {
+            let file = NodeSettings { node: member.node, ..file.settings }.to_file();
+            write_file(&machine.settings_file(), &file.text, 0o644)?;
+            file
+        }
+    };
+    draft.conclude();
+    enrolment.step(&format!("admitted as n{}", member.node));
+    Ok((file, member))
+}
+
+/// A token is bound to the first directory that shows it. So the directory is kept, unless the
+/// token is known to be refused, or to have reached no member.
+async fn await_admission(enrolment: &Enrolment, draft: &mut Draft<'_>) -> Result<(), Failure> {
+    let (mut answered, mut is_heard) = (None, false);
+    draft.is_kept = true;
+    loop {
+        let report = draft.report();
+        let (kind, reason) = report.split_once(' ').unwrap_or((&report, "the node starts"));
+        is_heard |= kind == "waiting";
+        let patience = if is_heard { WAITING_MAX } else { UNREACHABLE_MAX };
+        let since = (!kind.is_empty()).then(|| answered.get_or_insert_with(Instant::now).elapsed());
+        let is_overdue = !enrolment.is_patient && since.is_some_and(|it| it > patience);
+        let failure = match kind {
+            "admitted" => return Ok(()),
+            "refused" => {
+                is_heard = false;
+                refusal(reason)
+            }
+            _ if let Err(failure) = draft.check() => failure,
+            _ if !is_overdue && enrolment.pause(reason).await.is_ok() => continue,
+            "unreachable" => {
+                Failure::new(ErrorCode::CannotConnect, format!("no member admits nodes: {reason}"))
+                    .advise(UNREACHABLE)
+            }
+            _ => Failure::new(ErrorCode::TimedOut, format!("the node is not admitted: {reason}"))
+                .advise("Follow the advice in the message, and run the same command again."),
+        };
+        draft.is_kept = is_heard;
+        return Err(failure);
+    }
+}
+
+const UNREACHABLE: &str = "Check that the member runs, and that port 7379 is open between the \
+                           machines. Then run this command again. --timeout waits longer.";
+
+fn refusal(reason: &str) -> Failure {
+    // The member's own advice is for a node that is set up by hand.
+    let cause = reason.split(": run `warlock-admin token create`").next().unwrap_or(reason);
+    let next = if cause == reason { "Follow the advice in the message." } else { NEW_TOKEN };
+    Failure::new(ErrorCode::NotAdmitted, cause).advise(next)
+}
+
+fn require_cluster(
+    data_dir: &Path,
+    member: &Member,
+    invitation: &Invitation,
+) -> Result<(), Failure> {
+    match member.continues(&invitation.cluster_id) {
+        true => Ok(()),
+        false => Err(occupied(data_dir, "the data of another cluster than that of the token")),
+    }
+}
+
+fn require_same(
+    enrolment: &Enrolment,
+    settings: &NodeSettings,
+    request: &Join,
+) -> Result<(), Failure> {
+    let further = [("--observer", request.observer && !settings.is_observer)];
+    enrolment.require_same(settings, &request.place, &further)
+}

@@ -1,0 +1,210 @@
+//! `init` and `join TOKEN`: set up the node of this machine.
+//!
+//! Both have two phases. A [`draft`] founds the cluster or gets the admission, and ends with the
+//! settings file. Then the [`member`] is started and awaited. A repeated command finds its phase
+//! from the files of the machine.
+
+mod draft;
+mod init;
+mod invitation;
+mod join;
+mod member;
+
+use std::os::fd::OwnedFd;
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use rustix::fs::{FlockOperation, Mode, OFlags};
+use serde_json::json;
+use tokio::time::sleep;
+use warlock_errors::ErrorCode;
+
+pub(super) use self::invitation::Invitation;
+use super::signals::{STOPPING, Signals, ended_by};
+use crate::cli::enrol::{Place, Target};
+use crate::cli::{Action, Arguments};
+use crate::machine::directory::Content;
+use crate::machine::settings::{Found, NodeSettings, Written, check_data_dir};
+use crate::machine::unit::Unit;
+use crate::machine::{Account, Machine, create_directories, not_written};
+use crate::output::failure::Failure;
+use crate::output::{Output, printable};
+
+/// Pause between two looks at a node.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// One run of `init` or `join TOKEN`.
+struct Enrolment {
+    machine: Machine,
+    /// `None` without systemd.
+    unit: Option<Unit>,
+    /// The user of the node, unless that is the one of this process.
+    account: Option<Account>,
+    output: Output,
+    deadline: Instant,
+    /// Whether the user has given the deadline, so that nothing is given up before it.
+    is_patient: bool,
+}
+
+/// Runs the subcommand if it is one of these two.
+pub(super) async fn run(
+    arguments: &Arguments,
+    output: &Output,
+) -> Result<Option<ExitCode>, Failure> {
+    if let Action::Init(request) = &arguments.action {
+        let enrolment = Enrolment::new(arguments, output)?;
+        return enrolment.alone(init::init(&enrolment, request)).await.map(Some);
+    }
+    let Action::Join(request) = &arguments.action else { return Ok(None) };
+    let invitation = match request.target() {
+        Target::Member(_) => return Ok(None),
+        Target::Token(text) => Invitation::parse(text)?,
+        Target::TokenFile(path) => Invitation::read(path)?,
+    };
+    let enrolment = Enrolment::new(arguments, output)?;
+    enrolment.alone(join::join(&enrolment, request, &invitation)).await.map(Some)
+}
+
+impl Enrolment {
+    fn new(arguments: &Arguments, output: &Output) -> Result<Self, Failure> {
+        let machine = Machine::this();
+        let usage =
+            |message, next| Err(Failure::new(ErrorCode::InvalidUsage, message).advise(next));
+        if arguments.names_node {
+            return usage("this command sets up the machine on which it runs", NO_ADDRESS);
+        }
+        if machine.is_real() && !rustix::process::geteuid().is_root() {
+            return usage("only root can set up this machine", "Run the command with sudo.");
+        }
+        let (unit, account) = (Unit::on(&machine)?, machine.node_account());
+        if unit.is_some() && account.is_none() {
+            return usage("the unit's user warlock is missing", "Run `sudo systemd-sysusers`.");
+        }
+        let (deadline, is_patient) =
+            (Instant::now() + arguments.timeout(), arguments.timeout.is_some());
+        Ok(Self { machine, unit, account, output: *output, deadline, is_patient })
+    }
+
+    /// Does the `work` while no other such command runs, or until a signal.
+    async fn alone(
+        &self,
+        work: impl Future<Output = Result<(), Failure>>,
+    ) -> Result<ExitCode, Failure> {
+        let _lock = self.lock().await?;
+        let failed = |error| Failure::new(ErrorCode::SystemResources, format!("{error}"));
+        let mut signals = Signals::catch(&STOPPING).map_err(failed)?;
+        let outcome = tokio::select! {
+            biased;
+            signal = signals.next() => {
+                let text = "interrupted: run the same command again to finish";
+                self.output.remark(text, &json!({ "warning": text }));
+                Ok(ended_by(signal.as_raw()).into())
+            }
+            done = work => done.map(|()| ExitCode::SUCCESS),
+        };
+        self.output.progress_end();
+        outcome
+    }
+
+    /// The node of a draft inherits the lock, because it outlives a command that is killed.
+    async fn lock(&self) -> Result<OwnedFd, Failure> {
+        let path = self.machine.settings_directory();
+        create_directories(&path)?;
+        let lock = rustix::fs::open(&path, OFlags::RDONLY | OFlags::DIRECTORY, Mode::empty());
+        let lock = lock.map_err(|it| not_written(&path, &it))?;
+        while rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
+            self.pause("another init or join runs on this machine").await?;
+        }
+        Ok(lock)
+    }
+
+    /// The settings that one of the commands has written. Fails if the machine is used otherwise.
+    fn written(&self, unfinished: Option<&Written>) -> Result<Option<Written>, Failure> {
+        match Found::on(&self.machine)? {
+            Found::Written(written) => Ok(Some(written)),
+            // The unit may have run with these settings and further flags.
+            Found::Unused => {
+                let data_dir = self.machine.default_data_dir();
+                match Content::of(&data_dir)? {
+                    Content::Member(_) if !draft::names(unfinished, &data_dir) => {
+                        Err(occupied(&data_dir, "the data of a cluster"))
+                    }
+                    _ => Ok(None),
+                }
+            }
+            Found::ByHand => {
+                let file = self.machine.settings_file();
+                let message = format!("{} was edited, and is not replaced", file.display());
+                Err(Failure::new(ErrorCode::FileExists, message).advise(
+                    "Move that file aside and run this command again, or go on by hand as \
+                     docs/operating/install.md describes.",
+                ))
+            }
+        }
+    }
+
+    /// Checks the data directory of a draft, and returns the id of a node that has run in it.
+    fn check_directory(&self, data_dir: &Path, is_resumed: bool) -> Result<Option<u16>, Failure> {
+        if self.unit.is_some() {
+            check_data_dir(data_dir)?;
+        }
+        match Content::of(data_dir)? {
+            Content::Nothing => Ok(None),
+            Content::Unjoined(node) => Ok(Some(node)),
+            Content::Member(member) if is_resumed => Ok(Some(member.node)),
+            Content::Member(_) => Err(occupied(data_dir, "the data of a cluster")),
+            Content::Other(name) => Err(occupied(data_dir, &format!("the file {name:?}"))),
+        }
+    }
+
+    /// Fails if a flag asks for something else than the `settings` that stay.
+    fn require_same(
+        &self,
+        settings: &NodeSettings,
+        place: &Place,
+        further: &[(&str, bool)],
+    ) -> Result<(), Failure> {
+        let differences = [
+            ("--advertise", place.advertise.as_ref().is_some_and(|it| *it != settings.host)),
+            ("--data-dir", place.data_dir.as_ref().is_some_and(|it| *it != settings.data_dir)),
+        ];
+        let Some((flag, _)) = differences.iter().chain(further).find(|it| it.1) else {
+            return Ok(());
+        };
+        let file = self.machine.settings_file();
+        let message =
+            format!("{flag} differs from how this machine is set up in {}", file.display());
+        Err(Failure::new(ErrorCode::InvalidUsage, message)
+            .advise("Leave the flag out. To change the node, edit its settings and restart it."))
+    }
+
+    /// Tells people of a step that begins.
+    fn step(&self, text: &str) {
+        if !self.output.json {
+            self.output.remark(&printable(text), &json!({}));
+        }
+    }
+
+    /// Shows `reason` as the progress and waits a little. Fails at the deadline.
+    async fn pause(&self, reason: &str) -> Result<(), Failure> {
+        if Instant::now() >= self.deadline {
+            return Err(Failure::new(ErrorCode::TimedOut, format!("not done in time: {reason}"))
+                .advise("Run the same command again to finish. --timeout allows more time."));
+        }
+        self.output.progress(&printable(reason));
+        sleep(PAUSE).await;
+        Ok(())
+    }
+}
+
+const NO_ADDRESS: &str =
+    "Leave out --addr, -h, -p and -s. To choose its address, pass --advertise.";
+
+fn occupied(data_dir: &Path, with: &str) -> Failure {
+    let message = format!("{} holds {with}, and is not replaced", data_dir.display());
+    Failure::new(ErrorCode::DataDirUnusable, message).advise(MOVE_ASIDE)
+}
+
+const MOVE_ASIDE: &str = "If you no longer need that data, run `sudo systemctl stop warlockd`, move \
+                          the directory aside, and run this command again.";

@@ -1,0 +1,229 @@
+//! The settings file that `init` and `join TOKEN` write, and what they find in its place.
+
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use sha2::{Digest as _, Sha256};
+use toml::{Table, Value};
+use warlock_errors::ErrorCode;
+
+use super::{Machine, address, root_user};
+use crate::output::failure::Failure;
+
+const HEADER: &str = "# Written by warlock-admin init or join.";
+
+const SHIPPED: &str = include_str!("../../../../config/warlock.toml");
+
+/// The SHA-256 of the settings files that earlier releases have shipped.
+const SHIPPED_EARLIER: [&str; 4] = [
+    "b9c9f00d86566a82782ef3449c1b13efcceb4102e27513d44989049d0783397e",
+    "715780595e9784d6948ab06b6065c7efc6869b99a71f507becd0380f5fe43dfd",
+    "f834eb29b7aa7a7260fcfc2b1a899a6f1041e21a18e2c0226b34c8f79ed7111a",
+    "dfc5decbe33373deaa1c941633fac35268bb28d870a8d01b0b8edcd537e37618",
+];
+
+const CLIENT_PORT: u16 = 6379;
+const PEER_PORT: u16 = 7379;
+
+/// What the commands choose for a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct NodeSettings {
+    pub(crate) node: u16,
+    pub(crate) data_dir: PathBuf,
+    /// The address or name at which others reach the machine. IPv6 is in brackets.
+    pub(crate) host: String,
+    pub(crate) is_observer: bool,
+    pub(crate) shared: SharedSettings,
+}
+
+/// What joining nodes inherit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SharedSettings {
+    pub(crate) name: String,
+    pub(crate) has_etcd: bool,
+    pub(crate) has_gateway: bool,
+}
+
+/// A settings file that one of the commands has written. It may have been edited since.
+#[derive(Clone, Debug)]
+pub(crate) struct Written {
+    pub(crate) settings: NodeSettings,
+    pub(crate) text: String,
+    /// Where a client on this machine reaches the node.
+    pub(crate) local_address: String,
+}
+
+/// What stands at the place of the settings file.
+#[derive(Debug)]
+pub(crate) enum Found {
+    /// Nothing, or the file of a release.
+    Unused,
+    Written(Written),
+    /// Settings that an operator has made.
+    ByHand,
+}
+
+impl NodeSettings {
+    pub(crate) fn client_address(&self) -> String {
+        format!("{}:{CLIENT_PORT}", self.host)
+    }
+
+    /// The settings file. Its node never founds a cluster, and joins only the one that its data
+    /// directory names.
+    pub(crate) fn to_file(&self) -> Written {
+        let Self { node, host, shared, .. } = self;
+        let listen = address::listening(host);
+        let http = if listen == host { listen } else { "127.0.0.1" };
+        let data_dir = Value::from(self.data_dir.to_string_lossy().as_ref());
+        let name = Value::from(shared.name.as_str());
+        let seat = if self.is_observer { "observer" } else { "voter" };
+        let mut text = format!(
+            "{HEADER} You may edit it.\n\
+             # /usr/share/warlock/warlock.toml shows every key with its default.\n\n\
+             node_id = {node}\ndata_dir = {data_dir}\n\n\
+             [cluster]\nname = {name}\n\
+             # Keep this: without its data, the node then waits, and founds no second cluster.\n\
+             start = \"join\"\njoin_as = \"{seat}\"\n\n\
+             [client]\nlisten = \"{listen}:{CLIENT_PORT}\"\nadvertise = \"{host}:{CLIENT_PORT}\"\n\n\
+             [peer]\nlisten = \"{listen}:{PEER_PORT}\"\nadvertise = \"{host}:{PEER_PORT}\"\n\n\
+             [http]\nlisten = \"{http}:9379\"\n\n\
+             [security]\nprotected = \"on\"\n"
+        );
+        if shared.has_gateway {
+            text += &format!("\n[gateway]\nlisten = \"{listen}:8379\"\n");
+        }
+        if shared.has_etcd {
+            text += &format!("\n[etcd]\nlisten = \"{listen}:2379\"\nadvertise = \"{host}:2379\"\n");
+        }
+        let local_address = local_address(&format!("{listen}:{CLIENT_PORT}"));
+        Written { settings: self.clone(), text, local_address }
+    }
+}
+
+impl Default for SharedSettings {
+    fn default() -> Self {
+        Self { name: "warlock".to_owned(), has_etcd: false, has_gateway: false }
+    }
+}
+
+impl Written {
+    /// `None` unless the text is that of a node that joins.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let table: Table = text.trim_start_matches('\u{feff}').parse().ok()?;
+        let string = |section: &str, key: &str| {
+            table.get(section)?.get(key)?.as_str().filter(|it| !it.is_empty())
+        };
+        string("cluster", "start").filter(|it| *it == "join")?;
+        let advertised = string("peer", "advertise").or(string("peer", "listen"))?;
+        let shared = SharedSettings {
+            name: string("cluster", "name").unwrap_or("warlock").to_owned(),
+            has_etcd: string("etcd", "listen").is_some(),
+            has_gateway: string("gateway", "listen").is_some(),
+        };
+        let settings = NodeSettings {
+            node: table.get("node_id")?.as_integer()?.try_into().ok()?,
+            data_dir: table.get("data_dir")?.as_str()?.into(),
+            host: advertised.rsplit_once(':').map_or(advertised, |(host, _)| host).to_owned(),
+            is_observer: string("cluster", "join_as") == Some("observer"),
+            shared,
+        };
+        let local_address = local_address(string("client", "listen").unwrap_or("127.0.0.1:6379"));
+        Some(Self { settings, text: text.to_owned(), local_address })
+    }
+
+    pub(crate) fn is_edited(&self) -> bool {
+        self.settings.to_file().text != self.text
+    }
+}
+
+impl Found {
+    pub(crate) fn on(machine: &Machine) -> Result<Self, Failure> {
+        let path = machine.settings_file();
+        match fs::read(&path) {
+            Ok(bytes) => Ok(Self::in_bytes(&bytes, root_user::file(machine).exists())),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::Unused),
+            Err(error) => {
+                let message = format!("cannot read {}: {error}", path.display());
+                Err(Failure::new(ErrorCode::Refused, message))
+            }
+        }
+    }
+
+    /// On a machine that `has_credentials`, a file counts as written even without its comments.
+    fn in_bytes(bytes: &[u8], has_credentials: bool) -> Self {
+        let hash = hex::encode(Sha256::digest(bytes));
+        if bytes == SHIPPED.as_bytes() || SHIPPED_EARLIER.contains(&hash.as_str()) {
+            return Self::Unused;
+        }
+        let text = str::from_utf8(bytes).ok().filter(|it| has_credentials || it.contains(HEADER));
+        text.and_then(Written::parse).map_or(Self::ByHand, Self::Written)
+    }
+}
+
+/// Refuses a data directory that the unit hides from the node, or that a boot empties.
+pub(crate) fn check_data_dir(path: &Path) -> Result<(), Failure> {
+    let existing = path.ancestors().find_map(|it| Some((it.canonicalize().ok()?, it)));
+    let real = existing.and_then(|(real, it)| Some(real.join(path.strip_prefix(it).ok()?)));
+    let hidden = ["/home", "/root", "/tmp", "/var/tmp", "/run", "/dev", "/proc", "/sys"];
+    let is_below = |top: &&str| path.starts_with(top) || real.iter().any(|it| it.starts_with(top));
+    let Some(top) = hidden.into_iter().find(is_below) else { return Ok(()) };
+    let message = format!("the unit of the node cannot keep data in {top}");
+    Err(Failure::new(ErrorCode::InvalidUsage, message)
+        .advise("Pass another --data-dir, such as /srv/warlock."))
+}
+
+/// Where this machine reaches a node with this `client.listen`.
+fn local_address(listen: &str) -> String {
+    let first = listen.split([',', ' ']).next().unwrap_or(listen);
+    match first.parse::<SocketAddr>() {
+        Ok(SocketAddr::V4(it)) if it.ip().is_unspecified() => {
+            SocketAddr::from((Ipv4Addr::LOCALHOST, it.port())).to_string()
+        }
+        Ok(SocketAddr::V6(it)) if it.ip().is_unspecified() => {
+            SocketAddr::from((Ipv6Addr::LOCALHOST, it.port())).to_string()
+        }
+        Ok(_) | Err(_) => first.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn settings(host: &str) -> NodeSettings {
+        let shared = SharedSettings { name: "a \"b\"".into(), has_etcd: true, has_gateway: true };
+        let data_dir = "/srv/my data".into();
+        NodeSettings { node: 7, data_dir, host: host.to_owned(), is_observer: true, shared }
+    }
+
+    #[test]
+    fn written_settings_are_read_back() {
+        for (host, local) in
+            [("10.0.0.1", "127.0.0.1"), ("[fd00::1]", "[::1]"), ("127.0.0.9", "127.0.0.9")]
+        {
+            let text = settings(host).to_file().text;
+            let Found::Written(read) = Found::in_bytes(text.as_bytes(), false) else { panic!() };
+            assert_eq!(read.settings, settings(host));
+            assert_eq!(read.local_address, format!("{local}:6379"));
+            assert!(!read.is_edited());
+            assert!(Written::parse(&format!("{text}# mine\n")).unwrap().is_edited());
+        }
+    }
+
+    #[test]
+    fn only_a_shipped_file_is_unused() {
+        assert!(matches!(Found::in_bytes(SHIPPED.as_bytes(), true), Found::Unused));
+        let joining = SHIPPED.replace("start = \"members\"", "start = \"join\"");
+        let founding = settings("10.0.0.1").to_file().text.replace("\"join\"", "\"bootstrap\"");
+        for text in [format!("{SHIPPED}\n"), joining, founding, String::new()] {
+            assert!(matches!(Found::in_bytes(text.as_bytes(), false), Found::ByHand), "{text}");
+        }
+    }
+
+    #[test]
+    fn data_is_refused_where_the_unit_cannot_keep_it() {
+        assert!(check_data_dir(Path::new("/tmp/warlock/data")).is_err());
+        assert!(check_data_dir(Path::new("/tmpdata/warlock")).is_ok());
+    }
+}
