@@ -6,6 +6,7 @@ mod audit;
 mod backends;
 mod backing_redis;
 mod dev;
+mod enrolment;
 mod export;
 mod http;
 mod import;

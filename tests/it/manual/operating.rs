@@ -7,7 +7,7 @@ use super::page::Page;
 
 pub(super) const HEALTHY: &str = "healthy, survives 1 failure";
 
-/// Follows "Three machines with systemd", and stores one key.
+/// Follows "Three machines by hand", and stores one key.
 fn three_machines() -> Machines {
     let page = Page::read("docs/operating/install.md");
     let [_, open] = page.take("Let clients in");
@@ -205,6 +205,7 @@ fn nodes_are_added_replaced_and_removed() {
     let page = Page::read("docs/operating/membership.md");
     let [settings, start] = page.take("Add a node");
     let [_, _, _] = page.take("Join tokens");
+    let [_, _] = page.take("Add or replace a machine");
     let [promote] = page.take("Add an observer");
     let [replace] = page.take("Replace a node");
     let [remove] = page.take("Remove a node");

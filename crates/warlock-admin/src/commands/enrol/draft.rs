@@ -206,8 +206,11 @@ impl Drop for Draft<'_> {
             let _gone = node.wait();
         }
         let machine = &self.enrolment.machine;
-        let is_undone = !self.is_kept
-            && self.empty.as_ref().map_or(self.is_first, |it| self.empty_again(it).is_ok());
+        let is_undone = match &self.empty {
+            _ if self.is_kept => false,
+            Some(before) => self.empty_again(before).is_ok(),
+            None => self.is_first && !matches!(Content::of(&self.data_dir), Ok(Content::Member(_))),
+        };
         if is_undone {
             discard(machine);
         } else {

@@ -1,0 +1,134 @@
+//! `warlock-admin init` and `join TOKEN`, on machines without systemd. A directory stands in for
+//! each, and a loopback address that belongs to this process.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
+use std::process::{self, Command};
+
+use serde_json::Value;
+use tempfile::TempDir;
+use warlock_tests::{Client, Finished, Machine, Process, eventually, warlockd};
+
+const SETTINGS: &str = "etc/warlock/warlock.toml";
+const DATA: &str = "var/lib/warlock";
+
+struct Host {
+    node: Option<Process>,
+    address: String,
+    root: TempDir,
+}
+
+impl Host {
+    /// No other test of this process uses the same `number`.
+    fn new(number: u32) -> Self {
+        let [_, high, middle, low] = (process::id() % (1 << 19) * 8 + number).to_be_bytes();
+        let root = TempDir::with_prefix("warlock-enrolment-").unwrap();
+        let host = Self { node: None, address: format!("127.{}.{middle}.{low}", 64 | high), root };
+        fs::create_dir_all(host.path("etc/warlock")).unwrap();
+        fs::write(host.path(SETTINGS), include_str!("../../../config/warlock.toml")).unwrap();
+        host
+    }
+
+    fn path(&self, relative: &str) -> PathBuf {
+        self.root.path().join(relative)
+    }
+
+    fn admin(&self, line: &str) -> Finished {
+        let mut command = Command::new(warlockd().with_file_name("warlock-admin"));
+        command.env("_WARLOCK_MACHINE", self.root.path()).args(line.split(' '));
+        Process::run(&mut command)
+    }
+
+    /// Runs `init` or `join`, which must succeed.
+    #[track_caller]
+    fn enrol(&self, line: &str) -> Value {
+        let done = self.admin(&format!("--json {line} --advertise {}", self.address));
+        assert_eq!(done.code, Some(0), "{}", done.log);
+        serde_json::from_str(&done.log).unwrap()
+    }
+
+    /// Runs `init` or `join`, which must fail for this `cause` and leave no trace.
+    #[track_caller]
+    fn is_refused(&self, line: &str, cause: &str) {
+        let before = self.files();
+        let done = self.admin(&format!("{line} --advertise {}", self.address));
+        assert!(done.code != Some(0) && done.log.contains(cause), "{}", done.log);
+        assert_eq!(self.files(), before);
+    }
+
+    /// The names near the top, and the settings.
+    fn files(&self) -> (Vec<PathBuf>, Vec<u8>) {
+        let listed = ["", "etc/warlock", "var/lib"].map(|it| fs::read_dir(self.path(it)));
+        let entries = listed.into_iter().flatten().flatten();
+        let mut names = Vec::from_iter(entries.map(|it| it.unwrap().path()));
+        names.sort();
+        (names, fs::read(self.path(SETTINGS)).unwrap())
+    }
+
+    /// Runs the start command in a `result`, and waits until root can log in.
+    fn start(&mut self, result: &Value) {
+        let words = Vec::from_iter(result["start_command"].as_str().unwrap().split(' '));
+        let mut command = Command::new(words[0]);
+        self.node = Some(Process::start(command.args(&words[1..]), &self.path("etc/log")));
+        self.awaits("wait-ready", "is ready");
+    }
+
+    #[track_caller]
+    fn awaits(&self, line: &str, text: &str) {
+        eventually(text, || {
+            let log = self.admin(line).log;
+            if log.contains(text) { Ok(()) } else { Err(log) }
+        });
+    }
+}
+
+fn join_with(result: &Value) -> String {
+    format!("join {}", result["token"].as_str().unwrap())
+}
+
+#[test]
+fn machines_are_enrolled_and_a_cluster_is_founded_once() {
+    let _machine = Machine::reserve();
+    let [mut first, mut second, third] = [1, 2, 3].map(Host::new);
+    let founded = first.enrol("init --uses 1 --etcd");
+    let join = join_with(&founded);
+    second.is_refused(&join, "[cannot-connect]");
+    first.start(&founded);
+    let mut stranger = Client::connect(format!("{}:6379", first.address).parse().unwrap()).unwrap();
+    assert!(format!("{:?}", stranger.call(&["GET", "k"])).contains("DENIED"));
+
+    fs::write(second.path("token"), founded.to_string()).unwrap();
+    let joined = second.enrol(&format!("join --token-file {}", second.path("token").display()));
+    second.start(&joined);
+    let again = second.enrol(&join);
+    assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
+    assert!(fs::read_to_string(second.path(SETTINGS)).unwrap().contains("[etcd]"));
+    let credentials = fs::metadata(second.path("etc/warlock/root.credentials")).unwrap();
+    assert_eq!(credentials.permissions().mode() & 0o777, 0o600);
+    second.awaits(&format!("--addr {} exec ACL WHOAMI", first.address), "warlock-root-n2");
+    third.is_refused(&join, "was used by another");
+
+    second.awaits("cert rotate-ca", "old and the new");
+    second.awaits("cert rotate-ca --finish", "the only one");
+    second.awaits("leave", "no longer an administrator");
+    assert_eq!(first.admin("exec ACL USERS").log.matches("warlock-root").count(), 1);
+    second.node.take().unwrap().finish();
+
+    fs::remove_dir_all(second.path(DATA)).unwrap();
+    second.is_refused("init", "has been a member");
+    let edited = fs::read_to_string(second.path(SETTINGS)).unwrap() + "# Edited.\n";
+    fs::write(second.path(SETTINGS), &edited).unwrap();
+    assert_eq!(second.enrol(&join_with(&first.enrol("init")))["node"], 3);
+    assert_eq!(fs::read_to_string(second.path(SETTINGS)).unwrap(), edited);
+}
+
+#[test]
+fn edited_settings_and_data_are_never_replaced() {
+    let host = Host::new(4);
+    fs::create_dir_all(host.path(DATA)).unwrap();
+    fs::write(host.path(DATA).join("dump.rdb"), "").unwrap();
+    host.is_refused("init", "dump.rdb");
+    fs::write(host.path(SETTINGS), "node_id = 2\n").unwrap();
+    host.is_refused("init", "was edited");
+}
