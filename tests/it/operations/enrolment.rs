@@ -23,10 +23,11 @@ impl Host {
     /// No other test of this process uses the same `number`.
     fn new(number: u32) -> Self {
         let [_, high, middle, low] = (process::id() % (1 << 19) * 8 + number).to_be_bytes();
-        let root = TempDir::with_prefix("warlock-enrolment-").unwrap();
+        let root = TempDir::with_prefix("warlock-enrolment-").expect("a directory can be made");
         let host = Self { node: None, address: format!("127.{}.{middle}.{low}", 64 | high), root };
-        fs::create_dir_all(host.path("etc/warlock")).unwrap();
-        fs::write(host.path(SETTINGS), include_str!("../../../config/warlock.toml")).unwrap();
+        fs::create_dir_all(host.path("etc/warlock")).expect("it is ours");
+        fs::write(host.path(SETTINGS), include_str!("../../../config/warlock.toml"))
+            .expect("it is ours");
         host
     }
 
@@ -45,7 +46,7 @@ impl Host {
     fn enrol(&self, line: &str) -> Value {
         let done = self.admin(&format!("--json {line} --advertise {}", self.address));
         assert_eq!(done.code, Some(0), "{}", done.log);
-        serde_json::from_str(&done.log).unwrap()
+        serde_json::from_str(&done.log).expect("it prints only JSON")
     }
 
     /// Runs `init` or `join`, which must fail for this `cause` and leave no trace.
@@ -61,14 +62,15 @@ impl Host {
     fn files(&self) -> (Vec<PathBuf>, Vec<u8>) {
         let listed = ["", "etc/warlock", "var/lib"].map(|it| fs::read_dir(self.path(it)));
         let entries = listed.into_iter().flatten().flatten();
-        let mut names = Vec::from_iter(entries.map(|it| it.unwrap().path()));
+        let mut names = Vec::from_iter(entries.map(|it| it.expect("it is ours").path()));
         names.sort();
-        (names, fs::read(self.path(SETTINGS)).unwrap())
+        (names, fs::read(self.path(SETTINGS)).expect("it is ours"))
     }
 
     /// Runs the start command in a `result`, and waits until root can log in.
     fn start(&mut self, result: &Value) {
-        let words = Vec::from_iter(result["start_command"].as_str().unwrap().split(' '));
+        let words =
+            Vec::from_iter(result["start_command"].as_str().expect("it is text").split(' '));
         let mut command = Command::new(words[0]);
         self.node = Some(Process::start(command.args(&words[1..]), &self.path("etc/log")));
         self.awaits("wait-ready", "is ready");
@@ -84,7 +86,7 @@ impl Host {
 }
 
 fn join_with(result: &Value) -> String {
-    format!("join {}", result["token"].as_str().unwrap())
+    format!("join {}", result["token"].as_str().expect("it is text"))
 }
 
 #[test]

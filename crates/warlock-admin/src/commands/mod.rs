@@ -147,7 +147,7 @@ async fn dispatch(
             catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
         }
         Action::Token(action) => {
-            token::run(action, &arguments.login.stored, &client, output).await?
+            token::run(action, &arguments.login.stored, &client, output).await?;
         }
         Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,

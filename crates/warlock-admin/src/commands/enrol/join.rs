@@ -93,7 +93,7 @@ async fn enter(
     if Content::of(data_dir)?.member().is_none() {
         let token = draft.hand("token", &invitation.join_token)?;
         draft.start(|node| {
-            _ = node.env(ADMISSION, members).arg("--cluster.token_file").arg(token)
+            node.env(ADMISSION, members).arg("--cluster.token_file").arg(token);
         })?;
         await_admission(enrolment, &mut draft).await?;
     }
@@ -134,10 +134,11 @@ async fn await_admission(enrolment: &Enrolment, draft: &mut Draft<'_>) -> Result
             }
             _ if let Err(failure) = draft.check() => failure,
             _ if !is_overdue && enrolment.pause(reason).await.is_ok() => continue,
-            "unreachable" => {
-                Failure::new(ErrorCode::CannotConnect, format!("no member admits nodes: {reason}"))
-                    .advise(UNREACHABLE)
-            }
+            "unreachable" => Failure::new(
+                ErrorCode::CannotConnect,
+                format!("no member can be reached: {reason}"),
+            )
+            .advise(UNREACHABLE),
             _ => Failure::new(ErrorCode::TimedOut, format!("the node is not admitted: {reason}"))
                 .advise("Follow the advice in the message, and run the same command again."),
         };
@@ -152,7 +153,8 @@ const UNREACHABLE: &str = "Check that the member runs, and that port 7379 is ope
 fn refusal(reason: &str) -> Failure {
     // The member's own advice is for a node that is set up by hand.
     let cause = reason.split(": run `warlock-admin token create`").next().unwrap_or(reason);
-    let next = if cause == reason { "Follow the advice in the message." } else { NEW_TOKEN };
+    let next =
+        if reason.contains("token") { NEW_TOKEN } else { "Follow the advice in the message." };
     Failure::new(ErrorCode::NotAdmitted, cause).advise(next)
 }
 

@@ -40,7 +40,9 @@ pub(super) async fn start(
     let (machine, data_dir) = (&enrolment.machine, &file.settings.data_dir);
     draft::discard(machine);
     enrolment.account.map_or(Ok(()), |account| hand_over(data_dir, account))?;
-    let mut is_renewed = root_user::read(machine, member).is_none();
+    // A restore gives the node the id of its settings, which may be that of an earlier node.
+    let user = root_user::read(machine, member).and_then(|it| it.user);
+    let mut is_renewed = user != Some(root_user::name(member.node));
     if is_renewed {
         root_user::renew(machine, data_dir, member)?;
     }

@@ -126,11 +126,10 @@ impl Enrolment {
             // The unit may have run with these settings and further flags.
             Found::Unused => {
                 let data_dir = self.machine.default_data_dir();
-                match Content::of(&data_dir)? {
-                    Content::Member(_) if !draft::names(unfinished, &data_dir) => {
-                        Err(occupied(&data_dir, "the data of a cluster"))
-                    }
-                    _ => Ok(None),
+                let is_used = Content::of(&data_dir)?.member().is_some();
+                match is_used && !draft::names(unfinished, &data_dir) {
+                    true => Err(occupied(&data_dir, "the data of a cluster")),
+                    false => Ok(None),
                 }
             }
             Found::ByHand => {

@@ -138,15 +138,18 @@ impl<'a> Change<'a> {
     /// That may be the user of this command, so nothing can follow.
     async fn delete_root_user(&self, node: u16) {
         let (client, name) = (self.operator.client(), root_user::name(node));
-        let acl = |subcommand| Command::new("ACL").arg(subcommand).arg(&name);
-        if !matches!(client.call(&acl("GETUSER")).await, Ok(Value::Array(_) | Value::Map(_))) {
+        let acl = async |subcommand| {
+            let command = Command::new("ACL").arg(subcommand).arg(&name);
+            match client.call(&command).await.map_err(Failure::from) {
+                // The node that was asked may be the one that stops.
+                Err(failure) if !failure.is_denied() => Ok(client.call(&command).await?),
+                reply => reply,
+            }
+        };
+        if !matches!(acl("GETUSER").await, Ok(Value::Array(_) | Value::Map(_))) {
             return;
         }
-        let mut deleted = client.call(&acl("DELUSER")).await.map_err(Failure::from);
-        // The node that was asked may be the one that stops. A user that is gone is refused.
-        if deleted.as_ref().is_err_and(|it| it.code == ErrorCode::Unknown) {
-            deleted = client.call(&acl("DELUSER")).await.map_err(Failure::from);
-        }
+        let deleted: Result<Value, Failure> = acl("DELUSER").await;
         let text = match deleted {
             Err(failure) if failure.code != ErrorCode::WrongPass => format!(
                 "root on the machine of n{node} is still an administrator ({}). Run `warlock-admin \

@@ -7,6 +7,7 @@
 use std::io::{self, Write as _};
 
 use warlock_node::JoinReply;
+use warlock_runtime::peer::HandshakeError;
 
 use super::{AdmissionError, Joiner, PAUSE};
 use crate::cluster::bootstrap_policy::PolicyKeeper;
@@ -45,6 +46,10 @@ pub(super) async fn seek(joiner: &Joiner, keeper: &PolicyKeeper, members: &[Stri
                 tokio::time::sleep(PAUSE).await;
             };
             unreachable.push(delay);
+        }
+        let unpinned = HandshakeError::Unpinned.to_string();
+        if unreachable.iter().all(|why| why.contains(&unpinned)) {
+            return report("refused", &unreachable[0]);
         }
         report("unreachable", &unreachable.join("; "));
         tokio::time::sleep(PAUSE).await;
