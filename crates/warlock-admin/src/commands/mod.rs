@@ -164,9 +164,7 @@ async fn dispatch(
         Action::Readdress { node, peer, consent } => {
             change(operator, consent).readdress(*node, peer).await?;
         }
-        Action::TransferMaster { node } => {
-            transfer::transfer(operator, *node, output).await?;
-        }
+        Action::TransferMaster { node } => transfer::transfer(operator, *node, output).await?,
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
         Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,
         &Action::Backup { ref file, overwrite, keep } => {
