@@ -158,20 +158,15 @@ fn artefacts_see_only_the_public_protocol() {
 /// `cargo install` resolves each package alone. A crate with other features is compiled twice, and
 /// so is everything that depends on it.
 #[test]
-fn both_programs_use_the_same_features_of_the_node_and_the_client() {
+fn warlock_admin_has_the_same_features_alone_and_beside_warlockd() {
     let features = |package| {
         let options = ["--edges=normal,build", "--prefix=none", "--format={p} {f}", "--offline"];
         let lines = cargo(&[&["tree", "--package", package], &options[..]].concat());
         lines.lines().map(|line| line.replace(" (*)", "")).collect::<BTreeSet<_>>()
     };
-    let version = |line: &str| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
-    let shared = features("warlock-node").into_iter().chain(features("warlock-client"));
-    let shared: BTreeSet<String> = shared.map(|line| version(&line)).collect();
     let mut findings = Findings::default();
-    for line in features("warlock-server").symmetric_difference(&features("warlock-admin")) {
-        if shared.contains(&version(line)) {
-            findings.add(line, "only one program has these features: add them to the other");
-        }
+    for line in features("warlock-admin").difference(&features("warlock-server")) {
+        findings.add(line, "it has more features beside warlockd: add them to warlock-admin");
     }
     findings.assert_none();
 }
