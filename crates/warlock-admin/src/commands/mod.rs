@@ -141,14 +141,8 @@ async fn dispatch(
         Action::User(action) => security::user(action, arguments, &operator, output).await?,
         Action::Audit { last } => security::audit(&client, *last, output).await?,
         Action::Init(_) => unreachable!("it needs no client, and has run"),
-        Action::Join(Join { target, observer, .. }) => {
-            let member = target.as_deref().unwrap_or_default();
-            let member = catch_up::peer_of(member, login, arguments.timeout()).await?;
-            catch_up::join(&operator.of_one_node().await?, &member, *observer, output).await?;
-        }
-        Action::Token(action) => {
-            token::run(action, &arguments.login.stored, &client, output).await?;
-        }
+        Action::Join(request) => join(request, operator, login, arguments, output).await?,
+        Action::Token(action) => token::run(action, &arguments.login, &client, output).await?,
         Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
         Action::Leave(consent) => change(operator, consent).leave().await?,
@@ -185,6 +179,19 @@ async fn dispatch(
         Action::Man { directory } => write_manual(directory)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// `join` with the address of a member.
+async fn join(
+    request: &Join,
+    operator: Operator,
+    login: Login,
+    arguments: &Arguments,
+    output: &Output,
+) -> Result<(), Failure> {
+    let member = request.target.as_deref().unwrap_or_default();
+    let member = catch_up::peer_of(member, login, arguments.timeout()).await?;
+    catch_up::join(&operator.of_one_node().await?, &member, request.observer, output).await
 }
 
 fn write_manual(directory: &Path) -> Result<(), Failure> {

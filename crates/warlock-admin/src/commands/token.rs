@@ -7,7 +7,7 @@ use serde_json::json;
 use warlock_client::Client;
 
 use super::enrol::Invitation;
-use crate::cli::{Stored, TokenAction};
+use crate::cli::{LoginFlags, Stored, TokenAction};
 use crate::cluster::query::{parse, warlock};
 use crate::machine::Machine;
 use crate::machine::settings::{Found, SharedSettings};
@@ -43,14 +43,14 @@ struct Token {
 
 pub(super) async fn run(
     action: &TokenAction,
-    stored: &Stored,
+    login: &LoginFlags,
     client: &Client,
     output: &Output,
 ) -> Result<(), Failure> {
     let command = warlock("TOKEN");
     match action {
         TokenAction::Create { ttl, uses } => {
-            let shared = match stored {
+            let shared = match &login.stored {
                 Stored::Used(_) if let Found::Written(file) = Found::on(&Machine::this())? => {
                     Some(file.settings.shared)
                 }

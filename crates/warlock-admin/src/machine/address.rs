@@ -96,7 +96,7 @@ fn unclear(why: &str, choices: &[Choice]) -> Failure {
         lines => lines,
     };
     Failure::new(ErrorCode::InvalidUsage, format!("{why}. The choices are:{lines}")).advise(
-        "Pass --advertise with the address, or a host name, at which other machines reach this one.",
+        "Pass --advertise with the address or host name at which other machines reach this one.",
     )
 }
 

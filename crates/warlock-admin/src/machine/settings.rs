@@ -85,7 +85,8 @@ impl NodeSettings {
              [cluster]\nname = {name}\n\
              # Keep this: without its data, the node then waits, and founds no second cluster.\n\
              start = \"join\"\njoin_as = \"{seat}\"\n\n\
-             [client]\nlisten = \"{listen}:{CLIENT_PORT}\"\nadvertise = \"{host}:{CLIENT_PORT}\"\n\n\
+             [client]\nlisten = \"{listen}:{CLIENT_PORT}\"\n\
+             advertise = \"{host}:{CLIENT_PORT}\"\n\n\
              [peer]\nlisten = \"{listen}:{PEER_PORT}\"\nadvertise = \"{host}:{PEER_PORT}\"\n\n\
              [http]\nlisten = \"{http}:9379\"\n\n\
              [security]\nprotected = \"on\"\n"
@@ -223,7 +224,7 @@ mod tests {
 
     #[test]
     fn data_is_refused_where_the_unit_cannot_keep_it() {
-        assert!(check_data_dir(Path::new("/tmp/warlock/data")).is_err());
-        assert!(check_data_dir(Path::new("/tmpdata/warlock")).is_ok());
+        assert!(check_data_dir(Path::new("/run/warlock/data")).is_err());
+        assert!(check_data_dir(Path::new("/runs/warlock")).is_ok());
     }
 }
