@@ -106,13 +106,21 @@ fn machines_are_enrolled_and_a_cluster_is_founded_once() {
     let again = second.enrol(&join);
     assert_eq!((&again["seat"], &again["changed"]), (&"voter".into(), &false.into()));
     assert!(fs::read_to_string(second.path(SETTINGS)).unwrap().contains("[etcd]"));
+    // The manual changes this line with sed.
+    assert!(fs::read_to_string(second.path(SETTINGS)).unwrap().contains("\nkind = "));
     let credentials = fs::metadata(second.path("etc/warlock/root.credentials")).unwrap();
     assert_eq!(credentials.permissions().mode() & 0o777, 0o600);
     second.awaits(&format!("--addr {} exec ACL WHOAMI", first.address), "warlock-root-n2");
     third.is_refused(&join, "was used by another");
+    third.is_refused("join TOKEN", "it begins with warlock-join-");
 
+    let add = format!("user add app --prefix app: --out {}", second.path("app").display());
+    second.awaits(&add, "redis-cli");
     second.awaits("cert rotate-ca", "old and the new");
     second.awaits("cert rotate-ca --finish", "the only one");
+    second.awaits(&add, "exists");
+    let as_app = format!("--credentials {} --addr {}", second.path("app").display(), first.address);
+    second.awaits(&format!("{as_app} exec ECHO trusted-again"), "trusted-again");
     second.awaits("leave", "no longer an administrator");
     assert_eq!(first.admin("exec ACL USERS").log.matches("warlock-root").count(), 1);
     second.node.take().unwrap().finish();

@@ -106,7 +106,9 @@ impl Join {
 fn is_cut_token(text: &str) -> bool {
     let rest = text.strip_prefix(TOKEN_MARK).and_then(|it| it.split_once('.'));
     let is_hex = |it: &str| it.bytes().all(|byte| byte.is_ascii_hexdigit());
-    text.contains('+') || rest.is_some_and(|(version, rest)| is_hex(version) && is_hex(rest))
+    text == "TOKEN"
+        || text.contains('+')
+        || rest.is_some_and(|(version, rest)| is_hex(version) && is_hex(rest))
 }
 
 /// A host, with IPv6 in brackets. The ports are fixed, so only those may follow it.

@@ -120,6 +120,8 @@ pub(crate) enum Stored {
     Unused,
     /// The machine has some, and this user cannot read them.
     OnlyForRoot,
+    /// The settings of the machine do not lead to the data of their cluster.
+    Unusable,
     Used(Credentials),
 }
 

@@ -48,11 +48,15 @@ pub(crate) fn explain_stored(failure: Failure, stored: &Stored) -> Failure {
             "Run the command with sudo: root has a login for the cluster of this machine. Or pass \
              --credentials.",
         ),
+        Stored::Unusable if failure.is_denied() => failure.advise(
+            "The stored login of root needs valid settings, and this cluster's data in data_dir. \
+             Run `warlockd check-config /etc/warlock/warlock.toml`, or pass --credentials.",
+        ),
         Stored::Used(_) if failure.code == ErrorCode::WrongPass => failure.advise(
             "The cluster does not know the stored login of root. If this machine is a member, \
              `sudo warlock-admin init` renews it.",
         ),
-        Stored::Unused | Stored::OnlyForRoot | Stored::Used(_) => failure,
+        Stored::Unused | Stored::OnlyForRoot | Stored::Unusable | Stored::Used(_) => failure,
     }
 }
 

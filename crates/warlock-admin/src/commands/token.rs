@@ -54,7 +54,7 @@ pub(super) async fn run(
                 Stored::Used(_) if let Found::Written(file) = Found::on(&Machine::this())? => {
                     Some(file.settings.shared)
                 }
-                Stored::Used(_) | Stored::Unused | Stored::OnlyForRoot => None,
+                Stored::Used(_) | Stored::Unused | Stored::OnlyForRoot | Stored::Unusable => None,
             };
             let is_for_machines = shared.is_some();
             let created = create(client, *ttl, *uses, shared).await?;

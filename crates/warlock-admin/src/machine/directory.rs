@@ -63,6 +63,11 @@ impl Content {
 }
 
 impl Member {
+    /// Whether its cluster was restored or recovered.
+    pub(crate) const fn is_successor(&self) -> bool {
+        !self.former_ids.is_empty()
+    }
+
     /// Whether its cluster is the one with this id, or has taken over its state and users.
     pub(crate) fn continues(&self, cluster_id: &str) -> bool {
         self.cluster_id == cluster_id || self.former_ids.iter().any(|it| it == cluster_id)

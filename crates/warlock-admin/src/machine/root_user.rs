@@ -6,7 +6,7 @@
 use std::io;
 use std::net::{TcpStream, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use sha2::{Digest as _, Sha256};
@@ -30,6 +30,9 @@ const REQUEST_FILE: &str = "enrol-admin";
 
 /// How long a node at another address has for each step of showing its certificate.
 const PROBE_MAX: Duration = Duration::from_secs(2);
+
+/// How long a command waits for the node of this machine to learn of a new authority.
+const TRUST_MAX: Duration = Duration::from_secs(5);
 
 /// The name of the user of the machine with this node.
 pub(crate) fn name(node: u16) -> String {
@@ -106,6 +109,9 @@ pub(crate) fn apply(arguments: &mut Arguments) {
         }
         Err(_) => {}
         Ok(_) => {
+            if arguments.is_addr_default {
+                arguments.login.stored = Stored::Unusable;
+            }
             let Ok(Found::Written(written)) = Found::on(&machine) else { return };
             let Some(credentials) = complete(&machine, &written.settings.data_dir) else { return };
             if arguments.is_addr_default
@@ -117,6 +123,17 @@ pub(crate) fn apply(arguments: &mut Arguments) {
                 arguments.login.stored = Stored::Used(credentials);
             }
         }
+    }
+}
+
+/// Waits until the stored login trusts all of `bundle`. The node writes `ca.pem` a moment after a
+/// change, and the next command may already meet a certificate of the new authority.
+pub(crate) async fn await_trust(bundle: &str) {
+    let machine = Machine::this();
+    let Ok(Found::Written(written)) = Found::on(&machine) else { return };
+    let (path, deadline) = (written.settings.data_dir.join("ca.pem"), Instant::now() + TRUST_MAX);
+    while fs::read_to_string(&path).is_ok_and(|it| it != bundle) && Instant::now() < deadline {
+        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 

@@ -74,7 +74,6 @@ impl NodeSettings {
     pub(crate) fn to_file(&self) -> Written {
         let Self { node, host, shared, .. } = self;
         let listen = address::listening(host);
-        let http = if listen == host { listen } else { "127.0.0.1" };
         let data_dir = Value::from(self.data_dir.to_string_lossy().as_ref());
         let name = Value::from(shared.name.as_str());
         let seat = if self.is_observer { "observer" } else { "voter" };
@@ -88,7 +87,8 @@ impl NodeSettings {
              [client]\nlisten = \"{listen}:{CLIENT_PORT}\"\n\
              advertise = \"{host}:{CLIENT_PORT}\"\n\n\
              [peer]\nlisten = \"{listen}:{PEER_PORT}\"\nadvertise = \"{host}:{PEER_PORT}\"\n\n\
-             [http]\nlisten = \"{http}:9379\"\n\n\
+             [http]\nlisten = \"{listen}:9379\"\n\n\
+             [backend]\nkind = \"memory\"\n\n\
              [security]\nprotected = \"on\"\n"
         );
         if shared.has_gateway {

@@ -1,6 +1,7 @@
 //! The systemd unit `warlockd.service`.
 
 use std::fs;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -39,17 +40,18 @@ impl Unit {
         }
     }
 
-    /// Lets the node write to its data directory, and has it wait for the volume at a boot.
+    /// Lets the node write to its data directory. The node waits for a late volume itself:
+    /// `RequiresMountsFor=` would leave the unit stopped after a mount that has failed once.
     pub(crate) fn allow(self, machine: &Machine, data_dir: &Path) -> Result<(), Failure> {
         let path = Path::new(DROP_IN_DIRECTORY).join(DROP_IN);
         if data_dir == machine.default_data_dir() {
             let _absent = fs::remove_file(path);
             return Ok(());
         }
-        let quoted = format!("\"{}\"", data_dir.display()).replace('%', "%%");
+        let quoted = format!("\"-{}\"", data_dir.display()).replace('%', "%%");
         let text = format!(
             "# Written by warlock-admin init or join, for the data_dir of the settings.\n\
-             [Unit]\nRequiresMountsFor={quoted}\n\n[Service]\nReadWritePaths={quoted}\n"
+             [Service]\nReadWritePaths={quoted}\n"
         );
         create_directories(Path::new(DROP_IN_DIRECTORY))?;
         write_file(&path, &text, 0o644)
@@ -93,7 +95,9 @@ impl Activity {
 }
 
 fn systemctl(arguments: &[&str]) -> Result<String, Failure> {
-    let why = match Command::new("systemctl").args(arguments).stdin(Stdio::null()).output() {
+    let mut command = Command::new("systemctl");
+    // In its own process group, it is not ended by Ctrl-C, which would look like its failure.
+    let why = match command.args(arguments).stdin(Stdio::null()).process_group(0).output() {
         Ok(output) if output.status.success() => {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }

@@ -166,6 +166,7 @@ pub(super) fn summary(file: &Path, settings: &Settings) -> Result<String, Failur
         ClusterStart::Members => format!(" of {members}, which survives the failure of {survived}"),
         ClusterStart::Bootstrap => " alone at first".to_owned(),
         ClusterStart::Join { address: Some(address), .. } => format!(", joins by {address}"),
+        ClusterStart::Join { .. } if has_cluster => ", as its data directory has it".to_owned(),
         ClusterStart::Join { address: None, .. } => ", waits for warlock-admin join".to_owned(),
     };
     let gateway = settings.gateway.listen.map(|it| format!(", gateway {it}")).unwrap_or_default();

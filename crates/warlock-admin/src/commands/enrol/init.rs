@@ -138,8 +138,8 @@ fn require_same(
     request: &Init,
 ) -> Result<(), Failure> {
     let further = [
-        ("--etcd", request.etcd && !settings.shared.has_etcd),
-        ("--gateway", request.gateway && !settings.shared.has_gateway),
+        ("--etcd (etcd.listen)", request.etcd && !settings.shared.has_etcd),
+        ("--gateway (gateway.listen)", request.gateway && !settings.shared.has_gateway),
     ];
     enrolment.require_same(settings, &request.place, &further)
 }

@@ -174,6 +174,6 @@ fn require_same(
     settings: &NodeSettings,
     request: &Join,
 ) -> Result<(), Failure> {
-    let further = [("--observer", request.observer && !settings.is_observer)];
+    let further = [("--observer (cluster.join_as)", request.observer && !settings.is_observer)];
     enrolment.require_same(settings, &request.place, &further)
 }

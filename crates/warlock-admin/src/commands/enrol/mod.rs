@@ -10,6 +10,7 @@ mod invitation;
 mod join;
 mod member;
 
+use std::cell::RefCell;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::process::ExitCode;
@@ -34,6 +35,9 @@ use crate::output::{Output, printable};
 /// Pause between two looks at a node.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// A wait whose reason stays the same for so long gets a line of its own.
+const LASTING: Duration = Duration::from_secs(3);
+
 /// One run of `init` or `join TOKEN`.
 struct Enrolment {
     machine: Machine,
@@ -45,6 +49,8 @@ struct Enrolment {
     deadline: Instant,
     /// Whether the user has given the deadline, so that nothing is given up before it.
     is_patient: bool,
+    /// The reason of the last pause, and when to print it unless that is done.
+    wait: RefCell<(String, Option<Instant>)>,
 }
 
 /// Runs the subcommand if it is one of these two.
@@ -83,7 +89,15 @@ impl Enrolment {
         }
         let (deadline, is_patient) =
             (Instant::now() + arguments.timeout(), arguments.timeout.is_some());
-        Ok(Self { machine, unit, account, output: *output, deadline, is_patient })
+        Ok(Self {
+            machine,
+            unit,
+            account,
+            output: *output,
+            deadline,
+            is_patient,
+            wait: RefCell::default(),
+        })
     }
 
     /// Does the `work` while no other such command runs, or until a signal.
@@ -126,10 +140,13 @@ impl Enrolment {
             // The unit may have run with these settings and further flags.
             Found::Unused => {
                 let data_dir = self.machine.default_data_dir();
-                let is_used = Content::of(&data_dir)?.member().is_some();
-                match is_used && !draft::names(unfinished, &data_dir) {
-                    true => Err(occupied(&data_dir, "the data of a cluster")),
-                    false => Ok(None),
+                let member = Content::of(&data_dir)?.member();
+                match member.filter(|_| !draft::names(unfinished, &data_dir)) {
+                    Some(member) if member.is_successor() => {
+                        Err(occupied(&data_dir, "restored data").advise(RESTORE_LATER))
+                    }
+                    Some(_) => Err(occupied(&data_dir, "the data of a cluster")),
+                    None => Ok(None),
                 }
             }
             Found::ByHand => {
@@ -165,8 +182,14 @@ impl Enrolment {
         further: &[(&str, bool)],
     ) -> Result<(), Failure> {
         let differences = [
-            ("--advertise", place.advertise.as_ref().is_some_and(|it| *it != settings.host)),
-            ("--data-dir", place.data_dir.as_ref().is_some_and(|it| *it != settings.data_dir)),
+            (
+                "--advertise (peer.advertise)",
+                place.advertise.as_ref().is_some_and(|it| *it != settings.host),
+            ),
+            (
+                "--data-dir (data_dir)",
+                place.data_dir.as_ref().is_some_and(|it| *it != settings.data_dir),
+            ),
         ];
         let Some((flag, _)) = differences.iter().chain(further).find(|it| it.1) else {
             return Ok(());
@@ -174,8 +197,9 @@ impl Enrolment {
         let file = self.machine.settings_file();
         let message =
             format!("{flag} differs from how this machine is set up in {}", file.display());
-        Err(Failure::new(ErrorCode::InvalidUsage, message)
-            .advise("Leave the flag out. To change the node, edit its settings and restart it."))
+        Err(Failure::new(ErrorCode::InvalidUsage, message).advise(
+            "To change the node, edit that key in the file. To keep it, leave the flag out.",
+        ))
     }
 
     /// Tells people of a step that begins.
@@ -191,14 +215,31 @@ impl Enrolment {
             return Err(Failure::new(ErrorCode::TimedOut, format!("not done in time: {reason}"))
                 .advise("Run the same command again to finish. --timeout allows more time."));
         }
+        if self.has_begun_to_last(reason) {
+            self.step(reason);
+        }
         self.output.progress(&printable(reason));
         sleep(PAUSE).await;
         Ok(())
+    }
+
+    /// True once for each reason that lasts. The line of the progress is cut to the width of a
+    /// terminal, and missing from a log.
+    fn has_begun_to_last(&self, reason: &str) -> bool {
+        let (now, mut wait) = (Instant::now(), self.wait.borrow_mut());
+        if wait.0 != reason {
+            *wait = (reason.to_owned(), Some(now + LASTING));
+        }
+        wait.1.take_if(|due| *due <= now).is_some()
     }
 }
 
 const NO_ADDRESS: &str =
     "Leave out --addr, -h, -p and -s. To choose its address, pass --advertise.";
+
+const RESTORE_LATER: &str = "A restore needs the address of this machine in the settings. Move the \
+                             directory aside and run `init`. Then restore the backup as \
+                             docs/operating/backup.md describes.";
 
 fn occupied(data_dir: &Path, with: &str) -> Failure {
     let message = format!("{} holds {with}, and is not replaced", data_dir.display());

@@ -11,11 +11,12 @@ use super::init::create;
 use super::report::Report;
 use super::retirement::{renew_own, require_none_stranded};
 use super::{await_keys, require_all_up, text_of};
-use crate::cli::Arguments;
 use crate::cli::security::CertAction;
+use crate::cli::{Arguments, Stored};
 use crate::cluster::login::{credentials, login, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
+use crate::machine::root_user;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -134,6 +135,9 @@ async fn rotate(
     };
     let ca = authorities(&client).await?;
     replace_trusted(arguments, &before, &ca)?;
+    if matches!(arguments.login.stored, Stored::Used(_)) {
+        root_user::await_trust(&ca).await;
+    }
     let text = match is_finishing {
         true => "the new certificate authority is the only one\n",
         false => {

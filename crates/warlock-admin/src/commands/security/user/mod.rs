@@ -5,6 +5,7 @@ mod recipe;
 mod redis_cli;
 
 use std::fs;
+use std::net::SocketAddr;
 use std::path::{self, Path};
 
 use serde_json::json;
@@ -12,16 +13,18 @@ use sha2::{Digest, Sha256};
 use warlock_client::internal::Login;
 use warlock_client::{Client, Command, Credentials, Error, Value};
 use warlock_errors::ErrorCode;
+use warlock_node::status::Status;
 
 use self::recipe::Recipe;
 use super::account::Account;
-use super::cert::authority_for_clients;
+use super::cert::{authority_for_clients, certificates};
 use super::init::draw_password;
 use super::report::Report;
 use crate::cli::Arguments;
 use crate::cli::user::{NewUser, PREFIXES_MAX, UserAction};
 use crate::cluster::login::{login, unusable};
 use crate::cluster::operator::Operator;
+use crate::cluster::query::describe;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -34,6 +37,8 @@ enum Outcome {
     Created,
     /// The file was there, and the user was not.
     Completed,
+    /// The user was there, and its file trusted other authorities than the cluster has.
+    Refreshed,
     Unchanged,
 }
 
@@ -69,17 +74,19 @@ pub(in crate::commands) async fn user(
     } else if let Err(failure) = try_login(&credentials, &node, client).await {
         note(format!("the file does not log in at {node}: {}", failure.message));
     }
-    let line = redis_cli::line(&node, &path, &credentials, has_tls);
+    let line =
+        redis_cli::line(&for_other_machines(node, client).await, &path, &credentials, has_tls);
     let (name, file) = (&user.name, path.display().to_string());
     let text = match outcome {
         Outcome::Created => format!("Created the user {name}. Its credentials are in {file}"),
         Outcome::Completed => format!("Created the user {name}, with the password in {file}"),
+        Outcome::Refreshed => format!("The user {name} exists. {file} now has the current CA"),
         Outcome::Unchanged => format!("The user {name} exists. Its credentials are in {file}"),
     };
     let object = json!({
         "user": name,
         "credentials": file,
-        "created": outcome != Outcome::Unchanged,
+        "created": matches!(outcome, Outcome::Created | Outcome::Completed),
         "rules": Recipe::of(user).rules(),
         "redis_cli": line,
     });
@@ -101,8 +108,13 @@ async fn add(
     let (name, recipe) = (&user.name, Recipe::of(user));
     let found = file::read(path, name)?;
     if let Some(account) = Account::of(operator.client(), name).await? {
-        let found = require_same(user, &account, found)?;
-        return Ok((found, Outcome::Unchanged));
+        let mut found = require_same(user, &account, found)?;
+        let is_stale =
+            |ca: &String| found.ca.as_deref().map(certificates) != Some(certificates(ca));
+        let Some(ca) = ca.filter(is_stale) else { return Ok((found, Outcome::Unchanged)) };
+        found.ca = Some(ca);
+        found.write(path).map_err(|it| Failure::new(ErrorCode::FileNotWritable, it.to_string()))?;
+        return Ok((found, Outcome::Refreshed));
     }
     let (credentials, outcome) = if let Some(found) = found {
         file::require_unfinished(path, &found, ca.as_deref())?;
@@ -173,6 +185,19 @@ async fn await_turn(
             Err(error) => return Err(error.into()),
         }
     }
+}
+
+/// The address that `node` advertises, if this command has reached it on loopback.
+async fn for_other_machines(node: String, client: &Client) -> String {
+    let is_local = |it: SocketAddr| it.ip().is_loopback() || it.ip().is_unspecified();
+    if !node.parse().is_ok_and(is_local) {
+        return node;
+    }
+    let status = describe::<Status>(client, "STATUS").await.ok();
+    let own = status.and_then(|it| it.nodes.into_iter().find(|member| member.id == it.local));
+    own.map(|it| it.addr)
+        .filter(|it| !it.is_empty() && !it.parse().is_ok_and(is_local))
+        .unwrap_or(node)
 }
 
 async fn try_login(credentials: &Credentials, node: &str, admin: &Client) -> Result<(), Failure> {
