@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 use warlock_client::internal::Login;
 use warlock_client::{Client, Command, Credentials, Error, Value};
 use warlock_errors::ErrorCode;
-use warlock_node::status::Status;
+use warlock_node::status::MembershipFacts;
 
 use self::recipe::Recipe;
 use super::account::Account;
@@ -25,6 +25,7 @@ use crate::cli::user::{NewUser, PREFIXES_MAX, UserAction};
 use crate::cluster::login::{login, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::describe;
+use crate::cluster::status::Status;
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -193,11 +194,12 @@ async fn for_other_machines(node: String, client: &Client) -> String {
     if !node.parse().is_ok_and(is_local) {
         return node;
     }
-    let status = describe::<Status>(client, "STATUS").await.ok();
-    let own = status.and_then(|it| it.nodes.into_iter().find(|member| member.id == it.local));
-    own.map(|it| it.addr)
-        .filter(|it| !it.is_empty() && !it.parse().is_ok_and(is_local))
-        .unwrap_or(node)
+    let advertised = async {
+        let facts: MembershipFacts = describe(client, "MEMBERSHIP").await.ok()?;
+        let status: Status = describe(client, "STATUS").await.ok()?;
+        status.node(facts.node)?.addr.clone()
+    };
+    advertised.await.filter(|it| !it.is_empty() && !it.parse().is_ok_and(is_local)).unwrap_or(node)
 }
 
 async fn try_login(credentials: &Credentials, node: &str, admin: &Client) -> Result<(), Failure> {
