@@ -24,6 +24,9 @@ use super::secure::{Credentials, Outgoing, Terms};
 /// The type of service "minimize delay" (RFC 1349), for which Linux has a separate queue.
 const LOW_DELAY: u8 = 0x10;
 
+/// The time within which this node sees all connections of a dying peer end.
+const CLOSING_TIME: Duration = Duration::from_secs(1);
+
 /// Why there is no connection to a member.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
@@ -47,11 +50,13 @@ pub(super) struct Dialer {
     context: Arc<Context>,
     /// Failed attempts so far. Selects the address to dial.
     failures: usize,
+    /// When the last connection ended.
+    ended: Option<Instant>,
 }
 
 impl Dialer {
     pub(super) const fn new(link: Arc<Link>, lane: Lane, context: Arc<Context>) -> Self {
-        Self { link, lane, context, failures: 0 }
+        Self { link, lane, context, failures: 0, ended: None }
     }
 
     /// Returns only when the node is stopping.
@@ -69,6 +74,7 @@ impl Dialer {
                     if !self.serve(streams, accept).await {
                         return;
                     }
+                    self.ended = Some(Instant::now());
                     // A peer that accepts and closes at once is dialed no faster than one that
                     // refuses.
                     if since.elapsed() >= RETRY_MAX {
@@ -199,8 +205,9 @@ impl Dialer {
         let connected = timeout(HANDSHAKE_TIME_MAX, connect).await;
         connected.unwrap_or(Err(DialError::Timeout(HANDSHAKE_TIME_MAX))).inspect_err(|error| {
             let is_unreachable = matches!(error, DialError::Connect(_) | DialError::Timeout(_));
+            let may_be_dying = self.ended.is_some_and(|at| at.elapsed() < CLOSING_TIME);
             // The peer has a connection to this node, so it runs.
-            if is_unreachable && self.link.main.newest.receiver_count() > 0 {
+            if is_unreachable && !may_be_dying && self.link.main.newest.receiver_count() > 0 {
                 let problem =
                     format!("it runs, but cannot be reached at {}: {error}", self.address());
                 self.context.report_problem(self.link.node, &problem);
