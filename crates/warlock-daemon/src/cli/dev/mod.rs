@@ -198,7 +198,7 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
                 return Err(DevError::Cluster(format!(
                     "port {port} ({what} of node {node}) cannot be used: {error}; stop what uses \
                      it, or choose another --base-port: each node takes one port above it, and \
-                     those 100, 200 and 300 higher"
+                     those 100, 200, 300 and 400 higher"
                 )));
             }
         }
