@@ -21,7 +21,7 @@ mod watch;
 
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::CommandFactory;
 use warlock_client::internal::Login;
@@ -34,7 +34,7 @@ use self::membership::Change;
 use crate::cli::enrol::Join;
 use crate::cli::export::Export;
 use crate::cli::security::{CertAction, SecureAction};
-use crate::cli::{Action, Arguments, Consent, LockAction, UpgradeAction};
+use crate::cli::{Action, Arguments, Consent, LockAction, Stored, UpgradeAction};
 use crate::cluster::addresses::require_one_cluster;
 use crate::cluster::login::{explain_refusal, explain_stored, login};
 use crate::cluster::operator::Operator;
@@ -53,6 +53,13 @@ pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<Ex
         return Ok(code);
     }
     if uses_cluster(&arguments.action) {
+        root_user::apply(arguments);
+    }
+    if matches!((&arguments.action, &arguments.login.stored), (Action::WaitReady, Stored::Unusable))
+    {
+        let (limit, began) = (arguments.timeout(), Instant::now());
+        root_user::await_authority(limit).await;
+        arguments.timeout = Some(limit.saturating_sub(began.elapsed()).max(CONNECT_TIMEOUT_MAX));
         root_user::apply(arguments);
     }
     let login = if uses_cluster(&arguments.action) { login(arguments)? } else { Login::default() };

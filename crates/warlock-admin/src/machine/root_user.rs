@@ -34,6 +34,9 @@ const PROBE_MAX: Duration = Duration::from_secs(2);
 /// How long a command waits for the node of this machine to learn of a new authority.
 const TRUST_MAX: Duration = Duration::from_secs(5);
 
+/// Pause between two looks at `ca.pem`.
+const LOOK_PAUSE: Duration = Duration::from_millis(20);
+
 /// The name of the user of the machine with this node.
 pub(crate) fn name(node: u16) -> String {
     format!("warlock-root-n{node}")
@@ -133,7 +136,19 @@ pub(crate) async fn await_trust(bundle: &str) {
     let Ok(Found::Written(written)) = Found::on(&machine) else { return };
     let (path, deadline) = (written.settings.data_dir.join("ca.pem"), Instant::now() + TRUST_MAX);
     while fs::read_to_string(&path).is_ok_and(|it| it != bundle) && Instant::now() < deadline {
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(LOOK_PAUSE).await;
+    }
+}
+
+/// Waits while the stored login lacks only `ca.pem`, which a node writes when it first serves.
+pub(crate) async fn await_authority(limit: Duration) {
+    let (machine, deadline) = (Machine::this(), Instant::now() + limit);
+    let Ok(Found::Written(written)) = Found::on(&machine) else { return };
+    let data_dir = &written.settings.data_dir;
+    let Ok(Content::Member(member)) = Content::of(data_dir) else { return };
+    let Some(credentials) = read(&machine, &member) else { return };
+    while with_ca(credentials.clone(), data_dir).is_none() && Instant::now() < deadline {
+        tokio::time::sleep(LOOK_PAUSE).await;
     }
 }
 
