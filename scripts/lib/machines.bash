@@ -53,9 +53,9 @@ create_machine() { # number
     mkdir --parents "$root"/{dev,proc,sys,run,root,tmp,var/{log/{apt,journal},cache/apt}} \
         "$root"/etc/apt/{apt.conf,preferences,sources.list}.d
     for part in usr var/lib/dpkg; do
-        mkdir --parents "$root/$part" "$place"/{upper,work}/"$part"
+        mkdir --parents "$root/$part" "$place"/{upper,scratch}/"$part"
         mount --types overlay machine "$root/$part" \
-            --options "lowerdir=/$part,upperdir=$place/upper/$part,workdir=$place/work/$part"
+            --options "lowerdir=/$part,upperdir=$place/upper/$part,workdir=$place/scratch/$part"
     done
     for name in /bin /sbin /lib*; do ln --symbolic "usr$name" "$root$name"; done
     cp --archive /etc/{alternatives,ld.so.cache,os-release} "$root/etc"
