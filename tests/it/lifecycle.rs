@@ -166,6 +166,7 @@ impl Lifecycle {
             assert_eq!(EtcdDump::read(&mut Connection::new(address)), *etcd, "n{id} after {after}");
             self.generator.check_users(address);
             self.generator.check_placement(address);
+            self.generator.check_quotas(address);
         }
         nodes.iter().for_each(|(_, address)| await_expiry(&mut Connection::new(*address)));
         // A write whose connection broke may still be applied.

@@ -16,8 +16,8 @@ catalogue! {
         /// effect.
         Unknown = "UNKNOWN" => "Check the result, or retry if the command is idempotent. Repeat a \
             call of `SESSION.ONCE`, unless the message says that repeating cannot tell.",
-        /// The disk or the memory of the named nodes is full. The command was not executed.
-        OutOfMemory = "OOM" => "Free disk space or memory on the nodes that are full."
+        /// The named disk, memory or quota is full. The command was not executed.
+        OutOfMemory = "OOM" => "Free disk space or memory, or raise the quota."
             see "operating/troubleshooting/storage.md#disks-and-memory",
         /// Earlier scripts took too long, under feature version 3 or lower. It had no effect.
         Busy = "BUSY" => "Retry.",

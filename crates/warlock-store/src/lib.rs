@@ -69,6 +69,7 @@ pub use warlock_keyspace::features::export::{
     ExportOptions, Exported, Loss, Scratch, export, library_as_written,
 };
 pub use warlock_keyspace::features::locks::rewind::{IssuedTokens, LockClaim};
+pub use warlock_keyspace::keyspace::by_user::ByUser;
 pub use warlock_keyspace::keyspace::clients::{ClientCounts, Presence, Process};
 pub use warlock_keyspace::keyspace::counts::{
     EtcdCounts, LockChange, LockCounts, Lookups, Removals,
@@ -77,8 +78,11 @@ pub use warlock_keyspace::keyspace::events::live::{LiveChange, Subject};
 pub use warlock_keyspace::keyspace::events::{Event, Glimpse, KeyCounts, LOST_REPLY};
 pub use warlock_keyspace::keyspace::pending::Outlook;
 pub use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
+pub use warlock_keyspace::keyspace::quotas::{QuotaUse, shown_prefix};
 pub use warlock_keyspace::keyspace::refusals::{Addressee, Context, Refusal};
+pub use warlock_keyspace::keyspace::reserve::Scarcity;
 pub use warlock_keyspace::keyspace::settings::Settings;
+pub use warlock_keyspace::keyspace::shared::holdings::{Holdings, SharedTable};
 pub use warlock_keyspace::keyspace::shared::memory_use::{FeedUse, MemoryUse};
 pub use warlock_keyspace::keyspace::shared::usage::Sampler;
 pub use warlock_keyspace::keyspace::state::Checkpoint;

@@ -2,6 +2,7 @@
 
 use serde_json::Value as Json;
 use warlock_resp::Value;
+use warlock_support::needs;
 use warlock_tests::{Cluster, Fate, done, eventually};
 
 const MEMORY_MAX: u64 = 4_000_000;
@@ -74,4 +75,36 @@ fn a_feed_gives_way_to_data_and_status_shows_both() {
     let text = done(node, &["status"]);
     assert!(text.contains(" of 3.8 MiB: keys 3."), "{text}");
     assert!(text.contains(r"feed 'carts\u{1b}' in database 0"), "{text}");
+}
+
+#[test]
+fn locks_and_leases_are_granted_beside_a_full_queue() {
+    needs!("redis-server");
+    for backend in ["memory", "redis"] {
+        let builder = Cluster::builder().set("backend.kind", &format!("{backend:?}"));
+        let mut cluster = builder.set("backend.memory_max", &MEMORY_MAX.to_string()).start();
+        let (mut client, job) = (cluster.node(2).connect(), "x".repeat(500_000));
+        eventually("the queue is full", || {
+            let fate = client.fate(&["EVAL", "redis.call('rpush', 'jobs', ARGV[1])", "0", &job]);
+            let is_full =
+                |it: &Fate| matches!(it, Fate::NotExecuted(text) if text.starts_with("OOM"));
+            let are_both = is_full(&fate) && is_full(&client.fate(&["RPUSH", "jobs", "1"]));
+            are_both.then_some(()).ok_or_else(|| format!("{fate:?}"))
+        });
+        for line in [
+            "LOCK.ACQUIRE native web PX 60000",
+            "SESSION.OPEN 60000",
+            "SET lock token NX PX 60000",
+            "SET lock token XX PX 60000",
+            "ETCD.LEASE GRANT 7 60",
+            "ETCD.TXN PUT leader pg1 LEASE 7",
+        ] {
+            assert_ne!(
+                client.ok(&Vec::from_iter(line.split(' '))),
+                Value::Null,
+                "{backend}: {line}"
+            );
+        }
+        cluster.await_agreement();
+    }
 }

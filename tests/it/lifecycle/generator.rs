@@ -34,6 +34,8 @@ pub(super) struct Generator {
     pub(super) holdings: Holdings,
     /// The node that should hold a read lease, and the priority of all voters.
     pub(super) placement: Option<(usize, usize)>,
+    /// The back end has taken the last quota.
+    pub(super) has_quota: bool,
     /// Write commands that have neither succeeded nor been refused by the back end.
     unused: BTreeSet<&'static str>,
 }
@@ -54,6 +56,7 @@ impl Generator {
             scripts: Vec::new(),
             holdings: Holdings::default(),
             placement: None,
+            has_quota: false,
             unused: unused.collect(),
         }
     }
@@ -73,6 +76,7 @@ impl Generator {
         self.write_settings();
         self.write_users();
         self.write_placement();
+        self.write_quotas();
         let specs = drawable(|spec| spec.name != "flushall");
         for db in 0..RANDOM_DBS {
             self.node.select(db);

@@ -250,6 +250,27 @@ impl Generator {
         assert_eq!(kinds, ["OK", "nil", "-NOPERM", "-NOPERM", "-WRONGPASS"], "{replies:?}");
     }
 
+    /// Fills a new quota, and deletes that of the round before.
+    pub(super) fn write_quotas(&mut self) {
+        let round = self.round;
+        self.node.select(SAMPLE_DB);
+        self.run(&format!("SET quota{round}:key value"));
+        self.run(&format!("WARLOCK QUOTA DEL quota{}:", round.wrapping_sub(1)));
+        self.has_quota = text(&self.run(&format!("WARLOCK QUOTA SET quota{round}: 1"))) == "OK";
+    }
+
+    /// Checks that a node knows the newest quota and its key, unless the back end refuses quotas.
+    pub(super) fn check_quotas(&self, address: SocketAddr) {
+        let expected = Vec::from_iter(self.has_quota.then(|| format!("quota{}:", self.round - 1)));
+        warlock_tests::eventually("the quota is full", || {
+            let reply = text(&Connection::new(address).call("WARLOCK QUOTA LIST"));
+            let list: serde_json::Value = serde_json::from_str(&reply).expect("a list is JSON");
+            let all = list["quotas"].as_array().into_iter().flatten();
+            let full = all.filter(|it| it["counted"] == true && it["used_bytes"] != 0);
+            full.map(|it| &it["prefix"]).eq(&expected).then_some(()).ok_or(reply)
+        });
+    }
+
     /// Moves the read lease to the next voter. The priorities are equal, so the master stays.
     pub(super) fn write_placement(&mut self) {
         let (holder, priority) = *self.placement.insert((self.round % 3 + 1, self.round + 1));

@@ -2,6 +2,7 @@
 
 mod newer_backups;
 mod placement;
+mod quota;
 mod top;
 
 use serde_json::Value as Json;

@@ -183,3 +183,27 @@ fn the_old_release_cannot_join_after_the_version_has_risen() {
     start_as(&mut cluster, 4, New);
     cluster.await_agreement();
 }
+
+#[test]
+fn a_full_cluster_is_upgraded_and_then_grants_locks() {
+    let mut cluster = old_cluster("memory").set("backend.memory_max", "2000000").start();
+    cluster.node(1).connect().ok(&["SETRANGE", "jobs", "2000000", "x"]);
+    let ask = |node: &Node, line: &str| {
+        let reply = node.connect().call(&Vec::from_iter(line.split(' ')));
+        reply.map(|reply| text(&reply)).map_err(|lost| lost.to_string())
+    };
+    let await_refusal = |node: &Node, line: &str| {
+        eventually(line, || {
+            ask(node, line).and_then(|it| it.contains("OOM ").then_some(()).ok_or(it))
+        });
+    };
+    for id in 1..=3 {
+        await_refusal(cluster.node(1), "LOCK.ACQUIRE run web PX 60000");
+        cluster.await_agreement();
+        restart_as(&mut cluster, id, New);
+    }
+    await_feature_version(&cluster, &[1, 2, 3], NEWEST);
+    await_refusal(cluster.node(1), "RPUSH queue job");
+    cluster.node(1).connect().ok(&["LOCK.ACQUIRE", "run", "web", "PX", "60000"]);
+    cluster.await_agreement();
+}

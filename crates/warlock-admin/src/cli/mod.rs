@@ -6,6 +6,7 @@ pub(crate) mod export;
 mod help;
 mod host;
 pub(crate) mod placement;
+pub(crate) mod quota;
 pub(crate) mod security;
 pub(crate) mod user;
 pub(crate) mod values;
@@ -24,6 +25,7 @@ use warlock_client::internal::Address;
 use self::help::with_exits;
 pub(crate) use self::host::parse;
 use self::placement::{LocalReadsAction, Priority};
+use self::quota::QuotaAction;
 use self::security::{CertAction, SecureAction};
 
 /// Inspect and operate a Warlock cluster.
@@ -290,6 +292,15 @@ pub(crate) enum Action {
     /// that fails delays writes by one lease, once.
     #[command(subcommand, after_help = placement::LOCAL_READS)]
     LocalReads(LocalReadsAction),
+    /// Limit the size of the keys with a prefix, or list such limits.
+    ///
+    /// At the limit, commands that may grow these keys get -OOM. Reads, deletions, renewals and
+    /// native locks continue. A quota covers all databases, and evicts nothing.
+    #[command(after_help = quota::EXAMPLES)]
+    Quota {
+        #[command(subcommand)]
+        action: Option<QuotaAction>,
+    },
     /// Discard the node's data, and copy it again from the other nodes.
     ///
     /// The node keeps its acceptor state, its id and its vote. The reset is refused while the other
@@ -544,7 +555,7 @@ impl Arguments {
         self.timeout.unwrap_or(Duration::from_secs(match self.action {
             // These may have to copy all data.
             Action::Join(_) | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
-            Action::Init(_) => 600,
+            Action::Init(_) | Action::Quota { action: Some(QuotaAction::Set { .. }) } => 600,
             Action::WaitReady
             | Action::App(_)
             | Action::Import(_)
@@ -558,6 +569,7 @@ impl Arguments {
             | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)
             | Action::Cert(CertAction::RotateCa { .. })
             | Action::User(_)
+            | Action::Quota { action: Some(QuotaAction::Del { .. }) }
             | Action::LocalReads(LocalReadsAction::Add { .. } | LocalReadsAction::Remove { .. })
             | Action::Priority(Priority { priority: Some(_), .. })
             | Action::TransferMaster { .. } => 30,
@@ -572,6 +584,7 @@ impl Arguments {
             | Action::Members
             | Action::LocalReads(LocalReadsAction::List)
             | Action::Priority(_)
+            | Action::Quota { .. }
             | Action::Token(_)
             | Action::Digest
             | Action::Snapshot

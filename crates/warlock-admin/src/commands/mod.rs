@@ -9,7 +9,9 @@ mod locks;
 mod membership;
 mod node;
 mod placement;
+mod quota;
 mod ready;
+mod repeatable;
 mod security;
 mod signals;
 mod status;
@@ -167,6 +169,7 @@ async fn dispatch(
         }
         Action::TransferMaster { node } => transfer::transfer(operator, *node, output).await?,
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
+        Action::Quota { action } => quota::quota(action.as_ref(), &operator, output).await?,
         Action::LocalReads(action) => placement::local_reads(*action, &operator, output).await?,
         &Action::Backup { ref file, overwrite, keep } => {
             let order = Order { name: file, overwrite, dialect: None, from: None, keep };

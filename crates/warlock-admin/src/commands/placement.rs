@@ -8,8 +8,9 @@ use warlock_client::{Command, Value};
 use warlock_errors::ErrorCode;
 use warlock_node::status::Role;
 
+use super::repeatable;
 use crate::cli::placement::{LocalReadsAction, Priority, Subject};
-use crate::cluster::operator::{ELECTION_MAX, Operator};
+use crate::cluster::operator::Operator;
 use crate::cluster::query::{parse, warlock};
 use crate::cluster::status::{Node, Status};
 use crate::cluster::survey::survey;
@@ -196,24 +197,7 @@ fn obstacle(status: &Status, id: u16) -> Option<String> {
 
 /// Sends a command that may be repeated, until a node has answered it or the time is up.
 async fn ask(operator: &Operator, command: &Command, output: &Output) -> Result<Value, Failure> {
-    let began = Instant::now();
-    let result = loop {
-        let failure = match operator.ask(command).await {
-            Ok(reply) => break Ok(reply),
-            Err(failure) => failure,
-        };
-        if failure.message.starts_with("ERR unknown subcommand") {
-            let message = "that node runs a release without read leases and priorities";
-            break Err(Failure::new(ErrorCode::FeatureNotEnabled, message));
-        }
-        let passes = [ErrorCode::Unknown, ErrorCode::ClusterDown, ErrorCode::Loading];
-        let may_retry = passes.contains(&failure.code) && began.elapsed() < ELECTION_MAX;
-        if !may_retry || operator.pause(&failure.message).await.is_err() {
-            break Err(failure);
-        }
-    };
-    output.progress_end();
-    result
+    repeatable::ask(operator, command, "read leases and priorities", output).await
 }
 
 #[cfg(test)]

@@ -48,6 +48,13 @@ pub enum Change {
     Pass(PassChange),
     /// Says that the state was restored or recovered, so that etcd revisions must not repeat (E8).
     Restored,
+    /// Sets or removes the quota of a key prefix. It must be the only change of its act.
+    Quota {
+        /// What the limited keys begin with.
+        prefix: Vec<u8>,
+        /// `None` removes the quota.
+        max_bytes: Option<u64>,
+    },
 }
 
 impl UsersChange {

@@ -66,3 +66,7 @@ pub const FEED_DENIED: &str =
 pub const TOO_MUCH: CommandError = CommandError::refused(
     "ERR the command would work on too many elements, and hold up everybody: ask for less at once",
 );
+
+/// The state knows that there is no room, but not whose disk or memory is full.
+pub const NO_ROOM: &str = "OOM disk or memory (backend.memory_max) full, as `warlock-admin \
+                           status` shows: the command was not executed";

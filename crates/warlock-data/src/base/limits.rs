@@ -172,9 +172,23 @@ pub const LOCK_ELEMENTS: u64 = 16;
 /// A lock with a shorter TTL has a share of the reserve that entries of a cache cannot take.
 pub const SHORT_LOCK_MS: i64 = 5 * 60 * 1000;
 
-/// The reserve for locks in a full cache is one part in so many of the limit, or so many bytes.
+/// The reserve for locks in a full node is one part in so many of the limit, or so many bytes.
 pub const RESERVE_SHARE: u64 = 16;
 pub const RESERVE_BYTES_LEAST: u64 = 1024 * 1024;
+
+/// Bytes of the largest etcd put, script or subscription that may use the reserve.
+pub const RESERVE_REQUEST_BYTES: u64 = 16 * 1024;
+
+/// A shared table has one part in so many beyond its limit, for users who hold little of it (T4).
+pub const HEADROOM_SHARE: u64 = 8;
+
+/// Quotas of a cluster, and bytes of the prefix of one.
+pub const QUOTAS_MAX: usize = 256;
+pub const QUOTA_PREFIX_MAX: usize = 1024;
+
+/// Scripts that have begun to write may exceed a quota by one part in so many, or by so many bytes.
+pub const QUOTA_EXCESS_SHARE: u64 = 8;
+pub const QUOTA_EXCESS_BYTES_LEAST: u64 = 1024 * 1024;
 
 /// Bytes of a command that may wait: it is part of the state meanwhile.
 pub const BLOCKED_LENGTH_MAX: usize = 1024 * 1024;
@@ -237,8 +251,8 @@ pub const CHANNEL_LENGTH_MAX: usize = 16 * 1024;
 /// Subscriptions of all clients of a cluster.
 pub const SUBSCRIPTIONS_MAX: u64 = 1_000_000;
 
-/// Bytes of all different patterns that clients subscribe to: each is tried for every message, and
-/// may take a hundred times its length in memory.
+/// Bytes of all different patterns that clients subscribe to: each may take a hundred times its
+/// length in memory.
 pub const PATTERNS_LENGTH_MAX: u64 = 1024 * 1024;
 
 /// With more patterns or blocked keys than this to check for a change, no step counts as short.

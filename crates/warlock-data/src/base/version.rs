@@ -173,6 +173,9 @@ features! {
     /// Commands such as `LREM`, `PFADD` and `SINTERCARD` are charged for the work that they do.
     /// Before, they pay for their worst case.
     MeteredWork since 4,
+    /// Locks have a reserve under every policy, renewals need no room, shared tables have headroom,
+    /// and prefixes have quotas. `PUBLISH` is charged only for the patterns that it tries.
+    Tenants since 4,
     /// Ending or extending the lock request of another user needs the right to all its names.
     /// Before, the name in the command suffices.
     WholeClaimRights since 4,

@@ -16,7 +16,7 @@ pub enum Directive<'a> {
     Drop(&'a [u8]),
     /// The node with this id wants to forget its state.
     Reset(&'a [u8]),
-    /// The data may take so many bytes; with one more byte, there is no room now.
+    /// The data may take so many bytes; one more byte names what has run out.
     Limit(&'a [u8]),
     /// Change `Settings`: names and values, each ended by a line feed.
     Configure(&'a [u8]),

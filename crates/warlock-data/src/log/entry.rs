@@ -74,6 +74,13 @@ impl User {
 
     /// A client that has logged in as `default` with a password.
     pub const DEFAULT: Self = Self(1);
+
+    /// The user whose use of shared limits this one adds to. A client without a login is `default`.
+    #[must_use]
+    #[inline]
+    pub fn tenant(self) -> Self {
+        self.max(Self::DEFAULT)
+    }
 }
 
 /// Names a client connection; never reused while the process of its node runs.

@@ -6,6 +6,7 @@
 use warlock_data::base::deadline::Deadline;
 use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::{FEED_TRIM_MS, FEEDS_MAX, FEEDS_PER_KEY, PARTS};
+use warlock_data::log::entry::User;
 use warlock_data::value::stream::{Id, Stream};
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -28,9 +29,28 @@ impl Record {
     fn read(scope: &mut Scope<'_>) -> Outcome<Self> {
         scope.within(PARTS, |scope| {
             let text = scope.string(scope.key(FEEDS))?;
-            let decoded = text.map(|text| wincode::deserialize_exact(&text.bytes()).expect(WHOLE));
-            Ok(decoded.unwrap_or_default())
+            Ok(text.map(|text| Self::decode(&text.bytes())).unwrap_or_default())
         })
+    }
+
+    fn decode(mut bytes: &[u8]) -> Self {
+        let mut record: Self = wincode::deserialize_from(&mut bytes).expect(WHOLE);
+        if !bytes.is_empty() {
+            let creators: Vec<User> = wincode::deserialize_exact(bytes).expect(WHOLE);
+            record.feeds.iter_mut().zip(creators).for_each(|(feed, user)| feed.creator = user);
+        }
+        record
+    }
+
+    /// The creators follow the released layout, unless all of them are user 0.
+    fn encode(&self) -> Vec<u8> {
+        const SMALL: &str = "limits keep the record small";
+        let mut bytes = wincode::serialize(self).expect(SMALL);
+        let creators = Vec::from_iter(self.feeds.iter().map(|feed| feed.creator));
+        if creators.iter().any(|user| *user != User::ANONYMOUS) {
+            bytes.extend(wincode::serialize(&creators).expect(SMALL));
+        }
+        bytes
     }
 
     fn index(&self, scope: &Scope<'_>) -> Option<FeedIndex> {
@@ -39,7 +59,7 @@ impl Record {
 
     /// Stores it, and puts it into force.
     fn write(&self, scope: &mut Scope<'_>) {
-        let bytes = wincode::serialize(self).expect("limits keep the record small");
+        let bytes = self.encode();
         scope.budget.charge((self.feeds.len() * self.feeds.len() + bytes.len()) as u64 / 16);
         scope.within(PARTS, |scope| scope.put_string(scope.key(FEEDS), &bytes, None));
         let index = self.index(scope);
@@ -66,7 +86,9 @@ pub fn listed(scope: &mut Scope<'_>) -> Outcome<Vec<Feed>> {
 pub fn create(scope: &mut Scope<'_>, feed: &Feed) -> Outcome {
     let key = scope.key(&feed.name);
     let exists = scope.get(key)?.is_some();
-    match scope.state().feeds.named(scope.db, &feed.name) {
+    let old = scope.state().feeds.named(scope.db, &feed.name);
+    let feed = &Feed { creator: old.unwrap_or(feed).creator, ..feed.clone() };
+    match old {
         Some(old) if old == feed => return Ok(()),
         Some(old) if (&old.prefix, old.has_values) == (&feed.prefix, feed.has_values) => {}
         Some(_) => return Err(OTHER_DEFINITION.into()),
@@ -76,10 +98,11 @@ pub fn create(scope: &mut Scope<'_>, feed: &Feed) -> Outcome {
     let mut record = Record::read(scope)?;
     record.feeds.retain(|it| (it.db, &it.name) != (feed.db, &feed.name));
     record.feeds.push(feed.clone());
-    if record.feeds.len() > FEEDS_MAX {
+    let index = record.index(scope).expect("there is a feed");
+    let limit = index.creators().limit_for(scope.tenant(), 0, FEEDS_MAX as u64);
+    if !exists && record.feeds.len() as u64 > limit {
         return Err(format!("ERR a cluster has at most {FEEDS_MAX} feeds: drop one first").into());
     }
-    let index = record.index(scope).expect("there is a feed");
     if index.overlap() > FEEDS_PER_KEY {
         return Err(format!(
             "ERR a key is under at most {FEEDS_PER_KEY} feeds: share one, which any number of \

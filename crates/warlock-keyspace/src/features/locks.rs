@@ -32,6 +32,7 @@
 
 mod calls;
 mod endings;
+mod holdings;
 mod indexes;
 mod records;
 mod reprieve;
@@ -47,7 +48,8 @@ use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
 pub use self::calls::Kept;
-pub use self::indexes::{Index, LinePart, build_indexes, count_lines};
+pub use self::holdings::recount;
+pub use self::indexes::{Index, LinePart, build_indexes};
 use self::records::{line_of, number_of, numbered};
 use self::reprieve::Reprieve;
 pub use self::reprieve::{Delay, weigh_delay};
@@ -68,6 +70,7 @@ use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::counts::{LockChange, LockCounts};
 use crate::keyspace::events::live::Subject;
+use crate::keyspace::lock_holdings::HoldingChange;
 use crate::keyspace::pending::Name;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::visibility::{LOCK_CHANNEL, Named};
@@ -210,6 +213,7 @@ impl<'a> Locks<'_, 'a> {
         self.index(Index::Waiting, number, true)?;
         self.tell_watchers(&claim, "queued", None);
         self.belong(&claim, number, true)?;
+        self.count(HoldingChange::Claims(claim.user, 1));
         self.put_claim(number, &claim).map(|()| number)
     }
 
@@ -230,6 +234,7 @@ impl<'a> Locks<'_, 'a> {
             self.stand(name, &claim.owner, Some((token, true)))?;
         }
         self.belong(&claim, token, true)?;
+        self.count(HoldingChange::Claims(claim.user, 1));
         self.put_claim(token, &claim)?;
         self.announce(&claim, "granted", token);
         Ok(token)
@@ -429,7 +434,9 @@ impl<'a> Locks<'_, 'a> {
     /// Removes what is kept under the number of a claim.
     fn forget(&mut self, number: u64, claim: &Claim) -> Outcome {
         let key = numbered(CLAIM, number);
-        self.scope.remove(self.scope.key(&key));
+        if self.scope.remove(self.scope.key(&key)) {
+            self.count(HoldingChange::Claims(claim.user, -1));
+        }
         if claim.missing.is_some() {
             self.count_waiting(0, claim.names.len())?;
             self.index(Index::Waiting, number, false)?;

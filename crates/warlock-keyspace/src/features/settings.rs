@@ -7,7 +7,7 @@ use warlock_resp::ReplyWriter;
 use super::parts::STRINGS;
 use super::pins;
 use crate::keyspace::Keyspace;
-use crate::keyspace::room::Shortage;
+use crate::keyspace::reserve::{Scarcity, Shortage};
 use crate::keyspace::settings::{LOCK_BYTES, MODULE_COMMANDS, ModuleCommands, Policy, Settings};
 use crate::keyspace::state::State;
 
@@ -109,7 +109,10 @@ pub fn load(keyspace: &mut Keyspace, exists: Exists<'_>) {
     state.memory_max = state.settings.memory_max.or(state.master_memory_max);
     state.feeds.recheck();
     let full_at = number(&limit, FULL_AT).filter(|_| exists(LOCK_BYTES));
-    state.shortage = (limit.len() >= FULL_AT).then_some(Shortage { full_at });
+    state.shortage = limit.get(FULL_AT - 1).map(|byte| match *byte == Scarcity::Memory as u8 {
+        true => Shortage { scarcity: Scarcity::Memory, full_at },
+        false => Shortage { scarcity: Scarcity::DiskOrMemory, full_at },
+    });
     shared.limit_work(state.memory_max);
     shared.usage.set_ranking(state.settings.ranking());
     shared.settings.write().clone_from(&state.settings);

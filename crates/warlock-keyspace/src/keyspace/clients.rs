@@ -15,6 +15,7 @@
 
 pub mod blocked;
 pub mod offers;
+mod patterns;
 pub mod postponed;
 pub mod topics;
 pub mod unsettled;
@@ -219,7 +220,7 @@ impl Clients {
 
     /// Whether any batch may take long, given so many places in the queues of locks.
     pub fn is_crowded(&self, waiting_for_locks: u64) -> bool {
-        let tries = self.blocked.tries() + self.offers.elements() + self.topics.tries();
+        let tries = self.blocked.tries() + self.offers.elements() + self.topics.patterns.tries();
         tries + waiting_for_locks > CROWD
             || self.nodes.values().any(|node| node.patience_end_us.is_some())
     }

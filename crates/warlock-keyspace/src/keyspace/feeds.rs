@@ -5,8 +5,11 @@
 use std::sync::Arc;
 
 use warlock_data::base::limits::{FEED_BYTES_MAX, FEEDS_SHARE};
+use warlock_data::log::entry::User;
 use warlock_data::value::stream::feed::Bounds;
 use wincode::{SchemaRead, SchemaWrite};
+
+use super::by_user::ByUser;
 
 /// What `FEED.CREATE` has said.
 #[derive(Clone, PartialEq, Eq, Debug, SchemaRead, SchemaWrite)]
@@ -17,6 +20,9 @@ pub struct Feed {
     pub has_values: bool,
     pub entries_max: u64,
     pub age_ms_max: Option<u64>,
+    /// User 0 before feature version 4. The creators are stored behind the record of all feeds.
+    #[wincode(skip(default_val = User::ANONYMOUS))]
+    pub creator: User,
 }
 
 impl Feed {
@@ -105,6 +111,13 @@ impl FeedIndex {
         feeds.filter(move |(feed, _)| covers(feed, db, key))
     }
 
+    /// How many feeds each user has created.
+    pub(crate) fn creators(&self) -> ByUser {
+        let mut creators = ByUser::default();
+        self.feeds.iter().for_each(|feed| creators.change(feed.creator, 1));
+        creators
+    }
+
     /// The most feeds that one key is under.
     pub(crate) fn overlap(&self) -> usize {
         let count = |feed: &Feed| self.covering(feed.db.into(), &feed.prefix).count();
@@ -161,7 +174,8 @@ mod tests {
             key in word(),
         ) {
             let feeds = all.into_iter().map(|((db, name), prefix)| {
-                Feed { db, name, prefix, has_values: false, entries_max: 1, age_ms_max: None }
+                let (has_values, creator) = (false, User::ANONYMOUS);
+                Feed { db, name, prefix, has_values, entries_max: 1, age_ms_max: None, creator }
             });
             let index = FeedIndex::new(feeds.collect(), |_| 0).unwrap();
             let mut found: Vec<_> = index.covering(db, &key).map(|(feed, _)| feed).collect();

@@ -1,17 +1,22 @@
 //! The state of a replica, and the [`Scope`] through which a step accesses it.
 
+pub mod by_user;
 pub mod clients;
 pub mod counts;
 pub mod events;
 pub mod feeds;
 pub mod image;
+pub mod lock_holdings;
 pub mod notification;
+pub(crate) mod pass_position;
 pub mod pending;
+pub(crate) mod pinning;
 pub mod prefetch;
+pub mod quotas;
 pub mod read_view;
 pub mod records;
 pub mod refusals;
-pub mod room;
+pub mod reserve;
 pub mod scope;
 pub mod settings;
 pub mod shared;

@@ -21,6 +21,9 @@ pub enum Keys {
 
 pub const RECORDS: &[(usize, Keys, &str)] = &[
     (PARTS, Keys::Named("LIMIT"), "memory limit"),
+    (PARTS, Keys::Named("RESERVE"), "reserve for locks"),
+    (PARTS, Keys::Named("QUOTAS"), QUOTA_PREFIXES),
+    (PARTS, Keys::Prefixed("quota:"), QUOTA),
     (PARTS, Keys::Named("SETTINGS"), SETTINGS),
     (PARTS, Keys::Named("VERSION"), "feature version"),
     (PARTS, Keys::Named("UNPINNING"), "pass over pinned keys"),
@@ -71,6 +74,8 @@ pub const ETCD: &str = "ETCD";
 
 pub(crate) const ETCD_KEYS: &str = "etcd keys";
 pub(crate) const SETTINGS: &str = "settings";
+pub const QUOTA_PREFIXES: &str = "prefixes of quotas";
+pub const QUOTA: &str = "quota";
 pub const FEEDS: &str = "feeds";
 pub const OBJECT_CLIENTS: &str = "clients of a shared object";
 pub const OBJECT_HISTORY: &str = "history of a shared object";

@@ -29,6 +29,7 @@ use warlock_data::base::deadline::{Clock, Deadline, Moment, Presence};
 use warlock_data::base::error::{CommandError, FEED_DENIED, Outcome, TOO_MUCH};
 use warlock_data::base::limits::{DATABASES, ELEMENT_BYTES, SHORT_READ};
 use warlock_data::base::placement::{Hasher, Key, ODD, Order};
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_data::storage::redis::BackingRedis;
 use warlock_data::value::item::Item;
@@ -254,6 +255,12 @@ impl<'a> Scope<'a> {
                 (Arc::clone(&self.state().access), self.state().user)
             }
         }
+    }
+
+    /// The user of a step in the log, if the feature version shares limits between users.
+    #[inline]
+    pub fn tenant(&self) -> Option<User> {
+        self.shared.has(Feature::Tenants).then(|| self.state().user)
     }
 
     /// The keys of its database that this user may read.

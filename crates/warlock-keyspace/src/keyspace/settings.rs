@@ -131,7 +131,7 @@ impl Settings {
         self.budget.unwrap_or(BATCH_BUDGET)
     }
 
-    /// Whether locks get memory beyond the limit when nothing is left to evict.
+    /// Whether locks have a reserve before feature version 4.
     pub fn keeps_reserve(&self) -> bool {
         self.eviction != Policy::None && self.lock_bytes.is_some()
     }

@@ -1,6 +1,7 @@
 //! The part of the state that the applier shares with readers. A command publishes its counters
 //! before it releases its locks.
 
+pub mod holdings;
 pub mod memory_use;
 pub mod passes;
 pub mod unsettled;
@@ -23,12 +24,14 @@ use warlock_data::base::version::{Feature, Version};
 use warlock_data::storage::redis::BackingRedis;
 use warlock_data::storage::{Shard, Storage};
 
+use self::holdings::Holdings;
 use self::memory_use::MemoryUse;
 use self::unsettled::UnsettledHashes;
 use self::usage::Usage;
 use crate::keyspace::clients::ClientCounts;
 use crate::keyspace::counts::{EtcdCounts, LockCounts, RemovalCounters};
 use crate::keyspace::pending::Marks;
+use crate::keyspace::quotas::QuotaUse;
 use crate::keyspace::read_view::ReadViews;
 use crate::keyspace::settings::Settings;
 use crate::keyspace::shared::passes::Passes;
@@ -83,6 +86,8 @@ struct Counts {
     locks: LockCounts,
     memory: MemoryUse,
     etcd: EtcdCounts,
+    holdings: Holdings,
+    quotas: Vec<QuotaUse>,
 }
 
 #[derive(Debug)]
@@ -342,8 +347,24 @@ impl Shared {
         self.counts.read().memory.clone()
     }
 
-    pub fn publish_counts(&self, state: &State, locks: LockCounts) {
+    pub fn holdings(&self) -> Holdings {
+        let counts = self.counts.read();
+        let mut holdings = counts.holdings.clone();
+        holdings.feeds = counts.memory.index.as_ref().map(|it| it.creators()).unwrap_or_default();
+        holdings
+    }
+
+    pub fn quotas(&self) -> Vec<QuotaUse> {
+        self.counts.read().quotas.clone()
+    }
+
+    pub(crate) fn publish_quotas(&self, update: impl FnOnce(&mut Vec<QuotaUse>)) {
+        update(&mut self.counts.write().quotas);
+    }
+
+    pub fn publish_counts(&self, state: &mut State, locks: LockCounts) {
         let mut counts = self.counts.write();
+        counts.holdings.update(state);
         counts.clients = state.clients.client_counts();
         counts.locks = locks;
         counts.etcd = state.etcd.counts;

@@ -6,6 +6,7 @@ use warlock_data::access::{Access, Account, Denial};
 use warlock_data::base::deadline::Clock;
 use warlock_data::base::limits::{DATABASES, TRANSACTION_WORK_MAX};
 use warlock_data::base::placement::{Key, Order};
+use warlock_data::base::version::Version;
 use warlock_data::log::entry::{Arrival, Caller, ConnectionId, User};
 use warlock_data::storage::Holder;
 use warlock_data::value::item::Item;
@@ -18,8 +19,11 @@ use super::events::live::{LiveChange, Subject};
 use super::events::{Event, Events};
 use super::feeds::{Feed, FeedIndex, Feeds};
 use super::image::{Image, Past};
+use super::lock_holdings::{HoldingChange, LockHoldings};
+use super::pass_position::PassPosition;
+use super::quotas::Quotas;
 use super::refusals::Context;
-use super::room::{Need, Shortage};
+use super::reserve::{Reserve, Shortage};
 use super::settings::{Policy, Settings};
 use super::stats::{DatabaseStats, KeyspaceStats};
 use super::touched::Touched;
@@ -40,6 +44,8 @@ pub struct State {
     pub memory_max: Option<u64>,
     /// Nodes reject commands that need space. They cannot see those in scripts, so the state must.
     pub shortage: Option<Shortage>,
+    pub reserve: Reserve,
+    pub quotas: Quotas,
     /// The limit of the master, which holds unless the settings have one.
     pub master_memory_max: Option<u64>,
     pub(crate) unpinning: Option<PassPosition>,
@@ -54,6 +60,7 @@ pub struct State {
     pub author: Option<ConnectionId>,
     pub locking: Locking,
     pub lock_tally: LockTally,
+    pub lock_holdings: LockHoldings,
     pub etcd: EtcdTally,
     pub events: Events,
     pub feeds: Feeds,
@@ -81,14 +88,6 @@ pub struct Saving {
     pub emptied: Vec<(u8, u64)>,
 }
 
-/// Where a [pass over all keys](crate::features::pins) continues.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct PassPosition {
-    pub table: usize,
-    pub shard: usize,
-    pub hash: u64,
-}
-
 /// What commands on locks know of the current entry and its batch.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Locking {
@@ -110,6 +109,8 @@ pub struct Undo {
     /// How many databases had been emptied.
     pub emptied: usize,
     pub lock_tally: LockTallyMark,
+    /// What takes back each change of the holdings.
+    pub(crate) lock_holdings: Vec<HoldingChange>,
     /// Keys that were changed, before their database was emptied if it was.
     pub keys: Past,
     /// Each database once. A snapshot gets them when the transaction has ended: until then all
@@ -117,6 +118,8 @@ pub struct Undo {
     pub(crate) flushed: Vec<Flushed>,
     /// Subscriptions that were begun or ended, in that order.
     pub subscriptions: Vec<Subscription>,
+    /// A script has added to a full quota, because it had begun to write.
+    pub exceeds_quota: bool,
     /// The feeds that there were.
     pub feeds: Option<Arc<FeedIndex>>,
 }
@@ -144,6 +147,8 @@ pub(crate) struct Flushed {
     /// One for each shard.
     pub parts: Vec<Holder>,
     pub db_stats: DatabaseStats,
+    /// What it adds to each quota.
+    pub quota_bytes: Vec<u64>,
 }
 
 /// Data that was removed as a whole. Drop it on a background thread: that frees every item.
@@ -183,8 +188,15 @@ impl State {
     }
 
     /// Whether the data takes as much memory as it may.
+    #[inline]
     pub fn is_full(&self) -> bool {
         self.memory_max.is_some_and(|most| self.stats.used_bytes >= most)
+    }
+
+    /// Whether any command may be refused for lack of memory or disk space.
+    #[inline]
+    pub fn is_short(&self) -> bool {
+        self.shortage.is_some() || self.is_full()
     }
 
     /// Whether disks are full, or the data takes as much as it may and nothing is evicted.
@@ -192,11 +204,6 @@ impl State {
         self.shortage.is_some()
             || self.is_overfull()
             || (self.is_full() && self.settings.eviction == Policy::None)
-    }
-
-    /// Like [`lacks_room`](Self::lacks_room), for a command that may use the reserve for locks.
-    pub fn lacks_room_for(&self, need: Need) -> bool {
-        self.lacks_room() && !self.has_reserve_for(need)
     }
 
     /// Whether the data is halfway to being [overfull](Self::is_overfull), and cannot wait for the
@@ -221,20 +228,13 @@ impl State {
     /// Whether the data is far beyond its limit, which commands in flight can cause.
     #[inline]
     pub fn is_overfull(&self) -> bool {
-        let limit = |most: u64| most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE));
-        self.memory_max.is_some_and(|most| self.stats.used_bytes >= limit(most))
+        self.memory_max.is_some_and(|most| self.stats.used_bytes >= Self::overfull_bytes(most))
     }
 
-    /// Whether this is a cache with nothing left to evict, which must keep its reserve for locks.
-    pub fn is_on_reserve(&self) -> bool {
-        self.shortage.is_some() && self.is_full() && self.settings.keeps_reserve()
-    }
-
-    /// Whether the reserve for locks has room for this need.
-    pub fn has_reserve_for(&self, need: Need) -> bool {
-        let full_at = self.shortage.and_then(|it| it.full_at).filter(|_| need != Need::Data);
-        let end = full_at.zip(self.memory_max).map(|(at, most)| at + need.reserve(most));
-        self.settings.keeps_reserve() && end.is_some_and(|end| self.stats.used_bytes < end)
+    /// The size from which that is so, if the data may take `most` bytes.
+    #[inline]
+    pub fn overfull_bytes(most: u64) -> u64 {
+        most.saturating_add(EXCESS_BYTES.max(most / EXCESS_SHARE))
     }
 
     /// Keeps what changes from here on, so that it can be undone.
@@ -246,9 +246,11 @@ impl State {
             newcomers: self.newcomers.len(),
             emptied: self.saving.emptied.len(),
             lock_tally: self.lock_tally.mark(),
+            lock_holdings: Vec::new(),
             keys: std::mem::take(&mut self.spare),
             flushed: Vec::new(),
             subscriptions: Vec::new(),
+            exceeds_quota: false,
             feeds: self.feeds.index.clone(),
         });
     }
@@ -374,7 +376,7 @@ impl State {
     /// never fails the step.
     pub(crate) fn announce(&mut self, named: Named<'_>, channel: &[u8], message: &[u8]) {
         let topics = &self.clients.topics;
-        let tries = topics.cost(channel.len()) <= TRANSACTION_WORK_MAX;
+        let tries = topics.cost(channel, Version::NEWEST) <= TRANSACTION_WORK_MAX;
         let about = (self.access.version > 0).then_some((named, &*self.access));
         topics.publish(Topic::Channel, tries, [channel, message], about, &mut self.events);
         if !tries {

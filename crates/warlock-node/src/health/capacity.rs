@@ -12,7 +12,7 @@
 use std::mem;
 
 use warlock_paxos::{Instant, Shortage, Span};
-use warlock_store::{Applier, Directive};
+use warlock_store::{Applier, Directive, Scarcity};
 
 use crate::api::worker::Chunk;
 use crate::util::throttle::LogThrottle;
@@ -141,10 +141,10 @@ impl Capacity {
         &mut self,
         now: Instant,
         state: &Applier,
-        lacks_room: bool,
+        scarcity: Option<Scarcity>,
     ) -> Option<Chunk> {
         let known = state.master_memory_max().unwrap_or(u64::MAX);
-        if (known, state.lacks_room()) == (self.memory_max, lacks_room) {
+        if (known, state.scarcity()) == (self.memory_max, scarcity) {
             self.limits_proposed = None;
             return None;
         }
@@ -152,7 +152,7 @@ impl Capacity {
             return None;
         }
         self.limits_proposed = Some(now);
-        let limits = self.memory_max.to_le_bytes().into_iter().chain(lacks_room.then_some(1));
+        let limits = self.memory_max.to_le_bytes().into_iter().chain(scarcity.map(|it| it as u8));
         Some(Chunk::of(Directive::Limit(&limits.collect::<Vec<u8>>())))
     }
 

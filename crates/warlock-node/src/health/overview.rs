@@ -333,6 +333,13 @@ impl Overview {
         voters.iter().any(|&node| is_full(node)) && !self.membership.is_quorum(has_room)
     }
 
+    /// Whether the disk of a voter is nearly full.
+    pub(crate) fn lacks_disk(&self) -> bool {
+        let voters = self.membership.voters();
+        let mut members = voters.iter().filter_map(|node| self.members.get(node));
+        members.any(|member| member.shortage == Some(Shortage::Disk))
+    }
+
     /// Records that the wall clock of a node shows `wall` at the cluster time `date`.
     pub(crate) fn note_wall_clock(&mut self, now: Instant, node: NodeId, wall: u64, date: u64) {
         if let Some(member) = self.members.get_mut(&node) {

@@ -332,6 +332,13 @@ impl Host {
         self.workers.notify(Maintenance::Moving, out);
     }
 
+    /// Has an idle state machine [check its counts](warlock_store::Applier::assert_counts).
+    pub fn assert_counts(&mut self) {
+        if let Some(applier) = self.runner.applier() {
+            applier.assert_counts();
+        }
+    }
+
     /// The first slot that is not applied.
     #[must_use]
     pub const fn applied(&self) -> Slot {

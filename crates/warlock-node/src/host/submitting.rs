@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::Instant;
-use warlock_store::{Directive, Feature};
+use warlock_store::{Directive, Feature, Scarcity};
 
 use super::{Effect, Host, TICK, count};
 use crate::api::roles::{ToLeader, ToReplica};
@@ -17,13 +17,23 @@ impl Host {
         self.propose(now, out);
     }
 
+    /// What so many nodes are out of that writes are refused.
+    fn scarcity(&self) -> Option<Scarcity> {
+        self.shared.lacks_room.load(Ordering::Relaxed).then(|| {
+            match self.shared.store.has(Feature::Tenants) && !self.health.overview.lacks_disk() {
+                true => Scarcity::Memory,
+                false => Scarcity::DiskOrMemory,
+            }
+        })
+    }
+
     /// Submits the queued chunks that may go now.
     pub(super) fn propose(&mut self, now: Instant, out: &mut Vec<Effect>) {
         // Checked here rather than at the tick, which may never find a busy state machine idle.
         if self.health.overview.is_master()
+            && let scarcity = self.scarcity()
             && let Some(state) = self.runner.applier()
-            && let lacks_room = self.shared.lacks_room.load(Ordering::Relaxed)
-            && let Some(chunk) = self.health.capacity.propose_limits(now, state, lacks_room)
+            && let Some(chunk) = self.health.capacity.propose_limits(now, state, scarcity)
         {
             out.push(Effect::Replica(
                 self.proposing.proposer.submit(chunk, now.after(LIMIT_PATIENCE)),

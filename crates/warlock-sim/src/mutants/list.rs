@@ -71,6 +71,7 @@ const fn stored(
 }
 
 const LOCKS: &[&str] = &["--test", "store", "locks::"];
+const TENANTS: &[&str] = &["--test", "store", "tenants::"];
 const BACKENDS: &[&str] = &["--test", "store", "the_back_end_"];
 const PARKED: &[&str] = &["--test", "store", "blocked::"];
 const COMPOUNDS: &[&str] = &["--test", "store", "readers::compound::"];
@@ -546,6 +547,9 @@ pub const MUTANTS: &[Mutant] = &[
     simulated("L6", "PausedIsDead", "the watcher reports a paused process as dead"),
     simulated("L6", "ClosedIsDead", "a closed connection ends the lease"),
     simulated("L6", "AnyStartDies", "a death notice ends the lease of the next boot"),
+    stored("T3", "RenewalNeedsRoom", "a full node refuses the renewal of a key", TENANTS),
+    stored("T4", "HeadroomForAll", "the largest user takes the headroom too", TENANTS),
+    simulated("T8", "QuotaMissesDeletion", "a deleted key stays in the sum of its quota"),
     simulated("E1", "RevisionPerKey", "each key of a request gets its own revision"),
     simulated("E2", "OnlyFirstComparison", "only the first comparison of a transaction counts"),
     simulated("E3", "OldReadSeesNewest", "a range at an old revision has the newest values"),

@@ -43,6 +43,7 @@ impl World {
         }
         self.rank_voters();
         self.log_in_or_out();
+        self.change_quotas();
         let index = self.random.index(self.nodes.len());
         let weights = self.profile.weights;
         let faults: [(u64, Strike); 30] = [

@@ -64,6 +64,7 @@ impl World {
         self.close_actors(healthy)?;
         self.contend()?;
         self.converge()?;
+        self.recount();
         self.undo_flushes(calm)?;
         self.follow_priorities()?;
         self.lose_a_holder()

@@ -7,6 +7,7 @@
 mod holders;
 mod passes;
 mod priorities;
+mod quotas;
 
 use std::collections::BTreeMap;
 

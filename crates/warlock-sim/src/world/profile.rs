@@ -32,6 +32,7 @@ const HOLDERS: u64 = 0x401d_e125;
 const REGIONS: u64 = 0x4e61_0a25;
 /// The same of priorities.
 const RANKS: u64 = 0x4a9c5;
+const QUOTAS: u64 = 0x7175_6f74_6173;
 /// The same of clients of etcd keys.
 const ETCD: u64 = 0xe7cd;
 
@@ -151,6 +152,8 @@ pub(super) struct FaultProfile {
     pub(super) is_upgrade_manual: bool,
     /// Operators give the voters priorities, and log in to gateways.
     pub(super) has_priorities: bool,
+    /// Operators set and delete quotas.
+    pub(super) has_quotas: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
     /// Who holds read leases.
@@ -280,6 +283,7 @@ impl FaultProfile {
             profile.unreliable = 0;
             profile.weights = profile.weights.without_broken_promises();
         }
+        profile.has_quotas = Random::new(seed ^ QUOTAS).chance(150);
         profile.with_priorities(Random::new(seed ^ RANKS))
     }
 
@@ -410,6 +414,7 @@ impl FaultProfile {
             old_version: FeatureVersion::FIRST,
             is_upgrade_manual: false,
             has_priorities: false,
+            has_quotas: false,
             promise_bytes_max: PROMISE_BYTES_MAX,
             holders: Holders::default(),
             regions: Regions::default(),

@@ -8,7 +8,7 @@ use warlock_data::access::{
 };
 use warlock_data::base::version::Feature;
 use warlock_keyspace::features::settings::{self, Exists, get, put};
-use warlock_keyspace::features::{audit, etcd, passes, placement};
+use warlock_keyspace::features::{audit, etcd, passes, placement, quotas};
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::settings::Settings;
 use warlock_resp::ReplyWriter;
@@ -72,6 +72,18 @@ fn try_apply(
         && keyspace.shared.has(Feature::Passes)
     {
         return change_pass(keyspace, change);
+    }
+    if let [Change::Quota { prefix, max_bytes }] = &changes[..]
+        && keyspace.shared.has(Feature::Tenants)
+    {
+        let count = match *max_bytes {
+            Some(bytes) => quotas::set(keyspace, prefix, bytes).map(|()| None)?,
+            None => Some(quotas::remove(keyspace, prefix).into()),
+        };
+        if !text.is_empty() {
+            audit::append(keyspace, user, &address, &text);
+        }
+        return Ok(count);
     }
     let is_only_a_record = changes.is_empty();
     let is_restored = changes.contains(&Change::Restored);
@@ -158,7 +170,9 @@ impl Draft {
             Change::Found(id) => access.founded = Some(id),
             Change::Placement(change) => self.placed.push(change),
             Change::Restored if keyspace.shared.has(Feature::Etcd) => {}
-            Change::Restored | Change::Pass(_) => return Err(DAMAGED.to_owned()),
+            Change::Restored | Change::Pass(_) | Change::Quota { .. } => {
+                return Err(DAMAGED.to_owned());
+            }
         }
         Ok(())
     }

@@ -27,7 +27,9 @@ use warlock_keyspace::features::clients::offers::{self, Living};
 use warlock_keyspace::features::clients::{self, queues, subscriptions, unsettled};
 use warlock_keyspace::features::eviction::chooser::Chooser;
 use warlock_keyspace::features::locks::{self, Delay, LockSummary};
-use warlock_keyspace::features::{audit, etcd, feeds, parts, pins, settings, watches};
+use warlock_keyspace::features::{
+    audit, etcd, feeds, parts, pins, quotas, room, settings, watches,
+};
 use warlock_keyspace::keyspace::clients::Process;
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::events::Event;
@@ -200,6 +202,7 @@ impl Applier {
             locks::expire(&mut self.keyspace, LOCKS_EXPIRED_PER_BATCH);
         }
         self.serve_blocked(Living::Nobody);
+        room::settle(&mut self.keyspace);
         self.keyspace.state.locking.work = 0;
         self.keyspace.state.clients.find_unsettled(self.keyspace.shared.hasher());
         self.budget = BatchBudget::new(&self.keyspace.state);
@@ -289,6 +292,7 @@ impl Applier {
             (self.batch, self.executor.seed) = (batch, seed);
             self.executor.is_resuming = head.kind == Kind::Transaction;
             self.keyspace.state.locking = locking;
+            self.keyspace.state.reserve.cancel_draw();
             self.keyspace.state.clients.blocked.forget_changes();
             reply.take_back_to(position);
         }
@@ -356,6 +360,7 @@ impl Applier {
     fn serve_after_entry(&mut self, living: Living) {
         self.serve_blocked(living);
         self.free_memory_after_entry();
+        room::settle(&mut self.keyspace);
     }
 
     #[inline]
@@ -383,7 +388,7 @@ impl Applier {
             return reply.error(&keyspace.state.deny(&denial, Context::TopLevel));
         }
         match (directive, keyspace.state.caller) {
-            (Directive::Limit(bytes), _) => settings::limit_memory(keyspace, bytes, &exists),
+            (Directive::Limit(bytes), _) => self.limit_memory(bytes),
             (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
             (Directive::Admin(act), _) => {
                 let before = Arc::clone(&keyspace.state.access);
@@ -456,6 +461,7 @@ impl Applier {
         assert!(self.batch.is_some(), "{IN_BATCH}");
         let exists = self.setting_exists();
         settings::limit_memory(&mut self.keyspace, bytes, &exists);
+        room::store(&mut self.keyspace);
     }
 
     /// The number of events that have not been taken.
@@ -488,6 +494,8 @@ impl Applier {
         }
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
+        quotas::end_batch(&mut self.keyspace);
+        room::end_batch(&mut self.keyspace);
         self.sizing.step(&self.keyspace.shared);
         self.batch = None;
         self.executor.hashed.clear();
@@ -506,8 +514,8 @@ impl Applier {
         self.keyspace.state.saving.replaced.take()
     }
 
-    fn publish_counts(&self) {
-        let Keyspace { shared, state } = &self.keyspace;
+    fn publish_counts(&mut self) {
+        let Keyspace { shared, state } = &mut self.keyspace;
         shared.publish_counts(state, self.locks.counts);
     }
 

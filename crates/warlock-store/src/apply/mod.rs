@@ -11,4 +11,5 @@ pub(crate) mod forecast;
 pub(crate) mod outline;
 pub(crate) mod reader;
 mod rights;
+mod tenants;
 pub(crate) mod transaction;

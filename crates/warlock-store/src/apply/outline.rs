@@ -178,6 +178,7 @@ fn subjects_of(change: &Change) -> Vec<Vec<u8>> {
         Change::Users(UsersChange::Delete(names)) => names.iter().map(|it| word(it)).collect(),
         Change::Users(UsersChange::Replace(users)) => users.iter().map(|it| word(&it.0)).collect(),
         Change::Settings(encoded) => setting_names(encoded),
+        Change::Quota { prefix, .. } => vec![prefix.clone()],
         Change::Trust(_) => vec![word("cluster-keys")],
         Change::Tokens(_) => vec![word("join-tokens")],
         Change::Restored | Change::Found(_) | Change::Placement(_) | Change::Pass(_) => Vec::new(),

@@ -17,7 +17,6 @@ use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Remova
 use warlock_keyspace::keyspace::pending::Outlook;
 use warlock_keyspace::keyspace::prefetch;
 use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
-use warlock_keyspace::keyspace::room::Need;
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
 use warlock_keyspace::keyspace::shared::Shared;
@@ -544,14 +543,6 @@ impl Reader {
     #[must_use]
     pub fn lease_ms(&self) -> Option<u64> {
         self.shared.settings.read().lease_ms
-    }
-
-    /// Whether `request` may take a lock from the reserve of a full cache. The log decides.
-    #[must_use]
-    pub fn may_use_reserve(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
-        let settings = self.shared.settings.read();
-        let lock_bytes = settings.lock_bytes.filter(|_| settings.keeps_reserve());
-        lock_bytes.is_some_and(|bytes| spec.need(request, bytes, self.shared.clock()) != Need::Data)
     }
 
     /// The users and the security policy.

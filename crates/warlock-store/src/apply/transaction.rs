@@ -3,7 +3,7 @@
 use std::mem;
 
 use warlock_data::access::{Act, Change};
-use warlock_data::base::error::{OVERFULL, Outcome};
+use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::TRANSACTION_WORK_MAX;
 use warlock_data::base::placement::ODD;
 use warlock_data::base::version::Feature;
@@ -22,6 +22,7 @@ use super::rights::{judge_migration_step, judge_transaction};
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
 use crate::commands::once::{self, Call};
+use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::step::Step;
 use crate::commands::table::lookup;
@@ -157,12 +158,12 @@ fn perform(
     let outcome = run(step, executor, parts, subscriber.is_some());
     step.scope.state_mut().settings.notified = notified;
     step.scope.state_mut().events.has_new_tracker = false;
-    match outcome {
+    match &outcome {
         Ok(_) => step.scope.state_mut().end_changes(),
-        Err(text) => {
+        Err(error) => {
             step.scope.undo_changes();
             step.reply.take_back_to(position);
-            step.reply.error(text);
+            step.reply.error(&error.text("exec"));
         }
     }
     outcome.unwrap_or_default()
@@ -175,7 +176,7 @@ fn run<'s>(
     executor: &mut Executor,
     parts: &'s [Part<'s>],
     may_subscribe: bool,
-) -> Result<Vec<Passed>, &'static str> {
+) -> Outcome<Vec<Passed>> {
     // What a backing Redis has done cannot be taken back.
     let has_redis = step.scope.shared.redis.is_some();
     let (seed, mut passed) = (step.scope.seed, Vec::new());
@@ -196,19 +197,26 @@ fn run<'s>(
         // A replica that skips reads must draw the same random numbers as the others.
         step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
         step.reply.begin_part();
-        let lacks_memory = lookup(step.request.name()).is_some_and(|it| step.lacks_memory(it));
-        if lacks_memory && !has_redis && !mutant!(HalfTransaction) {
-            return Err(OVERFULL);
+        if !has_redis && !mutant!(HalfTransaction) {
+            admit(step.scope, request)?;
         }
         execute(step, executor, may_subscribe);
         if step.scope.budget.is_exhausted() && !has_redis {
             let lacks_memory = step.scope.script_bytes == u64::MAX;
-            return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER });
+            return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
         }
         // All replies are one to the client. What is for nobody has no room at all.
         step.reply_max = step.reply_max.saturating_sub(step.reply.length()).max(1);
     }
-    Ok(passed)
+    room::check_excess(step.scope).map(|()| passed)
+}
+
+/// Refuses the whole transaction if one of its commands has no room.
+fn admit(scope: &mut Scope<'_>, request: Request<'_>) -> Outcome {
+    let Some(spec) = lookup(request.name()) else { return Ok(()) };
+    let guarded = spec.innermost(&request).filter(|_| scope.shared.has(Feature::Tenants));
+    let (spec, request) = guarded.unwrap_or((spec, request));
+    room::admit(scope, spec, &request, Route::Client)
 }
 
 const DAMAGED: &str = "ERR the transaction was damaged on its way into the log";

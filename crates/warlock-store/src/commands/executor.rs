@@ -3,7 +3,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use warlock_data::base::error::{OVERFULL, TOO_MUCH};
+use warlock_data::base::error::TOO_MUCH;
 use warlock_data::storage::redis::RedisFault;
 use warlock_keyspace::features::clients::blocked::{BlockMode, Turn, Wait};
 use warlock_keyspace::features::clients::queues::{Dispatcher, Retried};
@@ -22,6 +22,7 @@ use super::meter::Meter;
 use super::observer::{Begun, Observation};
 use super::proxy::catalog::RedisBackend;
 use super::proxy::pipeline::Pipeline;
+use super::room::{self, Route};
 use super::script_host::Scripts;
 use super::spec::{Class, CommandSpec, ConnectionCommand};
 use super::step::Step;
@@ -185,8 +186,8 @@ impl<'s> Step<'s, '_, '_> {
             return;
         }
         self.scope.notification = spec.notification;
-        if self.lacks_memory(spec) {
-            return self.reply.error(OVERFULL);
+        if let Err(error) = room::admit(self.scope, spec, &self.request, Route::Client) {
+            return self.reply.error(&error.text(spec.name));
         }
         self.reply.limit(if is_read { self.reply_max } else { usize::MAX });
         if is_read {

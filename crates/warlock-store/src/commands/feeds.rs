@@ -63,7 +63,9 @@ fn create(step: &mut Step<'_, '_, '_>) -> Outcome {
     let db = u8::try_from(step.scope.db).map_err(|_| "ERR DB index is out of range")?;
     limit_app(step, db, name)?;
     let (name, prefix) = (name.to_vec(), prefix.to_vec());
-    feeds::create(step.scope, &Feed { db, name, prefix, has_values, entries_max, age_ms_max })?;
+    let creator = step.scope.tenant().unwrap_or_default();
+    let feed = Feed { db, name, prefix, has_values, entries_max, age_ms_max, creator };
+    feeds::create(step.scope, &feed)?;
     step.ok()
 }
 
@@ -184,7 +186,11 @@ fn check_targets(
 }
 
 /// The keys that a write in database `db` may change, each with its database.
-fn targets<'r>(spec: &CommandSpec, request: Request<'r>, db: usize) -> Vec<(usize, &'r [u8])> {
+pub(super) fn targets<'r>(
+    spec: &CommandSpec,
+    request: Request<'r>,
+    db: usize,
+) -> Vec<(usize, &'r [u8])> {
     // An option may stand several times, and the value of another one may look like it.
     let values = |first: usize, option: &'static str| {
         let pairs = request.args().zip(request.args().skip(1)).skip(first);

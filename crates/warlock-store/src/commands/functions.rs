@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use warlock_data::base::error::NO_ROOM;
 use warlock_data::base::limits::{PARTS, SCRIPT_LENGTH_MAX};
 use warlock_data::base::pattern::Pattern;
 use warlock_data::value::hash::Hash;
@@ -21,8 +22,7 @@ use super::legacy::Legacy as _;
 use super::scripting::{self, DEPENDS, NOT_BUSY, READS, RUNS};
 use super::step::{Host, Step};
 use super::{
-    CommandError, NO_ROOM, Outcome, SYNTAX, refuse, reply_bytes, reply_entry_number,
-    wrong_subcommand,
+    CommandError, Outcome, SYNTAX, refuse, reply_bytes, reply_entry_number, wrong_subcommand,
 };
 use crate::commands::script_call::{Call, Sha};
 use crate::commands::spec::{CommandSpec, Renewal, ScriptName, hosted};

@@ -11,18 +11,17 @@ use warlock_keyspace::features::clients::blocked::{BlockMode, Wait, make_ready};
 use warlock_keyspace::features::locks::{
     Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word,
 };
+use warlock_keyspace::features::room::{self, Threshold};
 use warlock_keyspace::keyspace::clients::Client;
 use warlock_keyspace::keyspace::events::Event;
-use warlock_keyspace::keyspace::room::Need;
+use warlock_keyspace::keyspace::reserve::Need;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
 use super::args::Args;
 use super::blocking::parse_milliseconds;
 use super::step::{Host, Step};
-use super::{
-    CommandError, NO_ROOM, Outcome, SYNTAX, parse_integer, refuse, reply_bytes, reply_number,
-};
+use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse, reply_bytes, reply_number};
 use crate::commands::spec::{
     Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Offered, Property, Renewal,
     Wrapper, hosted, read, write,
@@ -145,7 +144,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
     }
     if let [name] = &claim.names[..]
         && !locks.has_line(name)?
-        && !locks.scope.state().lacks_room_for(Need::NativeLock)
+        && room::admit(locks.scope, Need::NativeLock, Threshold::Limit).is_ok()
     {
         // Most locks are free, and then there is no earlier claim to look at.
         locks.refuse_if_late(&claim)?;
@@ -159,9 +158,7 @@ fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acqu
         locks.end(number, &old, EXPIRED)?;
     }
     // The command lacks the flag `denyoom`, because a repeated claim needs no room.
-    if locks.scope.state().lacks_room_for(Need::NativeLock) {
-        return refuse(NO_ROOM);
-    }
+    room::admit(locks.scope, Need::NativeLock, Threshold::Limit)?;
     locks.has_room(&claim)?;
     let is_free = locks.is_free_for(&claim)?;
     if !is_free && !may_wait {

@@ -41,6 +41,7 @@ pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;
 pub(crate) mod ranges;
+pub(crate) mod room;
 pub(crate) mod scan;
 pub(crate) mod script_call;
 pub(crate) mod script_catalog;
@@ -68,7 +69,7 @@ use warlock_errors::texts::script;
 use warlock_resp::{ReplyWriter, decimal};
 
 pub use self::args::{Args, parse_database};
-use warlock_data::base::error::{CommandError, OVERFULL, Outcome, TOO_MUCH};
+use warlock_data::base::error::{CommandError, Outcome, TOO_MUCH};
 use warlock_data::value::string::Text;
 
 pub(crate) const REPLY_TOO_LONG: &str = "ERR the reply is longer than client.output_bytes_max, or \
@@ -83,9 +84,6 @@ const NOT_FINITE: CommandError =
 const OVERFLOW: CommandError = CommandError::refused("ERR increment or decrement would overflow");
 const NOT_POSITIVE: CommandError =
     CommandError::refused("ERR value is out of range, must be positive");
-/// The state knows that there is no room, but not whose disk or memory is full.
-pub(crate) const NO_ROOM: &str = "OOM disk or memory (backend.memory_max) full, as `warlock-admin \
-                                  status` shows: the command was not executed";
 const NO_SUCH_KEY: CommandError = CommandError::refused("ERR no such key");
 const TOO_LONG: CommandError =
     CommandError::refused("ERR string exceeds maximum allowed size (proto-max-bulk-len)");

@@ -18,8 +18,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::executor::Executor;
 use super::locks::parse_number;
+use super::room::{self, Route};
 use super::step::{KEPT_ROOM, Step};
-use super::{CommandError, NO_ROOM, Outcome, parse_count, proxy, refuse};
+use super::{CommandError, Outcome, parse_count, proxy, refuse};
 use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
 use crate::commands::table::lookup;
 
@@ -68,11 +69,8 @@ impl Step<'_, '_, '_> {
         let is_read = last.class == Class::Read;
         let call = Call { serial, commands: &commands, is_transaction: false, is_read };
         call.answer(self.scope, executor, self.reply, |scope, executor, reply| {
-            // The node lets every call pass when it is full, because a repeat must get its reply.
-            let state = scope.state();
-            let need = last.need(&words, state.settings.lock_bytes.unwrap_or(0), state.clock);
-            if last.needs_room(&words) && scope.state().lacks_room_for(need) {
-                return reply.error(NO_ROOM);
+            if let Err(error) = room::admit(scope, last, &words, Route::Once) {
+                return reply.error(&error.text(last.name));
             }
             Step::new(scope, request, reply).run(executor, spec);
         })
@@ -152,10 +150,13 @@ impl Call<'_> {
             false => protocols::write(&bytes, self, reply),
         }
         let reply = if is_short { bytes } else { Vec::new() };
+        if !is_used {
+            return Ok(());
+        }
         // The call may have closed its own session.
-        Locks::with(scope, |locks| match is_used && locks.session(id)?.is_some() {
-            true => locks.keep(id, &Kept { fingerprint, reply }),
-            false => Ok(()),
+        Locks::with(scope, |locks| match locks.session(id)? {
+            Some(session) => locks.keep(id, session.user, &Kept { fingerprint, reply }),
+            None => Ok(()),
         })
     }
 

@@ -10,7 +10,7 @@ use warlock_keyspace::keyspace::state::State;
 use warlock_keyspace::keyspace::visibility::Named;
 
 use super::step::Step;
-use super::{CommandError, Outcome, SYNTAX, refuse};
+use super::{CommandError, Outcome, SYNTAX, refuse, room};
 use crate::commands::spec::{CommandSpec, Extra, read, write};
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
@@ -120,7 +120,8 @@ fn subscribe<'n>(
     names: impl ExactSizeIterator<Item = &'n [u8]> + Clone,
 ) -> Outcome {
     let caller = subscriber(step)?;
-    step.scope.state().clients.topics.admit(step.scope.is_overfull(), topic, names.clone())?;
+    room::admit_for_client(step.scope, names.clone().map(<[u8]>::len).sum())?;
+    step.scope.state().clients.topics.admit(step.scope.tenant(), topic, names.clone())?;
     group_confirmations(step, names.len());
     for name in names {
         let counts = subscriptions::subscribe(step.scope, caller, topic, name);

@@ -29,7 +29,6 @@ use warlock_keyspace::features::scripts::{
 use warlock_keyspace::keyspace::clients::postponed::Cause;
 use warlock_keyspace::keyspace::events::Event;
 use warlock_keyspace::keyspace::refusals::Context;
-use warlock_keyspace::keyspace::room::Need;
 use warlock_keyspace::keyspace::scope::compound::Obstacle;
 use warlock_keyspace::keyspace::scope::{Budget, Scope};
 use warlock_lua::{Allowance, COMPILING_FUEL, Chunk, Exhausted, compile};
@@ -38,9 +37,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::executor::{Executor, answer_here};
 use super::legacy::Legacy as _;
+use super::room::{self, Route, ScriptRoom};
 use super::script_call::{Call, Known, Sha};
 use super::step::Step;
-use super::{CommandError, NO_ROOM, OVERFULL, Outcome, refuse, script_server, to_usize};
+use super::{CommandError, Outcome, refuse, script_server, to_usize};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::table::{check, check_version};
 
@@ -161,48 +161,39 @@ impl Step<'_, '_, '_> {
     /// Runs a script or a function, and replies what it returns.
     pub(crate) fn run_script(&mut self, executor: &mut Executor, call: Call<'_>) -> Outcome {
         let Call { invocation, name, flags, only_reads } = call;
-        let bytes: u64 = invocation.arguments.iter().map(|word| word.len() as u64).sum();
-        let is_small = Some(bytes) <= self.scope.state().settings.lock_bytes;
-        let need = if is_small { Need::Script } else { Need::Data };
-        let may_grow = flags.is_some() || self.scope.state().has_reserve_for(need);
         let only_reads = match flags {
             Some(flags) if flags.only_reads() => true,
             Some(_) if only_reads => return refuse(NOT_READ_ONLY),
-            Some(flags) if !flags.ignores_memory() && self.scope.state().lacks_room_for(need) => {
-                return refuse(NO_ROOM);
-            }
             Some(_) | None => only_reads,
         };
+        let needs_room = flags.map(|flags| !flags.only_reads() && !flags.ignores_memory());
+        let room = ScriptRoom::of(self.scope, invocation.arguments, needs_room)?;
         // In a transaction it is that which is taken back.
         let is_alone = self.scope.state().undo.is_none();
         if is_alone {
             self.scope.state_mut().begin_changes();
         }
         let used_bytes = self.scope.state().stats.used_bytes;
-        let result = self.interpret(
-            executor,
-            only_reads,
-            may_grow,
-            |interpreter, allowance, host, reply| {
+        let result =
+            self.interpret(executor, only_reads, room, |interpreter, allowance, host, reply| {
                 interpreter.run(invocation, allowance, host, reply)
-            },
-        );
+            });
         executor.meter.add(match &result {
             Ok(bytes) => *bytes as u64,
             Err(Failure::Error { text, .. }) => text.len() as u64,
             Err(Failure::Exhausted(_)) => 0,
         });
         let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
-        match (&result, is_alone) {
-            (Err(Failure::Exhausted(_)), true) if can_undo => {
-                self.scope.undo_changes();
-                executor.scripts.has_written = false;
-            }
-            (_, true) => self.scope.state_mut().end_changes(),
-            (_, false) => {}
-        }
+        let is_exhausted = matches!(result, Err(Failure::Exhausted(_)));
+        let excess = if is_exhausted { Ok(()) } else { room::check_excess(self.scope) };
         if !is_alone {
             self.note_left(&result, used_bytes);
+        } else if (is_exhausted && can_undo) || excess.is_err() {
+            self.scope.undo_changes();
+            executor.scripts.has_written = false;
+            excess?;
+        } else {
+            self.scope.state_mut().end_changes();
         }
         result.map(drop).map_err(|failure| self.error_of(executor, failure, name))
     }
@@ -214,10 +205,14 @@ impl Step<'_, '_, '_> {
         invocation: Invocation<'_>,
         name: &[u8],
     ) -> Outcome {
-        let result =
-            self.interpret(executor, true, false, |interpreter, allowance, host, reply| {
+        let result = self.interpret(
+            executor,
+            true,
+            ScriptRoom::default(),
+            |interpreter, allowance, host, reply| {
                 interpreter.run(invocation, allowance, host, reply)
-            });
+            },
+        );
         result.map(drop).map_err(|failure| self.error_of(executor, failure, name))
     }
 
@@ -257,9 +252,12 @@ impl Step<'_, '_, '_> {
         executor: &mut Executor,
         chunk: &Arc<Chunk>,
     ) -> Outcome<Vec<Registered>> {
-        let result = self.interpret(executor, true, true, |interpreter, allowance, host, _| {
-            interpreter.register(chunk, allowance, host)
-        });
+        let result = self.interpret(
+            executor,
+            true,
+            ScriptRoom::default(),
+            |interpreter, allowance, host, _| interpreter.register(chunk, allowance, host),
+        );
         result.map_err(|failure| match failure {
             Failure::Error { text, .. } => {
                 CommandError::Refused(format!("ERR Error registering functions: {text}").into())
@@ -273,7 +271,7 @@ impl Step<'_, '_, '_> {
         &mut self,
         executor: &mut Executor,
         only_reads: bool,
-        may_grow: bool,
+        room: ScriptRoom,
         run: impl FnOnce(
             &mut Interpreter,
             &mut Allowance,
@@ -298,7 +296,7 @@ impl Step<'_, '_, '_> {
         #[expect(clippy::disallowed_methods, reason = "it decides which node logs, not the result")]
         let lines = if is_foreign || self.reply.is_for_nobody() { 0 } else { LOGGED_LINES };
         let mut host =
-            Commands { scope: self.scope, executor, seed, only_reads, may_grow, is_tried, lines };
+            Commands { scope: self.scope, executor, seed, only_reads, room, is_tried, lines };
         let mut result = run(&mut interpreter, &mut allowance, &mut host, self.reply);
         if version.has(Feature::SharedScriptMemory) {
             result = result.map_err(|failure| pay_for_error(failure, &mut allowance));
@@ -360,8 +358,7 @@ struct Commands<'s, 'a> {
     executor: &'s mut Executor,
     seed: u64,
     only_reads: bool,
-    /// It may go on though the memory is full: it has begun to write, or was admitted by its flags.
-    may_grow: bool,
+    room: ScriptRoom,
     is_tried: bool,
     /// How many it may still log on this node.
     lines: usize,
@@ -414,17 +411,16 @@ impl Commands<'_, '_> {
             let text = text.strip_prefix("NOPERM ").unwrap_or(&text);
             return Err(format!("{DENIED_IN_SCRIPT}{text}").into());
         }
-        let grows = || spec.needs_room(&request);
         match class {
             Class::Connection(_) | Class::Read => {}
             Class::Write if self.only_reads => {
                 return Err("ERR Write commands are not allowed from read-only scripts.".into());
             }
-            Class::Write if self.scope.is_overfull() && grows() => return Err(OVERFULL.into()),
-            Class::Write if !self.may_grow && self.scope.state().lacks_room() && grows() => {
-                return Err(NO_ROOM.into());
+            Class::Write => {
+                let verdict = room::admit(self.scope, spec, &request, Route::Script(self.room));
+                verdict.map_err(|error| error.text(spec.name))?;
+                (self.room.has_written, self.executor.scripts.has_written) = (true, true);
             }
-            Class::Write => (self.may_grow, self.executor.scripts.has_written) = (true, true),
         }
         Ok(spec)
     }

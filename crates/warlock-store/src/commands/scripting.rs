@@ -16,7 +16,7 @@ use warlock_lua::Chunk;
 use warlock_resp::Request;
 
 use super::step::{Host, Step};
-use super::{CommandError, OVERFULL, Outcome, TOO_MANY_KEYS, refuse};
+use super::{CommandError, Outcome, TOO_MANY_KEYS, refuse, room};
 use crate::commands::script_call::{Call, Known, Sha};
 use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, hosted};
 
@@ -141,9 +141,9 @@ pub(super) fn keys_and_arguments<'s>(step: &Step<'s, '_, '_>) -> Outcome<(Words<
 
 fn script(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
     match &step.arg(1).to_ascii_lowercase()[..] {
-        b"load" if step.scope.is_overfull() => return refuse(OVERFULL),
         b"load" => {
             let source = step.arg(2);
+            room::admit_for_client(step.scope, source.len())?;
             let (sha, ..) = prepare(step, host, source)?;
             step.scope.within(PARTS, |scope| keep(scope, sha, source, true))?;
             step.reply.bulk(&sha.0);

@@ -52,7 +52,7 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
     if name.len() > OWNER_MAX {
         return refuse(format!("ERR the name of a session has at most {OWNER_MAX} bytes"));
     }
-    let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms))?;
+    let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms, locks.user()))?;
     step.reply_integer(id.cast_signed())
 }
 

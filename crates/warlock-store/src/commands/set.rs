@@ -145,6 +145,27 @@ fn is_blind(request: Request<'_>) -> bool {
         .is_ok_and(|options| !options.looks_at_old())
 }
 
+/// A request that gives one key a value with a TTL.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timed<'r> {
+    pub key: &'r [u8],
+    pub value: &'r [u8],
+    /// It has the option `XX`.
+    pub needs_key: bool,
+}
+
+/// Recognizes `SETEX`, `PSETEX`, and a `SET` that gives or keeps a TTL.
+pub(super) fn timed<'r>(spec: &CommandSpec, request: Request<'r>) -> Option<Timed<'r>> {
+    let key = request.arg(1)?;
+    if spec.backing.rewrite == Rewrite::TimeAndValue {
+        return Some(Timed { key, value: request.arg(3)?, needs_key: false });
+    }
+    let value = request.arg(2).filter(|_| spec.key_lock == Some(KeyLock::ByOption))?;
+    let options = Options::parse(Args::new(request, 3), Version::NEWEST).ok()?;
+    let needs_key = matches!(options.condition, Condition::Present);
+    (!matches!(options.life, Life::Unsaid)).then_some(Timed { key, value, needs_key })
+}
+
 /// Refuses what is wrong with the options of a `SET`.
 pub(super) fn check_options(request: Request<'_>, version: Version) -> Outcome {
     Options::parse(Args::new(request, 3), version).map(drop)

@@ -184,17 +184,6 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         Ok(())
     }
 
-    /// Whether its request needs memory that there is not.
-    #[inline(always)]
-    pub(crate) fn lacks_memory(&self, spec: &CommandSpec) -> bool {
-        let state = self.scope.state();
-        // A script that has begun to write is not stopped halfway for the sake of the reserve.
-        let is_short =
-            self.scope.is_overfull() || (state.is_on_reserve() && !self.scope.is_scripted);
-        let need = || spec.need(&self.request, state.settings.lock_bytes.unwrap_or(0), state.clock);
-        is_short && spec.needs_room(&self.request) && !state.has_reserve_for(need())
-    }
-
     /// The feature version in force.
     #[inline]
     pub(super) fn version(&self) -> Version {

@@ -13,8 +13,8 @@ use warlock_keyspace::features::locks::{Claim, Session};
 use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::records::{
-    FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, RECORDS, REDIS_REPLIES, SESSION,
-    SUBSCRIPTION, WAITER, is_etcd, record,
+    FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA, QUOTA_PREFIXES, RECORDS,
+    REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, is_etcd, record,
 };
 use warlock_keyspace::snapshot::restore::Restore;
 use wincode::deserialize_exact;
@@ -36,13 +36,15 @@ const LONG_KEY: &str = "key longer than 255 bytes";
 /// The names of all kinds of state, with a backing Redis or without one.
 #[must_use]
 pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
+    let without_redis =
+        [PINNED, SWAPPED, FEEDS, FEED, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA, QUOTA_PREFIXES];
     let records = RECORDS
         .iter()
         .map(|(.., name)| *name)
-        .filter(|name| ![FEEDS, OBJECT_CLIENTS, OBJECT_HISTORY, REDIS_REPLIES].contains(name));
+        .filter(|name| *name != REDIS_REPLIES && !without_redis.contains(name));
     let of_backend: &[&str] = match has_redis {
         true => &[REDIS_DATA, REDIS_REPLIES],
-        false => &[PINNED, SWAPPED, FEEDS, FEED, OBJECT_CLIENTS, OBJECT_HISTORY],
+        false => &without_redis,
     };
     let names = records
         .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION])

@@ -259,7 +259,8 @@ fn without_room_an_owner_still_learns_what_it_has() {
     let mut trio = Trio::new();
     let token = trio.ask(11, "LOCK.ACQUIRE a first PX 9000");
     trio.ask(21, "LOCK.ACQUIRE a second PX 9000 QUEUE 0");
-    trio.direct(10, Directive::Limit(&1_u64.to_le_bytes()));
+    // The disks are full, so there is no reserve.
+    trio.direct(10, Directive::Limit(&[&u64::MAX.to_le_bytes()[..], &[1]].concat()));
     assert_eq!(trio.ask(11, "LOCK.ACQUIRE a first PX 9000"), token);
     assert_eq!(trio.ask(21, "LOCK.ACQUIRE a second PX 9000 QUEUE 0"), "QUEUED");
     assert_eq!(trio.ask(31, "LOCK.ACQUIRE b third PX 9000"), "-OOM");

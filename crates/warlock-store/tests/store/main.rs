@@ -25,6 +25,7 @@ mod rights;
 mod scans;
 mod scripts;
 mod snapshots;
+mod tenants;
 mod transactions;
 mod transcripts;
 mod trio;

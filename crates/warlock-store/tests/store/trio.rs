@@ -135,6 +135,7 @@ impl Trio {
 
     /// Has every replica go on from a snapshot.
     pub(crate) fn restore(&mut self) {
+        self.replicas.iter().for_each(|replica| replica.applier.assert_counts());
         let chunks: Vec<Vec<u8>> = self.replicas[0].applier.snapshot().collect();
         self.replicas.iter_mut().for_each(|replica| replica.restore(&chunks).unwrap());
     }

@@ -25,7 +25,7 @@ pub fn publish(
 ) -> Outcome<u64> {
     let tries_patterns = topic == Topic::Channel;
     if tries_patterns {
-        scope.work(scope.state().clients.topics.cost(channel.len()))?;
+        scope.work(scope.state().clients.topics.cost(channel, scope.shared.version()))?;
     }
     let State { clients, events, .. } = scope.state_mut();
     Ok(clients.topics.publish(topic, tries_patterns, [channel, message], None, events))

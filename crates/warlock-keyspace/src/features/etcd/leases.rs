@@ -38,7 +38,7 @@ pub(super) fn open(
     user: User,
 ) -> Outcome<[i64; 2]> {
     let ttl = ttl.clamp(ETCD_TTL_S_MIN, (LOCK_TTL_MS_MAX / 1000).cast_signed());
-    let number = Locks::with(scope, |locks| locks.open(b"", ttl.cast_unsigned() * 1000))?;
+    let number = Locks::with(scope, |locks| locks.open(b"", ttl.cast_unsigned() * 1000, user))?;
     Space::edit(scope, |space| {
         // The numbers of sessions never repeat, not even after a restore.
         id = if id == 0 { number.cast_signed() } else { id };
@@ -49,7 +49,7 @@ pub(super) fn open(
     });
     Locks::with(scope, |locks| {
         let session = locks.session_record(number)?.ok_or(NOT_FOUND)?;
-        locks.renew(number, Session { name: format!("{NAME}{id:016x}").into(), user, ..session })
+        locks.renew(number, Session { name: format!("{NAME}{id:016x}").into(), ..session })
     })?;
     Ok([id, ttl])
 }

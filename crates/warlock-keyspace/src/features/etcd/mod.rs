@@ -5,6 +5,7 @@
 
 mod changes;
 mod compaction;
+mod growth;
 pub mod import;
 pub mod leases;
 mod range;

@@ -1,18 +1,21 @@
 //! Remembers the exactly-once calls of each session, and keeps the replies to the newest ones.
 //!
 //! The last serial alone prevents a second execution, and lasts as long as its session. Replies are
-//! dropped oldest first, within a session and among all of them.
+//! dropped oldest first: within a session, and among those of the user who keeps most (T4).
 
 use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::{
     KEPT_BYTES_LEAST, KEPT_BYTES_MAX, KEPT_BYTES_PER_SESSION, KEPT_MEMORY_SHARE, KEPT_OVERHEAD,
     KEPT_PER_SESSION,
 };
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::User;
 use warlock_data::value::list::{End, List};
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
-use super::records::numbered;
+use super::records::{number_of, numbered};
+use crate::keyspace::lock_holdings::{HoldingChange, KeptReplies};
 
 /// What a session has used, and keeps.
 #[derive(Clone, Copy, Debug, Default, SchemaRead, SchemaWrite)]
@@ -69,8 +72,8 @@ impl Locks<'_, '_> {
         }))
     }
 
-    /// Uses the next serial of a session for this call.
-    pub fn keep(&mut self, id: u64, call: &Kept) -> Outcome {
+    /// Uses the next serial of a session of `user` for this call.
+    pub fn keep(&mut self, id: u64, user: User, call: &Kept) -> Outcome {
         let (mut calls, now_ms) = (self.calls(id)?.unwrap_or_default(), self.scope.moment.log_ms());
         let record = call.encode(now_ms);
         let charge = Kept::charge(&record);
@@ -83,6 +86,9 @@ impl Locks<'_, '_> {
         }
         calls.last_serial += 1;
         (calls.count, calls.bytes) = (calls.count + 1, calls.bytes + charge);
+        let oldest_ms = self.scope.state().lock_holdings.kept(id).map_or(now_ms, |it| it.oldest_ms);
+        let kept = KeptReplies { user, oldest_ms, bytes: calls.bytes };
+        self.count(HoldingChange::Kept(id, Some(kept)));
         let mut total = self.kept_bytes()? + charge;
         while calls.count > KEPT_PER_SESSION || calls.bytes > KEPT_BYTES_PER_SESSION {
             total -= self.drop_oldest(id, &mut calls)?;
@@ -91,9 +97,8 @@ impl Locks<'_, '_> {
         // A limit that was lowered is reached over many calls, so that none of them takes long.
         let goal = self.kept_bytes_max().max(total.saturating_sub(2 * charge));
         while total > goal
-            && let Some((member, _)) = self.first_of(OLDEST)?
+            && let Some(id) = self.first_to_drop(id)?
         {
-            let id = member.first_chunk().copied().map_or(0, u64::from_be_bytes);
             let mut calls = self.calls(id)?.expect("a session that keeps replies has calls");
             total -= self.drop_oldest(id, &mut calls)?;
             self.put(&numbered(CALLS, id), &calls);
@@ -102,12 +107,38 @@ impl Locks<'_, '_> {
         Ok(())
     }
 
+    /// The session that loses its oldest reply. The newest reply of the session `current` stays.
+    fn first_to_drop(&mut self, current: u64) -> Outcome<Option<u64>> {
+        if self.has(Feature::Tenants)
+            && let Some(id) = self.scope.state().lock_holdings.first_to_drop()
+            && (id != current || self.calls(id)?.is_some_and(|calls| calls.count > 1))
+        {
+            return Ok(Some(id));
+        }
+        Ok(self.first_of(OLDEST)?.map(|(member, _)| session_in(&member)))
+    }
+
+    /// The sessions that keep replies.
+    pub(super) fn all_kept(&mut self) -> Outcome<Vec<(u64, KeptReplies)>> {
+        let ages = self.ranking(&[OLDEST], |all| {
+            Some(Vec::from_iter(all.iter_from(0).map(|(id, ms)| (session_in(id), number_of(ms)))))
+        })?;
+        let mut all = Vec::new();
+        for (id, oldest_ms) in ages.unwrap_or_default() {
+            if let Some((session, calls)) = self.session_record(id)?.zip(self.calls(id)?) {
+                all.push((id, KeptReplies { user: session.user, oldest_ms, bytes: calls.bytes }));
+            }
+        }
+        Ok(all)
+    }
+
     /// Removes all that is known of the calls of a session.
     pub(super) fn forget_calls(&mut self, id: u64) -> Outcome {
         let Some(calls) = self.calls(id)? else { return Ok(()) };
         for kind in [CALLS, KEPT] {
             self.scope.remove(self.scope.key(&numbered(kind, id)));
         }
+        self.count(HoldingChange::Kept(id, None));
         self.work += calls.bytes / FREED_BYTES;
         let total = self.kept_bytes()? - calls.bytes;
         self.put_kept_bytes(total);
@@ -122,6 +153,10 @@ impl Locks<'_, '_> {
             Ok(records.iter_from(0).next().and_then(Kept::time_ms))
         })?;
         (calls.count, calls.bytes) = (calls.count - 1, calls.bytes - charge);
+        let kept = self.scope.state().lock_holdings.kept(id).zip(next_ms);
+        let kept =
+            kept.map(|(old, oldest_ms)| KeptReplies { oldest_ms, bytes: calls.bytes, ..old });
+        self.count(HoldingChange::Kept(id, kept));
         self.rank(&[OLDEST], &id.to_be_bytes(), next_ms.map(|ms| ms as f64)).map(|()| charge)
     }
 
@@ -146,6 +181,11 @@ impl Locks<'_, '_> {
         let share = self.scope.state().memory_max.map_or(u64::MAX, |it| it / KEPT_MEMORY_SHARE);
         share.clamp(KEPT_BYTES_LEAST, KEPT_BYTES_MAX)
     }
+}
+
+/// The session that a member of the set of ages names.
+fn session_in(member: &[u8]) -> u64 {
+    member.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 /// Kinds of items.

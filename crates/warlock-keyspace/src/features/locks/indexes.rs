@@ -9,7 +9,7 @@ use warlock_data::base::version::Feature;
 use warlock_data::value::sorted::SortedSet;
 
 use super::records::number_of;
-use super::{CLAIM, Claim, LINE, Locks, WHOLE};
+use super::{CLAIM, Claim, Locks, WHOLE};
 use crate::keyspace::Keyspace;
 use crate::keyspace::counts::LockCounts;
 
@@ -50,17 +50,6 @@ pub fn build_indexes(keyspace: &mut Keyspace) {
         Ok(())
     });
     done.expect(WHOLE);
-}
-
-/// Counts the lines of a state that has come from a snapshot.
-pub fn count_lines(keyspace: &mut Keyspace) {
-    let mut lines = 0;
-    if keyspace.state.stats.databases[LOCKS].keys > 0 {
-        let mut scope = keyspace.view(LOCKS);
-        scope.lock_all().expect("the applier waits for any lock");
-        lines = scope.locked().all().filter(|item| item.key().first() == Some(&LINE)).count();
-    }
-    keyspace.state.lock_tally.lines = lines as u64;
 }
 
 impl Locks<'_, '_> {

@@ -16,6 +16,7 @@ use super::records::{number_of, numbered};
 use super::{Claim, Index, Locks, RELEASED};
 use crate::features::etcd::leases;
 use crate::features::shadows;
+use crate::keyspace::lock_holdings::HoldingChange;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::pending::{Area, Name};
 use crate::keyspace::stats::Deadlines;
@@ -36,8 +37,9 @@ pub struct Session {
 
 impl Locks<'_, '_> {
     /// Begins a session; returns its number.
-    pub fn open(&mut self, name: &[u8], ttl_ms: u64) -> Outcome<u64> {
-        let (id, since_ms, user) = (self.next_number()?, self.scope.moment.log_ms(), self.user());
+    pub fn open(&mut self, name: &[u8], ttl_ms: u64, user: User) -> Outcome<u64> {
+        let (id, since_ms) = (self.next_number()?, self.scope.moment.log_ms());
+        self.count(HoldingChange::Sessions(user, 1));
         let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0, user };
         self.index(Index::Sessions, id, true)?;
         self.renew(id, session).map(|()| id)
@@ -54,7 +56,9 @@ impl Locks<'_, '_> {
     /// who gets one of its locks finds none of them. Returns whether nothing is left.
     pub fn dissolve(&mut self, id: u64, mut word: &'static str, most: &mut usize) -> Outcome<bool> {
         let (key, sweeps) = (numbered(SESSION, id), self.has(Feature::LockSweeps));
-        if let Some(mut session) = self.session_record(id)? {
+        let session = self.session_record(id)?;
+        let user = session.as_ref().map(|session| session.user);
+        if let Some(mut session) = session {
             if session.ttl_ms == 0 || (word == RELEASED && sweeps) {
                 (session.ttl_ms, word) = (0, RELEASED);
             }
@@ -80,6 +84,9 @@ impl Locks<'_, '_> {
             } else {
                 let Some(&number) = self.claims_of(id, 1)?.first() else {
                     self.scope.remove(self.scope.key(&key));
+                    if let Some(user) = user {
+                        self.count(HoldingChange::Sessions(user, -1));
+                    }
                     self.index(Index::Sessions, id, false)?;
                     self.forget_calls(id)?;
                     self.finish_sweep(id)?;

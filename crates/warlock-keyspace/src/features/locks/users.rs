@@ -136,14 +136,7 @@ impl Locks<'_, '_> {
     where
         T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
     {
-        self.decode(key, |mut bytes| {
-            let record = wincode::deserialize_from(&mut bytes).ok()?;
-            let user = match bytes {
-                [] => User::ANONYMOUS,
-                number => User(u64::from_le_bytes(number.try_into().ok()?).try_into().ok()?),
-            };
-            Some((record, user))
-        })
+        self.decode(key, decode_with_user)
     }
 
     pub(super) fn put_with_user<T>(&mut self, key: &[u8], record: &T, user: User)
@@ -156,6 +149,19 @@ impl Locks<'_, '_> {
         }
         self.put_bytes(key, &bytes);
     }
+}
+
+#[inline]
+pub(super) fn decode_with_user<T>(mut bytes: &[u8]) -> Option<(T, User)>
+where
+    T: for<'de> SchemaRead<'de, DefaultConfig, Dst = T>,
+{
+    let record = wincode::deserialize_from(&mut bytes).ok()?;
+    let user = match bytes {
+        [] => User::ANONYMOUS,
+        number => User(u64::from_le_bytes(number.try_into().ok()?).try_into().ok()?),
+    };
+    Some((record, user))
 }
 
 const FOREIGN_CLAIM: CommandError = CommandError::refused(

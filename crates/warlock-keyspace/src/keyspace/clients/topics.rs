@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use warlock_data::access::Access;
-use warlock_data::base::error::{CommandError, OVERFULL};
+use warlock_data::base::error::CommandError;
 use warlock_data::base::limits::{
     CHANNEL_LENGTH_MAX, ELEMENT_BYTES, PATTERNS_LENGTH_MAX, SUBSCRIPTIONS_MAX,
 };
 use warlock_data::base::pattern::Pattern;
+use warlock_data::base::version::{Feature, Version};
 use warlock_data::log::entry::{ConnectionId, User};
 use warlock_resp::{Protocol, ReplyWriter};
 
 use super::Client;
+use super::patterns::Patterns;
+use crate::keyspace::by_user::ByUser;
 use crate::keyspace::events::{Event, Events};
 use crate::keyspace::visibility::Named;
 
@@ -35,13 +38,10 @@ impl Topic {
 pub struct Topics {
     by_name: [BTreeMap<Arc<[u8]>, Subscribers>; 4],
     by_client: BTreeMap<Client, [Names; 4]>,
-    count: u64,
+    pub(crate) by_user: ByUser,
     /// How many are of this process.
     own: u64,
-    /// Bytes of all different patterns.
-    patterns_length: u64,
-    /// How often a byte of a channel may be looked at by all patterns.
-    tries: u64,
+    pub(crate) patterns: Patterns,
 }
 
 /// What one client listens to, each with the user as whom it has subscribed.
@@ -51,7 +51,6 @@ type Names = BTreeMap<Arc<[u8]>, User>;
 #[derive(Debug)]
 struct Subscribers {
     name: Arc<[u8]>,
-    pattern: Option<Box<Pattern>>,
     count: u64,
     /// Those of this process, in ascending order; events share the list.
     own: Arc<Vec<ConnectionId>>,
@@ -82,19 +81,16 @@ impl Topics {
     ) -> bool {
         let (names, by_name) = (self.by_client.entry(client), &mut self.by_name[topic as usize]);
         if !by_name.contains_key(name) {
-            let pattern = if topic == Topic::Pattern { Pattern::parse(name) } else { None };
-            if let Some(pattern) = &pattern {
-                self.patterns_length += name.len() as u64;
-                self.tries += pattern.tries();
-            }
-            let (name, pattern) = (Arc::from(name), pattern.map(Box::new));
-            let (own, users) = Default::default();
-            by_name.insert(Arc::clone(&name), Subscribers { name, pattern, count: 0, own, users });
+            let (name, (own, users)) = (Arc::from(name), Default::default());
+            by_name.insert(Arc::clone(&name), Subscribers { name, count: 0, own, users });
         }
         let subscribers = by_name.get_mut(name).expect("it was entered");
         let before = names.or_default()[topic as usize].insert(Arc::clone(&subscribers.name), user);
         subscribers.count += u64::from(before.is_none());
-        self.count += u64::from(before.is_none());
+        self.by_user.change(user, 1);
+        if topic == Topic::Pattern {
+            self.patterns.insert(&subscribers.name, user);
+        }
         match is_own.then(|| subscribers.own.binary_search(&client.connection)) {
             Some(Ok(place)) => subscribers.users[place] = user,
             Some(Err(place)) => {
@@ -104,32 +100,37 @@ impl Topics {
             }
             None => {}
         }
+        if let Some(before) = before {
+            self.discount(before, topic, name);
+        }
         before != Some(user)
+    }
+
+    fn discount(&mut self, user: User, topic: Topic, name: &[u8]) {
+        self.by_user.change(user, -1);
+        if topic == Topic::Pattern {
+            self.patterns.remove(name, user);
+        }
     }
 
     pub fn remove(&mut self, client: Client, topic: Topic, name: &[u8], is_own: bool) -> bool {
         let Some(names) = self.by_client.get_mut(&client) else { return false };
-        if names[topic as usize].remove(name).is_none() {
-            return false;
-        }
+        let Some(user) = names[topic as usize].remove(name) else { return false };
         if names.iter().all(Names::is_empty) {
             self.by_client.remove(&client);
         }
         let by_name = &mut self.by_name[topic as usize];
         let subscribers = by_name.get_mut(name).expect("both indices have each subscription");
         subscribers.count -= 1;
-        self.count -= 1;
         if is_own && let Ok(place) = subscribers.own.binary_search(&client.connection) {
             Arc::make_mut(&mut subscribers.own).remove(place);
             subscribers.users.remove(place);
             self.own -= 1;
         }
-        if subscribers.count == 0
-            && let Some(pattern) = by_name.remove(name).and_then(|last| last.pattern)
-        {
-            self.patterns_length -= name.len() as u64;
-            self.tries -= pattern.tries();
+        if subscribers.count == 0 {
+            by_name.remove(name);
         }
+        self.discount(user, topic, name);
         true
     }
 
@@ -141,10 +142,6 @@ impl Topics {
     /// Whether any client of this process tracks keys.
     pub fn has_own_trackers(&self) -> bool {
         self.by_name[Topic::Keys as usize].values().any(|trackers| !trackers.own.is_empty())
-    }
-
-    pub(super) const fn tries(&self) -> u64 {
-        self.tries
     }
 
     /// How many channels, patterns and shard channels have subscribers.
@@ -188,22 +185,23 @@ impl Topics {
         std::array::from_fn(|topic| names.map_or(0, |names| names[topic].len()))
     }
 
+    /// Refuses subscriptions beyond the limits. Only a `tenant` may use their headroom.
     pub fn admit<'n>(
         &self,
-        is_overfull: bool,
+        tenant: Option<User>,
         topic: Topic,
         mut names: impl ExactSizeIterator<Item = &'n [u8]> + Clone,
     ) -> Result<(), CommandError> {
         let mut patterns = names.clone().filter(|_| topic == Topic::Pattern);
         let new = patterns.clone().filter(|name| self.subscribers(topic, name) == 0);
-        let length = self.patterns_length + new.map(|name| name.len() as u64).sum::<u64>();
-        let refusal = if is_overfull {
-            OVERFULL.to_owned()
-        } else if self.count + names.len() as u64 > SUBSCRIPTIONS_MAX {
+        let (count, bytes) = (names.len() as u64, new.map(|name| name.len() as u64).sum());
+        let count_max = self.by_user.limit_for(tenant, count, SUBSCRIPTIONS_MAX);
+        let bytes_max = self.patterns.bytes_by_user.limit_for(tenant, bytes, PATTERNS_LENGTH_MAX);
+        let refusal = if self.by_user.total() + count > count_max {
             format!("ERR a cluster has at most {SUBSCRIPTIONS_MAX} subscriptions")
         } else if names.any(|name| name.len() > CHANNEL_LENGTH_MAX) {
             format!("ERR channels and patterns have at most {CHANNEL_LENGTH_MAX} bytes")
-        } else if length > PATTERNS_LENGTH_MAX {
+        } else if bytes > 0 && self.patterns.bytes() + bytes > bytes_max {
             format!("ERR all patterns of a cluster have at most {PATTERNS_LENGTH_MAX} bytes")
         } else if patterns.any(|name| Pattern::parse(name).is_none()) {
             "ERR between two * a pattern with ? or [] has at most 64 places".to_owned()
@@ -217,9 +215,14 @@ impl Topics {
         self.by_client.contains_key(&client)
     }
 
-    /// What it may cost to try all patterns, in elements that one could look at instead.
-    pub fn cost(&self, channel_length: usize) -> u64 {
-        self.tries.saturating_mul(1 + channel_length as u64 / (4 * ELEMENT_BYTES))
+    /// What it may cost to try the patterns on `channel`, in elements that one could look at
+    /// instead. Earlier feature versions charge for all patterns.
+    pub fn cost(&self, channel: &[u8], version: Version) -> u64 {
+        let tries = match version.has(Feature::Tenants) {
+            true => self.patterns.tries_on(channel),
+            false => self.patterns.tries(),
+        };
+        tries.saturating_mul(1 + channel.len() as u64 / (4 * ELEMENT_BYTES))
     }
 
     /// Delivers a message to the subscribers of this process, and counts those of all nodes.
@@ -231,20 +234,19 @@ impl Topics {
         about: Option<(Named<'_>, &Access)>,
         events: &mut Events,
     ) -> u64 {
-        let is_shard = topic == Topic::ShardChannel;
-        let patterns = tries_patterns.then(|| self.by_name[Topic::Pattern as usize].values());
-        let patterns = patterns.into_iter().flatten().filter(|subscribers| {
-            subscribers.pattern.as_ref().is_some_and(|pattern| pattern.matches(channel))
-        });
+        let patterns =
+            tries_patterns.then(|| self.patterns.matching(channel)).into_iter().flatten();
+        let patterns = patterns.map(|name| (Topic::Pattern, name));
         let mut count = 0;
-        for subscribers in self.by_name[topic as usize].get(channel).into_iter().chain(patterns) {
+        for (topic, name) in [(topic, channel)].into_iter().chain(patterns) {
+            let Some(subscribers) = self.by_name[topic as usize].get(name) else { continue };
             count += subscribers.count;
             let to = (!subscribers.own.is_empty()).then(|| subscribers.audience(about));
             let Some(to) = to.filter(|to| !to.is_empty()) else { continue };
-            let words: &[&[u8]] = match subscribers.pattern {
-                Some(_) => &[b"pmessage", &subscribers.name, channel, message],
-                None if is_shard => &[b"smessage", channel, message],
-                None => &[b"message", channel, message],
+            let words: &[&[u8]] = match topic {
+                Topic::Pattern => &[b"pmessage", name, channel, message],
+                Topic::ShardChannel => &[b"smessage", channel, message],
+                Topic::Channel | Topic::Keys => &[b"message", channel, message],
             };
             let length = words.iter().map(|word| word.len() + AROUND_WORD).sum();
             events.offer(length, || {

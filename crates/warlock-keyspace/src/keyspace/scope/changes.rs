@@ -208,7 +208,8 @@ impl Scope<'_> {
             let table = self.order.table(db);
             if self.state_mut().stats.databases[table].keys > 0 {
                 let parts = self.shared.storage.database(table, self.locks.len());
-                let empty = Flushed { table, parts, db_stats: DatabaseStats::default() };
+                let (db_stats, quota_bytes) = (DatabaseStats::default(), Vec::new());
+                let empty = Flushed { table, parts, db_stats, quota_bytes };
                 self.touched |= 1 << table;
                 let flushed = self.editor().exchange(empty);
                 self.state_mut().keep_flushed(flushed);
@@ -264,6 +265,9 @@ impl Scope<'_> {
         self.state_mut().newcomers.truncate(newcomers);
         self.state_mut().saving.emptied.truncate(undo.emptied);
         self.state_mut().lock_tally.take_back_to(undo.lock_tally);
+        for change in undo.lock_holdings.into_iter().rev() {
+            self.state_mut().lock_holdings.apply(change);
+        }
         self.state_mut().clients.watches.take_back_to(watched_changes);
         self.state_mut().restore_subscriptions(undo.subscriptions);
         if !mutant!(UndoneIsTold) {

@@ -9,7 +9,7 @@ use warlock_data::base::placement::{Hasher, Key};
 use warlock_data::base::version::Feature;
 use warlock_data::storage::Table;
 use warlock_data::value::item::Item;
-use warlock_data::value::string::value_of;
+use warlock_data::value::string::{Text, value_of};
 use warlock_data::value::tree::Tree;
 use warlock_data::value::{Encoding, Kind};
 use warlock_resp::mutant;
@@ -17,8 +17,8 @@ use warlock_resp::mutant;
 use super::locks::{Locker, ShardLocks};
 use super::{Role, SEEN, Scope, WRITER};
 use crate::keyspace::notification::Classes;
+use crate::keyspace::pinning::may_be_lock;
 use crate::keyspace::records::is_etcd;
-use crate::keyspace::room::may_be_lock;
 use crate::keyspace::shared::Shared;
 use crate::keyspace::state::{Flushed, State};
 use crate::keyspace::stats::Contribution;
@@ -79,6 +79,13 @@ impl ItemEditor<'_, '_> {
         deadline.is_some_and(|it| self.clock.is_due(it))
     }
 
+    /// The length of the value of `key`, if that may be a lock: a pinned string with a TTL.
+    pub fn lock_length(&mut self, key: Key<'_>) -> Option<usize> {
+        let clock = self.clock;
+        let item = self.find(key).filter(|it| it.is_pinned() && it.kind() == Kind::String)?;
+        item.deadline().filter(|it| !clock.is_due(*it)).map(|_| Text::of_item(&item).len())
+    }
+
     /// Whether `key` has an item, due or not.
     pub(crate) fn has_item(&mut self, key: Key<'_>) -> bool {
         self.find(key).is_some()
@@ -128,7 +135,9 @@ impl ItemEditor<'_, '_> {
         for (lock, part) in other.parts.iter_mut().enumerate() {
             std::mem::swap(&mut self.locks[lock].tables[other.table], part);
         }
-        Flushed { db_stats: self.state.stats.replace(other.table, other.db_stats), ..other }
+        let quota_bytes = self.state.quotas.exchange(other.table, other.quota_bytes);
+        let db_stats = self.state.stats.replace(other.table, other.db_stats);
+        Flushed { db_stats, quota_bytes, ..other }
     }
 
     /// Saves reading the item of `key`, which is about to be replaced, unless that may have to be
@@ -245,6 +254,8 @@ impl ItemEditor<'_, '_> {
             }
         };
         state.stats.changed(db, key.hash, (before.as_ref(), after.as_ref()), table, hasher);
+        let bytes = |share: &Option<Contribution>| share.as_ref().map_or(0, |it| it.bytes);
+        state.quotas.note(db, key, hasher, || [bytes(&before), bytes(&after)]);
         if let Some(after) = &after {
             state.saving.grown_bytes =
                 state.saving.grown_bytes.wrapping_add(after.bytes.saturating_sub(kept_bytes));
@@ -275,6 +286,7 @@ impl ItemEditor<'_, '_> {
             state.touched.note(db, key.hash, state.slot);
         }
         state.stats.removed(db, key.hash, Contribution::of(&item, db), table, hasher);
+        state.quotas.note(db, key, hasher, || [item.footprint(), 0]);
         self.shared.read_views.keep(db, key, Some(&item));
         if let Some(index) = self.index_mut().filter(|_| !mutant!(RemovedKeyStaysListed)) {
             index.delete(key.bytes, true);

@@ -24,7 +24,7 @@ pub struct MemoryUse {
     pub etcd: u64,
     /// All other records, such as scripts, users and blocked clients.
     pub other: u64,
-    index: Option<Arc<FeedIndex>>,
+    pub(super) index: Option<Arc<FeedIndex>>,
     /// In the order of `index`.
     feed_sizes: Vec<u64>,
 }

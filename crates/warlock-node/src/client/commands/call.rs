@@ -242,12 +242,17 @@ impl<'a> NodeView<'a> {
 
     /// The same for any administrative act. `subject` begins the error, and ends with its verb.
     pub(super) fn require_acts(self, subject: &str) -> Result<(), String> {
-        let needed = Feature::Users.since().number();
-        if self.has_users() {
+        self.require(Feature::Users, subject)
+    }
+
+    /// The same for any feature.
+    pub(super) fn require(self, feature: Feature, subject: &str) -> Result<(), String> {
+        let needed = feature.since().number();
+        if self.shared.store.has(feature) {
             return Ok(());
         }
         let status = self.status();
-        let old = status.nodes.iter().filter(|it| it.supports(Feature::Users) != Some(true));
+        let old = status.nodes.iter().filter(|it| it.supports(feature) != Some(true));
         let old: Vec<String> = old.map(|it| format!("n{}", it.id)).collect();
         let lacking = match old.is_empty() {
             true => "which is not in force yet".to_owned(),

@@ -4,6 +4,7 @@ mod cert;
 mod memory;
 mod observing;
 mod placement;
+mod quota;
 mod secure;
 mod token;
 
@@ -69,6 +70,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("[count]"),
     security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
         .usage("<CREATE [TTL seconds] [USES count] | LIST | REVOKE id>"),
+    security("warlock|quota", -3, quota::quota, "").usage("<SET prefix bytes | DEL prefix | LIST>")
+        .docs("0.4.0", "O(N) for N quotas", "Limit the size of the keys with a prefix"),
     security("warlock|local-reads", -3, placement::local_reads, "Give or take read leases")
         .usage("<ADD node | REMOVE node | LIST>"),
     security("warlock|priority", -2, placement::priority, "Set or list the priorities for master")

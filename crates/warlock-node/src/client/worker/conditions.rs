@@ -113,7 +113,9 @@ impl Conditions {
         }
         // A limit of the cluster holds on all nodes, so their last reports need not be awaited.
         let has_memory = shared.store.memory_max() > Some(shared.store.used_bytes());
-        name_full(shared, has_memory || shared.store.may_use_reserve(spec, &request))
+        let may_lock = shared.store.may_use_reserve(spec, &request)
+            && !shared.store.overfills_redis(spec, shared.memory_max());
+        name_full(shared, has_memory || may_lock)
     }
 }
 

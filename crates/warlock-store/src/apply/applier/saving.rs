@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use warlock_data::storage::disk::{Disk, Pressure};
 use warlock_data::storage::saved::{Header, RestoreError};
-use warlock_keyspace::features::locks::{LockSummary, count_lines};
-use warlock_keyspace::features::{etcd, eviction, feeds, history, settings};
+use warlock_keyspace::features::locks::{self, LockSummary};
+use warlock_keyspace::features::{etcd, eviction, feeds, history, quotas, room, settings};
 use warlock_keyspace::keyspace::clients::Clients;
 use warlock_keyspace::keyspace::state::Replaced;
 use warlock_keyspace::snapshot::install::Restored;
@@ -86,7 +86,10 @@ impl Applier {
         feeds::load(&mut self.keyspace);
         history::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
-        count_lines(&mut self.keyspace);
+        (self.keyspace.state.lock_tally.lines, self.keyspace.state.lock_holdings) =
+            locks::recount(&self.keyspace);
+        quotas::load(&mut self.keyspace);
+        room::load(&mut self.keyspace);
         etcd::recount(&mut self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         self.publish_counts();

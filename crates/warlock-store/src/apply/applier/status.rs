@@ -7,6 +7,7 @@ use warlock_keyspace::features::feeds;
 use warlock_keyspace::keyspace::Keyspace;
 use warlock_keyspace::keyspace::clients::{Presence, Process};
 use warlock_keyspace::keyspace::counts::{EtcdCounts, LockChange};
+use warlock_keyspace::keyspace::reserve::Scarcity;
 use warlock_keyspace::keyspace::state::State;
 
 use super::Applier;
@@ -22,15 +23,15 @@ impl Applier {
     /// past while keys wait for their removal. A batch at or after this time makes it happen.
     #[must_use]
     pub fn next_deadline_us(&self) -> Option<u64> {
-        let State { stats, clients, clock, .. } = &self.keyspace.state;
+        let State { stats, clients, clock, quotas, .. } = &self.keyspace.state;
         let key = stats.first_deadline(*clock).map(|(deadline, ..)| clock.due_us(deadline));
-        let eviction = self.is_evicting.then_some(clock.log_time_us);
+        let pass = (self.is_evicting || quotas.is_counting()).then_some(clock.log_time_us);
         let feeds = feeds::next_deadline_us(&self.keyspace.state);
         let deadlines = [
             key,
             clients.next_deadline_us(self.keyspace.state.clock.log_time_us),
             self.locks.first_due_us,
-            eviction,
+            pass,
             self.keyspace.state.etcd.due_us,
             feeds,
         ];
@@ -69,6 +70,12 @@ impl Applier {
         self.keyspace.state.shortage.is_some()
     }
 
+    /// What the log has recorded that they are out of.
+    #[must_use]
+    pub fn scarcity(&self) -> Option<Scarcity> {
+        self.keyspace.state.shortage.map(|shortage| shortage.scarcity)
+    }
+
     /// Whether the data is still too large, so that the next batch continues to evict.
     #[must_use]
     pub const fn is_evicting(&self) -> bool {
@@ -94,18 +101,23 @@ impl Applier {
         blocked.filter(|client| clients.is_own(*client)).map(|client| client.connection).collect()
     }
 
-    /// Whether so many clients are blocked or subscribed that any batch may take long.
+    /// Whether so many clients are blocked or subscribed, or so much work is left, that any batch
+    /// may take long.
     #[must_use]
     pub fn is_crowded(&self) -> bool {
-        self.keyspace.state.clients.is_crowded(self.locks.counts.waiting) || self.locks.is_behind
+        self.keyspace.state.clients.is_crowded(self.locks.counts.waiting)
+            || self.locks.is_behind
+            || self.keyspace.state.quotas.is_counting()
     }
 
-    /// Whether the last batch has left due keys, or work on locks or history, for the next one.
+    /// Whether the last batch has left due keys, or work on locks, history or quotas, for
+    /// the next one.
     #[must_use]
     pub const fn has_work_left(&self) -> bool {
         let State { etcd, clock, .. } = &self.keyspace.state;
         self.locks.is_behind
             || self.is_expiring
+            || self.keyspace.state.quotas.is_counting()
             || matches!(etcd.due_us, Some(us) if us <= clock.log_time_us)
     }
 

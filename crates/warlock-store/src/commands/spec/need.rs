@@ -2,10 +2,10 @@
 
 use warlock_data::base::deadline::{Clock, MICROSECONDS};
 use warlock_data::base::limits::SHORT_LOCK_MS;
-use warlock_keyspace::keyspace::room::Need;
+use warlock_keyspace::keyspace::reserve::Need;
 use warlock_resp::{Request, decimal};
 
-use super::{CommandSpec, Flag, KeyLock, LockTarget};
+use super::{CommandSpec, Extra, Flag, KeyLock, LockTarget};
 
 impl CommandSpec {
     /// Exempts some requests from the flag `denyoom`.
@@ -18,6 +18,16 @@ impl CommandSpec {
     #[must_use]
     pub fn needs_room(&self, request: &Request<'_>) -> bool {
         self.has_flag(Flag::DenyOom) && !(self.needs_no_room)(*request)
+    }
+
+    /// Whether it takes from its first key what it gives to its second, as `RENAME` and `LMOVE` do.
+    pub(crate) fn moves_between_keys(&self) -> bool {
+        self.keys[1].is_some() && self.keys[0].is_some_and(|key| key.flags.ends_with("delete"))
+    }
+
+    /// Whether it is `ETCD.TXN`, whose need depends on the keys that exist.
+    pub(crate) const fn is_etcd_transaction(&self) -> bool {
+        matches!(self.extra, Extra::Etcd) && self.has_flag(Flag::DenyOom)
     }
 
     /// What `request` needs memory for, if the value of a lock has at most `lock_bytes`.

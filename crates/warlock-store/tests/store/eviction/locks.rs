@@ -137,17 +137,6 @@ fn a_lock_is_short_however_its_end_is_given() {
 }
 
 #[test]
-fn there_is_no_reserve_without_eviction_or_with_the_old_rule() {
-    for (policy, lock_bytes) in [("noeviction", "256"), ("volatile-ttl", "unlimited")] {
-        let mut trio = cache(policy);
-        configure(&mut trio, "maxmemory-lock-bytes", lock_bytes);
-        fill(&mut trio, &["SET @ #"], 1, 200_000);
-        declare_full(&mut trio);
-        assert_eq!(trio.ask(11, "LOCK.ACQUIRE name owner PX 30000"), "-OOM", "{policy}");
-    }
-}
-
-#[test]
 fn the_limit_of_the_cluster_takes_the_place_of_that_of_the_master() {
     let mut trio = cache("allkeys-random");
     configure(&mut trio, "maxmemory", "1mb");

@@ -1,0 +1,102 @@
+//! `quota`: limits the size of the keys with a prefix.
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use warlock_client::Value;
+use warlock_errors::ErrorCode;
+
+use super::repeatable;
+use crate::cli::quota::QuotaAction;
+use crate::cluster::operator::Operator;
+use crate::cluster::query::{parse, warlock};
+use crate::output::failure::Failure;
+use crate::output::{Output, bytes, printable, render};
+
+/// The reply to `WARLOCK QUOTA LIST`. Its JSON form is a public interface.
+#[derive(Debug, Deserialize, Serialize)]
+struct Listed {
+    quotas: Vec<Quota>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+struct Quota {
+    prefix: String,
+    max_bytes: u64,
+    used_bytes: u64,
+    counted: bool,
+}
+
+impl Quota {
+    fn state(&self) -> String {
+        match u128::from(self.used_bytes) * 100 / u128::from(self.max_bytes.max(1)) {
+            _ if !self.counted => "counting: not enforced yet".to_owned(),
+            100.. => "full: writes are refused".to_owned(),
+            percent => format!("{percent}% used"),
+        }
+    }
+}
+
+pub(super) async fn quota(
+    action: Option<&QuotaAction>,
+    operator: &Operator,
+    output: &Output,
+) -> Result<(), Failure> {
+    match action {
+        Some(QuotaAction::Set { prefix, size }) => set(prefix, *size, operator, output).await?,
+        Some(QuotaAction::Del { prefix }) => {
+            // The reply to a repeated DEL would not tell whether there was a quota.
+            find(prefix, operator, output).await?;
+            ask(&["DEL", prefix], operator, output).await?;
+            let text = format!("deleted the quota of '{prefix}'\n");
+            output.show(&json!({ "prefix": prefix, "deleted": true }), &text);
+        }
+        Some(QuotaAction::List) | None => show(&list(operator, output).await?, output),
+    }
+    Ok(())
+}
+
+async fn set(prefix: &str, size: u64, operator: &Operator, output: &Output) -> Result<(), Failure> {
+    ask(&["SET", prefix, &size.to_string()], operator, output).await?;
+    let quota = loop {
+        let quota = find(prefix, operator, output).await?;
+        if quota.counted {
+            break quota;
+        }
+        let found = bytes(quota.used_bytes);
+        operator.pause(&format!("the quota is set; counting its keys: {found} so far")).await?;
+    };
+    let (used, limit) = (bytes(quota.used_bytes), bytes(quota.max_bytes));
+    let text =
+        format!("the keys under '{}' take {used} of {limit} ({})\n", quota.prefix, quota.state());
+    output.show(&quota, &text);
+    Ok(())
+}
+
+fn show(listed: &Listed, output: &Output) {
+    if listed.quotas.is_empty() {
+        return output
+            .show(listed, "no quotas: add one with `warlock-admin quota set PREFIX SIZE`\n");
+    }
+    let mut table = output.table(&["PREFIX", "USED", "LIMIT", "STATE"]);
+    for quota in &listed.quotas {
+        let (used, limit) = (bytes(quota.used_bytes), bytes(quota.max_bytes));
+        table.add_row([printable(&quota.prefix), used, limit, quota.state()]);
+    }
+    output.show(listed, &render(&table));
+}
+
+async fn find(prefix: &str, operator: &Operator, output: &Output) -> Result<Quota, Failure> {
+    let listed = list(operator, output).await?;
+    listed.quotas.into_iter().find(|quota| quota.prefix == prefix).ok_or_else(|| {
+        Failure::new(ErrorCode::InvalidUsage, format!("the prefix '{prefix}' has no quota"))
+            .advise("List the quotas with `warlock-admin quota`.")
+    })
+}
+
+async fn list(operator: &Operator, output: &Output) -> Result<Listed, Failure> {
+    parse(&ask(&["LIST"], operator, output).await?, "QUOTA")
+}
+
+async fn ask(words: &[&str], operator: &Operator, output: &Output) -> Result<Value, Failure> {
+    repeatable::ask(operator, &warlock("QUOTA").args(words.iter().copied()), "quotas", output).await
+}

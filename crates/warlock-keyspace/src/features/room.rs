@@ -1,0 +1,121 @@
+//! The rule for memory: whether a step may add to the state (T2). It also stores the account of
+//! the [reserve](crate::keyspace::reserve) in a hidden record.
+
+use warlock_data::base::error::{NO_ROOM, OVERFULL};
+use warlock_data::base::version::Feature;
+
+use super::settings::{get, put};
+use crate::keyspace::Keyspace;
+use crate::keyspace::reserve::{Need, Scarcity, Shortage, Sizes};
+use crate::keyspace::scope::Scope;
+use crate::keyspace::settings::Policy;
+use crate::keyspace::state::State;
+
+/// From when on a step needs the reserve. That depends on who has judged it before.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Threshold {
+    /// As soon as the memory or the disks are full, because its node could not judge it.
+    Limit,
+    /// When the log has recorded that the memory is full, because its node has admitted it.
+    Recorded,
+    /// When the data is far beyond its limit, because Redis lets such a step exceed the limit.
+    Excess,
+}
+
+impl Threshold {
+    #[inline]
+    pub fn is_reached(self, scope: &Scope<'_>) -> bool {
+        let state = scope.state();
+        let is_on_reserve = || match scope.shared.has(Feature::Tenants) {
+            // Only the nodes know the size of a backing Redis.
+            true => state.is_full() || scope.shared.redis.is_some(),
+            false => state.is_full() && state.settings.keeps_reserve(),
+        };
+        match self {
+            Self::Limit => state.lacks_room(),
+            Self::Recorded => scope.is_overfull() || (state.shortage.is_some() && is_on_reserve()),
+            Self::Excess => scope.is_overfull(),
+        }
+    }
+}
+
+/// Admits a step that may add to the state, or returns the error reply.
+#[inline]
+pub fn admit(scope: &mut Scope<'_>, need: Need, threshold: Threshold) -> Result<(), &'static str> {
+    match threshold {
+        _ if !threshold.is_reached(scope) || draw(scope, need) => Ok(()),
+        Threshold::Limit => Err(NO_ROOM),
+        Threshold::Recorded | Threshold::Excess => Err(OVERFULL),
+    }
+}
+
+/// Lets the current entry use the reserve, if that has room for `need`.
+#[cold]
+fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
+    let (tenant, state) = (scope.tenant(), scope.state_mut());
+    let Some(memory_max) = state.memory_max else { return false };
+    let Some(user) = tenant else {
+        let is_open = state.settings.keeps_reserve() && !matches!(need, Need::Data | Need::Client);
+        let full_at = state.shortage.and_then(|it| it.full_at).filter(|_| is_open);
+        return full_at.is_some_and(|at| state.stats.used_bytes < at + need.reserve(memory_max));
+    };
+    let is_of_memory = |it: Shortage| it.scarcity == Scarcity::Memory || it.full_at.is_some();
+    let etcd = state.etcd.counts;
+    let is_open = match need {
+        Need::Data => false,
+        Need::LongLock | Need::Script => state.settings.eviction != Policy::None,
+        Need::EtcdKey => etcd.keys_bytes + etcd.history_bytes < memory_max / 2,
+        Need::Client | Need::ShortLock | Need::NativeLock => true,
+    };
+    let (has_most, now) = (state.lock_holdings.has_most(user), Sizes::of(&state.stats));
+    is_open
+        && state.shortage.is_none_or(is_of_memory)
+        && state.reserve.draw(need, has_most, now, memory_max)
+}
+
+/// Accounts for what has changed since the last call. The applier calls it between entries.
+#[inline]
+pub fn settle(Keyspace { shared, state }: &mut Keyspace) {
+    let now = Sizes::of(&state.stats);
+    if state.is_short() && shared.has(Feature::Tenants) {
+        let overfull_bytes = state.memory_max.map_or(u64::MAX, State::overfull_bytes);
+        state.reserve.settle(now, state.reserve.settled.total() >= overfull_bytes);
+    } else {
+        state.reserve.refill(now);
+    }
+    state.quotas.settle();
+}
+
+/// Stores the account if it has changed.
+#[inline]
+pub fn end_batch(keyspace: &mut Keyspace) {
+    settle(keyspace);
+    if keyspace.state.reserve.spent != keyspace.state.reserve.stored {
+        store(keyspace);
+        keyspace.state.reserve.settled = Sizes::of(&keyspace.state.stats);
+    }
+}
+
+/// Writes the record. It exists from the first limit on, so that a full node need not add it.
+pub fn store(keyspace: &mut Keyspace) {
+    let spent = keyspace.state.reserve.spent;
+    if keyspace.shared.has(Feature::Tenants) {
+        put(keyspace, RESERVE, [spent.locks, spent.others].map(u64::to_le_bytes).as_flattened());
+        keyspace.state.reserve.stored = spent;
+    }
+}
+
+/// Puts the stored account into force.
+pub fn load(keyspace: &mut Keyspace) {
+    let spent = match *get(keyspace, RESERVE).as_chunks().0 {
+        [locks, others] => {
+            Sizes { locks: u64::from_le_bytes(locks), others: u64::from_le_bytes(others) }
+        }
+        _ => Sizes::default(),
+    };
+    let State { reserve, stats, .. } = &mut keyspace.state;
+    (reserve.spent, reserve.stored, reserve.settled) = (spent, spent, Sizes::of(stats));
+}
+
+/// The key of the hidden record.
+const RESERVE: &[u8] = b"RESERVE";

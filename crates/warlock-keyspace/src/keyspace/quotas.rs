@@ -1,0 +1,230 @@
+//! The quotas of key prefixes, and the sums of their keys (T8).
+//!
+//! Every change of a key updates the sums. An entry is judged by the sums from before it, so that
+//! no transaction is stopped by its own writes.
+
+use std::collections::BTreeSet;
+use std::mem;
+
+use warlock_data::base::limits::{DATABASES, QUOTA_EXCESS_BYTES_LEAST, QUOTA_EXCESS_SHARE};
+use warlock_data::base::placement::{Hasher, Key};
+use warlock_resp::mutant;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::pass_position::PassPosition;
+
+/// All quotas of a cluster.
+#[derive(Debug, Default)]
+pub struct Quotas {
+    /// In the order of their prefixes, of which none begins with another.
+    all: Vec<Quota>,
+    /// The places of those that the current entry has changed.
+    unsettled: Vec<usize>,
+    /// The places of those that differ from their records.
+    unstored: BTreeSet<usize>,
+    /// How many are full.
+    full: usize,
+    /// The lowest position up to which one is counted, unless all are counted.
+    counting_at: Option<PassPosition>,
+}
+
+#[derive(Clone, Debug, SchemaRead, SchemaWrite)]
+pub struct Quota {
+    pub(crate) prefix: Vec<u8>,
+    pub(crate) max_bytes: u64,
+    /// The sums have only the keys before this position.
+    pub(crate) counted_to: PassPosition,
+    /// By table, so that a database can be emptied or exchanged without a look at its keys.
+    pub(crate) sums: [u64; DATABASES],
+    /// The use before the current entry; 0 until all keys are counted.
+    #[wincode(skip(default_val = 0))]
+    settled_bytes: u64,
+}
+
+/// A quota as of the last batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QuotaUse {
+    /// What the limited keys begin with.
+    pub prefix: Vec<u8>,
+    /// The limit.
+    pub max_bytes: u64,
+    /// The accounted size of the keys that are counted.
+    pub used_bytes: u64,
+    /// All keys are counted, so the quota is enforced.
+    pub is_counted: bool,
+}
+
+impl Quotas {
+    pub(crate) fn new(all: Vec<Quota>) -> Self {
+        let full = all.iter().filter(|quota| quota.is_full()).count();
+        let mut quotas = Self { all, full, ..Self::default() };
+        quotas.note_counted(PassPosition::START, &[]);
+        quotas
+    }
+
+    /// Records that the accounted size of a key has changed.
+    #[inline(always)]
+    pub(crate) fn note(
+        &mut self,
+        table: usize,
+        key: Key<'_>,
+        hasher: Hasher,
+        sizes: impl FnOnce() -> [u64; 2],
+    ) {
+        if !self.all.is_empty() && table < DATABASES {
+            let position = PassPosition { table, shard: hasher.shard(key.hash), hash: key.hash };
+            self.change(position, key.bytes, sizes());
+        }
+    }
+
+    #[inline(never)]
+    fn change(&mut self, position: PassPosition, key: &[u8], [before, after]: [u64; 2]) {
+        if before != after
+            && let Some(place) = self.place_of(key)
+            && position < self.all[place].counted_to
+            && (after > 0 || !mutant!(QuotaMissesDeletion))
+        {
+            let sum = &mut self.all[place].sums[position.table];
+            *sum = (*sum + after).checked_sub(before).expect("T8: the key was counted");
+            if !self.unsettled.contains(&place) {
+                self.unsettled.push(place);
+            }
+        }
+    }
+
+    /// Gives a table other sums, or none, and returns those that it had.
+    pub(crate) fn exchange(&mut self, table: usize, mut sums: Vec<u64>) -> Vec<u64> {
+        sums.resize(self.all.len(), 0);
+        for (quota, sum) in self.all.iter_mut().zip(&mut sums) {
+            mem::swap(&mut quota.sums[table], sum);
+        }
+        self.unsettled = (0..self.all.len()).collect();
+        sums
+    }
+
+    /// Records that the count has reached `next`, and the sums that it has found on its way.
+    pub(crate) fn note_counted(&mut self, next: PassPosition, found: &[[u64; DATABASES]]) {
+        for (quota, found) in self.all.iter_mut().zip(found) {
+            quota.sums.iter_mut().zip(found).for_each(|(sum, more)| *sum += more);
+            quota.counted_to = quota.counted_to.max(next);
+        }
+        let positions = self.all.iter().map(|quota| quota.counted_to);
+        self.counting_at = positions.min().filter(|position| *position < PassPosition::END);
+        self.unsettled = (0..self.all.len()).collect();
+        self.settle();
+    }
+
+    /// Has the next entry judged by the present sums.
+    #[inline]
+    pub(crate) fn settle(&mut self) {
+        while let Some(place) = self.unsettled.pop() {
+            let quota = &mut self.all[place];
+            self.full -= usize::from(quota.is_full());
+            quota.settled_bytes = if quota.is_counted() { quota.used_bytes() } else { 0 };
+            self.full += usize::from(quota.is_full());
+            self.unstored.insert(place);
+        }
+    }
+
+    pub(crate) fn next_unstored(&mut self) -> Option<usize> {
+        self.unstored.pop_first()
+    }
+
+    #[inline]
+    pub(crate) fn all(&self) -> &[Quota] {
+        &self.all
+    }
+
+    #[inline]
+    pub const fn is_any_full(&self) -> bool {
+        self.full > 0
+    }
+
+    /// Whether later batches have keys to count.
+    pub const fn is_counting(&self) -> bool {
+        self.counting_at.is_some()
+    }
+
+    pub(crate) const fn counting_at(&self) -> Option<PassPosition> {
+        self.counting_at
+    }
+
+    /// The quota of `key`, if it has one that is full.
+    pub fn full_at(&self, key: &[u8]) -> Option<&Quota> {
+        self.place_of(key).map(|place| &self.all[place]).filter(|quota| quota.is_full())
+    }
+
+    /// A quota that was far beyond its limit, and that the current entry has grown.
+    pub fn overrun(&self) -> Option<&Quota> {
+        let is_overrun = |quota: &&Quota| {
+            let excess = (quota.max_bytes / QUOTA_EXCESS_SHARE).max(QUOTA_EXCESS_BYTES_LEAST);
+            let end = quota.max_bytes.saturating_add(excess);
+            quota.settled_bytes >= end && quota.used_bytes() > quota.settled_bytes
+        };
+        self.all.iter().find(is_overrun)
+    }
+
+    pub(crate) fn place_of(&self, key: &[u8]) -> Option<usize> {
+        let behind = self.all.partition_point(|quota| quota.prefix[..] <= *key);
+        behind.checked_sub(1).filter(|place| self.all[*place].covers(key))
+    }
+}
+
+impl Quota {
+    pub(crate) const fn new(prefix: Vec<u8>, max_bytes: u64) -> Self {
+        let counted_to = PassPosition::START;
+        Self { prefix, max_bytes, counted_to, sums: [0; DATABASES], settled_bytes: 0 }
+    }
+
+    pub fn covers(&self, key: &[u8]) -> bool {
+        key.starts_with(&self.prefix)
+    }
+
+    /// The error reply to a command that it refuses.
+    pub fn refusal(&self) -> String {
+        format!(
+            "OOM the quota of {} bytes for the prefix '{}' is full: the command was not executed. \
+             Delete keys, or raise it with `warlock-admin quota set`",
+            self.max_bytes,
+            shown_prefix(&self.prefix)
+        )
+    }
+
+    pub(crate) fn usage(&self) -> QuotaUse {
+        QuotaUse {
+            prefix: self.prefix.clone(),
+            max_bytes: self.max_bytes,
+            used_bytes: self.used_bytes(),
+            is_counted: self.is_counted(),
+        }
+    }
+
+    fn used_bytes(&self) -> u64 {
+        self.sums.iter().sum()
+    }
+
+    fn is_counted(&self) -> bool {
+        self.counted_to == PassPosition::END
+    }
+
+    const fn is_full(&self) -> bool {
+        self.settled_bytes >= self.max_bytes
+    }
+}
+
+impl QuotaUse {
+    /// The prefix for people.
+    #[must_use]
+    pub fn shown_prefix(&self) -> String {
+        shown_prefix(&self.prefix)
+    }
+}
+
+/// A prefix as it is if it is printable UTF-8, and otherwise with escapes.
+#[must_use]
+pub fn shown_prefix(prefix: &[u8]) -> String {
+    match str::from_utf8(prefix) {
+        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
+        _ => prefix.escape_ascii().to_string(),
+    }
+}

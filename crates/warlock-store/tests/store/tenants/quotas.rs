@@ -1,0 +1,152 @@
+//! Quotas of key prefixes (T8).
+
+use warlock_store::access::{Act, Change};
+use warlock_store::limits::{QUOTA_PREFIX_MAX, QUOTAS_MAX};
+use warlock_store::{Directive, QuotaUse};
+
+use super::{BILLING, REPORTS, assert_no_room, assert_taken, flood, shared, shared_at, text};
+use crate::trio::Trio;
+
+fn limit(trio: &mut Trio, prefix: &str, max_bytes: Option<u64>) -> String {
+    let change = Change::Quota { prefix: prefix.into(), max_bytes };
+    trio.direct(10, Directive::Admin(&Act::of_node("", vec![change]).encode()))
+}
+
+/// The first quota, which must be the same on all replicas and equal a recount.
+fn quota(trio: &Trio) -> QuotaUse {
+    trio.replicas.iter().for_each(|replica| replica.applier.assert_counts());
+    let [mut first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.quotas());
+    assert!(others.iter().all(|other| *other == first));
+    first.remove(0)
+}
+
+fn full() -> Trio {
+    let mut trio = shared();
+    let lines = ["SET r:lock token NX PX 9000", "RPUSH r:jobs a b c", "RPUSH list 1", "SADD set 1"];
+    assert_taken(&mut trio, REPORTS, &lines);
+    assert_eq!(limit(&mut trio, "r:", Some(10_000)), "OK");
+    assert_taken(&mut trio, REPORTS, &["SETRANGE r:large 10000 x"]);
+    trio
+}
+
+#[test]
+fn a_full_quota_refuses_every_way_into_its_prefix() {
+    let mut trio = full();
+    let [session, token] =
+        ["SESSION.OPEN 9000", "LOCK.ACQUIRE r:native web PX 9000"].map(|it| trio.ask(REPORTS, it));
+    let (before, guarded) = (quota(&trio), format!("LOCK.GUARD r:native {token} SET r:new 1"));
+    let lines = [
+        "RPUSH r:jobs d",
+        "MSET other 1 r:new 1",
+        "RENAME list r:new",
+        "RENAMENX list r:new",
+        "COPY list r:new DB 3",
+        "LMOVE list r:jobs LEFT LEFT",
+        "BRPOPLPUSH list r:jobs 0",
+        "SMOVE set r:new 1",
+        "SUNIONSTORE r:new set",
+        "ZUNIONSTORE r:new 1 set",
+        "SORT list STORE r:new",
+        "XGROUP CREATE r:new group $ MKSTREAM",
+        "EVAL redis.call('set','r:undeclared',1) 0",
+        "EVAL #!lua\nredis.call('set','r:undeclared',1) 0",
+        &format!("SESSION.ONCE {session} 1 SET r:new 1"),
+        &guarded,
+    ];
+    assert_no_room(&mut trio, REPORTS, &lines);
+    for last in ["SET r:new 1", &guarded] {
+        let lines = ["FLUSHALL", "SET other 1", "LOCK.ACQUIRE undone web PX 9000", last];
+        assert_eq!(trio.transact(REPORTS, &lines), "-OOM");
+    }
+    assert_eq!((trio.ask(REPORTS, "EXISTS other r:new"), quota(&trio)), ("0".into(), before));
+}
+
+#[test]
+fn a_full_quota_lets_consumers_renewals_and_other_prefixes_go_on() {
+    let mut trio = full();
+    let lines = [
+        "SET r:lock token XX PX 9000",
+        "LOCK.ACQUIRE r:native web PX 9000",
+        "ETCD.TXN PUT r:etcd 1",
+        "SET r r:value",
+        "SORT r:jobs ALPHA",
+        "COPY r:jobs copy",
+        "LMOVE r:jobs r:active LEFT LEFT",
+        "LMOVE r:jobs list LEFT LEFT",
+        "EVAL return(redis.call('set','r:job',redis.call('lpop','r:jobs'))) 0",
+        "RENAME r:large large",
+        "SET r:new 1",
+    ];
+    assert_taken(&mut trio, REPORTS, &lines);
+    assert_eq!(trio.transact(REPORTS, &["RENAME large r:large", "SET r:last 1"]), "[OK OK]");
+    trio.restore();
+    assert_no_room(&mut trio, REPORTS, &["SET r:more 1"]);
+    assert_eq!([(); 2].map(|()| limit(&mut trio, "r:", None)), ["1", "0"]);
+    trio.restore();
+    assert_taken(&mut trio, REPORTS, &["SET r:more 1"]);
+}
+
+#[test]
+fn a_script_that_begins_elsewhere_is_undone_far_beyond_the_limit() {
+    let mut trio = full();
+    let script = "EVAL redis.call('incr','id');redis.call('setrange',KEYS[1],3e5,'x') 1 r:@";
+    assert_eq!(flood(&mut trio, REPORTS, script, "-OOM"), 4);
+    assert_eq!(trio.transact(REPORTS, &[script]), "-OOM");
+    assert_eq!(trio.ask(REPORTS, "GET id"), "4");
+    let consumer = "EVAL redis.call('del','r:large');return(redis.call('incr','r:done')) 0";
+    assert_taken(&mut trio, REPORTS, &[consumer]);
+}
+
+#[test]
+fn keys_are_counted_in_steps_while_they_change() {
+    let mut trio = shared();
+    let each =
+        |words: fn(u32) -> String, step| String::from_iter((0..7000).step_by(step).map(words));
+    trio.ask(REPORTS, &format!("MSET{}", each(|it| format!(" r:{it} 1"), 1)));
+    limit(&mut trio, "r:", Some(1));
+    assert!(!quota(&trio).is_counted && trio.replicas[0].applier.has_work_left());
+    trio.restore();
+    let longer = format!("MSET{}", each(|it| format!(" r:{it} {it:050} s:{it} 1"), 50));
+    assert_taken(&mut trio, REPORTS, &[&longer]);
+    limit(&mut trio, "s:", Some(1));
+    let fewer = format!("DEL{}", each(|it| format!(" r:{it}"), 70));
+    assert_taken(&mut trio, REPORTS, &[&fewer, "MOVE r:1 5", "PEXPIRE r:2 1", "SWAPDB 0 5"]);
+    trio.pass(5);
+    let reader = &trio.replicas[0].reader;
+    assert!(quota(&trio).is_counted);
+    assert_eq!(
+        reader.quotas().iter().map(|it| it.used_bytes).sum::<u64>(),
+        reader.memory_use().keys
+    );
+    let before = quota(&trio).used_bytes;
+    trio.ask(REPORTS, "FLUSHDB");
+    assert!((before - 100..before).contains(&quota(&trio).used_bytes));
+    trio.ask(REPORTS, "FLUSHALL");
+    assert_eq!(quota(&trio).used_bytes, 0);
+}
+
+#[test]
+fn a_producer_with_a_quota_evicts_nothing() {
+    let mut trio = shared();
+    trio.direct(10, Directive::Configure(b"maxmemory\n1mb\nmaxmemory-policy\nallkeys-lru\n"));
+    limit(&mut trio, "r:", Some(400_000));
+    assert_taken(&mut trio, BILLING, &["SETRANGE page 400000 x"]);
+    let taken = flood(&mut trio, REPORTS, "SETRANGE r:@ 20000 x", "-OOM");
+    assert_eq!(trio.replicas[0].applier.choose_victims(), None);
+    assert_eq!(trio.ask(BILLING, "DBSIZE"), (taken + 1).to_string());
+}
+
+#[test]
+fn quotas_have_limits_and_need_their_feature_version() {
+    assert_eq!(limit(&mut shared_at(3), "r:", Some(1)), "-ERR");
+    let mut trio = full();
+    for prefix in ["", "r", "r:inner", "s:*", &text(QUOTA_PREFIX_MAX + 1)] {
+        assert_eq!(limit(&mut trio, prefix, Some(1)), "-ERR", "{prefix}");
+    }
+    assert_eq!(limit(&mut trio, "r:", Some(0)), "-ERR");
+    assert_eq!(limit(&mut trio, &text(QUOTA_PREFIX_MAX), Some(u64::MAX)), "OK");
+    (2..QUOTAS_MAX).for_each(|it| assert_eq!(limit(&mut trio, &format!("{it}:"), Some(1)), "OK"));
+    assert_eq!(limit(&mut trio, "s:", Some(1)), "-ERR");
+    assert_eq!(limit(&mut trio, "r:", Some(20_000)), "OK");
+    assert_taken(&mut trio, REPORTS, &["SET r:more 1"]);
+}
