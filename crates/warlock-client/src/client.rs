@@ -16,6 +16,7 @@ use crate::command::Command;
 use crate::connection::Expected;
 use crate::error::Error;
 use crate::identity::{Admission, Identity};
+use crate::keeper::SharedKeeper;
 use crate::limits::LABEL_BYTES_MAX;
 use crate::link::Listener;
 use crate::login::Login;
@@ -61,6 +62,7 @@ struct Shared {
     /// Milliseconds that it waits at least, because replies are known to take so long.
     usual_ms: AtomicU64,
     lanes: Lanes,
+    keeper: SharedKeeper,
 }
 
 /// The ends of a call.
@@ -192,8 +194,8 @@ impl Client {
     fn of_parts(dialer: Dialer, place: Place, patience: Duration) -> Self {
         assert!(!dialer.options.addresses.is_empty(), "a client needs the address of a node");
         let (dialer, place) = (Arc::new(dialer), Mutex::new(place));
-        let (usual_ms, lanes) = (AtomicU64::new(0), Lanes::new());
-        Self { shared: Arc::new(Shared { dialer, place, patience, usual_ms, lanes }) }
+        let (usual_ms, lanes, keeper) = (AtomicU64::new(0), Lanes::new(), SharedKeeper::default());
+        Self { shared: Arc::new(Shared { dialer, place, patience, usual_ms, lanes, keeper }) }
     }
 
     /// A client of the same nodes with a connection of its own, which listens on `channel` and
@@ -219,6 +221,10 @@ impl Client {
 
     fn place_beside(&self) -> Place {
         self.shared.place.try_lock().map(|place| place.beside()).unwrap_or_default()
+    }
+
+    pub(crate) fn keeper(&self) -> &SharedKeeper {
+        &self.shared.keeper
     }
 
     pub(crate) fn lanes(&self) -> &Lanes {

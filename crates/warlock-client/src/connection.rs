@@ -1,6 +1,7 @@
 //! A connection from nothing to the first command.
 
 use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 use warlock_resp::{ReplyParser, Value};
 
@@ -52,18 +53,19 @@ pub(crate) struct Expected {
     pub(crate) node: Option<u64>,
 }
 
-/// Reports once that connecting takes longer than the connect timeout, with the likely reason.
-pub(crate) struct Alarm(Option<oneshot::Sender<String>>);
+/// Reports that connecting takes longer than the connect timeout, with the likely reason.
+#[derive(Clone)]
+pub(crate) struct Alarm(mpsc::Sender<String>);
 
 impl Alarm {
-    pub(crate) fn new() -> (Self, oneshot::Receiver<String>) {
-        let (sender, receiver) = oneshot::channel();
-        (Self(Some(sender)), receiver)
+    pub(crate) fn new() -> (Self, mpsc::Receiver<String>) {
+        let (sender, receiver) = mpsc::channel(1);
+        (Self(sender), receiver)
     }
 
     /// Runs a step, also beyond the time when it is `due`: the node may only be far away.
-    async fn watch<T>(
-        &mut self,
+    pub(crate) async fn watch<T>(
+        &self,
         due: Instant,
         step: impl Future<Output = T>,
         reason: &str,
@@ -72,27 +74,26 @@ impl Alarm {
         if let Ok(done) = timeout_at(due, &mut step).await {
             return Ok(done);
         }
-        if let Some(sender) = self.0.take() {
-            let _nobody_waits = sender.send(reason.to_owned());
-        }
+        let _nobody_waits = self.0.try_send(reason.to_owned());
         timeout_at(due + OVERDUE_MAX, step).await.map_err(|_| reason.to_owned())
     }
 }
 
 impl Connection {
     /// Connects to one node, and logs in. The error is the reason of a `ConnectFailure`. With a
-    /// `channel`, it is subscribed to that if the user may.
+    /// `channel`, it is subscribed to that if the user may. `address` is what the name of the node
+    /// was resolved to.
     pub(crate) async fn open(
-        node: &str,
+        (node, address): (&str, Option<SocketAddr>),
         (options, login): (&Options, &Login),
         expected: &Expected,
         channel: Option<&[u8]>,
-        mut alarm: Alarm,
+        alarm: Alarm,
     ) -> Result<(Self, Admission), String> {
         let patience = options.connect_timeout;
         let due = Instant::now() + patience;
         let silence = format!("no answer within {patience:?}");
-        let socket = alarm.watch(due, dial(node), &silence).await?;
+        let socket = alarm.watch(due, dial(node, address), &silence).await?;
         let socket = socket.map_err(|error| error.to_string())?;
         let stream: Box<dyn Transport> = match login.tls_for(node) {
             Some(tls) => {
@@ -210,12 +211,15 @@ impl Connection {
     }
 }
 
-async fn dial(node: &str) -> io::Result<Box<dyn Transport>> {
+async fn dial(node: &str, address: Option<SocketAddr>) -> io::Result<Box<dyn Transport>> {
     #[cfg(unix)]
     if crate::login::address::is_socket_path(node) {
         return Ok(Box::new(tokio::net::UnixStream::connect(node).await?));
     }
-    let socket = TcpStream::connect(node).await?;
+    let socket = match address {
+        Some(address) => TcpStream::connect(address).await?,
+        None => TcpStream::connect(node).await?,
+    };
     socket.set_nodelay(true)?;
     Ok(Box::new(socket))
 }

@@ -69,6 +69,8 @@ pub enum Loss {
     Ended,
     /// The token no longer holds the lock: it was force-released, or ended in another way.
     Revoked,
+    /// The [longest hold](crate::Lock::max_hold) has passed.
+    HeldTooLong,
 }
 
 /// A node that could not be used.
@@ -186,6 +188,7 @@ impl fmt::Display for Loss {
             Self::Unconfirmed => "the session could not be renewed in time",
             Self::Ended => "the session is over",
             Self::Revoked => "the lock was taken away",
+            Self::HeldTooLong => "the longest hold has passed",
         })
     }
 }

@@ -13,12 +13,9 @@ use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use crate::claims::{Claim, Token};
-use crate::clock;
+use crate::clock::{self, LOOK_EVERY};
 use crate::error::Loss;
 use crate::link::Listener;
-
-/// Timers stand still while the machine is suspended, so the clock is looked at this often.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 pub(crate) struct Ledger {
     /// Until when the session may be relied on, by `clock::now`; or why it is over.

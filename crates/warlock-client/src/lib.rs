@@ -55,7 +55,7 @@
 //!
 //! - While [`Guard::remaining`] is not zero, no conflicting holder has the lock, unless another
 //!   client force-released it, released it or closed its session. The time counts from *before* the
-//!   last confirmed renewal was sent, less 5 % for clocks that differ in rate. On Linux it keeps
+//!   last confirmed renewal was sent, less 5 % for clocks that differ in rate. It keeps
 //!   running while the machine is suspended.
 //! - The node reports a force-released lock at once. If that message is lost, the session finds out
 //!   after it reconnects. A session whose user lacks `+subscribe &__session__:*` polls instead.
@@ -92,12 +92,14 @@ mod election;
 mod error;
 mod identity;
 mod inspect;
+mod keeper;
 mod ledger;
 pub mod limits;
 mod link;
 mod lock;
 mod login;
 mod members;
+mod names;
 mod once;
 mod options;
 mod place;

@@ -1,5 +1,6 @@
 //! Requesting and holding a lock.
 
+mod hold_limit;
 mod key_lock;
 
 use std::fmt;
@@ -10,9 +11,11 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use warlock_resp::Value;
 
+use self::hold_limit::HoldLimit;
 use self::key_lock::KeyLock;
 use crate::claims::Token;
 use crate::client::Client;
+use crate::clock;
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::ledger::Fate;
@@ -46,6 +49,7 @@ struct Native {
     others: Vec<Vec<u8>>,
     mode: Mode,
     label: String,
+    max_hold: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -63,6 +67,7 @@ enum Mode {
 pub struct Guard {
     request: Request,
     token: Token,
+    limit: Option<HoldLimit>,
 }
 
 /// One contender, from before its first command until its guard or its future is dropped.
@@ -77,8 +82,8 @@ struct Request {
 
 impl Lock {
     pub(crate) fn new(session: Session, name: &[u8], label: String) -> Self {
-        let (name, others) = (name.to_vec(), Vec::new());
-        Self(Kind::Native(Native { session, name, others, mode: Mode::Exclusive, label }))
+        let (name, others, mode) = (name.to_vec(), Vec::new(), Mode::Exclusive);
+        Self(Kind::Native(Native { session, name, others, mode, label, max_hold: None }))
     }
 
     /// Shares the lock with any number of other shared holders, as a read lock.
@@ -96,6 +101,12 @@ impl Lock {
         self.with(|native| native.others.push(name.as_ref().to_vec()))
     }
 
+    /// Limits each hold, so that a holder that is stuck does not keep the lock for ever. After
+    /// `limit` its guard is [lost](Guard::lost), and a tenth of the TTL later the lock is released.
+    pub fn max_hold(self, limit: Duration) -> Self {
+        self.with(|native| native.max_hold = Some(limit))
+    }
+
     /// Takes the lock if that is possible now. `None`: others hold it, or wait for it.
     ///
     /// # Errors
@@ -107,7 +118,7 @@ impl Lock {
         let mut request = native.request();
         let was_granted = request.ask(&native.command(&request, &[])).await?;
         request.is_settled = !was_granted;
-        request.take().map(|token| request.into_guard(token)).transpose()
+        request.take().map(|token| request.into_guard(token, native.max_hold)).transpose()
     }
 
     /// Waits in the queue for as long as the session lasts. The position survives node failures.
@@ -118,7 +129,7 @@ impl Lock {
         let native = self.native()?;
         let request = native.request();
         let token = request.wait(&native.command(&request, &["QUEUE", "0"])).await?;
-        request.into_guard(token)
+        request.into_guard(token, native.max_hold)
     }
 
     /// As [`wait`](Self::wait), for at most `limit`. `None`: it was not granted in that time, and
@@ -245,10 +256,11 @@ impl Guard {
     /// [`Error::Lost`] if the lock was already lost. After any other error the session keeps
     /// trying.
     pub async fn release(mut self) -> Result<(), Error> {
+        let is_overdue = clock::now() >= self.hold_end();
         let Request { session, name, owner, .. } = &self.request;
         let result = session.core.give_up(name, owner, Some(self.token)).await;
         self.request.is_settled = matches!(result, Ok(()) | Err(Error::Lost(_)));
-        result
+        if is_overdue { Err(Error::Lost(Loss::HeldTooLong)) } else { result }
     }
 
     /// The fencing token. Hand it to whatever the lock protects.
@@ -261,9 +273,10 @@ impl Guard {
     /// if it is lost. Sends no request.
     #[must_use]
     pub fn remaining(&self) -> Duration {
+        let allowed = self.hold_end().saturating_sub(clock::now());
         match self.request.fate.borrow().loss(self.token) {
             Some(_) => Duration::ZERO,
-            None => self.request.session.remaining(),
+            None => self.request.session.remaining().min(allowed),
         }
     }
 
@@ -282,12 +295,14 @@ impl Guard {
     /// takes time to stop. More than half of the TTL remains while renewals succeed.
     pub async fn ending(&self, margin: Duration) -> Loss {
         let mut fate = self.request.fate.subscribe();
+        let warning = self.hold_end().saturating_sub(margin);
         loop {
             if let Some(loss) = fate.borrow_and_update().loss(self.token) {
                 return loss;
             }
             tokio::select! {
                 loss = self.request.session.core.ledger.ending(margin) => return loss,
+                () = clock::reach(warning), if self.limit.is_some() => return Loss::HeldTooLong,
                 _ = fate.changed() => {}
             }
         }
@@ -320,8 +335,12 @@ impl Guard {
     /// # Errors
     /// [`Error::Lost`] if it is not; else as for [`Client::call`](crate::Client::call).
     pub async fn check(&self) -> Result<(), Error> {
-        let checked = self.request.session.core.own.repeat(&self.command("LOCK.CHECK")).await;
+        let checked = self.request.session.core.repeat(&self.command("LOCK.CHECK")).await;
         checked.result.map(drop).map_err(|error| self.judge(error))
+    }
+
+    fn hold_end(&self) -> Duration {
+        self.limit.as_ref().map_or(Duration::MAX, |limit| limit.end)
     }
 
     fn command(&self, name: &str) -> Command {
@@ -367,7 +386,7 @@ impl Request {
             let asked = tokio::select! {
                 biased;
                 loss = self.session.lost() => return Err(Error::Lost(loss)),
-                asked = core.own.repeat(command) => asked.result,
+                asked = core.repeat(command) => asked.result,
             };
             match asked {
                 // The cluster took it for the late duplicate of an earlier attempt.
@@ -391,10 +410,11 @@ impl Request {
         self.fate.borrow().taken
     }
 
-    fn into_guard(mut self, token: Token) -> Result<Guard, Error> {
+    fn into_guard(mut self, token: Token, max_hold: Option<Duration>) -> Result<Guard, Error> {
         self.is_settled = false;
         self.session.core.ledger.remaining().map_err(Error::Lost)?;
-        Ok(Guard { request: self, token })
+        let limit = max_hold.map(|limit| HoldLimit::start(&self, token, limit));
+        Ok(Guard { request: self, token, limit })
     }
 }
 
@@ -407,7 +427,7 @@ impl Drop for Request {
         }
         let (name, owner, token) =
             (self.name.clone(), self.owner.clone(), self.fate.borrow().taken);
-        self.session.core.runtime.spawn(async move {
+        self.session.core.keeper.runtime.spawn(async move {
             if core.give_up(&name, &owner, token).await.is_err() {
                 core.ledger.doubt.notify_one();
             }

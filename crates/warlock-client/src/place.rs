@@ -19,6 +19,7 @@ use crate::link::{Link, Listener};
 use crate::login::Login;
 use crate::login::address::Address;
 use crate::members::Members;
+use crate::names::open_any;
 use crate::options::Options;
 
 /// How long a learned address is tried before the next address is tried as well.
@@ -121,10 +122,19 @@ impl Dialer {
         alarm: Alarm,
     ) -> Attempt {
         let (index, address) = target;
-        let (channel, listener) = self.subscription.clone().unzip();
-        let way = (&self.options, &login);
-        let opened =
-            Connection::open(&address, way, &self.expected, channel.as_deref(), alarm).await;
+        let login = login.current();
+        let open = |resolved| {
+            let (dialer, node) = (Arc::clone(&self), address.clone());
+            let (login, alarm) = (login.clone(), alarm.clone());
+            Box::pin(async move {
+                let channel = dialer.subscription.as_ref().map(|it| it.0.as_slice());
+                let way = (&dialer.options, &login);
+                Connection::open((&node, resolved), way, &dialer.expected, channel, alarm).await
+            })
+        };
+        let patience = (&alarm, self.options.connect_timeout);
+        let opened = open_any(&address, serial - 1, patience, open).await;
+        let listener = self.subscription.as_ref().map(|it| Arc::clone(&it.1));
         let result = match opened {
             Ok((connection, admission)) => {
                 let took = u64::try_from(connection.round_trip.as_millis()).unwrap_or(u64::MAX);
@@ -159,7 +169,7 @@ impl Place {
             // A caller whose deadline passes here leaves the next node to the next caller.
             self.next = (index + 1) % count;
             self.attempts += 1;
-            let (address, (alarm, overdue)) = (&nodes[index], Alarm::new());
+            let (address, (alarm, mut overdue)) = (&nodes[index], Alarm::new());
             let (login, target) = (route.login.clone(), (index, address.clone()));
             let open = Arc::clone(dialer).open(login, target, self.attempts, alarm);
             // An earlier trial may hang although the node is back, so a brief one runs beside it.
@@ -174,7 +184,7 @@ impl Place {
                 tokio::select! {
                     biased;
                     found = self.await_attempt(address, brief) => found,
-                    Ok(reason) = overdue => {
+                    Some(reason) = overdue.recv() => {
                         self.take((index, Err(ConnectFailure { address: address.clone(), reason })))
                     }
                 }
@@ -205,7 +215,7 @@ impl Place {
 
     /// A place without a connection, which tries the node of this one last.
     pub(crate) fn after(&self) -> Self {
-        Self { next: self.next + 1, ..Self::default() }
+        Self { next: self.next + 1, attempts: self.attempts, ..Self::default() }
     }
 
     /// Whether a node has neither answered nor failed yet.

@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 
 use crate::claims::{SessionId, Token, random_id};
-use crate::client::{Client, label};
+use crate::client::{Client, Repeated, label};
 use crate::clock::{self, usable};
 use crate::command::Command;
 use crate::error::{Error, Loss};
 use crate::inspect::SessionInfo;
+use crate::keeper::Keeper;
 use crate::ledger::Ledger;
 use crate::limits::{SESSION_TTL_MAX, SESSION_TTL_MIN};
 use crate::lock::Lock;
@@ -37,8 +37,8 @@ const WAITER_POLL_EVERY: Duration = Duration::from_secs(2);
 /// Clones are the same session. It is closed when the last clone and the last of its
 /// [guards](crate::Guard) are dropped. A lost session never recovers: open a new one.
 ///
-/// It has a connection of its own, so the application's commands do not delay renewals. Blocking
-/// all threads of the runtime does, and the session is then lost.
+/// It has a connection of its own, which a thread of its client serves. So neither other commands
+/// nor a blocked runtime delay renewals. The thread ends with the client's last session.
 #[derive(Clone)]
 pub struct Session {
     pub(crate) core: Arc<Core>,
@@ -48,14 +48,14 @@ pub struct Session {
 /// What handles and background tasks share.
 pub(crate) struct Core {
     pub(crate) id: SessionId,
-    ttl: Duration,
-    /// For the commands of the session itself; it listens on `channel`.
+    pub(crate) ttl: Duration,
+    /// For the commands of the session itself; it listens on `channel`. Only the keeper calls it.
     pub(crate) own: Client,
     /// For the commands of the application.
     pub(crate) application: Client,
     pub(crate) channel: String,
     pub(crate) ledger: Arc<Ledger>,
-    pub(crate) runtime: Handle,
+    pub(crate) keeper: Arc<Keeper>,
     requests: AtomicU64,
     /// The locks that the user was not allowed to release. `SESSION.INFO` may hide them.
     stuck: Mutex<BTreeMap<Token, Vec<u8>>>,
@@ -84,15 +84,18 @@ impl Client {
         let channel = format!("__session__:{}", random_id());
         let own = self.listening(channel.as_bytes(), ledger.clone(), ttl / PATIENCE_PARTS);
         let open = Command::new("SESSION.OPEN").arg(ttl.as_millis().to_string());
+        let keeper = self.keeper().running();
+        let keeper = keeper.map_err(|it| Error::Refused(format!("cannot start a thread: {it}")))?;
+        let (open, opener) = (open.arg("NAME").arg(label(self)), own.clone());
         // A session whose reply was lost holds nothing, and ends by itself.
-        let opened = own.repeat(&open.arg("NAME").arg(label(self))).await;
+        let opened = keeper.run(async move { opener.repeat(&open).await }).await;
         let id = SessionId::from_value(opened.result?)?;
         ledger.begin(opened.sent + usable(ttl));
-        let (application, runtime) = (self.clone(), Handle::current());
+        let application = self.clone();
         let (requests, stuck) = (AtomicU64::new(0), Mutex::default());
         let core =
-            Arc::new(Core { id, ttl, own, application, channel, ledger, runtime, requests, stuck });
-        tokio::spawn(Arc::clone(&core).keep());
+            Arc::new(Core { id, ttl, own, application, channel, ledger, keeper, requests, stuck });
+        core.keeper.runtime.spawn(Arc::clone(&core).keep());
         Ok(Session { _closer: Arc::new(Closer(Arc::clone(&core))), core })
     }
 }
@@ -137,6 +140,12 @@ impl Core {
         format!("{label}#{}.{}", self.id, self.requests.fetch_add(1, Ordering::Relaxed))
     }
 
+    /// As [`Client::repeat`], on the session's connection.
+    pub(crate) async fn repeat(&self, command: &Command) -> Repeated {
+        let (own, command) = (self.own.clone(), command.clone());
+        self.keeper.run(async move { own.repeat(&command).await }).await
+    }
+
     /// Ends the wait or the grant of an owner, whichever it has.
     pub(crate) async fn give_up(
         &self,
@@ -146,7 +155,7 @@ impl Core {
     ) -> Result<(), Error> {
         if token.is_none() {
             let cancel = Command::new("LOCK.CANCEL").arg(name).arg(owner);
-            token = FromValue::from_value(self.own.repeat(&cancel).await.result?)?;
+            token = FromValue::from_value(self.repeat(&cancel).await.result?)?;
         }
         let Some(token) = token else { return Ok(()) };
         self.release(name, token).await
@@ -154,7 +163,7 @@ impl Core {
 
     async fn release(&self, name: &[u8], token: Token) -> Result<(), Error> {
         let release = Command::new("LOCK.RELEASE").arg(name).arg(token.to_string());
-        let released = self.own.repeat(&release).await;
+        let released = self.repeat(&release).await;
         let result = released.result.map_err(Error::or_loss);
         match &result {
             Ok(_) | Err(Error::Lost(_)) => drop(self.stuck().remove(&token)),
@@ -194,7 +203,7 @@ impl Core {
         let mut took_before = Duration::ZERO;
         loop {
             self.ledger.ending(due).await;
-            let renewed = self.own.repeat(&renew).await;
+            let renewed = self.repeat(&renew).await;
             match renewed.result.map_err(|error| self.judge(error)) {
                 Ok(_) => {
                     self.ledger.prolong(renewed.sent + usable(self.ttl));
@@ -246,7 +255,7 @@ impl Core {
 
     async fn reconcile(&self) -> Result<(), Error> {
         let before = self.ledger.beliefs();
-        let reply = self.own.repeat(&self.command("SESSION.INFO")).await.result;
+        let reply = self.repeat(&self.command("SESSION.INFO")).await.result;
         let info = SessionInfo::read(self.id, reply.map_err(|error| self.judge(error))?)?;
         for stray in self.ledger.compare(before, info.claims) {
             let Some(name) = stray.names.first() else { continue };
@@ -264,7 +273,7 @@ impl Core {
     }
 
     async fn close(&self) -> Result<(), Error> {
-        self.own.repeat(&self.command("SESSION.CLOSE")).await.result.map(drop)
+        self.repeat(&self.command("SESSION.CLOSE")).await.result.map(drop)
     }
 
     fn command(&self, name: &str) -> Command {
@@ -278,7 +287,7 @@ impl Drop for Closer {
         if core.ledger.remaining() != Err(Loss::Ended) {
             core.ledger.end(Loss::Ended);
             // If this fails, the session ends with its TTL.
-            self.0.runtime.spawn(async move { core.close().await });
+            self.0.keeper.runtime.spawn(async move { core.close().await });
         }
     }
 }

@@ -1,5 +1,6 @@
 //! Who a client is and whom it trusts, and the file that holds both.
 
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt::{self, Write as _};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -29,6 +30,9 @@ use crate::limits::CREDENTIALS_BYTES_MAX;
 /// ```
 ///
 /// A value is the rest of its line, without the spaces around it. A section holds PEM.
+///
+/// A client reads the files again for each new connection, except for fields that the program has
+/// changed. While a file is missing or has a mistake, it uses what it has read before.
 #[derive(Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Credentials {
@@ -42,6 +46,36 @@ pub struct Credentials {
     pub certificate: Option<String>,
     /// The private key of the certificate, as PEM. `Debug` does not show it.
     pub key: Option<String>,
+    pub(super) sources: Sources,
+}
+
+/// The file that each field was read from, in the order of the fields. Comparisons ignore it.
+#[derive(Clone, Default)]
+pub(super) struct Sources(Box<[Option<Source>; 5]>);
+
+#[derive(Clone)]
+struct Source {
+    path: PathBuf,
+    /// Otherwise it is a credentials file.
+    is_pem: bool,
+    /// What the field was after reading.
+    value: Option<String>,
+}
+
+impl PartialEq for Sources {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for Sources {}
+
+impl Source {
+    /// `None` for a pipe, which can be read only once.
+    fn new(path: &Path, is_pem: bool, value: Option<String>) -> Option<Self> {
+        let path = std::path::absolute(path).ok().filter(|path| path.is_file())?;
+        Some(Self { path, is_pem, value })
+    }
 }
 
 /// Why credentials cannot be read, written or used. It never quotes a secret.
@@ -74,16 +108,20 @@ impl Credentials {
     /// If the file cannot be read, is longer than [`CREDENTIALS_BYTES_MAX`], or has a mistake.
     pub fn read(path: impl AsRef<Path>) -> Result<Self, CredentialsError> {
         let path = path.as_ref();
-        let parsed = read_text(path)?.parse();
-        parsed.map_err(|error| CredentialsError::Invalid(format!("{}: {error}", path.display())))
+        let invalid = |error| CredentialsError::Invalid(format!("{}: {error}", path.display()));
+        let mut read = Self::from_str(&read_text(path)?).map_err(invalid)?;
+        *read.sources.0 = read.fields().map(|value| Source::new(path, false, value.clone()));
+        Ok(read)
     }
 
     /// Trusts the certificate authorities in a PEM file.
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn with_ca_file(self, path: impl AsRef<Path>) -> Result<Self, CredentialsError> {
-        Ok(Self { ca: Some(read_text(path.as_ref())?), ..self })
+    pub fn with_ca_file(mut self, path: impl AsRef<Path>) -> Result<Self, CredentialsError> {
+        let [_, _, source, ..] = &mut *self.sources.0;
+        (self.ca, *source) = read_pem(path.as_ref())?;
+        Ok(self)
     }
 
     /// Shows the client certificate in a PEM file. Both arguments may name the same file.
@@ -91,12 +129,14 @@ impl Credentials {
     /// # Errors
     /// If a file cannot be read.
     pub fn with_certificate_files(
-        self,
+        mut self,
         certificate: impl AsRef<Path>,
         key: impl AsRef<Path>,
     ) -> Result<Self, CredentialsError> {
-        let (certificate, key) = (read_text(certificate.as_ref())?, read_text(key.as_ref())?);
-        Ok(Self { certificate: Some(certificate), key: Some(key), ..self })
+        let [.., of_certificate, of_key] = &mut *self.sources.0;
+        (self.certificate, *of_certificate) = read_pem(certificate.as_ref())?;
+        (self.key, *of_key) = read_pem(key.as_ref())?;
+        Ok(self)
     }
 
     /// Writes a new file, durably, that only its owner can read.
@@ -154,6 +194,29 @@ impl Credentials {
         Ok(text)
     }
 
+    /// These credentials with what their files hold now. Each file is read once, so that a
+    /// certificate and its key are of the same version.
+    pub(super) fn read_again(&self) -> Result<Self, CredentialsError> {
+        let (mut current, mut texts) = (self.clone(), BTreeMap::new());
+        for (index, field) in current.fields().into_iter().enumerate() {
+            let source = self.sources.0[index].as_ref().filter(|it| it.value == *field);
+            let Some(Source { path, is_pem, .. }) = source else { continue };
+            let text = match texts.entry(path) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(read_text(path)?),
+            };
+            *field = match is_pem {
+                true => Some(text.clone()),
+                false => Self::from_str(text)?.fields()[index].take(),
+            };
+        }
+        Ok(current)
+    }
+
+    const fn fields(&mut self) -> [&mut Option<String>; 5] {
+        [&mut self.user, &mut self.password, &mut self.ca, &mut self.certificate, &mut self.key]
+    }
+
     /// Takes one line of a file. `section` is the one that the line is in, or empty.
     fn take<'a>(&mut self, line: &'a str, section: &mut &'a str) -> Result<(), &'static str> {
         let header = line.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
@@ -209,6 +272,11 @@ impl fmt::Debug for Credentials {
 
 fn failed(path: &Path) -> impl FnOnce(io::Error) -> CredentialsError {
     move |source| CredentialsError::File { path: path.to_owned(), source }
+}
+
+fn read_pem(path: &Path) -> Result<(Option<String>, Option<Source>), CredentialsError> {
+    let pem = Some(read_text(path)?);
+    Ok((pem.clone(), Source::new(path, true, pem)))
 }
 
 fn read_text(path: &Path) -> Result<String, CredentialsError> {

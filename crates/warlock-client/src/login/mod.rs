@@ -7,6 +7,7 @@ pub(crate) mod tls;
 mod verifier;
 
 use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use self::address::{Address, is_socket_path};
 use self::credentials::Credentials;
@@ -22,6 +23,22 @@ pub struct Login {
     tls: Option<Tls>,
     has_certificate: bool,
     database: Option<u8>,
+    origin: Option<Arc<Origin>>,
+    /// What was added to the credentials, in order.
+    additions: Vec<Addition>,
+}
+
+/// The credentials of a login, whose files may change.
+struct Origin {
+    given: Credentials,
+    /// The last usable version, with its login if it is not the given one.
+    latest: Mutex<(Credentials, Option<Login>)>,
+}
+
+#[derive(Clone, PartialEq)]
+enum Addition {
+    Address { user: Option<Vec<u8>>, password: Option<Vec<u8>> },
+    Fallback(Option<Vec<u8>>),
 }
 
 impl Login {
@@ -30,15 +47,41 @@ impl Login {
     /// # Errors
     /// What is wrong with their certificates or their key.
     pub fn new(credentials: &Credentials) -> Result<Self, &'static str> {
-        let Credentials { user, password, ca, certificate, key } = credentials;
+        let Credentials { user, password, ca, certificate, key, .. } = credentials;
         let wants_tls = ca.is_some() || certificate.is_some() || key.is_some();
+        let latest = Mutex::new((credentials.clone(), None));
         Ok(Self {
             user: user.clone().map(String::into_bytes),
             password: password.clone().map(String::into_bytes),
             tls: wants_tls.then(|| Tls::new(credentials)).transpose()?,
             has_certificate: certificate.is_some(),
             database: None,
+            origin: Some(Arc::new(Origin { given: credentials.clone(), latest })),
+            additions: Vec::new(),
         })
+    }
+
+    /// The login for a new connection, with what the files of the credentials hold now.
+    pub(crate) fn current(self) -> Self {
+        let Some(mut login) = self.origin.as_deref().and_then(Origin::changed) else { return self };
+        for addition in self.additions {
+            login.add(addition);
+        }
+        Self { tls: login.tls.or(self.tls), database: self.database, ..login }
+    }
+
+    fn add(&mut self, addition: Addition) {
+        match addition.clone() {
+            Addition::Address { user: None, password: None } => return,
+            Addition::Address { user, password } => {
+                let is_other = user.is_some() && self.user.is_some() && user != self.user;
+                self.password = password.or_else(|| self.password.take().filter(|_| !is_other));
+                self.user = user.or_else(|| self.user.take());
+            }
+            Addition::Fallback(password) => self.password = self.password.take().or(password),
+        }
+        self.additions.push(addition);
+        self.additions.dedup();
     }
 
     /// Adds what `addresses` say. One `rediss://` turns TLS on for all. Their user and password
@@ -47,14 +90,9 @@ impl Login {
     /// # Errors
     /// If they contradict each other.
     pub fn at(mut self, addresses: &[Address]) -> Result<Self, &'static str> {
-        if let Some(user) = only(addresses.iter().map(|it| &it.user))? {
-            if self.user.as_ref().is_some_and(|own| own != user) {
-                self.password = None;
-            }
-            self.user = Some(user.clone());
-        }
-        let password = only(addresses.iter().map(|it| &it.password))?;
-        self.password = password.cloned().or(self.password);
+        let user = only(addresses.iter().map(|it| &it.user))?.cloned();
+        let password = only(addresses.iter().map(|it| &it.password))?.cloned();
+        self.add(Addition::Address { user, password });
         self.database = only(addresses.iter().map(|it| &it.database))?.copied().or(self.database);
         if self.tls.is_none() && addresses.iter().any(|it| it.tls) {
             self.tls = Some(Tls::new(&Credentials::default())?);
@@ -64,8 +102,9 @@ impl Login {
 
     /// Uses `password` if there is none yet.
     #[must_use]
-    pub fn or_password(self, password: Option<Vec<u8>>) -> Self {
-        Self { password: self.password.or(password), ..self }
+    pub fn or_password(mut self, password: Option<Vec<u8>>) -> Self {
+        self.add(Addition::Fallback(password));
+        self
     }
 
     /// The TLS that connections must use, if any.
@@ -143,6 +182,22 @@ impl Login {
     }
 }
 
+impl Origin {
+    /// The login of the last usable version, if the files have ever changed. A version that has
+    /// lost its CA is not usable: it may be half written, and would trust other servers.
+    fn changed(&self) -> Option<Login> {
+        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Ok(found) = self.given.read_again()
+            && found != latest.0
+            && (found.ca.is_some() || latest.0.ca.is_none())
+            && let Ok(login) = Login::new(&found)
+        {
+            *latest = (found, Some(login));
+        }
+        latest.1.clone()
+    }
+}
+
 impl fmt::Debug for Login {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let user = self.user().map(String::from_utf8_lossy);
@@ -195,6 +250,21 @@ mod tests {
         assert!(secure.tls_for("b:1").is_some() && secure.tls_for("/w.sock").is_none());
         let empty = Credentials { ca: Some(String::new()), ..Credentials::default() };
         assert!(login(&empty, &[]).is_err(), "an empty CA is neither plain nor the system's");
+    }
+
+    #[test]
+    fn a_changed_file_replaces_only_what_came_from_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("app");
+        Credentials::new("me", "old").write(&path).unwrap();
+        let read = Credentials::read(&path).unwrap();
+        let edited = Credentials { password: Some("own".to_owned()), ..read.clone() };
+        let logins = [login(&read, &[]), login(&read, &["redis://:url@h"]), login(&edited, &[])];
+        for text in ["user = me\npassword = new", ""] {
+            std::fs::write(&path, text).unwrap();
+            let passwords = logins.clone().map(|it| it.unwrap().current().password.unwrap());
+            assert_eq!(passwords.join(&b' '), b"new url own");
+        }
     }
 
     #[test]
