@@ -486,6 +486,14 @@ pub(crate) struct LockRequest {
     /// How long the lock stays held if this process dies. It survives an outage a third as long.
     #[arg(long, value_name = "TIME", default_value = "15s", value_parser = values::ttl)]
     pub(crate) ttl: Duration,
+    /// Stop the program after this time under the lock, such as 1h: it gets SIGTERM, and SIGKILL a
+    /// fifth of the TTL later. The default is no limit.
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    pub(crate) max_hold: Option<Duration>,
+    /// Hold the lock for at least this time, such as 30s, also if the program ends sooner. With
+    /// --wait 0, a short cron job then runs on one machine only.
+    #[arg(long, value_name = "TIME", value_parser = values::wait)]
+    pub(crate) min_hold: Option<Duration>,
     /// The program and its arguments.
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,

@@ -2,6 +2,7 @@
 
 mod channel;
 mod family;
+mod hold;
 mod program;
 mod run;
 mod watchdog;

@@ -12,6 +12,7 @@ use warlock_client::Guard;
 
 use super::channel::{Channel, Order, Report, now};
 use super::family::{adopt_orphans, descendants, kill_descendants, own_id};
+use super::hold::Hold;
 use super::watchdog::{DYING_MAX, KILL_PAUSE, NAME};
 use crate::cli::LockRequest;
 use crate::commands::signals::STOPPING;
@@ -61,10 +62,11 @@ impl Program {
 
     /// Renews the deadline until the watchdog reports something. `None` if it is gone. Safe to
     /// cancel.
-    pub(super) async fn feed(&mut self, guard: &Guard, margin: Duration) -> Option<Report> {
+    pub(super) async fn feed(&mut self, hold: &Hold<'_>, margin: Duration) -> Option<Report> {
         loop {
+            let deadline = deadline(hold.guard, margin).min(hold.kill_time());
             // A suspended watchdog reads nothing, and its socket fills up.
-            let _full = timeout(margin, self.channel.send(&deadline(guard, margin))).await;
+            let _full = timeout(margin, self.channel.send(&deadline)).await;
             if let Ok(report) = timeout(margin, self.channel.receive()).await {
                 return report;
             }

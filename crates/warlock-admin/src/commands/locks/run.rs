@@ -12,6 +12,7 @@ use warlock_client::{Client, Error, Guard, Loss, Options, Session};
 use warlock_errors::ErrorCode;
 
 use super::channel::Report;
+use super::hold::Hold;
 use super::program::Program;
 use super::watchdog::FORWARDED;
 use crate::cli::LockRequest;
@@ -43,6 +44,9 @@ pub(super) async fn run(
     client: &Client,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
+    if request.max_hold.is_some() && request.min_hold > request.max_hold {
+        return Err(Failure::new(ErrorCode::InvalidUsage, "--min-hold is longer than --max-hold"));
+    }
     let mut signals = Signals::catch(&FORWARDED).map_err(|error| not_started(&error))?;
     let client = client.with_options(Options { name: Some(name()), ..client.options().clone() });
     let began = Instant::now();
@@ -131,6 +135,7 @@ async fn supervise(
 ) -> Result<ExitCode, Failure> {
     let (warning, margin) = (request.ttl / WARNING_PARTS, request.ttl / KILL_PARTS);
     let mut program = Program::prepare().await.map_err(|error| not_started(&error))?;
+    let mut hold = Hold::begin(request, guard, warning - margin);
     let (mut loss, mut is_started) = (None, false);
     let outcome = async {
         if guard.remaining() <= warning {
@@ -140,7 +145,7 @@ async fn supervise(
         program.start(request, guard, margin).await;
         loop {
             tokio::select! {
-                report = program.feed(guard, margin) => match report {
+                report = program.feed(&hold, margin) => match report {
                     Some(Report::Ready | Report::Started) => is_started = true,
                     Some(Report::NotStarted(message)) => return Err(io::Error::other(message)),
                     Some(Report::Survivors(ids)) => {
@@ -152,8 +157,11 @@ async fn supervise(
                     // Without its watchdog the program could outlive this process.
                     None => return Ok(Some(ended_by(Signal::KILL.as_raw()))),
                 },
-                signal = signals.next(), if is_started => program.signal(signal),
-                reason = guard.ending(warning), if is_started && loss.is_none() => {
+                signal = signals.next(), if is_started => {
+                    hold.note(signal);
+                    program.signal(signal);
+                }
+                reason = hold.ending(warning), if is_started && loss.is_none() => {
                     loss = Some(reason);
                     program.signal(Signal::TERM);
                 }
@@ -173,7 +181,10 @@ async fn supervise(
     let reason = loss.unwrap_or(Loss::Unconfirmed);
     let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
-        (Some(status), None) => return Ok(status.into()),
+        (Some(status), None) => {
+            hold.linger(signals).await;
+            return Ok(status.into());
+        }
         _ => return Err(stopped(guard, reason, usual).await),
     };
     Err(Failure::new(ErrorCode::LockLost, message))
@@ -190,6 +201,8 @@ async fn stopped(guard: &Guard, reason: Loss, usual: Duration) -> Failure {
                      lock may stay taken until its TTL has passed.",
                 )
         }
+        _ if reason == Loss::HeldTooLong => Failure::new(ErrorCode::LockLost, message)
+            .advise("Check what the program left unfinished. It may need a longer --max-hold."),
         _ => Failure::new(ErrorCode::LockLost, message),
     }
 }

@@ -31,7 +31,7 @@ pub(super) const FORWARDED: [Signal; 6] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
 /// Timers stand still while the machine is suspended, so the clock is read this often.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+pub(super) const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// How long descendants may outlast a program that was asked to stop.
 const GRACE_AFTER_SIGNAL: Duration = Duration::from_secs(10);
 /// How long they may outlast one that has ended by itself.
