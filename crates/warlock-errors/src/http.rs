@@ -63,6 +63,9 @@ with_statuses! {
     MessageTooLarge = 413 "message-too-large" => "Send smaller changes.",
     /// The name in the header `Host` is not one of the gateway's.
     UnknownHost = 421 "unknown-host" => "Add the name to `gateway.hosts`.",
+    /// The header `Warlock-Cluster` names another cluster than that of the node.
+    OtherCluster = 421 "other-cluster" =>
+        "List only nodes of one cluster. After a restore, create a new client.",
     /// The reply to a read is too long or too deeply nested for the gateway.
     ReplyTooLarge = 422 "reply-too-large" => "Read less at a time, or use a Redis client.",
     /// The client's address has failed to log in too often, so its attempts wait too long.

@@ -222,6 +222,11 @@ fn is_own_machine(address: &str) -> bool {
 }
 
 impl Site for Host {
+    fn cluster(&self) -> Option<String> {
+        let (shared, _) = self.node.get()?;
+        shared.cluster.get().map(ToString::to_string)
+    }
+
     fn app(&self, host: &str) -> Option<Arc<App>> {
         self.app_or_former(host).flatten()
     }

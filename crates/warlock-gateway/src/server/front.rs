@@ -1,6 +1,6 @@
 //! What every request passes before and after its route.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use axum::Router;
 use axum::body::{Body, Bytes};
@@ -34,11 +34,15 @@ const EXPOSED: &str = "ETag, Location, Retry-After, WWW-Authenticate, *";
 
 const NODE: HeaderName = HeaderName::from_static("warlock-node");
 
+/// A client repeats it from a response, so that no other cluster executes its requests.
+const CLUSTER: HeaderName = HeaderName::from_static("warlock-cluster");
+
 /// A page sends it if it has a login form of its own. A Basic challenge would open the browser's.
 const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 
 pub(super) struct Front<S> {
     node: HeaderValue,
+    cluster: OnceLock<HeaderValue>,
     site: Arc<S>,
     routers: Routers,
     sites: Sites,
@@ -60,11 +64,19 @@ impl<S: Site> Front<S> {
         });
         Self {
             node: node.into(),
+            cluster: OnceLock::new(),
             site,
             routers: Routers { own, of_apps, of_app_pages },
             sites,
             wordings,
         }
+    }
+
+    fn cluster(&self) -> Option<&HeaderValue> {
+        self.cluster.get().or_else(|| {
+            let id = HeaderValue::try_from(self.site.cluster()?).ok()?;
+            Some(self.cluster.get_or_init(|| id))
+        })
     }
 
     /// An error is a refusal that may have left a part of the body unread.
@@ -76,6 +88,11 @@ impl<S: Site> Front<S> {
         seat: &Seat,
     ) -> Result<Response<Body>, Refusal> {
         seat.refusal.clone().map_or(Ok(()), Err)?;
+        if let Some(meant) = request.headers().get(CLUSTER)
+            && meant != self.cluster().ok_or(Refusal::Starting)?
+        {
+            return Err(Refusal::OtherCluster);
+        }
         match self.site.standing(peer.is_tls) {
             Standing::Open => {}
             Standing::Starting => return Err(Refusal::Starting),
@@ -170,6 +187,7 @@ impl<S: Site> Responder for Front<S> {
             *challenge = HeaderValue::from_static(r#"Bearer realm="warlock""#);
         }
         headers.insert(NODE, self.node.clone());
+        headers.extend(self.cluster().map(|id| (CLUSTER, id.clone())));
         finish(headers, origin);
         let status = response.status();
         seat.statistics().count(status.as_u16());

@@ -58,6 +58,11 @@ pub trait Site: Send + Sync + 'static {
     /// Tells the node that a renewal has arrived, and is on its way until the result is dropped.
     fn announce_renewal(&self) -> impl Send {}
 
+    /// The id of the node's cluster, once it has one.
+    fn cluster(&self) -> Option<String> {
+        None
+    }
+
     /// The app that has this host name.
     fn app(&self, _host: &str) -> Option<Arc<App>> {
         None

@@ -29,6 +29,7 @@ pub(super) enum Refusal {
     ForeignHost(String),
     FormerApp(String),
     ForeignOrigin(String),
+    OtherCluster,
     Coding,
     BrokenBody,
     LargeBody(usize),
@@ -86,6 +87,7 @@ impl Refusal {
             Self::SlowHead(_) | Self::SlowBody(..) => HttpError::RequestTooSlow,
             Self::ForeignHost(_) | Self::FormerApp(_) => HttpError::UnknownHost,
             Self::ForeignOrigin(_) => HttpError::ForeignOrigin,
+            Self::OtherCluster => HttpError::OtherCluster,
             Self::LargeBody(_) => HttpError::BodyTooLarge,
             Self::NoRoute(_) => HttpError::NoRoute,
             Self::WrongMethod(_) => HttpError::MethodNotAllowed,
@@ -121,6 +123,7 @@ impl Refusal {
             Self::ForeignOrigin(origin) => {
                 format!("pages of {origin:?} may not use the gateway: add it to gateway.origins")
             }
+            Self::OtherCluster => "this node belongs to another cluster than the client".to_owned(),
             Self::Coding => "the only Transfer-Encoding is chunked".to_owned(),
             Self::BrokenBody => "the body is cut off, or its chunks are malformed".to_owned(),
             Self::LargeBody(most) => format!("a body may have {most} bytes"),

@@ -1,5 +1,8 @@
 //! `/v1/signal`: the signalling protocol of y-webrtc. A topic is a channel of pub/sub.
+//!
+//! `listen` is an addition, by which a client gets the events of its locks.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 
 use bytes::Bytes;
@@ -26,6 +29,9 @@ enum Message {
     Publish {
         topic: String,
     },
+    Listen {
+        topic: String,
+    },
     Ping,
     Pong,
 }
@@ -37,13 +43,22 @@ pub(super) async fn serve(mut socket: Socket) {
 
 async fn relay(socket: &mut Socket) -> Result<Infallible, End> {
     let mut interest = socket.caller.pool().interest()?;
+    let mut as_text = BTreeSet::new();
     loop {
         match socket.next(&interest).await? {
-            Turn::Message(message) => handle(socket, &mut interest, &message).await?,
+            Turn::Message(message) => {
+                handle(socket, &mut interest, &mut as_text, &message).await?;
+            }
             Turn::News(news) => {
-                // Any client of the cluster may have published, and y-webrtc trusts what it gets.
-                for (_, message) in news.messages.into_iter().filter(is_well_formed) {
-                    socket.send(Data::Text, message).await?;
+                for published in news.messages {
+                    if as_text.contains(&published.0) {
+                        let [topic, text] =
+                            [&published.0, &published.1].map(|it| String::from_utf8_lossy(it));
+                        let message = json!({ "type": "message", "topic": topic, "text": text });
+                        socket.send_json(&message).await?;
+                    } else if is_well_formed(&published) {
+                        socket.send(Data::Text, published.1).await?;
+                    }
                 }
             }
             Turn::Pulse => {}
@@ -51,21 +66,29 @@ async fn relay(socket: &mut Socket) -> Result<Infallible, End> {
     }
 }
 
-async fn handle(socket: &mut Socket, interest: &mut Interest, message: &[u8]) -> Result<(), End> {
+async fn handle(
+    socket: &mut Socket,
+    interest: &mut Interest,
+    as_text: &mut BTreeSet<Bytes>,
+    message: &[u8],
+) -> Result<(), End> {
     match parse(message)? {
         Message::Subscribe { topics } => {
             for topic in topics.into_iter().map(Bytes::from) {
-                if interest.channels().contains(&topic) {
-                    continue;
-                } else if interest.channels().len() == NAMES_MAX || topic.len() > NAME_BYTES_MAX {
-                    let rule = format!("{NAMES_MAX} topics of at most {NAME_BYTES_MAX} bytes");
-                    return Err(malformed(format!("a client has at most {rule}")).into());
-                }
-                interest.subscribe(&topic).await?;
+                subscribe(interest, &topic).await?;
             }
         }
+        Message::Listen { topic } => {
+            let channel = Bytes::from(topic.clone());
+            subscribe(interest, &channel).await?;
+            as_text.insert(channel);
+            socket.send_json(&json!({ "type": "listening", "topic": topic })).await?;
+        }
         Message::Unsubscribe { topics } => {
-            topics.into_iter().for_each(|topic| interest.unsubscribe(&topic.into()));
+            for topic in topics.into_iter().map(Bytes::from) {
+                interest.unsubscribe(&topic);
+                as_text.remove(&topic);
+            }
         }
         Message::Publish { topic } => {
             socket.caller.write(Command::new("PUBLISH").arg(topic).arg(message)).await?;
@@ -76,6 +99,17 @@ async fn handle(socket: &mut Socket, interest: &mut Interest, message: &[u8]) ->
     Ok(())
 }
 
+async fn subscribe(interest: &mut Interest, topic: &Bytes) -> Result<(), End> {
+    if interest.channels().contains(topic) {
+        return Ok(());
+    } else if interest.channels().len() == NAMES_MAX || topic.len() > NAME_BYTES_MAX {
+        let rule = format!("{NAMES_MAX} topics of at most {NAME_BYTES_MAX} bytes");
+        return Err(malformed(format!("a client has at most {rule}")).into());
+    }
+    Ok(interest.subscribe(topic).await?)
+}
+
+/// Any client of the cluster may have published, and y-webrtc trusts what it gets.
 fn is_well_formed((channel, message): &(Bytes, Bytes)) -> bool {
     let is_object = message.trim_ascii_start().starts_with(b"{") && str::from_utf8(message).is_ok();
     is_object && matches!(parse(message), Ok(Message::Publish { topic }) if topic == *channel)
