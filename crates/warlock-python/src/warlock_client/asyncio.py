@@ -25,11 +25,13 @@ from redis.commands.core import (
 from ._core import session
 from ._core.arguments import Text
 from ._core.client import BaseWarlock, Client
-from ._core.contender import Contender, Terms
+from ._core.contender import Terms
 from ._core.election import BaseElection, BaseObserver, Leader
 from ._core.guard import BaseGuarded, BasePipeline
 from ._core.ledger import Loss
-from ._core.lock import BaseHeldLock, BaseLock
+from ._core.lock import BaseHeldLock, BaseLock, finished
+from ._core.native import caller
+from ._core.on_behalf import OnBehalf, calling_task
 from ._core.runtime import Asyncio, Runtime
 from ._core.watch import BaseWatcher, Change, Reset
 from .errors import LockLost, LockTimeout, OutcomeUnknown, Rejected, Unavailable, WarlockError
@@ -65,6 +67,8 @@ class Warlock(BaseWarlock):
         wait: float | None = None,
         shared: bool = False,
         permits: int | None = None,
+        reentrant: bool = False,
+        max_hold: float | None = None,
     ) -> Lock:
         """A lock, to use in `async with`, as a decorator, or by `acquire`.
 
@@ -73,8 +77,12 @@ class Warlock(BaseWarlock):
             wait: Seconds in the queue before `LockTimeout`. None is no limit.
             shared: Takes a read lock, which any number of shared holders have together.
             permits: Takes one of so many permits of a semaphore.
+            reentrant: A thread or task that holds this lock gets it again at once.
+            max_hold: Seconds after the grant at which `lost` is set. The lock is then released.
         """
-        return Lock(self._client, Terms.of([name, *also], wait, shared, permits))
+        return Lock(
+            self._client, Terms.of([name, *also], wait, shared, permits, reentrant, max_hold)
+        )
 
     def election(self, name: Text) -> Election:
         """The election of this name. Nothing is sent yet."""
@@ -82,7 +90,7 @@ class Warlock(BaseWarlock):
 
     async def session(self) -> Session:
         """The session that holds this client's locks. After its loss, this opens a new one."""
-        return Session(self._client, await self._client.session())
+        return Session(self._client, await self._client.session(keep=True))
 
     def watch(self, prefix: Text, *, after: Text | None = None, values: bool = False) -> Watcher:
         """The changes of the keys under a prefix, from now on or `after` a saved position.
@@ -113,30 +121,23 @@ class HeldLock(BaseHeldLock):
     async def release(self) -> None:
         """Releases the lock, and raises `LockLost` if it was lost. A second call does nothing."""
         try:
-            await self._contender.release()
+            await self._release()
         finally:
-            self._contender.abandon()
+            self._abandon()
 
 
 class Lock(BaseLock[HeldLock]):
     """A lock that can be requested any number of times. Each request waits for its own turn."""
 
     async def __aenter__(self) -> HeldLock:
-        self._check_entry(frame := sys._getframe(1))
-        contender = Contender(self._client, self._terms)
-        try:
-            await contender.acquire()
-            return self._begin_block(HeldLock(contender), frame)
-        except BaseException:
-            contender.abandon()
-            raise
+        return await self._acquire(HeldLock, caller(), sys._getframe(1))
 
     async def __aexit__(
         self, _kind: object, error: BaseException | None, _traceback: object
     ) -> None:
         held = self._block_of(sys._getframe(1))
         try:
-            await held._contender.release(error)
+            await held._release(error)
         finally:
             self._end_block(held)
 
@@ -150,14 +151,23 @@ class Lock(BaseLock[HeldLock]):
         @functools.wraps(function)
         async def locked(*args: P.args, **kwargs: P.kwargs) -> T:
             async with self:
-                return await function(*args, **kwargs)
+                return finished(function, await function(*args, **kwargs))
 
         return locked
 
+    @OnBehalf
     async def acquire(self) -> HeldLock:
         """Waits for the lock. It is held until the result is released, or the client is closed."""
-        self._client.keep_until_closed()
-        return await Lock(self._client, self._terms).__aenter__()
+        return await self._acquire(HeldLock, calling_task(), None)
+
+    @OnBehalf
+    async def release(self) -> None:
+        """Releases what the calling thread or task holds, or else raises `RuntimeError`."""
+        await self._own(calling_task()).release()
+
+    async def locked(self) -> bool:
+        """Asks the cluster whether anybody holds one of the names."""
+        return await self._is_locked()
 
 
 class LossEvent(asyncio.Event):
@@ -235,7 +245,6 @@ class Session:
     """Keeps keys for as long as this process runs and reaches the cluster, or until `lost`."""
 
     def __init__(self, client: Client, core: session.Session) -> None:
-        client.keep_until_closed()
         self._client, self._core = client, core
         self.id = core.id
         self.lost = LossEvent(client.runtime, Loss(core.lease, core.changed, core.lease.loss))
@@ -249,9 +258,11 @@ class Session:
 class Election(BaseElection):
     """Elects one leader among candidates, in the order of their arrival."""
 
-    def campaign(self, candidate: str, *, wait: float | None = None) -> Lock:
+    def campaign(
+        self, candidate: str, *, wait: float | None = None, max_hold: float | None = None
+    ) -> Lock:
         """The lock whose holder leads. `candidate` is what observers see, such as an address."""
-        return Lock(self._client, self._terms(candidate, wait))
+        return Lock(self._client, self._terms(candidate, wait, max_hold))
 
     async def leader(self) -> Leader | None:
         """The present leader."""

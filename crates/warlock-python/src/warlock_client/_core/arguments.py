@@ -23,6 +23,16 @@ def limit(what: str, value: float | None) -> float:
     return math.inf if value is None else seconds(what, value)
 
 
+def flag(what: str, value: bool) -> bool:
+    if not isinstance(value, bool):
+        raise TypeError(f"{what} must be True or False, not {value!r}")
+    return value
+
+
+def longest_hold(value: float | None) -> float:
+    return math.inf if value is None else seconds("max_hold", value, 0.001)
+
+
 def integer(what: str, value: int, least: int, most: int) -> int:
     if isinstance(value, bool) or not isinstance(value, int):
         raise TypeError(f"{what} must be an int, not {value!r}")

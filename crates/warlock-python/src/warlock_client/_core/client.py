@@ -4,19 +4,19 @@ import atexit
 import os
 import re
 import socket
-import threading
 import weakref
 from collections.abc import Callable, Iterable
-from typing import ClassVar, NoReturn
+from typing import Any, ClassVar, NoReturn
 
 from ..errors import Unavailable
 from . import arguments
 from .cluster import Cluster
 from .codec import Codec
-from .login import File, Login
+from .login import File, Logins
 from .members import Members
+from .native import Mutex
 from .runtime import BLOCKING, Runtime, now, run
-from .session import Session
+from .session import IDLE, Session
 
 DAY = 24 * 60 * 60
 
@@ -27,7 +27,7 @@ class Process:
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.session: Session | None = None
-        self.mutex = threading.RLock()
+        self.mutex = Mutex()
         self._pid = os.getpid()
 
     def close(self) -> None:
@@ -40,11 +40,24 @@ class Process:
 
 class Client:
     def __init__(
-        self, runtime: Runtime, login: Login, codec: Codec, name: str, ttl: float, timeout: float
+        self,
+        runtime: Runtime,
+        logins: Logins,
+        codec: Codec,
+        name: str,
+        ttl: float,
+        timeout: float,
+        discovers: bool,
     ) -> None:
-        self.runtime, self.codec, self.members = runtime, codec, Members(login)
+        self.runtime, self.codec, self.members = (
+            runtime,
+            codec,
+            Members(logins.current(), discovers),
+        )
         self.is_closed = False
-        self._login, self._name, self._ttl, self._timeout = login, name, ttl, timeout
+        # The held locks of each thread or task, the latest last.
+        self.holds: weakref.WeakKeyDictionary[object, list[Any]] = weakref.WeakKeyDictionary()
+        self._logins, self._name, self._ttl, self._timeout = logins, name, ttl, timeout
         self._processes: dict[int, Process] = {}
         CLIENTS.add(self)
 
@@ -53,24 +66,24 @@ class Client:
         self.check_open()
         return self._process().cluster
 
-    async def session(self) -> Session:
-        """The session of this process. One that is lost is replaced."""
+    async def session(self, *, keep: bool = False) -> Session:
+        """The session of this process. One that is lost is replaced.
+
+        With `keep` it lasts until the client is closed, also if the program drops that.
+        """
         process, deadline = self._process(), now() + self._timeout
         while True:
             with process.mutex:
                 self.check_open()
-                if process.session is None or process.session.lease.loss():
+                if process.session is None or not process.session.use():
                     process.session = Session(process.cluster, self._ttl)
                 session = process.session
             await session.opened(self.runtime)
-            if not session.lease.loss():
+            if session.use(keep=keep):
+                KEPT.update([self] if keep else [])
                 return session
-            if now() > deadline:
+            if now() > deadline and session.lease.loss() != IDLE:
                 raise Unavailable(f"replies take longer than ttl={self._ttl}: raise it")
-
-    def keep_until_closed(self) -> None:
-        """Keeps the garbage collector from ending a lock or a key that the program relies on."""
-        KEPT.add(self)
 
     async def close(self, runtime: Runtime) -> None:
         self.is_closed = True
@@ -87,7 +100,7 @@ class Client:
     def _process(self) -> Process:
         if (pid := os.getpid()) not in self._processes:
             name = self._name or re.sub("[^!-~]", "", f"{socket.gethostname()[:64]}:{pid}")
-            process = Process(Cluster(self._login, self.members, name, self._ttl, self._timeout))
+            process = Process(Cluster(self._logins, self.members, name, self._ttl, self._timeout))
             self._processes.setdefault(pid, process)
             weakref.finalize(self, process.close).atexit = False
         return self._processes[pid]
@@ -125,6 +138,7 @@ class BaseWarlock:
         ssl_ca_certs: File | None = None,
         ssl_certfile: File | None = None,
         ssl_keyfile: File | None = None,
+        discover: bool = True,
     ) -> None:
         """Checks the arguments. The client connects when it is entered or first used.
 
@@ -134,6 +148,7 @@ class BaseWarlock:
             timeout: Seconds for which a command is repeated while no node serves.
             name: What operators see of this client. The default is `host:pid`.
             credentials: A credentials file, as `warlock-admin` writes it.
+            discover: Whether to learn the other nodes from the given ones.
 
         The other arguments are those of `redis.Redis`.
         """
@@ -141,11 +156,12 @@ class BaseWarlock:
         user = {"username": username, "password": password}
         self._client = Client(
             type(self)._runtime(),
-            Login.of(addresses, credentials, db=db, tls=ssl, **user, **pems),
+            Logins(addresses, credentials, db=db, tls=ssl, **user, **pems),
             Codec(decode_responses),
             "" if name is None else arguments.label("name", name),
             arguments.seconds("ttl", ttl, 0.1, DAY),
             arguments.seconds("timeout", timeout, 0.1, DAY),
+            arguments.flag("discover", discover),
         )
 
     def __repr__(self) -> str:

@@ -1,5 +1,6 @@
 """Sends commands that do no harm twice to one node after the other, until one answers."""
 
+import os
 import random
 import ssl
 from contextlib import nullcontext, suppress
@@ -8,8 +9,8 @@ from typing import Any, NamedTuple
 from redis import AuthenticationError
 
 from ..errors import OutcomeUnknown, Rejected, Unavailable
-from .connection import DENIALS, Command, Connection, checked, is_error, pairs
-from .login import Login, Node
+from .connection import DENIALS, Command, Connection, checked, is_error, pairs, targets_of
+from .login import Login, Logins, Node
 from .members import Members
 from .runtime import TURNS_MAX, Runtime, now
 
@@ -28,6 +29,10 @@ class Answer(NamedTuple):
     was_unknown: bool  # Whether an earlier attempt may have been executed.
 
 
+def is_down(failure: Exception) -> bool:
+    return bool(getattr(failure, "errno", None))
+
+
 class Attempts:
     """What the failed attempts of one call have found."""
 
@@ -37,7 +42,7 @@ class Attempts:
 
     def are_all(self, *kinds: type[Exception]) -> bool:
         """Whether some nodes have failed in these ways, and the others are down."""
-        running = [it for it in self.failures.values() if not getattr(it, "errno", None)]
+        running = [it for it in self.failures.values() if not is_down(it)]
         return bool(running) and all(isinstance(it, kinds) for it in running)
 
     def error(self, *, has_effect: bool) -> Exception:
@@ -51,11 +56,11 @@ class Attempts:
 class Cluster:
     """The connections of one process. Each is used by one call at a time."""
 
-    def __init__(self, login: Login, members: Members, name: str, ttl: float, timeout: float):
+    def __init__(self, logins: Logins, members: Members, name: str, ttl: float, timeout: float):
         self.members, self.name, self.timeout = members, name, timeout
         # A renewal has time to try several nodes.
         self.patience = max(PATIENCE_MIN, min(ttl / 8, timeout / 4, PATIENCE_MAX))
-        self._login = login
+        self._logins, self._pid = logins, os.getpid()
         self._idle: list[Connection] = []
         self._surveyed = now()
         self._is_closed = False
@@ -102,19 +107,17 @@ class Cluster:
                 backoff = min(backoff * 2, BACKOFF_MAX)
 
     async def connect(self, runtime: Runtime, node: Node, patience: float) -> Connection:
-        """A new connection that has logged in."""
-        connection = await Connection.open(node, runtime, patience)
-        try:
-            if self._login.tls and (node.port or self._login.has_certificate):
-                await connection.start_tls(self._login.tls)
-            await self._log_in(connection)
-        except BaseException as error:
-            connection.close()
-            if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
-                advice = "check that the cluster has TLS, the CA, and the client certificate"
-                raise Rejected(f"TLS with {node} fails; {advice}: {error}") from error
-            raise
-        return connection
+        """A new connection that has logged in, at any address of the node's name."""
+        login = self._logins.current()
+        failures: list[Exception] = []
+        for target in sorted(await targets_of(node, runtime), key=self.members.failed_at):
+            try:
+                return await self._open(Connection(node, target, runtime, patience), login)
+            except (OSError, Rejected, AuthenticationError) as failure:
+                self.members.suspect(target)
+                failures.append(failure)
+        # A node that may still answer counts most, and an address without a node least.
+        raise min(failures, key=lambda it: (is_down(it), not isinstance(it, OSError)))
 
     def close(self) -> None:
         """Closes the idle connections, and the others when their calls end."""
@@ -123,8 +126,22 @@ class Cluster:
             while True:
                 self._idle.pop().close()
 
-    async def _log_in(self, connection: Connection) -> None:
-        login, node = self._login, connection.node
+    async def _open(self, connection: Connection, login: Login) -> Connection:
+        try:
+            await connection.open()
+            if login.tls and (connection.node.port or login.has_certificate):
+                await connection.start_tls(login.tls)
+            await self._log_in(connection, login)
+        except BaseException as error:
+            connection.close()
+            if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):
+                advice = "check that the cluster has TLS, the CA, and the client certificate"
+                raise Rejected(f"TLS with {connection.node} fails; {advice}: {error}") from error
+            raise
+        return connection
+
+    async def _log_in(self, connection: Connection, login: Login) -> None:
+        node = connection.node
         has_auth = login.password or (login.username and not login.has_certificate)
         auth = ("AUTH", login.username or "default", login.password) if has_auth else ()
         select = [("SELECT", login.db)] if login.db else []
@@ -146,8 +163,10 @@ class Cluster:
         self.members.admit(node, hello)
 
     async def _borrow(self, runtime: Runtime, node: Node, patience: float) -> Connection:
+        if os.getpid() != self._pid:
+            raise Rejected("this call was begun by the parent process")
         with suppress(IndexError):
-            while (idle := self._idle.pop()).node != node or idle.has_input():
+            while not self.members.leads_to(idle := self._idle.pop(), node) or idle.has_input():
                 idle.close()
             idle.runtime, idle.patience = runtime, patience
             return idle
@@ -177,8 +196,10 @@ class Cluster:
                 # A script can fail in the last two ways after it has written.
                 attempts.unknown += is_error(reply, "TRYAGAIN ", "BUSY ")
                 raise ConnectionError(reply.text)
-        except BaseException:
+        except BaseException as error:
             connection.close()
+            if isinstance(error, OSError):
+                self.members.suspect(connection.target)
             raise
         self.members.current = connection.node
         may_be_in_transaction = len(commands) > 1 and is_error(reply)

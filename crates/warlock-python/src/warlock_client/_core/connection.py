@@ -1,23 +1,26 @@
 """One RESP2 connection.
 
 redis-py's connections are either blocking or bound to one event loop. This one has a non-blocking
-socket, so threads and tasks share one pool and one implementation.
+socket, so threads and tasks share one pool and one implementation. TLS works on buffers, because
+gevent and eventlet would tie an `SSLSocket` to one thread.
 """
 
+import _socket
 import os
 import socket
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any, NamedTuple
 
 import redis
 
 from ..errors import Rejected
 from .login import Node
-from .runtime import Runtime, poll
+from .native import poll
+from .runtime import Runtime, now
 
-T = TypeVar("T")
 Command = Sequence[bytes | str | int]
 
 CHUNK_BYTES = 64 * 1024
@@ -50,35 +53,51 @@ def pairs(reply: list[Any]) -> dict[Any, Any]:
     return dict(zip(reply[::2], reply[1::2], strict=True))
 
 
+class Target(NamedTuple):
+    """One address of a node's name."""
+
+    family: int
+    address: Any
+
+
+async def targets_of(node: Node, runtime: Runtime) -> list[Target]:
+    if node.port is None:
+        return [Target(socket.AF_UNIX, node.host)]
+    return [Target(it[0], it[4]) for it in await runtime.resolve(node.host, node.port)]
+
+
 class Connection:
     """Whoever uses it sets `runtime`, and `patience`: the seconds of silence that are a failure."""
 
-    def __init__(self, node: Node, family: int, runtime: Runtime, patience: float) -> None:
+    def __init__(self, node: Node, target: Target, runtime: Runtime, patience: float) -> None:
         self.node, self.runtime, self.patience = node, runtime, patience
-        self._socket = socket.socket(family)
+        self.target, self.began = target, now()
+        self._pid = os.getpid()
+        self._socket = _socket.socket(target.family)
         self._socket.setblocking(False)
         self._input = bytearray()
+        self._tls: ssl.SSLObject | None = None
+        self._received, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO()
 
-    @classmethod
-    async def open(cls, node: Node, runtime: Runtime, patience: float) -> "Connection":
-        if node.port is None:
-            targets = [(socket.AF_UNIX, node.host)]
-        else:
-            targets = [(it[0], it[4]) for it in await runtime.resolve(node.host, node.port)]
-        while True:
-            family, target = targets.pop(0)
-            try:
-                return await cls(node, family, runtime, patience)._connect(target)
-            except OSError:
-                if not targets:
-                    raise
+    async def open(self) -> None:
+        if self.node.port:
+            self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        try:
+            self._socket.connect(self.target.address)
+        except BlockingIOError:
+            await self._wait(write=True)
+        if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, os.strerror(code))
 
     async def start_tls(self, context: ssl.SSLContext) -> None:
         name = self.node.host if self.node.port else "localhost"
-        self._socket = secured = context.wrap_socket(
-            self._socket, server_hostname=name, do_handshake_on_connect=False
-        )
-        await self._complete(secured.do_handshake)
+        self._tls = context.wrap_bio(self._received, self._unsent, server_hostname=name)
+        while True:
+            with suppress(ssl.SSLWantReadError):
+                return self._tls.do_handshake()  # Its last message leaves with the first command.
+            await self._send(self._unsent.read())
+            self._received.write(await self._chunk())
 
     async def exchange(self, *commands: Command) -> list[Any]:
         """Sends the commands together, and returns their replies."""
@@ -88,8 +107,10 @@ class Connection:
             for word in command:
                 encoded = word if isinstance(word, bytes) else str(word).encode()
                 output += b"$%d\r\n%b\r\n" % (len(encoded), encoded)
-        while output:
-            del output[: await self._complete(lambda: self._socket.send(output), write=True)]
+        if self._tls:
+            while output:
+                del output[: self._tls.write(output)]
+        await self._send(self._unsent.read() if self._tls else output)
         return [await self.read() for _ in commands]
 
     async def read(self) -> Any:
@@ -116,47 +137,44 @@ class Connection:
 
     def has_input(self, seconds: float = 0) -> bool:
         """Blocks until there is something to read, which may be the end of the connection."""
-        return bool(self._input) or poll(self._socket, seconds)
+        return bool(self._input) or poll(self._socket.fileno(), seconds)
 
     def close(self) -> None:
         self._socket.close()
 
-    async def _connect(self, target: Any) -> "Connection":
-        try:
-            if self.node.port:
-                self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    async def _send(self, data: bytes | bytearray) -> None:
+        rest = memoryview(data)
+        while rest:
             try:
-                self._socket.connect(target)
+                rest = rest[self._socket.send(rest) :]
             except BlockingIOError:
                 await self._wait(write=True)
-            if code := self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
-                raise OSError(code, os.strerror(code))
-        except BaseException:
-            self.close()
-            raise
-        return self
 
     async def _receive(self) -> None:
-        # A chunk is larger than a TLS record, so no input is left where a poll would miss it.
-        await self._wait(write=False)
-        if not (chunk := await self._complete(lambda: self._socket.recv(CHUNK_BYTES))):
-            raise ConnectionResetError("it closed the connection")
-        self._input += chunk
+        chunk = await self._chunk()
+        if not self._tls:
+            self._input += chunk
+            return
+        self._received.write(chunk)
+        # All whole records are taken, so no input is left where a poll would miss it.
+        with suppress(ssl.SSLWantReadError):
+            while plain := self._tls.read(CHUNK_BYTES):
+                self._input += plain
 
-    async def _complete(self, step: Callable[[], T], *, write: bool = False) -> T:
+    async def _chunk(self) -> bytes:
         while True:
-            try:
-                return step()
-            except BlockingIOError:
-                needs_write = write
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError) as want:
-                needs_write = isinstance(want, ssl.SSLWantWriteError)
-            await self._wait(write=needs_write)
+            await self._wait(write=False)
+            with suppress(BlockingIOError):
+                if chunk := self._socket.recv(CHUNK_BYTES):
+                    return chunk
+                raise ConnectionResetError("it closed the connection")
 
     async def _wait(self, *, write: bool) -> None:
-        if not await self.runtime.ready(self._socket, self.patience, write=write):
+        if not await self.runtime.ready(self._socket.fileno(), self.patience, write=write):
             raise TimeoutError(f"no answer within {self.patience:.1f} s")
+        # A greenlet that waited during a fork runs on in the child.
+        if os.getpid() != self._pid:
+            raise ConnectionError("the connection belongs to the parent process")
 
     def _take(self, length: int) -> bytes:
         """Removes so many bytes of the input, and the line end behind them."""

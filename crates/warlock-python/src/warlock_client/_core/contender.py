@@ -1,5 +1,6 @@
 """One acquisition of a lock, from its request to its release."""
 
+import math
 from contextlib import suppress
 from typing import Any, NamedTuple
 
@@ -11,11 +12,14 @@ from . import arguments
 from .client import Client
 from .connection import Command, checked, is_error
 from .ledger import Claim, Request
+from .native import log
 from .runtime import now
-from .session import Session, log
+from .session import Session
 
 NAMES_MAX = 32
 PERMITS_MAX = 2**31 - 1
+BROKEN_OFF = "its holder was interrupted by an exception"
+OVERDUE = "it was held for longer than max_hold"
 REVOKED = "it was force-released or has expired, or the user may not read its name"
 
 
@@ -26,21 +30,44 @@ class Terms(NamedTuple):
     wait: float
     mode: Command = ()
     candidate: str | None = None
+    max_hold: float = math.inf
+    is_reentrant: bool = False
 
     @classmethod
     def of(
-        cls, names: list[arguments.Text], wait: float | None, shared: bool, permits: int | None
+        cls,
+        names: list[arguments.Text],
+        wait: float | None,
+        shared: bool,
+        permits: int | None,
+        reentrant: bool,
+        max_hold: float | None,
     ) -> "Terms":
         unique = list(dict.fromkeys(map(arguments.lock_name, names)))
         arguments.integer("the number of names", len(unique), 1, NAMES_MAX)
-        if not isinstance(shared, bool):
-            raise TypeError(f"shared must be True or False, not {shared!r}")
-        mode: Command = ("SHARED",) if shared else ()
+        mode: Command = ("SHARED",) if arguments.flag("shared", shared) else ()
         if permits is not None:
             if shared:
                 raise ValueError("a lock is either shared or has permits: give only one of them")
             mode = ("PERMITS", arguments.integer("permits", permits, 1, PERMITS_MAX))
-        return cls(unique, arguments.limit("wait", wait), mode)
+        return cls(
+            unique,
+            arguments.limit("wait", wait),
+            mode,
+            max_hold=arguments.longest_hold(max_hold),
+            is_reentrant=arguments.flag("reentrant", reentrant),
+        )
+
+    def is_same_lock(self, other: "Terms") -> bool:
+        is_alike = (self.mode, self.candidate) == (other.mode, other.candidate)
+        return is_alike and {*self.names} == {*other.names}
+
+    def may_wait_for(self, held: "list[Terms]") -> bool:
+        """Whether a request that is not granted at once may need one of these to be released."""
+        modes = [it.mode for it in held if {*it.names} & {*self.names}]
+        if "PERMITS" in self.mode and all(it == self.mode for it in modes):
+            return len(modes) >= int(self.mode[1])
+        return bool(modes)
 
     def __str__(self) -> str:
         return ", ".join(repr(name.decode(errors="replace")) for name in self.names)
@@ -53,9 +80,11 @@ class Contender:
     request: Request
     token: int
 
-    def __init__(self, client: Client, terms: Terms) -> None:
+    def __init__(self, client: Client, terms: Terms, *, is_own_rival: bool) -> None:
         self.client, self.terms = client, terms
         self.is_released = False
+        self.hold_end = math.inf
+        self._must_warn = is_own_rival and terms.wait > 0
         self._is_entered = False
         self._final_loss: str | None = None
 
@@ -72,29 +101,33 @@ class Contender:
                 await self._give_up(is_hurried=True)
             raise
 
-    async def release(self, pending: BaseException | None = None) -> None:
+    async def release(self, pending: BaseException | None, *, is_broken_off: bool) -> None:
         """Raises `LockLost` if the lock has not lasted, unless that would hide `pending`."""
         if self.is_released or self.session.lease.is_inherited:
             return
-        self._final_loss, self.is_released = self.loss(), True
+        loss = self.loss()
+        self._finish(loss or (BROKEN_OFF if is_broken_off else None))
         try:
             if not await self._give_up(is_hurried=pending is not None):
-                self._final_loss = self._final_loss or REVOKED
+                self._finish(loss := loss or REVOKED)
         except RedisError as error:
             # The work was done under the lock, so it must not look as if it had failed.
             log.warning("lock %s will be released in the background: %s", self.terms, error)
-        if self._final_loss and pending is None:
+        if loss and pending is None:
             self.check()
 
     def abandon(self) -> None:
         """Leaves whatever remains to the session's threads."""
         if self._is_entered and not self.session.lease.is_inherited:
-            self._final_loss, self.is_released = self.loss(), True
+            if not self.is_released:
+                self._finish(self.loss() or BROKEN_OFF)
             self._retire(self._claim())
 
     def loss(self) -> str | None:
         if self.is_released:
             return self._final_loss
+        if now() >= self.hold_end:
+            return OVERDUE
         return self.session.lease.loss() or (None if self.request.grant else REVOKED)
 
     def check(self) -> None:
@@ -103,6 +136,11 @@ class Contender:
         if self.is_released:
             raise LockLost(f"lock {self.terms} was released")
 
+    def _finish(self, loss: str | None) -> None:
+        """Tells work that outlives its block, such as a thread, before the lock is freed."""
+        self._final_loss, self.is_released = loss, True
+        self.request.changed.notify()
+
     async def _contend(self, deadline: float) -> bool:
         """Asks, and waits for news. Returns whether the lock is held."""
         try:
@@ -110,7 +148,7 @@ class Contender:
             if not self._is_entered or self.session.lease.loss():
                 self.session = session = await self.client.session()
                 self.request = session.request(self.terms.candidate or session.cluster.name)
-                self._is_entered = True
+                self.request.client, self._is_entered = self.client, True
                 session.enter(self.request)
             await self._ask()
         except Unavailable as error:
@@ -120,12 +158,18 @@ class Contender:
             log.warning("still waiting for lock %s: %s", self.terms, error)
             return False
         request, lease = self.request, self.session.lease
+        if self._must_warn and not request.grant:
+            self._must_warn = False
+            advice = "release it first, or pass reentrant=True"
+            log.warning("this thread or task waits for its own lock %s: %s", self.terms, advice)
         await self.client.runtime.until(
             request.changed, lambda: request.grant or request.must_ask or lease.loss(), deadline
         )
         if (token := request.grant) is None or lease.loss():
             return False
         self.token = request.taken = token
+        self.hold_end = now() + self.terms.max_hold
+        request.limit = self.hold_end, self._claim()
         return True
 
     async def _ask(self) -> None:
@@ -160,6 +204,7 @@ class Contender:
         return has_lasted
 
     def _retire(self, left_behind: Claim | None) -> None:
+        self.request.client = None
         self.session.retire(self.request, left_behind)
         self._is_entered = False
 

@@ -7,10 +7,10 @@ greatest token that was granted and the greatest that has ended say it all.
 
 import math
 import os
-import threading
 from collections.abc import Callable
 from typing import NamedTuple
 
+from .native import Mutex
 from .runtime import Runtime, Signal, now
 
 
@@ -29,7 +29,7 @@ class Lease:
         self.deadline = math.inf  # Until the session is open.
         self._loss: str | None = None
         self._pid = os.getpid()
-        self._mutex = threading.RLock()
+        self._mutex = Mutex()
 
     @property
     def is_inherited(self) -> bool:
@@ -59,12 +59,14 @@ class Loss(NamedTuple):
     lease: Lease
     changed: Signal
     reason: Callable[[], str | None]
+    limit: float = math.inf  # The end of the longest hold.
 
     async def wait(self, runtime: Runtime, timeout: float | None) -> bool:
         deadline = math.inf if timeout is None else now() + timeout
         while not self.reason() and now() < deadline:
             # No thread announces the end of the lease: all may be waiting for the network.
             alarm = deadline if self.lease.loss() else min(deadline, self.lease.deadline)
+            alarm = min(alarm, self.limit) if now() < self.limit else alarm
             await runtime.until(self.changed, self.reason, alarm)
         return self.reason() is not None
 
@@ -77,8 +79,11 @@ class Request:
         self.changed = Signal()
         self.taken: int | None = None  # The grant that the application has.
         self.must_ask = True  # Whether it may be missing from the queue.
+        # When its longest hold is over, and what is then given back.
+        self.limit: tuple[float, Claim] | None = None
+        self.client: object = None  # Keeps the garbage collector from ending the lock.
         self._granted = self._ended = -1
-        self._mutex = threading.RLock()
+        self._mutex = Mutex()
 
     @property
     def grant(self) -> int | None:

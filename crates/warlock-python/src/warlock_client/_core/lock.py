@@ -1,21 +1,33 @@
 """What the blocking and the asyncio locks share."""
 
+import asyncio
+import contextlib
+import inspect
+import sys
 import traceback
 import weakref
+from collections.abc import Callable
 from contextvars import ContextVar
-from types import FrameType
+from types import CoroutineType, FrameType, GeneratorType
 from typing import Any, Generic, TypeVar
 
 from .client import Client
+from .connection import pairs
 from .contender import Contender, Terms
 from .ledger import Loss
+from .native import caller
 from .runtime import now
 
 
 class BaseHeldLock:
-    def __init__(self, contender: Contender) -> None:
-        self._contender = contender
-        self._loss = Loss(contender.session.lease, contender.request.changed, contender.loss)
+    """One entry into a lock. Those of a reentrant lock share a grant, which ends with the last."""
+
+    def __init__(self, contender: Contender, lock: object, holds: "list[Any]") -> None:
+        self._contender, self._lock, self._holds = contender, lock, holds
+        lease, changed = contender.session.lease, contender.request.changed
+        self._loss = Loss(lease, changed, contender.loss, contender.hold_end)
+        self._handled = sys.exc_info()[1]
+        holds.append(self)
 
     def __repr__(self) -> str:
         return f"<HeldLock {self._contender.terms} token={self.token}>"
@@ -29,9 +41,30 @@ class BaseHeldLock:
     def remaining(self) -> float:
         """Seconds until `lost` is set if no renewal succeeds; 0 after a loss or the release."""
         is_over = self._contender.is_released or self._contender.loss()
-        return 0 if is_over else max(self._loss.lease.deadline - now(), 0)
+        return 0 if is_over else max(min(self._loss.lease.deadline, self._loss.limit) - now(), 0)
+
+    async def _release(self, pending: BaseException | None = None) -> None:
+        if self._is_last():
+            # A new exception shows a release in `finally` or `except`.
+            is_broken_off = pending is not None or sys.exc_info()[1] not in (None, self._handled)
+            await self._contender.release(pending, is_broken_off=is_broken_off)
+        elif pending is None and self in self._holds and not self._loss.lease.is_inherited:
+            self._contender.check()
+
+    def _forget(self) -> None:
+        with contextlib.suppress(ValueError):
+            self._holds.remove(self)
+
+    def _abandon(self) -> None:
+        self._forget()
+        if self._is_last():
+            self._contender.abandon()
+
+    def _is_last(self) -> bool:
+        return all(it is self or it._contender is not self._contender for it in self._holds.copy())
 
 
+T = TypeVar("T")
 Held = TypeVar("Held", bound=BaseHeldLock)
 
 # The locks whose blocks this thread or task, or a task that has started it, has entered.
@@ -55,20 +88,59 @@ class BaseLock(Generic[Held]):
 
     @property
     def held(self) -> Held:
-        """The lock that this thread or task holds, in a `with` block or a decorated function."""
+        """The lock that this thread or task holds, by a block, a decorator or `acquire`."""
         for reference in reversed(ENTERED.get()):
             held: Held | None = reference()
             if held and held in self._blocks:
                 return held
-        raise RuntimeError(f"this thread or task is in no block of lock {self._terms}")
+        return self._own(caller())
+
+    def _own(self, holder: object) -> Held:
+        """The latest entry of a thread or task, if possible one by this object."""
+        holds: list[Held] = self._client.holds.get(holder, []).copy()
+        if not (same := [it for it in holds if self._terms.is_same_lock(it._contender.terms)]):
+            raise RuntimeError(f"this thread or task does not hold lock {self._terms}")
+        return max(reversed(same), key=lambda it: it._lock is self)
+
+    async def _acquire(self, kind: type[Held], holder: object, frame: FrameType | None) -> Held:
+        """`frame` is that of a `with` statement."""
+        terms, holds = self._terms, self._client.holds.setdefault(holder, [])
+        for held in reversed(holds.copy()):
+            if not terms.is_same_lock(held._contender.terms):
+                continue
+            if terms.is_reentrant and not held._loss.lease.is_inherited:
+                held._contender.check()
+                return self._begin_block(kind(held._contender, self, holds), frame)
+            if not held.remaining:
+                held._forget()  # A program need not release what it has lost.
+        if frame and not terms.is_reentrant:
+            self._check_entry(frame)
+        is_own_rival = terms.may_wait_for([it._contender.terms for it in holds if it.remaining])
+        contender = Contender(self._client, terms, is_own_rival=is_own_rival)
+        try:
+            await contender.acquire()
+            return self._begin_block(kind(contender, self, holds), frame)
+        except BaseException:
+            contender.abandon()
+            holds[:] = [it for it in holds if it._contender is not contender]
+            raise
+
+    async def _is_locked(self) -> bool:
+        client = self._client
+        for name in self._terms.names:
+            if pairs(await client.cluster.query(client.runtime, "LOCK.INFO", name))[b"holders"]:
+                return True
+        return False
 
     def _check_entry(self, frame: FrameType) -> None:
         holders = {holder for held, holder in self._blocks.copy().items() if held.remaining}
         if holders and any(outer in holders for outer, _ in traceback.walk_stack(frame)):
             raise RuntimeError(f"lock {self._terms} is not reentrant, and the caller holds it")
 
-    def _begin_block(self, held: Held, frame: FrameType) -> Held:
-        outer = [it for it in ENTERED.get() if (lock := it()) and not lock._contender.is_released]
+    def _begin_block(self, held: Held, frame: FrameType | None) -> Held:
+        if frame is None:
+            return held
+        outer = [it for it in ENTERED.get() if (lock := it()) and lock in lock._lock._blocks]
         ENTERED.set((*outer, weakref.ref(held)))
         self._blocks[held] = frame
         return held
@@ -80,5 +152,27 @@ class BaseLock(Generic[Held]):
         return next(found, None) or self.held
 
     def _end_block(self, held: Held) -> None:
-        held._contender.abandon()
+        held._abandon()
         del self._blocks[held]
+
+
+def finished(function: Callable[..., object], result: T) -> T:
+    """Refuses the result of a decorated function if its work would run after the release."""
+    # The context managers of contextlib keep their generator in `gen`.
+    work = getattr(result, "gen", None) if type(result).__module__ == "contextlib" else result
+    if isinstance(work, CoroutineType | GeneratorType):
+        work.close()
+    elif inspect.isawaitable(work) and is_wrapped_coroutine(function):
+        if asyncio.isfuture(work):
+            work.cancel()
+    elif not inspect.isasyncgen(work):
+        return result
+    raise TypeError(
+        f"the decorated function returns a {type(result).__name__}, which would run after the "
+        "lock is released: take the lock inside of the function"
+    )
+
+
+def is_wrapped_coroutine(function: Callable[..., object]) -> bool:
+    is_async = inspect.iscoroutinefunction
+    return not is_async(function) and is_async(inspect.unwrap(function))

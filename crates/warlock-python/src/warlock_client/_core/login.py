@@ -6,7 +6,9 @@ import re
 import ssl
 import tempfile
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import unquote, unquote_to_bytes, urlsplit
 
@@ -51,14 +53,7 @@ class Login:
     has_certificate: bool
 
     @classmethod
-    def of(cls, addresses: str | Iterable[str], credentials: File | None, **given: Any) -> "Login":
-        """What an address says comes before what is `given`, and that before the file."""
-        nodes, in_addresses = parse_addresses(addresses)
-        parts: dict[str, Any] = {} if credentials is None else read_credentials(credentials)
-        for name, value in given.items():
-            if value is not None:
-                parts[name] = read_file(value) if name in PEM_PARTS else value
-        parts |= in_addresses
+    def of(cls, nodes: list[Node], parts: dict[str, Any]) -> "Login":
         return cls(
             nodes,
             arguments.text("username", parts.get("username", "")),
@@ -67,6 +62,47 @@ class Login:
             tls_context(parts) if parts.get("tls") or parts.keys() & PEM_PARTS else None,
             "certificate" in parts,
         )
+
+
+class Source:
+    """A file, which may be replaced at any time."""
+
+    def __init__(self, path: File) -> None:
+        self.text = read_file(path)
+        self.path = Path(os.fsdecode(path)).absolute()
+
+    def read(self) -> str:
+        # A pipe can be read only once.
+        if self.path.is_file():
+            self.text = read_file(self.path)
+        return self.text
+
+
+class Logins:
+    """What an address says comes before what is `given`, and that before the credentials file."""
+
+    def __init__(self, addresses: str | Iterable[str], credentials: File | None, **given: Any):
+        self._nodes, in_addresses = parse_addresses(addresses)
+        given = {name: value for name, value in given.items() if value is not None}
+        self._credentials = None if credentials is None else Source(credentials)
+        self._pems = {name: Source(given.pop(name)) for name in PEM_PARTS if name in given}
+        self._fixed = given | in_addresses
+        self._latest = (parts := self._read()), Login.of(self._nodes, parts)
+
+    def current(self) -> Login:
+        """The login from what the files hold now, or else from their last usable version."""
+        known, login = self._latest
+        with suppress(OSError, ValueError):
+            # A file may be half written. That must neither turn TLS off nor change who is trusted.
+            if (parts := self._read()) != known and ("ca" in parts or "ca" not in known):
+                found = Login.of(self._nodes, parts | ({"tls": True} if login.tls else {}))
+                if found.password or found.has_certificate or not login.password:
+                    self._latest = parts, found
+        return self._latest[1]
+
+    def _read(self) -> dict[str, Any]:
+        parts = read_credentials(self._credentials) if self._credentials else {}
+        return parts | {name: it.read() for name, it in self._pems.items()} | self._fixed
 
 
 def parse_addresses(addresses: str | Iterable[str]) -> tuple[list[Node], dict[str, Any]]:
@@ -129,10 +165,10 @@ def read_file(path: File) -> str:
     return content.decode("utf-8-sig", "replace")
 
 
-def read_credentials(path: File) -> dict[str, str]:
+def read_credentials(source: Source) -> dict[str, str]:
     parts: dict[str, str] = {}
-    section = None
-    for number, line in enumerate(map(str.strip, read_file(path).split("\n")), 1):
+    path, section = source.path, None
+    for number, line in enumerate(map(str.strip, source.read().split("\n")), 1):
         if not line or line.startswith("#"):
             continue
         if setting := re.fullmatch(r"(user|password)\s*=\s*(.*)", line):

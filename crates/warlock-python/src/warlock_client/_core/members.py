@@ -3,15 +3,19 @@
 from typing import Any
 
 from ..errors import Rejected
-from .connection import pairs
+from .connection import Connection, Target, pairs
 from .login import Login, Node, parse_address
+from .runtime import now
+
+SUSPECTS_MAX = 64
 
 
 class Members:
-    def __init__(self, login: Login) -> None:
+    def __init__(self, login: Login, discovers: bool) -> None:
         self.current = login.nodes[0]
         self.cluster_id: bytes | None = None
-        self._login = login
+        self._login, self._discovers = login, discovers
+        self._failed_at: dict[Target, float] = {}
         self._view = 0
         self._learned: dict[int, Node] = {}
 
@@ -24,6 +28,18 @@ class Members:
         nodes = self.nodes
         return nodes[(nodes.index(node) + 1) % len(nodes) if node in nodes else 0]
 
+    def suspect(self, target: Target) -> None:
+        """Makes an address the last choice among those of its name."""
+        latest = sorted(self._failed_at.items(), key=lambda it: it[1])[1 - SUSPECTS_MAX :]
+        self._failed_at = {**dict(latest), target: now()}
+
+    def failed_at(self, target: Target) -> float:
+        return self._failed_at.get(target, 0)
+
+    def leads_to(self, connection: Connection, node: Node) -> bool:
+        """Whether a connection is one to `node`, at an address that has not failed since."""
+        return connection.node == node and self.failed_at(connection.target) < connection.began
+
     def admit(self, node: Node, hello: dict[bytes, Any]) -> None:
         """Checks that a node is of the cluster that answered first, and learns its voters."""
         if hello[b"cluster_id"] is None:
@@ -35,7 +51,7 @@ class Members:
                 "if the cluster was replaced or restored, create a new client"
             )
         # A node that is cut off still names the members of its time.
-        if node.port and hello.get(b"view", -1) >= self._view:
+        if self._discovers and node.port and hello.get(b"view", -1) >= self._view:
             self._view = hello[b"view"]
             self._learned = {
                 voter: found

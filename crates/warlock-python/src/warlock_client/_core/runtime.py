@@ -4,11 +4,12 @@ The protocol waits only through a `Runtime`. The methods of `Blocking` block the
 suspend, so `run` completes a coroutine in the caller's thread, without an event loop.
 """
 
+import _queue
+import _socket
 import asyncio
-import queue
-import select
+import ipaddress
+import math
 import socket
-import sys
 import threading
 import time
 from abc import ABC, abstractmethod
@@ -17,23 +18,25 @@ from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from typing import Any, TypeVar, cast
 
+from . import greenlets, native
+
 T = TypeVar("T")
 
 # Timers stand still while the machine is suspended, so a wait reads the clock this often.
 LOOK_EVERY = 0.25
 # Tasks of one event loop that use a connection, or a lane, at a time.
 TURNS_MAX = 32
+# macOS has only the second one, which counts sleep there, unlike `time.monotonic`.
+CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
 def now() -> float:
     """Seconds on a clock that keeps running while the machine is suspended."""
-    if sys.platform == "linux":
-        return time.clock_gettime(time.CLOCK_BOOTTIME)
-    return time.clock_gettime(time.CLOCK_MONOTONIC)
+    return time.clock_gettime(CLOCK)
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Completes a coroutine that waits only through `BLOCKING`."""
+    """Completes a coroutine that waits only through a `Blocking`."""
     try:
         coroutine.send(None)
     except StopIteration as stop:
@@ -43,11 +46,9 @@ def run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("a blocking call has suspended")
 
 
-def poll(sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
-    """Blocks until the socket is ready. False if the time has passed first."""
-    poller = select.poll()
-    poller.register(sock, select.POLLOUT if write else select.POLLIN)
-    return bool(poller.poll(seconds * 1000))
+def look_up(host: str, port: int) -> Sequence[Any]:
+    resolver = _socket.getaddrinfo if native.patcher() else socket.getaddrinfo
+    return resolver(host, port, type=socket.SOCK_STREAM)
 
 
 class Signal:
@@ -67,16 +68,33 @@ class Runtime(ABC):
         """Limits how many callers use a kind of resource at a time."""
 
     @abstractmethod
-    async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        """As `socket.getaddrinfo`, for TCP."""
-
-    @abstractmethod
-    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
-        """As `poll`."""
+    async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
+        """As `native.poll`."""
 
     @abstractmethod
     async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         """Waits for one notification, unless the condition is met already."""
+
+    async def resolve(self, host: str, port: int) -> Sequence[Any]:
+        """As `socket.getaddrinfo`, for TCP. It needs no pool of threads, which may be full."""
+        with suppress(ValueError):
+            ipaddress.ip_address(host)
+            return look_up(host, port)
+        done = Signal()
+        results: list[Sequence[Any] | Exception] = []
+
+        def work() -> None:
+            try:
+                results.append(look_up(host, port))
+            except (OSError, ValueError) as error:
+                results.append(error)
+            done.notify()
+
+        native.spawn("warlock_resolve", work)
+        await self.until(done, lambda: results, math.inf)
+        if isinstance(results[0], Exception):
+            raise results[0]
+        return results[0]
 
     async def until(self, signal: Signal, is_met: Callable[[], object], deadline: float) -> bool:
         """Waits for a condition. False if the deadline has passed first."""
@@ -95,21 +113,43 @@ class Blocking(Runtime):
         return nullcontext()  # The number of threads is the limit.
 
     async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        return socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+        return look_up(host, port)
 
-    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
-        return poll(sock, seconds, write=write)
+    async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
+        return native.poll(descriptor, seconds, write=write)
 
     async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         # Unlike an event, this queue stays sound if Ctrl-C interrupts it.
-        wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
+        wakes: _queue.SimpleQueue[None] = _queue.SimpleQueue()
         signal.waiters.add(wake := lambda: wakes.put(None))
         try:
             if not is_met():
-                with suppress(queue.Empty):
+                with suppress(_queue.Empty):
                     wakes.get(timeout=seconds)
         finally:
             signal.waiters.discard(wake)
+
+
+class Yielding(Blocking):
+    """For the application's threads, which a patch may turn into greenlets at any time."""
+
+    async def resolve(self, host: str, port: int) -> Sequence[Any]:
+        return await Runtime.resolve(self, host, port) if native.patcher() else look_up(host, port)
+
+    async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
+        wait = greenlets.ready if native.patcher() else native.poll
+        return wait(descriptor, seconds, write=write)
+
+    async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
+        if not native.patcher():
+            return await super().nap(signal, is_met, seconds)
+        with greenlets.bell() as (wake, wait):
+            signal.waiters.add(wake)
+            try:
+                if not is_met():
+                    wait(seconds)
+            finally:
+                signal.waiters.discard(wake)
 
 
 class Asyncio(Runtime):
@@ -122,17 +162,14 @@ class Asyncio(Runtime):
             own.loop, own.turns = loop, defaultdict(lambda: asyncio.Semaphore(TURNS_MAX))
         return cast(asyncio.Semaphore, own.turns[resource])
 
-    async def resolve(self, host: str, port: int) -> Sequence[Any]:
-        return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
-
-    async def ready(self, sock: socket.socket, seconds: float, *, write: bool = False) -> bool:
+    async def ready(self, descriptor: int, seconds: float, *, write: bool = False) -> bool:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
-        (loop.add_writer if write else loop.add_reader)(sock.fileno(), woken.set)
+        (loop.add_writer if write else loop.add_reader)(descriptor, woken.set)
         try:
             await self._wait(woken, seconds)
         finally:
-            (loop.remove_writer if write else loop.remove_reader)(sock.fileno())
-        return poll(sock, 0, write=write)
+            (loop.remove_writer if write else loop.remove_reader)(descriptor)
+        return native.poll(descriptor, 0, write=write)
 
     async def nap(self, signal: Signal, is_met: Callable[[], object], seconds: float) -> None:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()

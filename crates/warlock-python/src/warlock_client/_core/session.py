@@ -8,7 +8,6 @@ import itertools
 import logging
 import math
 import secrets
-import threading
 from collections.abc import Callable, Coroutine
 from contextlib import closing, suppress
 from typing import Any
@@ -20,15 +19,17 @@ from ..errors import LockLost
 from .cluster import Cluster
 from .connection import Command, Connection, checked, is_error, pairs
 from .ledger import Claim, Lease, Ledger, Request
+from .native import Mutex, report, spawn
 from .once import Lanes
 from .runtime import BLOCKING, LOOK_EVERY, Runtime, Signal, now, run
-
-log = logging.getLogger("warlock_client")
 
 # Clock rates may differ by 5 %. The other 5 % of the TTL are for the holder to stop.
 TRUSTED_SHARE = 0.9
 # Seconds between two comparisons with the cluster: with lock events, and without.
 AUDIT_EVERY, POLL_EVERY = 2.0, 0.1
+# Seconds after which a session that holds nothing ends, and its threads with it.
+IDLE_MAX = 2.0
+IDLE = "the session held nothing"
 ENDED = "the session has expired or was closed"
 
 
@@ -46,7 +47,15 @@ class Session:
         self._abandoned: set[Claim] = set()
         self._failure: RedisError | None = None
         self._is_subscribed = self._is_in_doubt = self._is_closing = self._is_closed = False
+        self._mutex = Mutex()
+        self._used_at, self._is_kept = now(), False
         self._spawn(self._keep)
+
+    def use(self, *, keep: bool = False) -> bool:
+        """Delays its end for being idle, with `keep` for ever. Returns whether it lasts."""
+        with self._mutex:
+            self._used_at, self._is_kept = now(), self._is_kept or keep
+            return not self.lease.loss()
 
     async def opened(self, runtime: Runtime) -> None:
         def is_settled() -> bool:
@@ -91,10 +100,12 @@ class Session:
         return Request(f"{label}#{self.id}.{next(self._serials)}".encode())
 
     def enter(self, request: Request) -> None:
-        self._ledger.requests[request.owner] = request
+        with self._mutex:
+            self._ledger.requests[request.owner] = request
 
     def retire(self, request: Request, left_behind: Claim | None) -> None:
         """From now on, whatever the cluster has or gets of this request is given back."""
+        self.use()
         if self._ledger.requests.pop(request.owner, None) and left_behind:
             self._abandoned.add(left_behind)
             self._doubt()
@@ -113,8 +124,7 @@ class Session:
         return True
 
     def _spawn(self, job: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        name = f"warlock{job.__name__}"
-        threading.Thread(target=lambda: run(job()), name=name, daemon=True).start()
+        spawn(f"warlock{job.__name__}", lambda: run(job()))
 
     async def _lasts(self, seconds: float) -> bool:
         """Waits so long, unless the session ends first."""
@@ -143,6 +153,7 @@ class Session:
         command = ("SESSION.OPEN", math.ceil(self._ttl * 1000), "NAME", self.cluster.name)
         reply, sent, _ = await self.cluster.call(BLOCKING, command)
         self.id = checked(reply)
+        self.use()
         self.lease.prolong(sent + self._ttl * TRUSTED_SHARE)
         self.changed.notify()
 
@@ -157,7 +168,7 @@ class Session:
                     checked(reply)
                     self.lease.prolong(sent + trusted)
             except RedisError as error:
-                log.warning("cannot renew Warlock session %d: %s", self.id, error)
+                report(logging.WARNING, f"cannot renew Warlock session {self.id}: {error}")
                 await self._lasts(self._ttl / 8)
 
     async def _listen(self) -> None:
@@ -175,10 +186,10 @@ class Session:
                 await self._lasts(cluster.patience)
 
     async def _hear(self, connection: Connection) -> None:
-        self._is_subscribed = True
+        members, self._is_subscribed = self.cluster.members, True
         self._doubt()
         try:
-            while connection.node == self.cluster.members.current and not self.lease.loss():
+            while members.leads_to(connection, members.current) and not self.lease.loss():
                 if connection.has_input(LOOK_EVERY):
                     *_, message = checked(await connection.read())
                     if not self._ledger.hear(message):
@@ -196,6 +207,7 @@ class Session:
         """Finds what the events have not told, and gives back what nobody wants."""
 
         def is_due() -> bool:
+            self._end_what_is_overdue()
             must_poll = self._ledger.requests and not (self._is_subscribed and self.channel)
             return bool(self._is_in_doubt or must_poll or self.lease.loss())
 
@@ -205,9 +217,19 @@ class Session:
                 await self._give_back()
                 await self._compare()
             except RedisError as error:
-                log.info("cannot check Warlock session %d: %s", self.id, error)
+                report(logging.INFO, f"cannot check Warlock session {self.id}: {error}")
                 await self._lasts(self.cluster.patience)
             await BLOCKING.until(self.changed, is_due, now() + AUDIT_EVERY)
+
+    def _end_what_is_overdue(self) -> None:
+        for request in self._ledger.requests.copy().values():
+            # The holder has as long to stop as before an expiry.
+            if request.limit and now() > request.limit[0] + self._ttl * (1 - TRUSTED_SHARE):
+                request.changed.notify()
+                self.retire(request, request.limit[1])
+        with self._mutex:
+            if not (self._is_kept or self._ledger.requests) and now() > self._used_at + IDLE_MAX:
+                self.close(IDLE)
 
     async def _compare(self) -> None:
         before = self._ledger.beliefs()

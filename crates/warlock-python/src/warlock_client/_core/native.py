@@ -1,0 +1,85 @@
+"""Threads of the system, also after gevent or eventlet has patched the standard library.
+
+A greenlet would stand still while another one computes, and would run on in a forked child. The
+patches may come at any time, so nothing here remembers whether there are any. The other modules
+take their sockets, mutexes and queues from the interpreter's C modules, which no patch reaches.
+"""
+
+import _thread
+import asyncio
+import logging
+import select
+import sys
+import threading
+from collections import deque
+from collections.abc import Callable
+from contextlib import AbstractContextManager, suppress
+from types import ModuleType
+from typing import Any
+
+# The class of the interpreter, which `threading.RLock` returns unless it is patched.
+Mutex: Callable[[], AbstractContextManager[object]] = vars(_thread)["RLock"]
+
+log = logging.getLogger("warlock_client")
+
+# The locks of the module logging belong to the greenlets, so those write these records.
+UNLOGGED: deque[tuple[int, str]] = deque(maxlen=100)
+
+
+def patcher() -> str | None:
+    """The library that has patched the standard library, if any."""
+    if (gevent := sys.modules.get("gevent.monkey")) and getattr(gevent, "saved", None):
+        return "gevent"
+    if getattr(sys.modules.get("eventlet.patcher"), "already_patched", None):
+        return "eventlet"
+    return None
+
+
+def original(module: ModuleType, name: str) -> Any:
+    match patcher():
+        case "gevent":
+            return sys.modules["gevent.monkey"].get_original(module.__name__, name)
+        case "eventlet":
+            return getattr(sys.modules["eventlet.patcher"].original(module.__name__), name)
+    return getattr(module, name)
+
+
+# No patch is in progress during an import, as one may be later in another thread.
+POLL, POLLIN, POLLOUT = (original(select, it) for it in ("poll", "POLLIN", "POLLOUT"))
+
+
+def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
+    """Blocks the thread until a socket is ready. False if the time has passed first."""
+    poller = POLL()
+    poller.register(descriptor, POLLOUT if write else POLLIN)
+    return bool(poller.poll(seconds * 1000))
+
+
+def spawn(name: str, job: Callable[[], object]) -> None:
+    if patcher():
+        original(_thread, "start_new_thread")(job, ())
+    else:
+        threading.Thread(target=job, name=name, daemon=True).start()
+
+
+def caller() -> object:
+    """The task, greenlet or thread that runs."""
+    with suppress(RuntimeError):
+        if task := asyncio.current_task():
+            return task
+    greenlet = sys.modules["greenlet"].getcurrent() if "greenlet" in sys.modules else None
+    return greenlet if greenlet and greenlet.parent else threading.current_thread()
+
+
+def report(level: int, text: str) -> None:
+    """Logs from a thread of `spawn`."""
+    if patcher():
+        UNLOGGED.append((level, text))
+    else:
+        log.log(level, text)
+
+
+def log_reports() -> None:
+    with suppress(IndexError):
+        while True:
+            log.log(*UNLOGGED.popleft())
