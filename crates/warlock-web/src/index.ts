@@ -2,6 +2,7 @@
 
 export { connect, Warlock, type Options, type SetOptions } from './client/warlock.js';
 export { WarlockError, type Outcome } from './client/error.js';
+export type { CampaignOptions, Election, Leader } from './client/election.js';
 export type { Change, Feed, FeedOptions } from './client/feed.js';
 export type { Lock, LockOptions } from './client/lock.js';
 export type { Session, SessionOptions } from './client/session.js';

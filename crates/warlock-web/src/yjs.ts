@@ -46,7 +46,7 @@ export async function openDocument<Doc, P extends Provider>(
   const { nodes, protocols, closing } = warlock.http;
   let node = nodes.first;
   const url = () => `${node.replace('http', 'ws')}/v1/yjs`;
-  const options = { protocols, WebSocketPolyfill: await webSocketClass() };
+  const options = { protocols, WebSocketPolyfill: await webSocketClass(warlock.http) };
   const provider = new Class(url(), encodeURIComponent(name), doc, options);
   listen(provider);
   provider.on('connection-close', () => {

@@ -37,6 +37,7 @@ interface Data {
 
 interface Connection {
   url: string;
+  address: string | undefined;
   reader: ReadableStreamDefaultReader<string>;
   ending: AbortController;
 }
@@ -100,18 +101,19 @@ export class Feed implements AsyncIterable<Change> {
     if (this.options.events) query.set('events', String(this.options.events));
     const path = `/v1/feeds/${encodeURIComponent(this.name)}?${query}`;
     let isWon = false;
-    const attempt = async (url: string, over: AbortSignal) => {
+    const attempt = async (url: string, over: AbortSignal, address?: string) => {
       const ending = new AbortController();
       const undo = onAbort([over], () => ending.abort());
       const fail = (error: unknown) => Promise.reject(unreachable(url, error));
-      const request = { headers: this.http.headers, signal: ending.signal };
-      const response = await fetch(url + path, request).catch(fail);
+      const request = { signal: ending.signal };
+      const response = await this.http.fetch(url + path, request, address).catch(fail);
       if (!response.ok) throw refusal(url, response.status, await response.text().catch(fail));
       // The end of the race must abort all responses but this one.
       if (!isWon) undo();
       isWon = true;
       return {
         url,
+        address,
         reader: response.body!.pipeThrough(new TextDecoderStream()).getReader(),
         ending,
       };
@@ -122,13 +124,13 @@ export class Feed implements AsyncIterable<Change> {
   }
 
   /** Takes what has arrived, or drops a connection that has ended or is silent. */
-  async #read({ url, reader, ending }: Connection): Promise<void> {
+  async #read({ url, address, reader, ending }: Connection): Promise<void> {
     const timer = setTimeout(() => ending.abort(), SILENCE_MAX_MS);
     const { value } = await reader.read().catch(() => ({ value: undefined }));
     clearTimeout(timer);
     if (value === undefined) {
       this.#connection = undefined;
-      this.http.nodes.demote(url);
+      this.http.nodes.demote(url, address);
       return pause(RECONNECT_PAUSE_MS, this.#ending.signal);
     }
     const messages = (this.#text + value).split('\n\n');

@@ -1,8 +1,10 @@
 /** Requests to the gateways, with failover. */
 
 import { isRecord, onAbort } from '../util.js';
+import type { Credentials } from './credentials.js';
 import { WarlockError, type Problem } from './error.js';
 import type { Nodes } from './nodes.js';
+import { fetchWith, type Fetch } from './system.js';
 import { parse, toBase64, urlSafe } from './words.js';
 
 /** How long one node may take to answer, before the size of the request is counted. */
@@ -10,6 +12,8 @@ const ATTEMPT_MS = 15_000;
 
 /** The slowest upload that is not taken for a dead node, in bytes per millisecond. */
 const BYTES_PER_MS = 100;
+
+const CLUSTER = 'Warlock-Cluster';
 
 export interface Login {
   user?: string | undefined;
@@ -33,34 +37,49 @@ export interface Request {
 export class Http {
   /** Aborts when the client is closed. */
   readonly closing = new AbortController();
-  readonly #authorization: [scheme: string, secret: string] | undefined;
+  /** The id of the cluster that has answered first. */
+  cluster: string | undefined;
+  /** Whether only that cluster may execute requests. */
+  keepsToCluster = false;
+  readonly #login: Login;
 
   constructor(
     readonly nodes: Nodes,
     { user, password, token }: Login,
     readonly timeoutMs: number,
     readonly hedgeMs: number,
+    readonly credentials?: Credentials,
   ) {
-    if (user !== undefined && password === undefined && token === undefined) {
+    this.#login = { user, password, token };
+    const file = credentials?.current();
+    if ((user ?? file?.user) !== undefined && !this.#authorization() && !file?.pems?.cert) {
       throw new TypeError('the option user needs the option password');
-    }
-    if (password !== undefined) {
-      this.#authorization = ['basic', toBase64(`${user ?? 'default'}:${password}`)];
-    } else if (token !== undefined) {
-      this.#authorization = ['bearer', token];
     }
   }
 
-  get headers(): Record<string, string> {
-    // The second header keeps the browser from opening its own password dialog.
-    const own = { 'X-Requested-With': 'warlock-web' };
-    return this.#authorization ? { ...own, Authorization: this.#authorization.join(' ') } : own;
+  get login(): Login {
+    return this.#login;
   }
 
   /** The subprotocols that log a WebSocket in. */
   get protocols(): string[] {
-    const login = this.#authorization?.map(urlSafe).join('.');
+    const login = this.#authorization()?.map(urlSafe).join('.');
     return login === undefined ? [] : ['warlock', `warlock.${login}`];
+  }
+
+  /** One request with the login, to the node at `address` if that is given. */
+  fetch(url: string, request: Fetch, address?: string): Promise<Response> {
+    const file = this.credentials?.current();
+    const authorization = this.#authorization(file);
+    // This keeps the browser from opening its own password dialog.
+    const headers: Record<string, string> = {
+      'X-Requested-With': 'warlock-web',
+      ...request.headers,
+    };
+    if (authorization) headers['Authorization'] = authorization.join(' ');
+    if (this.cluster && this.keepsToCluster) headers[CLUSTER] = this.cluster;
+    const whole = { ...request, headers };
+    return file?.pems || address ? fetchWith(url, whole, file?.pems, address) : fetch(url, whole);
   }
 
   /** The JSON of the response. */
@@ -69,7 +88,8 @@ export class Http {
     const uploadMs = (body?.length ?? 0) / BYTES_PER_MS;
     const ending = new AbortController();
     const undo = onAbort([request.signal, this.closing.signal], () => ending.abort());
-    const attempt = (url: string, over: AbortSignal) => this.#attempt(url, request, body, over);
+    const attempt = (url: string, over: AbortSignal, address?: string) =>
+      this.#attempt(url, request, body, over, address);
     try {
       return await this.nodes.race(attempt, {
         hedgeMs: this.hedgeMs + uploadMs / 10,
@@ -89,16 +109,34 @@ export class Http {
     }
   }
 
-  async #attempt(url: string, request: Request, body: string | undefined, over: AbortSignal) {
+  /** The options come before the file, and another user does not get the file's password. */
+  #authorization(file = this.credentials?.current()): [scheme: string, secret: string] | undefined {
+    const { user = file?.user, token } = this.#login;
+    const isOfFile = token === undefined && user === (file?.user ?? user);
+    const password = this.#login.password ?? (isOfFile ? file?.password : undefined);
+    if (password !== undefined) return ['basic', toBase64(`${user ?? 'default'}:${password}`)];
+    return token === undefined ? undefined : ['bearer', token];
+  }
+
+  async #attempt(
+    url: string,
+    request: Request,
+    body: string | undefined,
+    over: AbortSignal,
+    address?: string,
+  ) {
     const ending = new AbortController();
     const limitMs = ATTEMPT_MS + (body?.length ?? 0) / BYTES_PER_MS;
     const timer = setTimeout(() => ending.abort(), limitMs);
     const undo = onAbort([over], () => ending.abort());
-    const headers = { ...this.headers, ...request.headers };
     let response: Response, text: string;
     try {
-      const { method, path } = request;
-      response = await fetch(url + path, { method, headers, body, signal: ending.signal });
+      const { method, path, headers } = request;
+      response = await this.fetch(
+        url + path,
+        { method, headers, body, signal: ending.signal },
+        address,
+      );
       text = await response.text();
     } catch (error) {
       throw unreachable(url, error);
@@ -109,6 +147,8 @@ export class Http {
     if (!response.ok) throw refusal(url, response.status, text);
     const json = parseResponse(text || '{}');
     if (json === undefined) throw refusal(url, 502, text);
+    if (!(this.cluster && this.keepsToCluster))
+      this.cluster = response.headers.get(CLUSTER) ?? undefined;
     return json;
   }
 }
@@ -116,12 +156,14 @@ export class Http {
 /** A browser does not say why a request has failed, so the message names the usual causes. */
 export function unreachable(url: string, error: unknown): WarlockError {
   const cause = error instanceof Error && isRecord(error.cause) ? error.cause['code'] : undefined;
-  const advice =
-    typeof location === 'undefined' || url.startsWith(location.origin)
+  const isUntrusted = typeof cause === 'string' && /CERT|SIGNATURE/.test(cause);
+  const advice = isUntrusted
+    ? 'check its certificate, and the CA in the option ca or credentials'
+    : typeof location === 'undefined' || url.startsWith(location.origin)
       ? 'check that the node runs, and that this is the port of its gateway.listen'
       : `check that the node runs, and that its gateway.origins has ${location.origin}`;
   const reason = typeof cause === 'string' ? ` (${cause})` : '';
-  const outcome = cause === 'ECONNREFUSED' ? 'not-executed' : 'unknown';
+  const outcome = cause === 'ECONNREFUSED' || isUntrusted ? 'not-executed' : 'unknown';
   return new WarlockError('unreachable', `cannot reach ${url}${reason}: ${advice}`, outcome);
 }
 

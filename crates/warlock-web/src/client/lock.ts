@@ -1,10 +1,10 @@
 /** Native locks. Each has a session of its own, so it is kept for as long as this program runs. */
 
 import { onAbort, randomId } from '../util.js';
-import { WarlockError } from './error.js';
-import type { Http } from './http.js';
+import { closedError, WarlockError } from './error.js';
+import type { LockEvents } from './events.js';
 import { Waiter } from './queue.js';
-import { checkTime, Session } from './session.js';
+import { checkTime, type Session, type Sessions } from './session.js';
 import type { Reply, Word } from './words.js';
 
 export interface LockOptions {
@@ -16,11 +16,22 @@ export interface LockOptions {
   shared?: boolean;
   /** Take one of so many permits of a semaphore. */
   permits?: number;
+  /** More names. All are granted together, under one token. */
+  also?: readonly string[];
+  /** Milliseconds after the grant at which the lock counts as lost. It is then released. */
+  maxHold?: number;
   /** Gives up the wait. */
   signal?: AbortSignal;
 }
 
 type Execute = (...words: Word[]) => Promise<Reply>;
+
+/** What locks need of their client. */
+export interface Locker {
+  sessions: Sessions;
+  events: LockEvents;
+  execute: Execute;
+}
 
 export class Lock {
   private constructor(
@@ -33,25 +44,30 @@ export class Lock {
 
   /** @internal */
   static async acquire(
-    http: Http,
-    execute: Execute,
+    { sessions, events, execute }: Locker,
     name: string,
-    { wait = Infinity, ttl, shared, permits, signal }: LockOptions,
+    { wait = Infinity, ttl, shared, permits, also = [], maxHold = Infinity, signal }: LockOptions,
+    candidate?: string,
   ): Promise<Lock> {
     if (wait !== Infinity) checkTime('wait', wait, 0);
+    if (maxHold !== Infinity) checkTime('maxHold', maxHold, 1);
+    if (Array.isArray(name) || !Array.isArray(also)) {
+      throw new TypeError("lock several names as in lock('a', { also: ['b', 'c'] })");
+    }
     const [path, deadline] = [`/v1/locks/${encodeURIComponent(name)}`, Date.now() + wait];
-    const session = await Session.open(http, { ttl, name: 'warlock-web' });
-    const claim = { name, owner: `web-${randomId()}`, session: session.id, shared, permits };
+    const session = await sessions.open({ ttl, name: 'warlock-web' });
+    const owner = candidate ? `${candidate}#${session.id}` : `web-${randomId()}`;
+    const claim = { name, also, owner, session: session.id, shared, permits };
     const ending = new AbortController();
     const undo = onAbort([signal, session.signal], () => ending.abort());
     try {
-      const token = await new Waiter(http, claim, deadline, ending.signal).wait().finally(undo);
-      // Somebody may have forced it.
-      const check = { method: 'GET', path: `${path}?token=${token}`, signal: session.signal };
-      session.check = async () => void (await http.send({ ...check, timeoutMs: Infinity }));
-      if (!session.isAlive) throw session.signal.reason;
+      const waiter = new Waiter(sessions.http, events, claim, deadline, ending.signal);
+      const token = await waiter.wait().finally(undo);
+      session.signal.throwIfAborted();
+      session.hold(`${path}?token=${token}`, maxHold);
       return new Lock(name, token, session, execute);
     } catch (error) {
+      if (sessions.isClosed) throw closedError();
       const reason: unknown = session.signal.aborted ? session.signal.reason : error;
       // This also takes back a request whose outcome is unknown.
       session.close().catch(() => undefined);
@@ -81,12 +97,8 @@ export class Lock {
   }
 
   /** @internal Asks the cluster, because an operator may have forced the lock. */
-  async verify(): Promise<boolean> {
-    const isKnown = await this.session.check?.().then(
-      () => true,
-      () => false,
-    );
-    return isKnown === true && this.isHeld;
+  verify(): Promise<boolean> {
+    return this.session.verify();
   }
 
   release(): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { Deferred, Listeners, onAbort, pause } from '../util.js';
 import { WarlockError } from './error.js';
+import { addressesOf } from './system.js';
 
 /** Gateways that are remembered besides the given ones. */
 const LEARNED_MAX = 16;
@@ -17,31 +18,38 @@ export interface Race {
 }
 
 export class Nodes {
-  /** The best one first. */
+  /** The best one first. A URL may be followed by a space and one address of its name. */
   #urls: string[];
+  readonly #resolving = new Set<string>();
   readonly given: readonly string[];
   /** Told when another node has become the first choice. */
   readonly moves = new Listeners<void>();
 
-  constructor(urls: readonly string[]) {
+  constructor(urls: readonly string[], needsTls = false) {
     if (!(urls?.length > 0))
       throw new TypeError('the first argument is the URL of a gateway, or a list');
-    this.given = this.#urls = [...new Set(urls.map(parseUrl))];
+    const secured = (url: string) => (needsTls ? url.replace(/^http:/, 'https:') : url);
+    this.given = this.#urls = [...new Set(urls.map(parseUrl).map(secured))];
   }
 
   get first(): string {
-    return this.#urls[0]!;
+    return split(this.#urls[0]!)[0];
+  }
+
+  get all(): string[] {
+    return [...new Set(this.#urls.map((it) => split(it)[0]))];
   }
 
   /** Adds the gateways that are up. Those that are not stay, because they may return. */
   learn(up: readonly string[]): void {
-    const urls = [...new Set([this.first, ...up, ...this.#urls])];
+    const urls = [...new Set([this.#urls[0]!, ...up, ...this.#urls])];
     this.#urls = urls.filter((url, place) => place < LEARNED_MAX || this.given.includes(url));
   }
 
   /** Makes `url` the last choice. */
-  demote(url: string): void {
-    this.#urls = [...this.#urls.filter((other) => other !== url), url];
+  demote(url: string, address?: string): void {
+    const last = address ? `${url} ${address}` : url;
+    this.#urls = [...this.#urls.filter((other) => other !== last), last];
   }
 
   /**
@@ -49,13 +57,13 @@ export class Nodes {
    * attempt fails with a {@link WarlockError}, which says whether it may have taken effect.
    */
   async race<T>(
-    attempt: (url: string, signal: AbortSignal) => Promise<T>,
+    attempt: (url: string, signal: AbortSignal, address?: string) => Promise<T>,
     { hedgeMs, timeoutMs, signal }: Race,
   ): Promise<T> {
     const [over, result] = [new AbortController(), new Deferred<T>()];
     const running = new Set<string>();
     let [isInDoubt, failures, alarm] = [false, 0, new AbortController()];
-    let last = new WarlockError('unreachable', `no answer from ${this.#urls.join(' or ')}`);
+    let last = new WarlockError('unreachable', `no answer from ${this.all.join(' or ')}`);
     const fail = ({ code, detail, status }: WarlockError) => {
       const outcome = isInDoubt || running.size > 0 ? 'unknown' : 'not-executed';
       result.reject(new WarlockError(code, detail, outcome, status));
@@ -63,7 +71,8 @@ export class Nodes {
     const start = async (url: string) => {
       running.add(url);
       try {
-        result.resolve(await attempt(url, over.signal));
+        const [origin, address] = split(url);
+        result.resolve(await attempt(origin, over.signal, address));
         if (!over.signal.aborted) this.#prefer(url);
       } catch (error) {
         running.delete(url);
@@ -83,6 +92,9 @@ export class Nodes {
         const url = this.#urls.find((it) => !running.has(it));
         if (url !== undefined) void start(url);
         await pause(hedgeMs, alarm.signal);
+        if (url !== undefined && !over.signal.aborted) {
+          void this.#resolve(split(url)[0]).then((hasNew) => hasNew && alarm.abort());
+        }
         if (failures < (rounds + 1) * this.#urls.length) continue;
         await pause(Math.min(BACKOFF_MIN_MS * 2 ** rounds++, BACKOFF_MAX_MS), over.signal);
       }
@@ -90,7 +102,7 @@ export class Nodes {
     const timer = timeoutMs < 2 ** 31 ? setTimeout(() => fail(last), timeoutMs) : undefined;
     const undo = [
       onAbort([signal], () => fail(new WarlockError('aborted', 'the call was aborted'))),
-      this.moves.add(() => running.has(this.first) || alarm.abort()),
+      this.moves.add(() => running.has(this.#urls[0]!) || alarm.abort()),
     ];
     try {
       if (!signal?.aborted) void drive();
@@ -103,12 +115,34 @@ export class Nodes {
     }
   }
 
+  /**
+   * Makes each address of a name a choice of its own, because a node that hangs still accepts
+   * connections. Returns whether there are new ones.
+   */
+  async #resolve(url: string): Promise<boolean> {
+    if (this.#resolving.has(url)) return false;
+    this.#resolving.add(url);
+    const addresses = await addressesOf(url).catch(() => []);
+    this.#resolving.delete(url);
+    if (addresses.length === 0) return false;
+    // The name alone leads to the first one, which therefore comes last.
+    const several = addresses.length > 1 ? addresses.slice(0, LEARNED_MAX).reverse() : [];
+    const found = several.map((address) => `${url} ${address}`);
+    const kept = this.#urls.filter((it) => !it.startsWith(`${url} `) || found.includes(it));
+    this.#urls = [...new Set([...kept, ...found])];
+    return this.#urls.length > kept.length;
+  }
+
   #prefer(url: string): void {
-    if (url === this.first) return;
+    if (url === this.#urls[0]) return;
     this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
     // The race that has found it ends first.
     setTimeout(() => this.moves.emit());
   }
+}
+
+function split(choice: string): [url: string, address?: string] {
+  return choice.split(' ') as [string, string?];
 }
 
 /** Takes what people paste: a bare address, `ws://`, or a URL of the console or the API. */

@@ -1,11 +1,12 @@
 /** Sessions that renew themselves. */
 
-import { onAbort, pause } from '../util.js';
-import { WarlockError } from './error.js';
+import { closedError, WarlockError } from './error.js';
 import type { Http } from './http.js';
+import { Lease, LOOK_MS, LOSSES, now, TRUSTED_SHARE } from './lease.js';
+import { Standby } from './standby.js';
 
-/** The share of its TTL for which a session counts as alive. Clocks run at different rates. */
-const TRUSTED_SHARE = 0.9;
+/** How long the thread outlasts the last session, so that a series of locks shares one. */
+const IDLE_MS = 2000;
 
 export interface SessionOptions {
   /** Milliseconds after the last renewal at which the cluster ends it. The default is 30,000. */
@@ -14,40 +15,74 @@ export interface SessionOptions {
   name?: string;
 }
 
-/** Keeps keys and locks for as long as this program runs and reaches the cluster. */
-export class Session {
-  readonly #ending = new AbortController();
-  /**
-   * When the last confirmed renewal was sent, by both clocks: one may stop while the device sleeps.
-   */
-  #renewed: [number, number];
-  #timer: ReturnType<typeof setTimeout> | undefined;
-  /** @internal A further condition that each renewal checks. */
-  check: (() => Promise<void>) | undefined;
+/** The sessions of a client, until they are closed or have expired. */
+export class Sessions {
+  readonly standby: Standby;
+  readonly #all = new Set<Session>();
+  #idle: ReturnType<typeof setTimeout> | undefined;
+  #isClosed = false;
 
-  private constructor(
-    private readonly http: Http,
-    readonly id: number,
-    private readonly ttl: number,
-    opened: [number, number],
-  ) {
-    this.#renewed = opened;
-    this.#watch();
-    const undo = onAbort([http.closing.signal], () => this.#end('the client is closed'));
-    void this.#renew().finally(undo);
+  constructor(readonly http: Http) {
+    this.standby = new Standby(http);
   }
 
-  /** @internal */
-  static async open(http: Http, { ttl = 30_000, name }: SessionOptions): Promise<Session> {
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  async open({ ttl = 30_000, name }: SessionOptions): Promise<Session> {
     checkTime('ttl', ttl, 1000);
-    const [body, opened] = [{ ttl: `${ttl}ms`, name }, now()];
-    const { id } = await http.send({
-      method: 'POST',
-      path: '/v1/sessions',
-      body,
-      isHarmless: true,
+    await this.standby.prepare();
+    this.http.keepsToCluster = true;
+    const [body, sent] = [{ ttl: `${ttl}ms`, name }, now()];
+    const request = { method: 'POST', path: '/v1/sessions', body, isHarmless: true };
+    const { id } = await this.http.send(request);
+    // This session holds nothing, and expires.
+    if (this.#isClosed) throw closedError();
+    const session = new Session(this, Lease.begin(id as number, ttl, sent));
+    this.#all.add(session);
+    clearTimeout(this.#idle);
+    return session;
+  }
+
+  forget(session: Session): void {
+    if (this.#all.delete(session) && this.#all.size === 0) {
+      this.#idle = inBackground(IDLE_MS, () => this.standby.stop());
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.standby.stop();
+    await Promise.allSettled([...this.#all].map((it) => it.close()));
+  }
+}
+
+/** Keeps keys and locks for as long as this program runs and reaches the cluster. */
+export class Session {
+  readonly id: number;
+  readonly #ending = new AbortController();
+  #isOver = false;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  /** @internal */
+  constructor(
+    private readonly owner: Sessions,
+    private readonly lease: Lease,
+  ) {
+    this.id = lease.state.session;
+    // No timer has run yet when work that has blocked the event loop looks at the signal.
+    const throwIfAborted = () => {
+      if (!this.isAlive) throw this.signal.reason;
+    };
+    Object.defineProperties(this.signal, {
+      aborted: { get: () => !this.isAlive },
+      throwIfAborted: { value: throwIfAborted },
     });
-    return new Session(http, id as number, ttl, opened);
+    this.#watch();
+    const cover = () => lease.loss ?? owner.standby.cover(lease.state);
+    cover();
+    lease.keep(owner.http, 1 / 3, this.signal, cover).catch((it: Error) => this.#end(it.message));
   }
 
   /** Aborts when the session has ended, or may have. */
@@ -55,64 +90,69 @@ export class Session {
     return this.#ending.signal;
   }
 
-  /**
-   * Whether the cluster still has it. Unlike `signal`, this needs no timer, which a browser delays.
-   */
+  /** Whether the cluster still has it. */
   get isAlive(): boolean {
-    if (this.#leftMs() <= 0) this.#end('no renewal was confirmed in time');
-    return !this.signal.aborted;
+    const { loss } = this.lease;
+    if (loss) this.#end(loss);
+    return !loss;
+  }
+
+  /** @internal Ends the session when the lock at the path `check` does, or after `maxHold`. */
+  hold(check: string, maxHold: number): void {
+    this.lease.state.check = check;
+    if (maxHold !== Infinity) this.lease.limit(maxHold);
+    this.owner.standby.cover(this.lease.state);
+    this.#watch();
+  }
+
+  /** @internal Asks the cluster, because an operator may have forced the lock. */
+  verify(): Promise<boolean> {
+    return this.lease.check(this.owner.http, this.signal).then(
+      () => this.isAlive,
+      () => false,
+    );
   }
 
   /** Ends the session, which deletes its keys and releases its locks. */
   async close(): Promise<void> {
     this.#end('it was closed');
+    clearTimeout(this.#timer);
     try {
-      await this.http.send({ method: 'DELETE', path: `/v1/sessions/${this.id}` });
+      await this.owner.http.send({ method: 'DELETE', path: `/v1/sessions/${this.id}` });
     } catch (error) {
       if (!(error instanceof WarlockError && ['NOSESSION', 'closed'].includes(error.code))) {
         throw error;
       }
-    }
-  }
-
-  async #renew(): Promise<void> {
-    const { signal } = this;
-    while (await pause(this.ttl / 3, signal).then(() => this.isAlive)) {
-      const sent = now();
-      try {
-        const path = `/v1/sessions/${this.id}`;
-        await this.http.send({
-          method: 'PUT',
-          path,
-          signal,
-          timeoutMs: Infinity,
-          isHarmless: true,
-        });
-        await this.check?.();
-      } catch (error) {
-        return this.#end((error as Error).message);
-      }
-      if (this.isAlive) this.#renewed = sent;
+    } finally {
+      this.owner.forget(this);
     }
   }
 
   #watch(): void {
-    if (this.isAlive) this.#timer = setTimeout(() => this.#watch(), this.#leftMs());
-  }
-
-  #leftMs(): number {
-    const [[steady, wall], [steadyThen, wallThen]] = [now(), this.#renewed];
-    return this.ttl * TRUSTED_SHARE - Math.max(steady - steadyThen, wall - wallThen);
+    if (!this.isAlive) return;
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(() => this.#watch(), Math.min(this.lease.leftMs, LOOK_MS));
   }
 
   #end(reason: string): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.lease.end(LOSSES.ended);
     clearTimeout(this.#timer);
+    // After its longest hold, the holder has as long to stop as before an expiry.
+    this.#timer = inBackground(this.lease.state.ttl * (1 - TRUSTED_SHARE), () => {
+      if (reason === LOSSES.overdue) this.close().catch(() => undefined);
+      else this.owner.forget(this);
+    });
     this.#ending.abort(new WarlockError('lost', `the session is over: ${reason}`));
   }
 }
 
-function now(): [number, number] {
-  return [performance.now(), Date.now()];
+/** A timer that does not keep Node from exiting. */
+function inBackground(ms: number, action: () => void): ReturnType<typeof setTimeout> {
+  const timer = setTimeout(action, ms);
+  (timer as { unref?(): void }).unref?.();
+  return timer;
 }
 
 /** Refuses a time in seconds or with a unit, which other interfaces of Warlock take. */

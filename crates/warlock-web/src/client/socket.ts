@@ -1,8 +1,9 @@
 /** A WebSocket that moves to another node when its own fails or falls silent. */
 
 import { onAbort, pause } from '../util.js';
-import { WarlockError, type Problem } from './error.js';
+import { closedError, WarlockError, type Problem } from './error.js';
 import type { Http } from './http.js';
+import { pinnedTo } from './system.js';
 
 /** Connections are cheap, so a second node is tried soon. */
 const CONNECT_HEDGE_MS = 100;
@@ -28,12 +29,21 @@ export interface Route<Incoming> {
   lost(error: WarlockError): void;
 }
 
-/** Node has no `WebSocket` before version 22. */
-export async function webSocketClass(): Promise<typeof WebSocket> {
-  if (typeof WebSocket !== 'undefined') return WebSocket;
+type Configurable = new (url: string | URL, protocols: unknown, options: object) => WebSocket;
+
+/** Node has no `WebSocket` before version 22, and its own takes neither a CA nor an address. */
+export async function webSocketClass(
+  { credentials }: Http,
+  address?: string,
+): Promise<typeof WebSocket> {
+  if (typeof WebSocket !== 'undefined' && !credentials && !address) return WebSocket;
   const name = 'ws';
   const module: unknown = await import(/* @vite-ignore */ /* webpackIgnore: true */ name);
-  return (module as { default: typeof WebSocket }).default;
+  return class extends (module as { default: Configurable }).default {
+    constructor(url: string | URL, protocols?: string | string[]) {
+      super(url, protocols, { ...credentials?.current().pems, ...pinnedTo(address) });
+    }
+  } as typeof WebSocket;
 }
 
 export class Socket<Incoming> {
@@ -83,12 +93,14 @@ export class Socket<Incoming> {
 
   /** Connects, and resolves with the reason when that connection has ended. */
   async #connect(): Promise<WarlockError> {
-    const [Class, connecting] = [await webSocketClass(), new AbortController()];
+    const connecting = new AbortController();
     const undo = onAbort([this.#ending.signal], () => connecting.abort());
     let refusal: WarlockError | undefined;
     void this.#diagnose(connecting.signal).then((error) => (refusal = error) && connecting.abort());
-    const attempt = (url: string, over: AbortSignal) =>
-      new Promise<{ ended: Promise<WarlockError> }>((resolve, reject) => {
+    const attempt = async (url: string, over: AbortSignal, address?: string) => {
+      const Class = await webSocketClass(this.http, address);
+      if (over.aborted) throw closedError();
+      return new Promise<{ ended: Promise<WarlockError> }>((resolve, reject) => {
         const socket = new Class(
           url.replace('http', 'ws') + this.route.path(),
           this.http.protocols,
@@ -100,15 +112,16 @@ export class Socket<Incoming> {
           reject(new WarlockError('unreachable', `cannot open a WebSocket to ${url}`));
         };
         const timer = setTimeout(fail, CONNECT_MAX_MS);
-        const keep = onAbort(over.aborted ? [] : [over], fail);
+        const keep = onAbort([over], fail);
         socket.onerror = socket.onclose = fail;
         socket.onopen = () => {
           if (this.#current) return fail();
           clearTimeout(timer);
           keep();
-          resolve({ ended: this.#serve(url, socket) });
+          resolve({ ended: this.#serve(url, address, socket) });
         };
       });
+    };
     const race = { hedgeMs: CONNECT_HEDGE_MS, timeoutMs: Infinity, signal: connecting.signal };
     try {
       const { ended } = await this.http.nodes.race(attempt, race);
@@ -132,14 +145,14 @@ export class Socket<Incoming> {
     return undefined;
   }
 
-  #serve(url: string, socket: WebSocket): Promise<WarlockError> {
+  #serve(url: string, address: string | undefined, socket: WebSocket): Promise<WarlockError> {
     return new Promise((resolve) => {
       let missed = 0;
       const drop = (error: WarlockError) => {
         clearInterval(timer);
         discard(socket);
         this.#current = undefined;
-        if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(url);
+        if (error.code !== 'restarted' && !error.isPermanent) this.http.nodes.demote(url, address);
         resolve(error);
       };
       // It counts pings and not time, because a browser may have held this page up.

@@ -2,13 +2,16 @@
 
 import { Objects, type ObjectsOptions } from '../objects/objects.js';
 import { checkOptions, pause, utf8 } from '../util.js';
+import { Credentials, type LoginFiles } from './credentials.js';
+import { Election } from './election.js';
 import { WarlockError, type Problem } from './error.js';
+import { LockEvents } from './events.js';
 import { Feed, type FeedOptions } from './feed.js';
 import { Http, type Login } from './http.js';
-import { Lock, type LockOptions } from './lock.js';
+import { Lock, type Locker, type LockOptions } from './lock.js';
 import { Nodes } from './nodes.js';
 import { Once } from './once.js';
-import { checkTime, Session, type SessionOptions } from './session.js';
+import { checkTime, Session, Sessions, type SessionOptions } from './session.js';
 import { decode, encode, type Reply, type Word } from './words.js';
 
 /** How often the client asks for the gateways of the cluster, if it learns them. */
@@ -19,7 +22,7 @@ const OFFLINE_START_MS = 500;
 
 const CLOSE_MS = 1000;
 
-export interface Options extends Login, ObjectsOptions {
+export interface Options extends Login, LoginFiles, ObjectsOptions {
   /** Milliseconds for which a call is repeated before it fails. The default is 10,000. */
   timeout?: number;
   /** Milliseconds without an answer after which another node is asked too. The default is 1,000. */
@@ -58,7 +61,7 @@ export class Warlock {
   readonly objects: Objects;
   /** @internal */
   readonly once: Once;
-  readonly #sessions = new Set<{ signal: AbortSignal; close(): Promise<void> }>();
+  readonly #locker: Locker;
   #prefix = '';
 
   private constructor(
@@ -69,23 +72,34 @@ export class Warlock {
     options: Options,
   ) {
     this.once = new Once(http);
+    this.#locker = {
+      sessions: new Sessions(http),
+      events: new LockEvents(http, () => this.#prefix),
+      execute: (...words) => this.command(...words),
+    };
     this.objects = new Objects(http, place, options);
   }
 
   /** @internal */
   static async connect(urls: string | readonly string[] | undefined, options: Options) {
     const ofObjects = 'group iceServers storage period';
-    checkOptions('connect', options, `user password token timeout hedge discover ${ofObjects}`);
+    const ofLogin = 'user password token credentials ca';
+    checkOptions('connect', options, `${ofLogin} timeout hedge discover ${ofObjects}`);
     const { timeout = 10_000, hedge = 1000, discover = urls === undefined } = options;
     if (timeout !== Infinity) checkTime('timeout', timeout, 1);
     checkTime('hedge', hedge, 1);
     const own = typeof location === 'undefined' ? [] : [location.origin];
-    const nodes = new Nodes(typeof urls === 'string' ? urls.split(',') : (urls ?? own));
+    const credentials = await Credentials.read(options);
+    const needsTls = credentials?.current().pems !== undefined;
+    const nodes = new Nodes(typeof urls === 'string' ? urls.split(',') : (urls ?? own), needsTls);
     // Whose a token is would be unknown offline.
     const user = options.token === undefined ? (options.user ?? 'default') : undefined;
     const { storage = user && `${user} ${[...nodes.given].sort().join(' ')}` } = options;
     const place = storage ? `warlock ${storage}` : undefined;
-    const warlock = new Warlock(new Http(nodes, options, timeout, hedge), place, options);
+    const http = new Http(nodes, options, timeout, hedge, credentials);
+    // Until it has a session, a page goes on with whichever cluster serves its origin.
+    http.keepsToCluster = urls !== undefined;
+    const warlock = new Warlock(http, place, options);
     await warlock.#start(discover);
     return warlock;
   }
@@ -167,17 +181,18 @@ export class Warlock {
 
   async session(options: SessionOptions = {}): Promise<Session> {
     checkOptions('session', options, 'ttl name');
-    const session = await Session.open(this.http, options);
-    this.#keep({ signal: session.signal, close: () => session.close() });
-    return session;
+    return this.#locker.sessions.open(options);
   }
 
   /** Waits for a lock, without a limit unless the options have one. */
   async lock(name: string, options: LockOptions = {}): Promise<Lock> {
-    checkOptions('lock', options, 'wait ttl shared permits signal');
-    const lock = await Lock.acquire(this.http, (...words) => this.command(...words), name, options);
-    this.#keep({ signal: lock.signal, close: () => lock.release() });
-    return lock;
+    checkOptions('lock', options, 'wait ttl shared permits also maxHold signal');
+    return Lock.acquire(this.#locker, name, options);
+  }
+
+  /** The election of this name. Nothing is sent yet. */
+  election(name: string): Election {
+    return new Election(this.#locker, name);
   }
 
   /** Runs `work` under a lock. Fails with `lost` if the lock was lost meanwhile. */
@@ -186,6 +201,9 @@ export class Warlock {
     const lock = await this.lock(name, options);
     try {
       const result = await work(lock);
+      if (/Generator]$/.test(Object.prototype.toString.call(result))) {
+        throw new TypeError('a generator would run after the release: take the lock inside of it');
+      }
       if (!(await lock.verify())) throw new WarlockError('lost', `${name} was lost`, 'executed');
       return result;
     } finally {
@@ -201,17 +219,14 @@ export class Warlock {
   }
 
   /**
-   * Releases all locks and sessions, and ends feeds and objects. Await `saved()` of those first.
+   * Ends all locks, waits, sessions, feeds and objects. Await `saved()` of those first.
    */
   async close(): Promise<void> {
-    const closed = [...this.#sessions].map((it) => it.close()).concat(this.once.close(CLOSE_MS));
-    await Promise.race([Promise.allSettled(closed), pause(CLOSE_MS, this.http.closing.signal)]);
+    const closed = Promise.all([this.#locker.sessions.close(), this.once.close(CLOSE_MS)]);
+    // Long enough to leave a node that hangs.
+    const limitMs = CLOSE_MS + Math.min(2 * this.http.hedgeMs, this.http.timeoutMs);
+    await Promise.race([closed, pause(limitMs, this.http.closing.signal)]);
     this.http.closing.abort();
-  }
-
-  #keep(session: { signal: AbortSignal; close(): Promise<void> }): void {
-    this.#sessions.add(session);
-    session.signal.addEventListener('abort', () => this.#sessions.delete(session));
   }
 
   async #start(discover: boolean): Promise<void> {

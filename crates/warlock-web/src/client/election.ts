@@ -1,0 +1,69 @@
+/** An election is a lock whose owner carries the name of the candidate. */
+
+import { checkOptions, onAbort, pause } from '../util.js';
+import { WarlockError } from './error.js';
+import { Lock, type Locker, type LockOptions } from './lock.js';
+
+const ASK_MS = 250;
+
+export interface Leader {
+  /** The name that it has campaigned under. */
+  candidate: string;
+  /** The token of its lock. A later leader has a greater one. */
+  token: number;
+}
+
+export type CampaignOptions = Pick<LockOptions, 'wait' | 'ttl' | 'maxHold' | 'signal'>;
+
+/** Elects one leader among candidates, in the order of their arrival. */
+export class Election {
+  /** @internal */
+  constructor(
+    private readonly locker: Locker,
+    readonly name: string,
+  ) {}
+
+  /** Waits for the lock whose holder leads. Observers see `candidate`, such as an address. */
+  async campaign(candidate: string, options: CampaignOptions = {}): Promise<Lock> {
+    checkOptions('campaign', options, 'wait ttl maxHold signal');
+    if (typeof candidate !== 'string' || !/^[!-~]{1,200}$/.test(candidate)) {
+      throw new TypeError('a candidate is 1 to 200 printable ASCII characters without spaces');
+    }
+    return Lock.acquire(this.locker, this.name, options, candidate);
+  }
+
+  /** The present leader, or null. */
+  leader(): Promise<Leader | null> {
+    return this.#ask();
+  }
+
+  /** The present leader, and then each change. A very short term may be skipped. */
+  async *observe(options: { signal?: AbortSignal } = {}): AsyncGenerator<Leader | null> {
+    checkOptions('observe', options, 'signal');
+    const ending = new AbortController();
+    const undo = onAbort([options.signal, this.locker.sessions.http.closing.signal], () =>
+      ending.abort(),
+    );
+    try {
+      for (let told: Leader | null | undefined; ; await pause(ASK_MS, ending.signal)) {
+        const leader = await this.#ask({ signal: ending.signal, timeoutMs: Infinity });
+        if (told === undefined || leader?.token !== told?.token) yield (told = leader);
+      }
+    } catch (error) {
+      if (!(error instanceof WarlockError && ending.signal.aborted)) throw error;
+    } finally {
+      undo();
+    }
+  }
+
+  async #ask(limits?: { signal: AbortSignal; timeoutMs: number }): Promise<Leader | null> {
+    const request = { method: 'POST', path: '/v1/command', body: ['LOCK.INFO', this.name] };
+    const { result } = await this.locker.sessions.http.send({
+      ...request,
+      ...limits,
+      isHarmless: true,
+    });
+    const [holder] = (result as { holders: { owner: string; token: number }[] }).holders;
+    return holder ? { candidate: holder.owner.replace(/#[^#]*$/, ''), token: holder.token } : null;
+  }
+}

@@ -1,0 +1,34 @@
+/** The thread of `standby.ts`. */
+
+import { Credentials } from './credentials.js';
+import { Http } from './http.js';
+import { Lease, LOOK_MS, LOSSES } from './lease.js';
+import { Nodes } from './nodes.js';
+import type { Order } from './standby.js';
+import { builtin } from './system.js';
+
+/** The program renews after a third of the TTL, and this thread a little later. */
+const OVERDUE_SHARE = 0.4;
+
+const covered = new Map<number, { lease: Lease; ending: AbortController }>();
+let connecting: Promise<Http> | undefined;
+
+async function connect({ urls, hedgeMs, login, reading }: Order): Promise<Http> {
+  const credentials = reading && (await Credentials.resume(reading));
+  return new Http(new Nodes(urls), login, Infinity, hedgeMs, credentials);
+}
+
+async function cover(order: Order): Promise<void> {
+  const http = await (connecting ??= connect(order));
+  http.nodes.learn(order.urls);
+  [http.cluster, http.keepsToCluster] = [order.cluster, true];
+  const known = covered.get(order.lease.session);
+  if (known) return void Object.assign(known.lease.state, order.lease);
+  const [lease, ending] = [new Lease(order.lease), new AbortController()];
+  covered.set(order.lease.session, { lease, ending });
+  await lease.keep(http, OVERDUE_SHARE, ending.signal).catch(() => lease.end(LOSSES.ended));
+  covered.delete(order.lease.session);
+}
+
+setInterval(() => covered.forEach(({ lease, ending }) => lease.loss && ending.abort()), LOOK_MS);
+(await builtin('worker_threads')).parentPort.on('message', (order: Order) => void cover(order));
