@@ -1,8 +1,19 @@
-"""The actor of `test_scenarios.py` for both Python interfaces."""
+"""The actor of `actors.py` for threads, asyncio, gevent and eventlet."""
+
+import sys
+from importlib import import_module
+
+if __name__ == "__main__" and sys.argv[1] == "gevent":
+    import_module("gevent.monkey").patch_all()
+if __name__ == "__main__" and sys.argv[1] == "eventlet":
+    import_module("eventlet").monkey_patch()
 
 import asyncio
-import inspect
-import sys
+import json
+import os
+import select
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
 
 from redis.exceptions import NoPermissionError, RedisError
@@ -10,31 +21,105 @@ from redis.exceptions import NoPermissionError, RedisError
 import warlock_client.asyncio
 
 
-async def main(interface: str, address: str, name: str, ttl: str) -> None:
-    package = warlock_client.asyncio if interface == "asyncio" else warlock_client
-    warlock = package.Warlock(address, username=name, password=name, ttl=int(ttl), timeout=60)
-    lock: Any = None
-    actions = {
-        "acquire": warlock.lock(name).acquire,
-        "count": lambda: lock.guarded.incr(name),
-        "misuse": lambda: lock.guarded.execute_command("LOCK.CHECK", name, 1),
-        "held": lambda: "false" if lock.lost.is_set() else "true",
-        "release": lambda: lock.release(),
-    }
-    for line in map(str.strip, sys.stdin):
+class Actor:
+    """Each method is an action."""
+
+    def __init__(self, package: Any, name: str, max_hold: float | None, **options: Any) -> None:
+        self.warlock, self.name = package.Warlock(**options), name
+        self.lock = self.warlock.lock(name, max_hold=max_hold)
+        self.close = self.warlock.close
+        self.block = self.idle = self.drop = lambda: None
+        self.grant: Any = None
+        self.waiter: Any = None
+
+    def request(self) -> None:
+        self.waiter = (pool := ThreadPoolExecutor()).submit(self.lock.acquire)
+        pool.shutdown(wait=False)
+
+    def token(self) -> Any:
+        self.grant = self.waiter.result()
+        return self.grant.token
+
+    def count(self) -> Any:
+        return self.grant.guarded.incr(self.name)
+
+    def misuse(self) -> Any:
+        return self.grant.guarded.execute_command("LOCK.CHECK", self.name, 1)
+
+    def held(self) -> str:
+        return "false" if self.grant.lost.is_set() else "true"
+
+    def release(self) -> Any:
+        return self.grant.release()
+
+    def fail(self) -> Any:
+        with suppress(KeyboardInterrupt), self.lock as self.grant:
+            raise KeyboardInterrupt
+
+    def fork(self) -> None:
+        if (child := os.fork()) == 0:
+            assert self.grant.lost.is_set()
+            self.grant.release()
+            # This gives whatever the child has inherited the time to run.
+            with suppress(warlock_client.LockTimeout):
+                self.warlock.lock(self.name, wait=0.5).acquire()
+            self.warlock.close()
+            os._exit(0)
+        assert os.waitpid(child, 0)[1] == 0
+
+
+class AsyncActor(Actor):
+    def request(self) -> None:
+        self.waiter = asyncio.create_task(self.lock.acquire())
+
+    async def token(self) -> Any:
+        self.grant = await self.waiter
+        return self.grant.token
+
+    async def fail(self) -> None:
+        with suppress(asyncio.CancelledError):
+            async with self.lock as self.grant:
+                raise asyncio.CancelledError
+
+
+def describe(error: Exception) -> object:
+    if isinstance(error, warlock_client.LockLost) or "client is closed" in str(error):
+        return "lost"
+    return "denied" if isinstance(error, NoPermissionError) else error
+
+
+def read() -> str:
+    return sys.stdin.readline().strip()
+
+
+def serve(actor: Actor) -> None:
+    # No patch makes reading a line yield to other greenlets.
+    while line := read():
         try:
-            if inspect.isawaitable(result := actions[line]()):
+            result = getattr(actor, line)()
+        except (RedisError, RuntimeError) as error:
+            result = describe(error)
+        print(result or "ok", flush=True)
+        if line != "block":
+            select.select([sys.stdin], [], [])
+
+
+async def serve_async(actor: Actor) -> None:
+    # While it waits for a line, the executor is full.
+    asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
+    line = ""
+    while line := read() if line == "block" else await asyncio.to_thread(read):
+        try:
+            if asyncio.iscoroutine(result := getattr(actor, line)()):
                 result = await result
-            if line == "acquire":
-                lock, result = result, result.token
-        except warlock_client.LockLost:
-            result = "lost"
-        except NoPermissionError:
-            result = "denied"
-        except RedisError as error:
-            result = error
-        print(result or "released", flush=True)
+        except (RedisError, RuntimeError) as error:
+            result = describe(error)
+        print(result or "ok", flush=True)
 
 
 if __name__ == "__main__":
-    asyncio.run(main(*sys.argv[1:]))
+    settings = json.loads(sys.argv[2])
+    if sys.argv[1] == "asyncio":
+        asyncio.run(serve_async(AsyncActor(warlock_client.asyncio, **settings)))
+    else:
+        serve(Actor(warlock_client, **settings))

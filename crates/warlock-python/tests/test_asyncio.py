@@ -85,6 +85,28 @@ def test_a_block_that_ends_in_another_task_releases_its_own_grant(
     asyncio.run(main())
 
 
+def test_a_grant_belongs_to_the_task_that_has_called(cluster: Cluster, name: str) -> None:
+    warlock = Warlock(cluster.address, **STEADY)
+    lock = warlock.lock(name, wait=0, reentrant=True)
+
+    async def stranger() -> None:
+        with pytest.raises(RuntimeError, match="does not hold"):
+            await lock.release()
+        with pytest.raises(LockTimeout):
+            await lock.acquire()
+
+    async def main() -> None:
+        async with warlock:
+            await asyncio.wait_for(lock.acquire(), PATIENCE)
+            async with lock:
+                await asyncio.create_task(stranger())
+            assert await lock.locked()
+            await asyncio.shield(lock.release())
+            assert not await lock.locked()
+
+    asyncio.run(main())
+
+
 def test_every_feature_can_be_awaited(cluster: Cluster, name: str) -> None:
     async def main() -> None:
         async with Warlock(cluster.address, decode_responses=True, **STEADY) as warlock:

@@ -1,6 +1,10 @@
 """The blocking interface on a healthy cluster."""
 
+import asyncio
+import contextlib
+import functools
 import gc
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -68,6 +72,65 @@ def test_decorated_threads_exclude_each_other(
     assert sorted(threads.map(add, [1] * 40)) == [*range(1, 41)]
     with lock, pytest.raises(RuntimeError, match="not reentrant"):
         add(1)
+
+
+def test_release_frees_only_the_grant_of_its_thread(
+    cluster: Cluster, warlock: Warlock, name: str, threads: ThreadPoolExecutor
+) -> None:
+    lock = warlock.lock(name, permits=2)
+    assert not lock.locked()
+    own = lock.acquire()
+    assert "does not hold" in str(threads.submit(lock.release).exception(PATIENCE))
+    other = threads.submit(lock.acquire).result(PATIENCE)
+    assert lock.held is own
+    lock.release()
+    pytest.raises(RuntimeError, lock.release)
+    assert lock.locked() and [it["token"] for it in cluster.holders(name)] == [other.token]
+    try:
+        raise KeyError
+    except KeyError:
+        other.release()
+    assert other.lost.is_set() and not own.lost.is_set()
+
+
+def test_a_reentrant_lock_ends_with_its_last_entry(
+    cluster: Cluster, warlock: Warlock, name: str, threads: ThreadPoolExecutor
+) -> None:
+    with (lock := warlock.lock(name, wait=0, reentrant=True)) as outer:
+        with pytest.raises(KeyError), lock, warlock.lock(name, reentrant=True) as inner:
+            raise KeyError
+        inner.release()
+        assert inner.token == lock.acquire().token == outer.token and not outer.lost
+    assert isinstance(threads.submit(lock.acquire).exception(PATIENCE), LockTimeout)
+    lock.release()
+    assert not cluster.holders(name)
+
+
+def test_waiting_for_an_own_lock_is_warned_of(
+    warlock: Warlock, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    with warlock.lock(name, shared=True), warlock.lock(name, shared=True):
+        assert "its own lock" not in caplog.text
+        pytest.raises(LockTimeout, warlock.lock(name, wait=0.01).acquire)
+    assert caplog.text.count("its own lock") == 1
+
+
+def test_decorated_work_runs_under_the_lock_or_not_at_all(warlock: Warlock, name: str) -> None:
+    lock = warlock.lock(name)
+
+    async def coroutine() -> bool:
+        return lock.locked()
+
+    def generator() -> Iterator[None]:
+        yield
+
+    async def as_task() -> None:
+        lock(functools.wraps(coroutine)(lambda: asyncio.create_task(coroutine())))()
+
+    for late in (lambda: coroutine(), lambda: generator(), contextlib.contextmanager(generator)):
+        pytest.raises(TypeError, lock(late)).match("after the lock is released")
+    pytest.raises(TypeError, asyncio.run, as_task())
+    assert lock(functools.wraps(coroutine)(lambda: asyncio.run(coroutine())))()
 
 
 def test_a_block_can_end_in_another_thread(

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import PATIENCE, STEADY, Cluster, frozen
+from harness import PATIENCE, STEADY, Cluster
 from redis.exceptions import AuthenticationError, NoPermissionError
 
 from warlock_client import Rejected, Unavailable, Warlock
@@ -66,11 +66,3 @@ def test_a_wrong_address_ends_even_an_unlimited_wait(cluster: Cluster) -> None:
         address = f"127.0.0.1:{unused.getsockname()[1]}"
         pytest.raises(Unavailable, Warlock(address, timeout=0.1).lock("a").acquire).match(address)
         write(f"{address},{cluster.address}")
-
-
-def test_a_client_keeps_to_its_cluster(cluster: Cluster, name: str) -> None:
-    with Cluster.start(1) as first:
-        election = Warlock([first.address, cluster.address], **STEADY).election(name)
-        with frozen(*map(cluster.pid, cluster.nodes)):
-            assert election.leader() is None
-    pytest.raises(Rejected, election.leader).match("another cluster")

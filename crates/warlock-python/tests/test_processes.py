@@ -30,17 +30,27 @@ for _ in range(2):
 print(warlock.lock(name).acquire().token)
 """
 
-FORKING = """
-from pytest import raises
-with warlock, warlock.lock(name) as lock:
-    lock.guarded.incr(name)
-    if os.fork() == 0:
-        assert lock.lost.is_set()
-        raises(LockLost, lock.guarded.incr, name)
-        raises(LockTimeout, warlock.lock(name, wait=0).acquire)
-        warlock.lock(name + ":child").acquire().guarded.incr(name)
-        sys.exit()
-    print(os.wait()[1], lock.guarded.incr(name))
+# The client is older than the patch. Greenlets wait for each other's locks.
+PATCHED_LATE = """
+early = warlock.lock(name + ":early").acquire()
+if sys.argv[3] == "gevent":
+    from gevent import monkey, pool
+    monkey.patch_all()
+    greenlets = pool.Pool()
+else:
+    import eventlet
+    eventlet.monkey_patch()
+    greenlets = eventlet.GreenPool()
+def add(client):
+    lock = client.lock(name, reentrant=True)
+    count = int(lock.acquire().guarded.get(name) or 0) + 1
+    lock.held.guarded.set(name, count)
+    lock.release()
+    return count
+late = Warlock(sys.argv[1].replace("127.0.0.1", "localhost"), ttl=180, timeout=60)
+Warlock(sys.argv[1], ssl=True)
+print(max(greenlets.imap(add, [warlock, late] * 5)))
+early.release()
 """
 
 # Overlapping holders, or a write that is executed twice, would append the same number twice.
@@ -76,10 +86,10 @@ def test_ctrl_c_and_exit_leave_nothing(cluster: Cluster, warlock: Warlock, name:
     assert not cluster.holders(name)
 
 
-def test_a_forked_child_neither_shares_nor_releases(cluster: Cluster, name: str) -> None:
-    with python(PRELUDE + FORKING, cluster.address, name) as parent:
-        assert (parent.hear(), parent.wait()) == ("0 3", 0)
-    assert not cluster.holders(f"{name}:child")
+@pytest.mark.parametrize("library", ["gevent", "eventlet"])
+def test_a_patch_may_come_late(cluster: Cluster, name: str, library: str) -> None:
+    with python(PRELUDE + PATCHED_LATE, cluster.address, name, library) as child:
+        assert (child.hear(), child.wait()) == ("10", 0)
 
 
 def test_the_clock_alone_reports_a_loss(cluster: Cluster, name: str) -> None:

@@ -1,23 +1,38 @@
-// The actor of this client in crates/warlock-python/tests/test_scenarios.py.
+// The actor of this client: see crates/warlock-python/tests/actors.py.
 
+import { execSync } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { connect, WarlockError } from '../dist/index.js';
 
-const [address, name, ttl] = process.argv.slice(2);
-const login = { user: name, password: name };
-const discover = !('RELAYED' in process.env);
-const warlock = await connect(address, { ...login, discover, timeout: 60_000 });
+const { addresses, name, credentials, discover, ...seconds } = JSON.parse(process.argv[2]);
+const options = { ttl: 1000 * seconds.ttl, maxHold: 1000 * (seconds.max_hold ?? Infinity) };
+const warlock = await connect(addresses, {
+  credentials,
+  discover,
+  timeout: 1000 * seconds.timeout,
+});
 
 /** @type {import('../dist/index.js').Lock} */
 let lock;
+/** @type {Promise<typeof lock>} */
+let waiter;
 
 /** @type {Record<string, () => Promise<unknown>>} */
 const actions = {
-  acquire: async () => (lock = await warlock.lock(name, { ttl: 1000 * Number(ttl) })).token,
+  request: async () => void (waiter = warlock.lock(name, options)).catch(() => undefined),
+  token: async () => (lock = await waiter).token,
   count: () => lock.guard('INCR', name),
   misuse: () => lock.guard('LOCK.CHECK', name, 1),
-  held: async () => lock.isHeld,
-  release: () => lock.release().then(() => 'released'),
+  held: async () => !lock.signal.aborted,
+  release: () => lock.release(),
+  close: () => warlock.close(),
+  idle: async () => undefined,
+  drop: async () => undefined,
+  block: async () => void execSync('echo ok; read line', { stdio: 'inherit' }),
+  async fail() {
+    const work = (/** @type {typeof lock} */ it) => Promise.reject((lock = it));
+    await warlock.withLock(name, work, options).catch(() => undefined);
+  },
 };
 
 /** @param {unknown} error */
@@ -25,11 +40,11 @@ function describe(error) {
   if (!(error instanceof WarlockError)) throw error;
   if (error.code === 'NOPERM') return 'denied';
   const isFenced = error.code === 'FENCED' && !lock.isHeld;
-  const isLost = isFenced || ['lost', 'NOSESSION'].includes(error.code);
+  const isLost = isFenced || ['lost', 'closed', 'NOSESSION'].includes(error.code);
   return isLost ? 'lost' : `${error.code} ${error.detail}`;
 }
 
 for await (const line of createInterface({ input: process.stdin })) {
-  console.log(String(await actions[line]().catch(describe)));
+  console.log(String((await actions[line]().catch(describe)) ?? 'ok'));
 }
 await warlock.close();

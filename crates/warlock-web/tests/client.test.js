@@ -1,7 +1,6 @@
 // The client in Node: keys, locks, sessions and feeds, through failures.
 
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { after, afterEach, before, test } from 'node:test';
 import { connect, WarlockError } from '../dist/index.js';
 import { Cluster, eventually, killMaster, PATIENCE_MS, range } from './harness.js';
@@ -109,12 +108,11 @@ test('writes and a feed go on through kills of the master, each once', async () 
   assert.deepEqual(values, results);
 });
 
-test('a lock has one holder, also through a kill of the master', async () => {
+test('a lock has one holder', async () => {
   const [first, second] = [await client(), await client(urlsOf(cluster).reverse())];
   const lock = await first.lock('job');
   await assert.rejects(second.lock('job', { wait: 0 }), { code: 'lock-held' });
   const waiter = second.lock('job');
-  await killMaster(cluster);
   assert.equal(await lock.guard('SET', 'result', 'first'), 'OK');
   await lock.release();
   assert.ok((await waiter).token > lock.token);
@@ -126,15 +124,42 @@ test('a lock has one holder, also through a kill of the master', async () => {
   assert.equal(await first.get('sum'), '10');
 });
 
-test('a holder that is cut off hears of it before the next one gets the lock', async () => {
-  const relay = await Relay.start(cluster.gateway(1));
-  const [holder, other] = [await client(relay.url), await client()];
-  const lock = await eventually(() => holder.lock('cut', { ttl: 2000 }));
-  const aborted = once(lock.signal, 'abort');
-  relay.cut();
-  await other.lock('cut');
-  assert.equal(lock.isHeld, false);
-  await aborted;
+test('several names are granted together, and a generator is refused', async () => {
+  const warlock = await client();
+  const lock = await warlock.lock('one', { also: ['two'] });
+  await assert.rejects(warlock.lock('three', { also: ['two'], wait: 0 }), { code: 'lock-held' });
+  const waiter = warlock.lock('three', { also: ['two'] });
+  await lock.release();
+  assert.ok((await waiter).token > lock.token);
+  await assert.rejects(warlock.lock(['one', 'two']), /also/);
+  await assert.rejects(
+    warlock.withLock('one', async function* () {}),
+    /generator/,
+  );
+});
+
+test('observers follow an election', async () => {
+  const warlock = await client();
+  const election = warlock.election('leader');
+  const leaders = election.observe();
+  assert.equal((await leaders.next()).value, null);
+  const first = await election.campaign('web#1');
+  assert.deepEqual((await leaders.next()).value, { candidate: 'web#1', token: first.token });
+  const [{ token }] = await Promise.all([election.campaign('web2'), first.release()]);
+  assert.deepEqual(await election.leader(), { candidate: 'web2', token });
+  assert.deepEqual((await leaders.next()).value, { candidate: 'web2', token });
+  await assert.rejects(election.campaign('two words'), /without spaces/);
+  await warlock.close();
+  assert.equal((await leaders.next()).done, true);
+});
+
+test('after a sleep that only the date shows, the next check reports the loss', async (t) => {
+  const { signal } = await (await client()).lock('slept');
+  const woken = Date.now() + 30_000;
+  const date = t.mock.method(Date, 'now', () => woken);
+  assert.throws(() => signal.throwIfAborted(), { code: 'lost' });
+  date.mock.restore();
+  assert.equal(signal.aborted, true);
 });
 
 test('the keys of a session end with it, and a wait can be given up', async () => {

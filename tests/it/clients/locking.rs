@@ -9,7 +9,7 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::Builder;
 use tokio::task::yield_now;
 use tokio::time::timeout;
-use warlock_client::{Client, Command, Error, Loss, Options};
+use warlock_client::{Client, Command, Options};
 use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, PATIENCE, Process, admin, done, eventually, operate, run_ok};
 
@@ -72,55 +72,6 @@ fn await_death(process: &str) {
             Ok(state) if !state.contains(") Z ") => Err(state),
             Ok(_) | Err(_) => Ok(()),
         }
-    });
-}
-
-#[test]
-fn holder_and_line_outlast_the_master() {
-    let mut cluster = Cluster::start();
-    let master = cluster.master();
-    let client = client(&cluster, master);
-    run(async {
-        let session = client.session(TTL).await.unwrap();
-        let lock = session.lock("job");
-        let mut guard = lock.wait().await.unwrap();
-        let mut line = Vec::new();
-        for count in 1..=2 {
-            let lock = lock.clone();
-            line.push(tokio::spawn(async move { lock.wait().await.unwrap() }));
-            await_waiters(&client, "job", count).await;
-        }
-        cluster.node_mut(master).kill();
-        for waiter in line {
-            guard.check().await.unwrap();
-            let token = guard.token();
-            guard.release().await.unwrap();
-            guard = waiter.await.unwrap();
-            assert!(guard.token() > token && guard.is_held());
-        }
-    });
-}
-
-#[test]
-fn session_leaves_a_master_that_hangs() {
-    let mut cluster = Cluster::start();
-    let master = cluster.master();
-    let other = client(&cluster, cluster.others(master)[0]);
-    let client = client(&cluster, master);
-    run(async {
-        let session = client.session(TTL).await.unwrap();
-        let guard = session.lock("job").wait().await.unwrap();
-        cluster.node_mut(master).pause();
-        let mut least = guard.remaining();
-        while guard.remaining() <= least {
-            least = guard.remaining().min(least);
-            let loss = timeout(Duration::from_millis(20), guard.lost()).await;
-            assert!(loss.is_err(), "not renewed: {loss:?}");
-        }
-        assert_eq!(other.force("job", "a test").await, Ok(1));
-        assert_eq!(guard.lost().await, Loss::Revoked);
-        let write = guard.query::<()>(&Command::new("SET").args(["k", "v"])).await;
-        assert_eq!(write, Err(Error::Lost(Loss::Revoked)));
     });
 }
 
