@@ -8,6 +8,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeVar
 
+import pytest
+
 T = TypeVar("T")
 
 WARLOCKD, ETCD = Path(os.environ["WARLOCKD"]), Path(os.environ["ETCD_SERVER"])
@@ -93,10 +95,15 @@ class Warlock:
         wait_for(lambda: self.admin("check"))
 
     def secure(self) -> None:
+        """Closes the cluster as docs/operating/etcd.md does, also to local clients."""
         self.admin("secure init --out admin.credentials")
         self.login = "--credentials=admin.credentials"
         Path("ca.pem").write_text(self.admin("cert ca"))
         wait_for(lambda: self.admin("secure enforce --force"))
+        for node in NEW:
+            for scheme, refusal in [("http", "tls-clients"), ("https", "user name is empty")]:
+                with pytest.raises(AssertionError, match=refusal):
+                    etcdctl(f"{scheme}://{node}", "--cacert=ca.pem get / --prefix")
 
     def kill_master(self) -> int:
         node: int = wait_for(lambda: json.loads(self.admin("status --json"))["master"])

@@ -11,6 +11,7 @@ mod methods;
 mod real;
 mod recipes;
 mod refusals;
+mod renewals;
 mod requests;
 mod watches;
 

@@ -59,6 +59,15 @@ pub(crate) const LOGINS_PER_ADDRESS_MAX: usize = 64;
 /// The life of a bearer token, unless the login asks for another.
 pub const TOKEN_TTL: Duration = Duration::from_secs(3600);
 
+/// The age from which a use extends a token of the etcd API. Most short-lived clients are gone.
+pub(crate) const FIRST_EXTENSION: Duration = Duration::from_secs(1);
+
+/// The time until a use extends it again.
+pub(crate) const EXTENSION_INTERVAL: Duration = Duration::from_secs(300);
+
+/// The same after an extension has failed.
+pub(crate) const EXTENSION_RETRY: Duration = Duration::from_secs(10);
+
 /// The longest life of a bearer token.
 pub const TOKEN_TTL_MAX: Duration = Duration::from_secs(24 * 3600);
 

@@ -23,6 +23,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// theirs.
     fn members(&self) -> (Vec<Member>, bool);
 
+    /// Whether the feature version in force records the address of a lease.
+    fn has_lease_addresses(&self) -> bool;
+
     /// Counts the open watches.
     fn watches(&self) -> &AtomicU64;
 }

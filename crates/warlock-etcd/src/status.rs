@@ -47,9 +47,12 @@ pub(crate) const COMPACTED: Status =
 pub(crate) const DENIED: Status = Code::PermissionDenied.saying("etcdserver: permission denied");
 pub(crate) const UNEXPECTED: Status = Code::Internal.saying("the node's reply is not as expected");
 const NO_USER: Status = Code::InvalidArgument.saying("etcdserver: user name is empty");
-const INVALID_TOKEN: Status = Code::Unauthenticated.saying("etcdserver: invalid auth token");
-const WRONG_PASSWORD: Status =
+pub(crate) const INVALID_TOKEN: Status =
+    Code::Unauthenticated.saying("etcdserver: invalid auth token");
+pub(crate) const WRONG_PASSWORD: Status =
     Code::InvalidArgument.saying("etcdserver: authentication failed, invalid user ID or password");
+pub(crate) const LEASE_EXISTS: Status =
+    Code::FailedPrecondition.saying("etcdserver: lease already exists");
 pub(crate) const NO_SPACE: Status =
     Code::ResourceExhausted.saying("etcdserver: mvcc: database space exceeded");
 
@@ -59,7 +62,7 @@ const OF_STORE: &[Status] = &[
     Code::OutOfRange.saying("etcdserver: mvcc: required revision is a future revision"),
     Code::OutOfRange.saying("etcdserver: too large lease TTL"),
     Code::NotFound.saying("etcdserver: requested lease not found"),
-    Code::FailedPrecondition.saying("etcdserver: lease already exists"),
+    LEASE_EXISTS,
 ];
 
 impl Code {

@@ -48,8 +48,8 @@ pub use commands::script_counts::ScriptCounts;
 pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand, Flag, Group};
 pub use commands::spec::{Property, Renewal, Work, Wrapper, usage};
 pub use commands::table::{
-    COMMANDS, acl_categories, authorize, authorize_name, check, command_reply, help_reply,
-    is_heavy, key_slot, lookup,
+    COMMANDS, acl_categories, authorize, authorize_etcd, authorize_name, check, command_reply,
+    help_reply, is_heavy, key_slot, lookup,
 };
 pub use commands::{Args, parse_database};
 pub use warlock_data::access;
@@ -65,6 +65,7 @@ pub use warlock_data::storage::disk::{DiskOptions, Pressure};
 pub use warlock_data::storage::engine::{Change, Edition, Engine};
 pub use warlock_data::storage::redis::{RedisConnection, RedisFault};
 pub use warlock_data::storage::saved::{RestoreError, SNAPSHOT_VERSION};
+pub use warlock_keyspace::features::etcd::leases::Lessee;
 pub use warlock_keyspace::features::export::{
     ExportOptions, Exported, Loss, Scratch, export, library_as_written,
 };

@@ -69,6 +69,23 @@ impl Etcd {
         Self { address, sender, headers: HeaderMap::new() }
     }
 
+    /// A plain connection from another address of the loopback network.
+    pub(super) fn elsewhere(&self) -> Self {
+        let sender = RUNTIME.block_on(async {
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind(([127, 0, 0, 77], 0).into()).unwrap();
+            handshake(socket.connect(self.address).await.unwrap()).await
+        });
+        Self { sender, ..self.clone() }
+    }
+
+    /// The same connection, with a new token of a user whose password is `secret`.
+    #[track_caller]
+    pub(super) fn log_in(&self, name: &str) -> Self {
+        let response = self.ok("Authenticate", json!({"name": name, "password": "secret"}));
+        self.with("token", response["token"].as_str().unwrap())
+    }
+
     /// The same connection, with a further header in each gRPC call.
     pub(super) fn with(&self, name: &'static str, value: &str) -> Self {
         let mut client = self.clone();

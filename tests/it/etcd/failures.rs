@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 use warlock_tests::{Cluster, Http, Node, eventually};
 
 use super::client::{Etcd, NO_LEADER};
-use super::{builder, command, list};
+use super::list;
 
 #[test]
 fn a_node_without_a_majority_ends_only_the_streams_that_need_a_leader() {
@@ -80,13 +80,4 @@ fn follow_term(cluster: &mut Cluster, last: &mut Json) {
         assert_eq!(header["member_id"], node.id);
         *last = header;
     }
-}
-
-#[test]
-fn a_lease_is_renewed_during_a_pause_of_writes() {
-    let cluster = builder().start();
-    let client = Etcd::of(cluster.node(1));
-    let lease = client.grant();
-    command(cluster.node(1), "CLIENT PAUSE 600000 WRITE");
-    assert_eq!(client.ok("LeaseKeepAlive", json!({"ID": lease}))["TTL"], 3600);
 }

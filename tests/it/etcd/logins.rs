@@ -8,8 +8,8 @@ use warlock_tests::{Http, Secured, eventually};
 use super::builder;
 use super::client::{Etcd, Stream};
 
-const DENIED: &str = "7 etcdserver: permission denied";
-const INVALID_TOKEN: &str = "16 etcdserver: invalid auth token";
+pub(super) const DENIED: &str = "7 etcdserver: permission denied";
+pub(super) const INVALID_TOKEN: &str = "16 etcdserver: invalid auth token";
 
 #[test]
 fn a_login_works_on_every_node_and_only_while_its_rights_last() {
@@ -45,6 +45,10 @@ fn a_login_works_on_every_node_and_only_while_its_rights_last() {
         nodes.iter().try_for_each(|it| it.call("Put", key.clone()).map(drop)).map(|()| nodes)
     });
     patterns_limit_each_request(&nodes[1], certified.grant());
+    let lease = json!({"ID": nodes[0].grant()});
+    assert_eq!(stranger.ok("LeaseKeepAlive", lease.clone())["TTL"], 3600);
+    let refusal = Etcd::of(secured.cluster.node(1)).call("LeaseKeepAlive", lease).unwrap_err();
+    assert!(refusal.contains("tls-clients is required"), "{refusal}");
 
     let [mut own, mut shared] =
         ["app/key", "shared/key"].map(|it| nodes[2].watch(json!({"key": it})));

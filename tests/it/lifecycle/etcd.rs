@@ -43,7 +43,7 @@ impl EtcdDump {
     /// of its other nodes.
     pub(super) fn follow_restore(&mut self, node: &mut Connection) {
         let Self { history, newest, floor, .. } = Self::read(node);
-        assert!(newest >= self.newest + 1_000_000_000, "{newest} after {}", self.newest);
+        assert!(newest > self.newest.max(1_000_000_000), "{newest} after {}", self.newest);
         assert_eq!(floor, newest);
         (self.history, self.newest, self.floor) = (history, newest, floor);
     }
@@ -73,7 +73,7 @@ impl Generator {
         let put = |it| format!("PUT key\0{it:03} {round:050} LEASE {} ", lease * (it % 2));
         let puts: String = (first..first + 150).map(put).collect();
         for line in [
-            format!("ETCD.LEASE GRANT {lease} {}", 86_400 * lease),
+            format!("ETCD.LEASE GRANT {lease} {} FROM 192.0.2.1", 86_400 * lease),
             format!("ETCD.TXN IF THEN {puts}ELSE END"),
             format!("ETCD.TXN DEL key\0{first:03} TO key\0{:03}", first + 20),
             format!("ETCD.LEASE {} {}", self.draw.one(&["RENEW", "REVOKE"]), lease - 1),

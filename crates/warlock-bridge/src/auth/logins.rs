@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::request::Parts;
+use tokio::time::Instant;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::caller::{Caller, invalid_token, peer, pin, verify};
@@ -11,7 +12,7 @@ use super::gateway::Gateway;
 use super::header::{Shown, password, require_privacy};
 use super::passes::Purpose;
 use crate::limits::{TICKET_TTL, TOKEN_TTL};
-use crate::link::{Command, Exclusive, Identity, Login, Peer};
+use crate::link::{Access, Command, Exclusive, Identity, Login, Peer};
 use crate::problem::Problem;
 
 /// Equal for all callers whom the node treats alike.
@@ -70,7 +71,7 @@ impl Gateway {
     ) -> Result<String, Problem> {
         let login = Arc::new(Login { password: Some(password(name, secret)?), ..Login::default() });
         let user = verify(self, peer, &login).await?;
-        self.issue_shared(Purpose::Token, peer, &pin(&login, user), TOKEN_TTL).await
+        self.issue_shared(Purpose::Extensible, peer, &pin(&login, user), TOKEN_TTL).await
     }
 }
 
@@ -103,6 +104,40 @@ impl Caller {
     pub async fn of_token(gateway: &Gateway, peer: &Peer, secret: &[u8]) -> Result<Self, Problem> {
         let token = gateway.find_token(secret, peer).await?.ok_or_else(invalid_token)?;
         Ok(Self::granted(gateway, peer, Arc::clone(&token.login), Some(token)))
+    }
+
+    /// The owner of an etcd lease that was granted to the address of `peer`, with the right to
+    /// renew and no other. There is none if the lease has ended.
+    ///
+    /// # Errors
+    /// `WRONGPASS` if the address has no right to the lease.
+    pub async fn of_lease(
+        gateway: &Gateway,
+        peer: &Peer,
+        id: i64,
+    ) -> Result<Option<Self>, Problem> {
+        let (stranger, id) = (Identity::new(peer, Arc::default()), id.to_string());
+        let option = [&b"LESSEE"[..], id.as_bytes()];
+        let reply = gateway.0.links.ask_about_pass(&stranger, Access::Read, &option).await?;
+        let bearer = reply.as_bytes().ok_or_else(|| Problem::unexpected("HELLO"))?;
+        let login = Arc::new(Login { bearer: Some(bearer.to_vec().into()), ..Login::default() });
+        Ok((!bearer.is_empty()).then(|| Self::granted(gateway, peer, login, None)))
+    }
+
+    /// Notes a use of a token from [`Gateway::issue_token`], which extends it now and then. The
+    /// request does not wait for that.
+    pub fn keep_token_alive(&self, peer: &Peer) {
+        if let Some(token) = self.token.as_ref().filter(|it| it.takes_extension(Instant::now())) {
+            tokio::spawn(self.gateway.clone().extend_token(Arc::clone(token), peer.clone()));
+        }
+    }
+
+    /// The same caller, on connections that carry only renewals.
+    #[must_use]
+    pub fn renewing(&self) -> Self {
+        let mut caller = self.clone();
+        caller.pool = self.pool.varied(|identity| identity.only_renews = true);
+        caller
     }
 
     /// The same caller, whose reads are those of `READONLY ANY`.

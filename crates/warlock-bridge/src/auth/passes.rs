@@ -12,6 +12,7 @@ use warlock_errors::ErrorCode;
 
 use super::gateway::Gateway;
 use super::tokens::{Grant, Key, Tokens};
+use crate::limits::{EXTENSION_INTERVAL, FIRST_EXTENSION, TOKEN_TTL};
 use crate::link::{Access, Identity, Login, Peer, Reply, User};
 use crate::problem::Problem;
 
@@ -19,6 +20,8 @@ use crate::problem::Problem;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     Token,
+    /// A token that lasts while it is used.
+    Extensible,
     Ticket,
 }
 
@@ -53,7 +56,11 @@ impl Gateway {
         ttl: Duration,
     ) -> Result<String, Problem> {
         let ((secret, key), ttl_ms) = (self.table(purpose).draw()?, ttl.as_millis().to_string());
-        let word = if purpose == Purpose::Token { "TOKEN" } else { "TICKET" };
+        let word = match purpose {
+            Purpose::Token => "TOKEN",
+            Purpose::Extensible => "EXTENSIBLE",
+            Purpose::Ticket => "TICKET",
+        };
         let option = [b"ISSUE", &key[..], word.as_bytes(), ttl_ms.as_bytes()];
         let identity = Identity::new(peer, Arc::clone(login));
         self.0.links.ask_about_pass(&identity, Access::Write, &option).await.map(|_| secret)
@@ -69,6 +76,16 @@ impl Gateway {
         match self.0.tokens.find(&key, Instant::now()) {
             Some(token) => Ok(Some(token)),
             None => Ok(self.find_shared(&key, peer).await?.and_then(|(_, token)| token)),
+        }
+    }
+
+    /// Gives a token a new life in the cluster. Its next use fetches that.
+    pub(super) async fn extend_token(self, token: Arc<Grant>, peer: Peer) {
+        let (stranger, ttl_ms) =
+            (Identity::new(&peer, Arc::default()), TOKEN_TTL.as_millis().to_string());
+        let option = [b"EXTEND", &token.key[..], ttl_ms.as_bytes()];
+        if self.0.links.ask_about_pass(&stranger, Access::Write, &option).await.is_ok() {
+            self.0.tokens.end(&token);
         }
     }
 
@@ -97,7 +114,7 @@ impl Gateway {
     }
 
     fn table(&self, purpose: Purpose) -> &Tokens {
-        if purpose == Purpose::Token { &self.0.tokens } else { &self.0.tickets }
+        if purpose == Purpose::Ticket { &self.0.tickets } else { &self.0.tokens }
     }
 
     async fn find_shared(&self, key: &Key, peer: &Peer) -> Result<Option<Granted>, Problem> {
@@ -107,8 +124,9 @@ impl Gateway {
                 Err(problem) if problem.is(ErrorCode::WrongPass) => return Ok(None),
                 reply => reply?,
             };
-        let Some([name, stamp, bearer, lasting, Reply::Bulk(token), Reply::Integer(token_ms)]) =
-            reply.as_array()
+        let Some(
+            [name, stamp, bearer, lasting, Reply::Bulk(token), Reply::Integer(token_ms), term],
+        ) = reply.as_array()
         else {
             return Err(Problem::unexpected("HELLO"));
         };
@@ -121,7 +139,9 @@ impl Gateway {
         let life = (asked, asked + Duration::from_millis(token_ms.unsigned_abs()));
         let token = Key::try_from(&token[..]).ok();
         let token = token.map(|key| self.0.tokens.keep(key, Arc::clone(&login), None, life));
-        Ok(Some((login, token.transpose()?)))
+        let wait = if *term == Reply::Integer(0) { FIRST_EXTENSION } else { EXTENSION_INTERVAL };
+        let due = asked + (life.1 - asked + wait).saturating_sub(TOKEN_TTL);
+        Ok(Some((login, token.transpose()?.inspect(|it| *it.extension_due.lock() = due))))
     }
 
     async fn end_shared(&self, key: &Key, peer: &Peer) -> Result<bool, Problem> {

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use warlock_errors::HttpError;
 
-use crate::limits::{TOKENS_MAX, TOKENS_PER_USER_MAX};
+use crate::limits::{EXTENSION_RETRY, TOKENS_MAX, TOKENS_PER_USER_MAX};
 use crate::link::Login;
 use crate::problem::Problem;
 
@@ -31,6 +31,8 @@ pub(super) struct Grant {
     pub(super) token: Option<Arc<Self>>,
     pub(super) key: Key,
     expires: Instant,
+    /// From when a use extends it, in a protocol that does so.
+    pub(super) extension_due: Mutex<Instant>,
     has_ended: watch::Sender<bool>,
 }
 
@@ -84,8 +86,8 @@ impl Tokens {
         token: Option<Arc<Grant>>,
         (now, expires): (Instant, Instant),
     ) -> Result<Arc<Grant>, Problem> {
-        let grant =
-            Arc::new(Grant { login, token, key, expires, has_ended: watch::Sender::new(false) });
+        let (extension_due, has_ended) = (Mutex::new(expires), watch::Sender::new(false));
+        let grant = Arc::new(Grant { login, token, key, expires, extension_due, has_ended });
         let mut table = self.table.lock();
         if let Some(known) = table.grants.get(&key).filter(|it| it.is_valid(now)) {
             return Ok(Arc::clone(known));
@@ -137,6 +139,16 @@ impl Grant {
     pub(super) fn is_valid(&self, now: Instant) -> bool {
         let is_backed = self.token.as_ref().is_none_or(|token| token.is_valid(now));
         now < self.expires && !*self.has_ended.borrow() && is_backed
+    }
+
+    /// Whether a use at this time is the one that extends it.
+    pub(super) fn takes_extension(&self, now: Instant) -> bool {
+        let mut due = self.extension_due.lock();
+        let is_due = *due <= now;
+        if is_due {
+            *due = now + EXTENSION_RETRY;
+        }
+        is_due
     }
 
     /// Whether the cluster keeps it.

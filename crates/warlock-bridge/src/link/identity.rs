@@ -64,6 +64,8 @@ pub struct Identity {
     pub(super) database: u64,
     /// Its reads do not wait for the master.
     pub(crate) accepts_stale: bool,
+    /// It sends only renewals, which must not wait behind commands that a pause holds.
+    pub(crate) only_renews: bool,
 }
 
 /// What a client has shown. Without anything it is user 0.
@@ -112,6 +114,7 @@ impl Identity {
             login,
             database: 0,
             accepts_stale: false,
+            only_renews: false,
         }
     }
 

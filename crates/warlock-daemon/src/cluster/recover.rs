@@ -233,7 +233,7 @@ impl<'a> Survey<'a> {
     fn write_policy(&mut self, directory: &AnchoredPath) -> io::Result<()> {
         let incarnation = incarnation_of(&self.options.seed);
         let former = bootstrap_policy::load(directory, self.survivor.identity.incarnation())?;
-        let has_etcd = self.survivor.has_etcd_keys();
+        let has_etcd = self.survivor.has_etcd_keys() || self.settings.etcd.listen.is_some();
         let access = self.survivor.access();
         let policy = match former {
             Some(BootstrapPolicy::Found(id, _)) if access.founded != Some(id) => former,

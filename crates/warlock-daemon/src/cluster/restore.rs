@@ -90,7 +90,9 @@ pub(crate) fn restore(
     let data_dir = disk.path().clone();
     // A directory that is in use is refused below, and must keep its own bootstrap policy.
     let is_secured = backup.contents.has_access;
-    let has_policy = is_secured || backup.contents.etcd_keys.is_some();
+    // Clients of the etcd API may have come only after the backup (E8).
+    let has_policy =
+        is_secured || backup.contents.etcd_keys.is_some() || settings.etcd.listen.is_some();
     if has_policy && !data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
         let policy = BootstrapPolicy::Inherit(incarnation.bits());

@@ -24,7 +24,7 @@ use crate::log::entry::User;
 pub use act::{Act, Change};
 pub use apps::FORMER_HOSTS;
 pub use audit::AuditRecord;
-pub use passes::{Basis, Bearer, Pass, PassChange, PassKey};
+pub use passes::{Basis, Bearer, Pass, PassChange, PassKey, Term};
 pub use placement::{Placed, Placement, PlacementChange, Wishes};
 pub use policy::{CertificateField, Policy, Requirement};
 pub use revocations::REVOKED;

@@ -33,6 +33,8 @@ pub enum Basis {
     Password([u8; 32]),
     /// A certificate that names the user in this field.
     Certificate(CertificateField),
+    /// The address that was granted an etcd lease. It allows only renewals, and is never stored.
+    LeaseAddress,
 }
 
 /// A token or a ticket.
@@ -42,6 +44,22 @@ pub struct Pass {
     pub bearer: Bearer,
     /// The date of the log at which it ends, in microseconds.
     pub expires_us: u64,
+    /// It is stored behind the record, unless it is fixed.
+    #[wincode(skip)]
+    pub term: Term,
+}
+
+/// How the end of a pass is set. Passes displace only those with the same term, so that new logins
+/// cannot end a token that is in use. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug)]
+pub enum Term {
+    /// When it is issued.
+    #[default]
+    Fixed = 0,
+    /// It is a token of the etcd API that has not been extended yet.
+    Fresh = 1,
+    /// It is one that has been.
+    Extended = 2,
 }
 
 /// A change of the passes. The order of the variants is part of the log format.
@@ -58,9 +76,42 @@ pub enum PassChange {
     },
     /// Ends a pass. The act replies whether it was there.
     End(PassKey),
+    /// Adds a token of the etcd API.
+    IssueExtensible {
+        /// Its key.
+        key: PassKey,
+        /// Its login, which must still be valid.
+        bearer: Bearer,
+        /// Its life in milliseconds.
+        ttl_ms: u32,
+    },
+    /// Extends a token of the etcd API. The act replies whether it was there.
+    Extend {
+        /// Its key.
+        key: PassKey,
+        /// Its life from now on, in milliseconds.
+        ttl_ms: u32,
+    },
 }
 
 impl Pass {
+    /// Its record.
+    ///
+    /// # Panics
+    /// Never: it has a fixed limit.
+    pub fn encode(&self) -> Vec<u8> {
+        let mut record = wincode::serialize(self).expect("a pass is small");
+        record.extend((self.term != Term::Fixed).then_some(self.term as u8));
+        record
+    }
+
+    /// The pass with this record.
+    pub fn decode(mut record: &[u8]) -> Option<Self> {
+        let pass: Self = wincode::deserialize_from(&mut record).ok()?;
+        let term = [Term::Fresh, Term::Extended].into_iter().find(|it| record == [*it as u8]);
+        Some(Self { term: term.unwrap_or_default(), ..pass })
+    }
+
     pub fn is_token(&self, key: &PassKey) -> bool {
         self.bearer.token.as_ref() == Some(key)
     }
@@ -78,6 +129,7 @@ impl Bearer {
                         account.has_no_password() || account.has_password(&hash)
                     }
                     Basis::Certificate(field) => access.policy.certificate_user == field,
+                    Basis::LeaseAddress => true,
                 }
         })
     }

@@ -504,6 +504,13 @@ pub const PASSES_PER_USER: usize = 1024;
 /// Bearer tokens and tickets of all users. More are refused.
 pub const PASSES_MAX: usize = 65_536;
 
+/// Fresh tokens of the etcd API of one user, and again extended ones. One more ends the one that
+/// expires first.
+pub const ETCD_TOKENS_PER_USER: usize = 16_384;
+
+/// Those of all users. One more ends a token of the user who has the most.
+pub const ETCD_TOKENS_MAX: usize = 65_536;
+
 /// Records that the audit trail keeps.
 pub const AUDIT_RECORDS: u64 = 10_000;
 
@@ -547,11 +554,18 @@ pub const ETCD_NESTING_MAX: usize = 16;
 /// Keys of one etcd lease, and keys that one request deletes.
 pub const ETCD_KEYS_AT_ONCE: u64 = 100_000;
 
-/// Leased keys from which the end of a session may take long.
+/// Leased keys from which the end of a session may take long, and leases from which their restart
+/// may.
 pub const ETCD_LEASED_MANY: u64 = 1000;
 
 /// The shortest time to live of an etcd lease, in seconds.
 pub const ETCD_TTL_S_MIN: i64 = 2;
+
+/// Microseconds without a batch that count as an outage, if a new master ends them.
+pub const ETCD_OUTAGE_US: u64 = 1_000_000;
+
+/// Bytes of the address that an etcd lease records.
+pub const ETCD_ADDRESS_LENGTH: usize = 64;
 
 /// Revisions stay below this, because Lua clients round longer numbers (E1).
 pub const ETCD_REVISION_MAX: i64 = 100_000_000_000_000;

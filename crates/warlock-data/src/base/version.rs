@@ -176,6 +176,16 @@ features! {
     /// Locks have a reserve under every policy, renewals need no room, shared tables have headroom,
     /// and prefixes have quotas. `PUBLISH` is charged only for the patterns that it tries.
     Tenants since 4,
+    /// The tokens of the etcd API have limits of their own, and their use extends them.
+    EtcdTokens since 4,
+    /// `-@read` and `-@write` take away the rights to etcd keys that only `+@all` has given.
+    EtcdCategories since 4,
+    /// An etcd lease records the address that was granted it.
+    EtcdLeaseAddresses since 4,
+    /// Each etcd lease has its whole time to live again after an outage.
+    EtcdLeaseRestarts since 4,
+    /// A restore derives the etcd revision from the date. Before, it adds to that of the state.
+    EtcdDatedRevisions since 4,
     /// Ending or extending the lock request of another user needs the right to all its names.
     /// Before, the name in the command suffices.
     WholeClaimRights since 4,

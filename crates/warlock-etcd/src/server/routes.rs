@@ -15,7 +15,9 @@ use super::condition::Conditions;
 use super::input::Input;
 use super::output::{Output, counted, page, refusal};
 use super::wire::Wire;
-use crate::services::{Call, Client, Messages, auth, cluster, election, kv, lease, lock, watch};
+use crate::services::{
+    Call, Client, Messages, auth, cluster, election, kv, lease, lock, renewal, watch,
+};
 use crate::status::{Code, Result, Status, TIMED_OUT};
 
 /// A call, and how it is answered.
@@ -72,7 +74,7 @@ const ROUTES: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.KV/Compact", &["kv/compaction"], unary!(kv::compact)),
     ("/etcdserverpb.Watch/Watch", &["watch"], streaming!(watch::watch)),
     ("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], unary!(lease::grant)),
-    ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(lease::keep_alive)),
+    ("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"], streaming!(renewal::keep_alive)),
     ("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"],
         unary!(lease::revoke)),
     ("/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"],

@@ -1,6 +1,5 @@
 //! The Lease service.
 
-use futures_util::{StreamExt, TryStreamExt};
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::{Command, Reply};
 use warlock_etcd_messages::{
@@ -8,13 +7,24 @@ use warlock_etcd_messages::{
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 
-use super::{Call, Messages};
+use super::Call;
 use crate::commands::{Words, list, numbers};
-use crate::limits::RENEWALS_MAX;
-use crate::status::Result;
+use crate::status::{Code, LEASE_EXISTS, Result};
 
 pub(crate) async fn grant(call: &Call, request: LeaseGrantRequest) -> Result<LeaseResponse> {
-    change(call, &*call.caller().await?, command("GRANT", request.id).integer(request.ttl)).await
+    let caller = call.caller().await?;
+    loop {
+        let id = if request.id == 0 { draw_id()? } else { request.id };
+        let mut command = command("GRANT", id).integer(request.ttl);
+        if !caller.is_anonymous() && call.cluster().has_lease_addresses() {
+            let address = call.client.peer.address.ip().to_canonical();
+            command = command.arg("FROM").arg(address.to_string());
+        }
+        match change(call, &caller, command).await {
+            Err(status) if status == LEASE_EXISTS && request.id == 0 => {}
+            result => return result,
+        }
+    }
 }
 
 pub(crate) async fn revoke(call: &Call, request: LeaseId) -> Result<HeaderResponse> {
@@ -22,17 +32,8 @@ pub(crate) async fn revoke(call: &Call, request: LeaseId) -> Result<HeaderRespon
     Ok(HeaderResponse { header: response.header })
 }
 
-/// A client renews all its leases on one stream, so the renewals must not wait for each other.
-pub(crate) async fn keep_alive(
-    call: &Call,
-    requests: Messages<LeaseId>,
-) -> Result<Messages<LeaseResponse>> {
-    let (caller, call) = (call.caller().await?.beyond_token(), call.clone());
-    let renewals = requests.map_ok(move |LeaseId { id }| {
-        let (call, caller) = (call.clone(), caller.clone());
-        async move { change(&call, &caller, command("RENEW", id)).await }
-    });
-    Ok(renewals.try_buffered(RENEWALS_MAX).boxed())
+pub(super) async fn renew(call: &Call, caller: &Caller, id: i64) -> Result<LeaseResponse> {
+    change(call, caller, command("RENEW", id)).await
 }
 
 pub(crate) async fn time_to_live(
@@ -67,6 +68,13 @@ pub(super) async fn lasts(caller: &Caller, id: i64) -> Result<bool> {
 async fn change(call: &Call, caller: &Caller, command: Command) -> Result<LeaseResponse> {
     let (_, [id, ttl, revision]) = numbers(caller.write(command).await?)?;
     Ok(LeaseResponse { header: call.header(revision), id, ttl })
+}
+
+/// An id that other clients at the same address cannot guess, and that a double holds exactly.
+fn draw_id() -> Result<i64> {
+    let failure = |error| Code::Unavailable.because(format!("there are no random bytes: {error}"));
+    let bits = getrandom::u64().map_err(failure)? >> (u64::BITS - f64::MANTISSA_DIGITS);
+    Ok(bits.max(1).cast_signed())
 }
 
 fn command(verb: &str, id: i64) -> Command {

@@ -7,6 +7,7 @@ pub(crate) mod kv;
 pub(crate) mod lease;
 pub(crate) mod lock;
 mod queue;
+pub(crate) mod renewal;
 pub(crate) mod watch;
 
 use std::borrow::Cow;
@@ -56,7 +57,9 @@ impl Call {
             return Ok(Cow::Borrowed(caller));
         };
         let token = token.strip_prefix(b"Bearer ").unwrap_or(token);
-        Ok(Cow::Owned(Box::pin(Caller::of_token(&api.gateway, peer, token)).await?))
+        let caller = Box::pin(Caller::of_token(&api.gateway, peer, token)).await?;
+        caller.keep_token_alive(peer);
+        Ok(Cow::Owned(caller))
     }
 
     async fn watcher(&self, caller: &Caller) -> Result<Watcher> {

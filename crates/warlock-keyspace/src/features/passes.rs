@@ -1,6 +1,6 @@
 //! Keeps the passes in a hidden database, each in a record of its own.
 
-use warlock_data::access::{Bearer, Pass, PassKey};
+use warlock_data::access::{Bearer, Pass, PassKey, Term};
 use warlock_data::base::limits::{PARTS, PASSES_MAX};
 
 use super::settings::{get, put};
@@ -22,10 +22,10 @@ pub fn issue(
     key: PassKey,
     bearer: Bearer,
     ttl_ms: u32,
+    term: Term,
 ) -> Result<(), &'static str> {
     let date_us = keyspace.state.clock.date_us();
-    let pass = Pass { bearer, expires_us: date_us + u64::from(ttl_ms) * 1000 };
-    let record = wincode::serialize(&pass).map_err(|_| "ERR the login cannot be stored")?;
+    let pass = Pass { bearer, expires_us: date_us + u64::from(ttl_ms) * 1000, term };
     let passes = keyspace.shared.security.passes.read();
     let has_token = pass.is_token(&key) || bearer.token.is_none_or(|it| passes.get(&it).is_some());
     if !has_token || !bearer.is_backed_by(&keyspace.state.access) {
@@ -33,14 +33,22 @@ pub fn issue(
     }
     let mut ending = Vec::from_iter(passes.expired(date_us).take(REMOVED_AT_ONCE));
     ending.extend(passes.displaced_by(&key, &pass));
-    if ending.is_empty() && passes.len() >= PASSES_MAX {
+    ending.retain(|it| term != Term::Extended || *it != key);
+    let is_fixed = |key| passes.get(key).is_some_and(|it| it.term == Term::Fixed);
+    if term == Term::Fixed && passes.fixed() >= PASSES_MAX && !ending.iter().any(is_fixed) {
         return Err("ERR the cluster has no room for another token or ticket");
     }
     drop(passes);
     ending.iter().for_each(|key| _ = end(keyspace, key));
-    put(keyspace, &name(&key), &record);
+    put(keyspace, &name(&key), &pass.encode());
     keyspace.shared.security.passes.write().insert(key, pass);
     Ok(())
+}
+
+/// Has a token last for so long from now. Returns whether it was there.
+pub fn extend(keyspace: &mut Keyspace, key: PassKey, ttl_ms: u32) -> bool {
+    let old = keyspace.shared.security.passes.read().get(&key);
+    old.is_some_and(|old| issue(keyspace, key, old.bearer, ttl_ms, Term::Extended).is_ok())
 }
 
 /// Removes a pass, and returns it.
@@ -68,7 +76,7 @@ pub fn load(keyspace: &Keyspace) {
     };
     let mut passes = Passes::default();
     for key in keys {
-        if let Ok(pass) = wincode::deserialize_exact(&get(keyspace, &name(&key))) {
+        if let Some(pass) = Pass::decode(&get(keyspace, &name(&key))) {
             passes.insert(key, pass);
         }
     }

@@ -30,13 +30,15 @@ pub struct Settings {
     pub lease_ms: Option<u64>,
     /// `None` stands for the default.
     pub(crate) etcd_history: Option<u64>,
+    /// Whether an etcd lease cannot be renewed by its address alone.
+    pub(crate) etcd_renewal_needs_login: bool,
     /// `None` stands for the default.
     pub budget: Option<u64>,
 }
 
 impl Settings {
     /// Their names, which are those of Redis where it has the setting.
-    pub const NAMES: [&str; 12] = [
+    pub const NAMES: [&str; 13] = [
         NOTIFIED,
         EVICTION,
         MEMORY_MAX,
@@ -48,6 +50,7 @@ impl Settings {
         Self::REMEMBERED,
         Self::LEASE,
         ETCD_HISTORY,
+        ETCD_RENEWAL,
         BUDGET,
     ];
 
@@ -72,6 +75,7 @@ impl Settings {
             MODULE_COMMANDS => self.module_commands.to_string(),
             Self::REMEMBERED => self.remembered.to_string(),
             ETCD_HISTORY => self.etcd_history_bytes().to_string(),
+            ETCD_RENEWAL => if self.renews_by_address() { "yes" } else { "no" }.to_owned(),
             BUDGET => self.batch_budget().to_string(),
             MEMORY_MAX => self.memory_max.unwrap_or(0).to_string(),
             Self::LEASE => self.lease_ms.unwrap_or(0).to_string(),
@@ -100,6 +104,7 @@ impl Settings {
             MODULE_COMMANDS => self.module_commands = ModuleCommands::parse(value)?,
             Self::REMEMBERED => self.remembered = self.remembered.with(value)?,
             ETCD_HISTORY => self.etcd_history = parse_etcd_history(value)?,
+            ETCD_RENEWAL => self.etcd_renewal_needs_login = !parse_switch(value)?,
             BUDGET => self.budget = parse_budget(value)?,
             MEMORY_MAX => self.memory_max = parse_memory_max(value)?,
             LOCK_BYTES => self.lock_bytes = parse_lock_bytes(value)?,
@@ -119,6 +124,11 @@ impl Settings {
     #[must_use]
     pub const fn lease_ms(&self) -> Option<u64> {
         self.lease_ms
+    }
+
+    /// Whether the address that was granted an etcd lease may renew it without a login.
+    pub const fn renews_by_address(&self) -> bool {
+        !self.etcd_renewal_needs_login
     }
 
     pub(crate) fn etcd_history_bytes(&self) -> u64 {
@@ -209,6 +219,14 @@ fn parse_memory_max(text: &[u8]) -> Result<Option<u64>, &'static str> {
         1..MIB => Err("a limit below 1mb leaves no room for data: add the unit, as in 512mb"),
         bytes @ MIB..=MEMORY_MAX_MOST => Ok(Some(bytes)),
         _ => Err("argument must be at most 64tb"),
+    }
+}
+
+fn parse_switch(text: &[u8]) -> Result<bool, &'static str> {
+    match &text.to_ascii_lowercase()[..] {
+        b"yes" | b"on" | b"true" => Ok(true),
+        b"no" | b"off" | b"false" => Ok(false),
+        _ => Err("argument must be 'yes' or 'no'"),
     }
 }
 
@@ -406,6 +424,7 @@ pub const MODULE_COMMANDS: &str = "module-commands";
 
 pub(crate) const BUDGET: &str = "batch-budget";
 pub(crate) const ETCD_HISTORY: &str = "etcd-history-bytes";
+const ETCD_RENEWAL: &str = "etcd-renew-by-address";
 const UNLIMITED: &str = "unlimited";
 const MIB: u64 = 1 << 20;
 const MEMORY_MAX_MOST: u64 = 64 << 40;

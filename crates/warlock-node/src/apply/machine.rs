@@ -175,6 +175,7 @@ impl Machine {
         if batch.as_bytes().len() >= bytes
             || applier.is_crowded()
             || applier.may_end_large_lease(time_us)
+            || applier.may_restart_many_leases(time_us)
         {
             return true;
         }

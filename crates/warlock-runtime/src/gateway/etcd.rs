@@ -14,6 +14,7 @@ use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
 use warlock_node::status::{Role, State};
 use warlock_settings::Settings;
+use warlock_store::Feature;
 
 use super::port::{ApiThread, adopt, connect};
 use super::{Share, host_of};
@@ -134,6 +135,10 @@ impl Cluster for Host {
             is_learner: node.role == Role::Observer,
         });
         (members.collect(), is_complete)
+    }
+
+    fn has_lease_addresses(&self) -> bool {
+        self.shared.store.has(Feature::EtcdLeaseAddresses)
     }
 
     fn watches(&self) -> &AtomicU64 {

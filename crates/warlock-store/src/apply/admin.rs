@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use warlock_data::access::{
-    ACCESS, Access, Account, Act, CertificateField, Change, PassChange, PlacementChange,
+    ACCESS, Access, Account, Act, CertificateField, Change, PassChange, PlacementChange, Term,
     TokenChange,
 };
 use warlock_data::base::version::Feature;
@@ -120,7 +120,18 @@ fn try_apply(
 fn change_pass(keyspace: &mut Keyspace, change: PassChange) -> Result<Option<i64>, String> {
     match change {
         PassChange::Issue { key, bearer, ttl_ms } => {
-            Ok(passes::issue(keyspace, key, bearer, ttl_ms).map(|()| None)?)
+            Ok(passes::issue(keyspace, key, bearer, ttl_ms, Term::Fixed).map(|()| None)?)
+        }
+        PassChange::IssueExtensible { .. } | PassChange::Extend { .. }
+            if !keyspace.shared.has(Feature::EtcdTokens) =>
+        {
+            Err(DAMAGED.to_owned())
+        }
+        PassChange::IssueExtensible { key, bearer, ttl_ms } => {
+            Ok(passes::issue(keyspace, key, bearer, ttl_ms, Term::Fresh).map(|()| None)?)
+        }
+        PassChange::Extend { key, ttl_ms } => {
+            Ok(Some(passes::extend(keyspace, key, ttl_ms).into()))
         }
         PassChange::End(key) => {
             let ended = passes::end(keyspace, &key);

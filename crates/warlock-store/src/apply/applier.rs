@@ -179,6 +179,11 @@ impl Applier {
         self.keyspace.state.lock_tally.changes.clear();
         self.keyspace.state.locking.work = 0;
         let delay = self.take_delay();
+        if delay.has_new_master
+            && etcd::resume_leases(&mut self.keyspace, &self.locks, last.log_time_us)
+        {
+            self.locks = LockSummary::of(&self.keyspace);
+        }
         if locks::weigh_delay(&mut self.keyspace, &self.locks, last.log_time_us, delay) {
             self.locks = LockSummary::of(&self.keyspace);
         }

@@ -12,6 +12,8 @@ use warlock_data::log::transaction::Transaction;
 use warlock_data::storage::redis::exchange::Exchange;
 use warlock_data::storage::uses::Ranking;
 use warlock_data::value::item::Item;
+use warlock_keyspace::features::etcd::Space;
+use warlock_keyspace::features::etcd::leases::Lessee;
 use warlock_keyspace::keyspace::clients::ClientCounts;
 use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 use warlock_keyspace::keyspace::pending::Outlook;
@@ -604,6 +606,18 @@ impl Reader {
     #[must_use]
     pub fn lock_counts(&self) -> LockCounts {
         self.shared.lock_counts()
+    }
+
+    /// For whom a client at `address` may renew an etcd lease, unless that cannot be read now.
+    #[must_use]
+    pub fn etcd_lessee(&self, id: i64, address: &[u8]) -> Option<Lessee> {
+        let is_on = self.shared.settings.read().renews_by_address();
+        if !is_on || !self.has(Feature::EtcdLeaseAddresses) {
+            return Some(Lessee::Other);
+        }
+        let is_seeded = self.shared.hasher().is_seeded();
+        let mut scope = is_seeded.then(|| Scope::of_reader(&self.shared, 0, 0, None))?;
+        Some(Space::of(&mut scope).ok()?.lessee(id, address))
     }
 
     /// The size of the key space of the etcd API, as of the last batch.

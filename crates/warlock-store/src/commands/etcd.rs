@@ -2,6 +2,7 @@
 
 use warlock_data::access::{Account, Rights};
 use warlock_data::base::error::Outcome;
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_keyspace::features::etcd::request::Operation;
 use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, transaction};
@@ -50,7 +51,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .heavy_if(|request| has_verb(request, "REVOKE"))
         .visits(nothing)
         .docs(SINCE, PER_KEY, "Begin, renew or end a lease of etcd keys")
-        .usage("<GRANT lease seconds | RENEW lease | REVOKE lease>"),
+        .usage("<GRANT lease seconds [FROM address] | RENEW lease | REVOKE lease>"),
     read("etcd.lease_ro", -2, describe_leases, ALONE, "etcd")
         .docs(SINCE, "O(N) for N leases or keys", "List the leases of etcd keys, or describe one")
         .usage("<LIST | TTL lease [KEYS]>"),
@@ -67,6 +68,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 ];
 
 fn txn(step: &mut Step<'_, '_, '_>) -> Outcome {
+    judge_categories(step)?;
     let operation = etcd_syntax::operation(step.request)?;
     if step.is_read && operation.any(|it| !matches!(it, Operation::Get(_))) {
         return refuse("ERR ETCD.TXN_RO changes nothing: use ETCD.TXN");
@@ -75,6 +77,7 @@ fn txn(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn changes(step: &mut Step<'_, '_, '_>) -> Outcome {
+    judge_categories(step)?;
     let (query, space) = (etcd_syntax::changes(step.request)?, Space::of(step.scope)?);
     step.scope.release()?;
     let (visibility, users) = (visibility(step), step.scope.asker().0.version);
@@ -83,6 +86,7 @@ fn changes(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn compact(step: &mut Step<'_, '_, '_>) -> Outcome {
+    judge_categories(step)?;
     let floor = step.integer(1)?;
     let revision = etcd::compact(step.scope, floor)?;
     step.reply_integer(revision)
@@ -90,10 +94,16 @@ fn compact(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// Replies the id, the seconds to live and the revision.
 fn lease(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
+    judge_categories(step)?;
+    let has_addresses = step.scope.shared.has(Feature::EtcdLeaseAddresses);
     let (mut args, id) = (step.args(1), step.integer(2)?);
     let [id, ttl] = match step.request.len() {
         4 if args.takes("GRANT") => {
-            step.integer(3).and_then(|it| leases::grant(step.scope, id, it))?
+            step.integer(3).and_then(|it| leases::grant(step.scope, id, it, b""))?
+        }
+        6 if has_addresses && args.takes("GRANT") && step.args(4).takes("FROM") => {
+            let (ttl, address) = (step.integer(3)?, step.arg(5));
+            leases::grant(step.scope, id, ttl, address)?
         }
         3 if args.takes("RENEW") => {
             let space = Space::of(step.scope)?;
@@ -118,6 +128,7 @@ fn may_force(step: &Step<'_, '_, '_>, host: &dyn Host) -> bool {
 }
 
 fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {
+    judge_categories(step)?;
     let (mut args, space) = (step.args(1), Space::of(step.scope)?);
     if args.takes("TTL") {
         let (id, has_keys) = (args.next_integer()?, args.takes("KEYS"));
@@ -170,6 +181,7 @@ fn login(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 fn import_step(step: &mut Step<'_, '_, '_>) -> Outcome {
+    judge_categories(step)?;
     let (mut verb, run, mut args) = (step.args(1), step.integer(2)?, step.args(3));
     match args.len() {
         1 if verb.takes("BEGIN") => {
@@ -203,7 +215,18 @@ fn versions(mut args: Args<'_>) -> Outcome<Vec<Version<'_>>> {
     Ok(versions)
 }
 
+/// The verdict depends on the feature version, which the general check of rights does not know.
+fn judge_categories(step: &Step<'_, '_, '_>) -> Outcome {
+    if step.scope.shared.has(Feature::EtcdCategories) {
+        CommandSpec::judge_etcd(step.scope.asker(), step.request)?;
+    }
+    Ok(())
+}
+
 /// The keys that the selectors show which allow the command.
 fn visibility(step: &Step<'_, '_, '_>) -> KeyVisibility {
+    if step.scope.shared.has(Feature::EtcdCategories) {
+        return CommandSpec::visible_etcd_keys(step.scope.asker(), step.request);
+    }
     CommandSpec::visible_values(step.scope.asker(), step.scope.db, step.request)
 }

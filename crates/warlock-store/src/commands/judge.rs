@@ -12,7 +12,7 @@ use warlock_resp::{Request, RequestSpans, mutant};
 
 use super::executor::{CommandSet, Executor};
 use super::spec::{CommandSpec, Property};
-use super::table::{authorize, is_allowed_by, lookup};
+use super::table::{authorize, authorize_etcd, is_allowed_by, keeps_etcd, lookup};
 
 impl CommandSet {
     /// Checks a request of valid length in database `db`, and the command that it guards.
@@ -120,6 +120,27 @@ impl CommandSpec {
         name: &[u8],
     ) -> bool {
         judge_words(access, (user, 0), &[command.as_bytes(), name]).is_ok()
+    }
+
+    /// Checks what `-@read` and `-@write` mean for a command on etcd keys.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub(super) fn judge_etcd((access, user): Asker, request: Request<'_>) -> Result<(), String> {
+        let restricted = access.users.acting(user).ok().filter(|it| !it.is_unrestricted());
+        let Some(account) = restricted else { return Ok(()) };
+        let verdict = lookup(request.name()).map(|spec| authorize_etcd(account, spec, request));
+        verdict.unwrap_or(Ok(())).map_err(|denial| denial.reply(account.name()))
+    }
+
+    /// Like [`Self::visible_values`], without the selectors that these categories rule out.
+    pub(super) fn visible_etcd_keys(asker: Asker, request: Request<'_>) -> KeyVisibility {
+        let spec = lookup(request.name());
+        KeyVisibility::of(asker, |it| {
+            spec.is_some_and(|spec| {
+                is_allowed_by(it, spec, request, 0) && keeps_etcd(it, spec, request)
+            })
+        })
     }
 
     /// The keys whose values `request` may list. A selector that allows only other commands on a

@@ -109,7 +109,7 @@ static EARLIER: &[Differences] = &[
         version: 3,
         missing_commands: &[],
         missing_directives: &["RESUME"],
-        missing_settings: &["batch-budget"],
+        missing_settings: &["batch-budget", "etcd-renew-by-address"],
         functions: &[],
         lengths: &[],
         summaries: &[],

@@ -20,7 +20,7 @@ impl Rights {
         Self(self.0 | other.0)
     }
 
-    pub(super) const fn include(self, other: Self) -> bool {
+    pub const fn include(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
 }

@@ -66,6 +66,11 @@ impl Selector {
         last.map_or(self.allows_other_commands, |rule| rule.is_allowed)
     }
 
+    /// Whether a rule other than `+@all` or `-@all` decides on a command.
+    pub fn names_command(&self, is_named: impl Fn(&str) -> bool) -> bool {
+        self.commands.iter().any(|rule| is_named(&rule.name))
+    }
+
     /// What [`Self::allows_command`] says for each command of the table. It is derived once.
     #[inline]
     pub fn verdicts(&self, derive: impl FnOnce() -> Vec<bool>) -> &[bool] {

@@ -8,6 +8,7 @@ use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::{
     ETCD_GRACE_US, ETCD_HISTORY_LEAST, ETCD_HISTORY_SHARE, ETCD_REVISION_MAX,
 };
+use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
 use super::space::{COMPACTED, Change, FUTURE, Space};
@@ -19,6 +20,12 @@ use crate::keyspace::state::State;
 /// What a restore adds to the revision, and what it adds for each second of the state's age.
 const RESTORE_STEP: u64 = 1_000_000_000;
 const RESTORE_STEP_PER_SECOND: u64 = 100_000;
+
+/// The date that stands for revision 0, in microseconds: 1 January 2025.
+const FIRST_DATE_US: u64 = 1_735_689_600_000_000;
+
+/// The revision of a date in 2053. A later one would leave too few for the cluster.
+const DATED_MAX: i64 = ETCD_REVISION_MAX / 10 * 9;
 
 /// The next thing to do.
 #[derive(Clone, Copy, Debug)]
@@ -44,12 +51,20 @@ pub fn compact(scope: &mut Scope<'_>, revision: i64) -> Outcome<i64> {
 }
 
 /// Passes every revision that the cluster may have reached after this state, and compacts (E8).
+///
+/// A backup knows nothing of the restores since it was taken. All that they share is the date, so
+/// the revision follows from that. Only if the date is of no use does it follow from the state.
 pub fn note_restore(scope: &mut Scope<'_>) {
+    let since_us = scope.moment.log.date_us().saturating_sub(FIRST_DATE_US);
+    let dated = (since_us / (1_000_000 / RESTORE_STEP_PER_SECOND)).cast_signed();
+    let is_dated = scope.shared.has(Feature::EtcdDatedRevisions) && dated < DATED_MAX;
     Space::edit(scope, |Space { head, now_us, .. }| {
         let age = now_us.saturating_sub(head.changed_us.unwrap_or(*now_us)) / 1_000_000;
         // A wrong clock must not use up the revisions.
         let room = (ETCD_REVISION_MAX - head.revision).max(0).cast_unsigned() / 2;
-        head.revision += (RESTORE_STEP + (age * RESTORE_STEP_PER_SECOND).min(room)).cast_signed();
+        let step = (RESTORE_STEP + (age * RESTORE_STEP_PER_SECOND).min(room)).cast_signed();
+        head.revision =
+            if is_dated && dated > head.revision { dated } else { head.revision + step };
         (head.floor, head.kept, head.stripped) = (head.revision, head.revision, head.revision);
         (head.changed_us, head.grace) = (Some(*now_us), None);
     });

@@ -58,7 +58,7 @@ pub fn add_keys(scope: &mut Scope<'_>, run: i64, versions: &[Version<'_>]) -> Ou
 /// Adds a lease that has no owner, because the source does not say who renews it.
 pub fn add_lease(scope: &mut Scope<'_>, run: i64, id: i64, ttl: i64) -> Outcome {
     if running(scope, run)?.session_of(id).is_none() && id != 0 {
-        leases::open(scope, (id, ttl), User::ANONYMOUS)?;
+        leases::open(scope, (id, ttl), User::ANONYMOUS, b"")?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use warlock_data::access::Account;
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
-    DISSOLVED_AT_ONCE, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
+    DISSOLVED_AT_ONCE, ETCD_ADDRESS_LENGTH, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
 };
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
@@ -22,20 +22,35 @@ const NAME: &str = "etcd lease ";
 /// The longest time to live that etcd accepts, in seconds.
 const ASKED_TTL_MAX: i64 = 9_000_000_000;
 
+/// What a lease is to a client that is known only by its address.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lessee {
+    /// There is no such lease.
+    Nobody,
+    /// This user was granted it at that address.
+    User(User),
+    /// The address has no right to it.
+    Other,
+}
+
 /// Begins a lease with this id, or with a new one for 0. Returns its id and its seconds to live.
-pub fn grant(scope: &mut Scope<'_>, id: i64, ttl: i64) -> Outcome<[i64; 2]> {
+/// The `address` of its client is empty if it is unknown.
+pub fn grant(scope: &mut Scope<'_>, id: i64, ttl: i64, address: &[u8]) -> Outcome<[i64; 2]> {
     if ttl > ASKED_TTL_MAX {
         return Err("ERR etcdserver: too large lease TTL".into());
+    } else if address.len() > ETCD_ADDRESS_LENGTH {
+        return Err(format!("ERR an address has at most {ETCD_ADDRESS_LENGTH} bytes").into());
     } else if Space::of(scope)?.session_of(id).is_some() {
         return Err("ERR etcdserver: lease already exists".into());
     }
-    open(scope, (id, ttl), scope.state().user)
+    open(scope, (id, ttl), scope.state().user, address)
 }
 
 pub(super) fn open(
     scope: &mut Scope<'_>,
     (mut id, ttl): (i64, i64),
     user: User,
+    address: &[u8],
 ) -> Outcome<[i64; 2]> {
     let ttl = ttl.clamp(ETCD_TTL_S_MIN, (LOCK_TTL_MS_MAX / 1000).cast_signed());
     let number = Locks::with(scope, |locks| locks.open(b"", ttl.cast_unsigned() * 1000, user))?;
@@ -45,7 +60,11 @@ pub(super) fn open(
         while space.session_of(id).is_some() {
             id += 1;
         }
-        space.leases.add([id.to_be_bytes(), number.to_be_bytes()].as_flattened());
+        let mut element = [id.to_be_bytes(), number.to_be_bytes()].concat();
+        if user != User::ANONYMOUS && !address.is_empty() {
+            element.extend((user.0 as u64).to_be_bytes().iter().chain(address));
+        }
+        space.leases.add(&element);
     });
     Locks::with(scope, |locks| {
         let session = locks.session_record(number)?.ok_or(NOT_FOUND)?;
@@ -59,6 +78,18 @@ pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
     let Some((number, session)) = owned(scope, space, id)? else { return Ok(0) };
     let ttl = (session.ttl_ms / 1000).cast_signed();
     Locks::with(scope, |locks| locks.renew(number, session)).map(|()| ttl)
+}
+
+/// Gives its whole time to live to each lease that was not over at this log time.
+pub(super) fn restart(scope: &mut Scope<'_>, over_ms: u64) -> Outcome {
+    let space = Space::stored(scope)?.unwrap_or_default();
+    Locks::with(scope, |locks| {
+        for number in space.lease_ids().filter_map(|id| space.session_of(id)) {
+            let session = locks.session_record(number)?.filter(|it| it.deadline_ms > over_ms);
+            session.map_or(Ok(()), |session| locks.renew(number, session))?;
+        }
+        Ok(())
+    })
 }
 
 /// Ends a lease. With `may_force`, it may be that of another user.
@@ -125,8 +156,19 @@ fn owned(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<(u64, 
 
 impl Space {
     pub(super) fn session_of(&self, id: i64) -> Option<u64> {
-        let number = self.leases.find(&id.to_be_bytes())?.strip_prefix(&id.to_be_bytes())?;
-        number.try_into().ok().map(u64::from_be_bytes)
+        self.lease(id)?.first_chunk().copied().map(u64::from_be_bytes)
+    }
+
+    pub fn lessee(&self, id: i64, address: &[u8]) -> Lessee {
+        let Some(lease) = self.lease(id) else { return Lessee::Nobody };
+        let grant = lease[size_of::<u64>()..].split_first_chunk().filter(|(_, at)| *at == address);
+        let user = grant.and_then(|(user, _)| u64::from_be_bytes(*user).try_into().ok());
+        user.map_or(Lessee::Other, |number| Lessee::User(User(number)))
+    }
+
+    /// What follows the id in the element of a lease.
+    fn lease(&self, id: i64) -> Option<&[u8]> {
+        self.leases.find(&id.to_be_bytes())?.strip_prefix(&id.to_be_bytes())
     }
 
     pub fn lease_ids(&self) -> impl Iterator<Item = i64> {

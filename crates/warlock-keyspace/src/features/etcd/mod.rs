@@ -19,13 +19,27 @@ pub use self::changes::{ChangesQuery, reply_changes};
 pub use self::compaction::{compact, note_restore};
 pub use self::space::Space;
 pub use self::version::Version;
-use warlock_data::base::limits::{ETCD_COMPACTED_PER_BATCH, PARTS};
+use warlock_data::base::limits::{ETCD_COMPACTED_PER_BATCH, ETCD_OUTAGE_US, PARTS};
+use warlock_data::base::version::Feature;
 
+use crate::features::locks::LockSummary;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::topics::Topic;
 
 /// The channel that gets an empty message after each batch that has raised the revision.
 pub const CHANNEL: &[u8] = b"__etcd__";
+
+/// Begins the first batch of a master, which follows one at `last_us`. Nobody could renew during an
+/// outage, so all leases start again (E6). Returns whether the summary has to be made anew.
+pub fn resume_leases(keyspace: &mut Keyspace, locks: &LockSummary, last_us: u64) -> bool {
+    let is_due = keyspace.state.etcd.counts.leases > 0
+        && keyspace.state.clock.log_time_us - last_us >= ETCD_OUTAGE_US
+        && keyspace.shared.has(Feature::EtcdLeaseRestarts);
+    if is_due {
+        leases::restart(&mut keyspace.scope(PARTS), locks.over_ms(last_us)).expect(space::WHOLE);
+    }
+    is_due
+}
 
 /// Compacts history, counts the space anew, and wakes the readers of changes.
 #[inline]

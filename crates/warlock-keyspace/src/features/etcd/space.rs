@@ -29,7 +29,8 @@ pub struct Space {
     pub(super) changes: Tree,
     /// The id of a lease, and one of its keys.
     pub(super) leased: Tree,
-    /// The id of a lease, and the number of its session.
+    /// The id of a lease, and the number of its session. If a user was granted it at a known
+    /// address, the number of that user and the address follow.
     pub(super) leases: Tree,
     /// Has the head as its only element.
     stored_head: Tree,

@@ -73,6 +73,11 @@ impl Reprieve {
 }
 
 impl LockSummary {
+    /// The latest deadline that was over for the last batch, which had this log time.
+    pub(crate) fn over_ms(&self, last_us: u64) -> u64 {
+        self.reprieve.map_or(last_us, |it| it.at_us) / MICROSECONDS
+    }
+
     /// Whether the [`Delay`] of a batch at this log time can make a difference.
     pub fn may_reprieve(&self, log_time_us: u64) -> bool {
         let soon_us = log_time_us.saturating_add(SPAN_US_MAX);

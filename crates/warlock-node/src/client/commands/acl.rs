@@ -9,7 +9,9 @@ use warlock_store::access::{
     Access, Account, CATEGORIES, Change, Selector, UsersChange, without_secrets,
 };
 use warlock_store::limits::{USERS_LENGTH, USERS_MAX};
-use warlock_store::{CommandError, CommandSpec, Feature, Reader, acl_categories, authorize};
+use warlock_store::{
+    CommandError, CommandSpec, Feature, Reader, acl_categories, authorize, authorize_etcd,
+};
 
 use super::call::{Call, DONE, Outcome, shown};
 use super::row::{Needs, Row, family, help, subcommand};
@@ -146,7 +148,11 @@ fn dry_run(call: &mut Call<'_>) -> Outcome {
     if !specific.accepts_length(request.len()) {
         return Err(CommandError::Arity.text(specific.name).into());
     }
-    match authorize(account, spec, &request, call.connection.database) {
+    let mut verdict = authorize(account, spec, &request, call.connection.database);
+    if call.node.shared.store.has(Feature::EtcdCategories) {
+        verdict = verdict.and_then(|()| authorize_etcd(account, spec, request));
+    }
+    match verdict {
         Ok(()) => call.ok(),
         Err(denial) => call.bulk(denial.explanation(account.name())),
     }

@@ -5,13 +5,15 @@
 //! | option | effect |
 //! |---|---|
 //! | `BEARER bearer` | Logs in as the bearer that `FIND` has returned. |
-//! | `ISSUE key TOKEN\|TICKET milliseconds` | Makes a pass for the login of the connection. |
-//! | `FIND key` | Returns user, stamp, the bearer with and without its token, token and its life. |
+//! | `ISSUE key TOKEN\|TICKET\|EXTENSIBLE milliseconds` | Makes a pass for the present login. |
+//! | `FIND key` | Returns user, stamp, bearer with and without its token, token, life and term. |
+//! | `EXTEND key milliseconds` | Gives a token a new life, and returns whether it was there. |
 //! | `END key` | Ends a pass, and returns whether it was there. |
+//! | `LESSEE lease` | Returns a bearer that may renew an etcd lease; empty if that has ended. |
 
 use warlock_paxos::LogTime;
-use warlock_store::access::{Act, Bearer, Change, PassChange, PassKey};
-use warlock_store::{CommandError, Feature, Reader};
+use warlock_store::access::{Act, Basis, Bearer, Change, PassChange, PassKey, Term};
+use warlock_store::{CommandError, Feature, Lessee, Reader};
 
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
@@ -22,7 +24,7 @@ const ENDED: &str = "WRONGPASS the token or ticket has ended";
 
 /// Whether a word of `HELLO` is one of these options. Their verdicts wait like a login (A2).
 pub(super) fn is_option(word: &[u8]) -> bool {
-    matches!(word, b"BEARER" | b"ISSUE" | b"FIND" | b"END")
+    matches!(word, b"BEARER" | b"ISSUE" | b"FIND" | b"EXTEND" | b"END" | b"LESSEE")
 }
 
 /// Logs in with the next argument.
@@ -37,20 +39,29 @@ pub(super) fn log_in(call: &mut Call<'_>) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Carries out `ISSUE`, `FIND` or `END`, in place of the greeting.
+/// Carries out any option but `BEARER`, in place of the greeting.
 pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
+    if option == b"LESSEE" {
+        return find_lessee(call);
+    }
+    let can_extend = call.node.shared.store.has(Feature::EtcdTokens);
     let key: PassKey = call.args.next()?.try_into().map_err(|_| SYNTAX)?;
     let change = match option {
         b"FIND" => return find(&key, call),
         b"END" => PassChange::End(key),
+        b"EXTEND" if can_extend => PassChange::Extend { key, ttl_ms: milliseconds(call)? },
+        b"EXTEND" => return Err("ERR the feature version in force extends no tokens".into()),
         _ => {
             let login = &call.connection.login;
             let mut bearer = login.bearer().filter(|_| login.is_let_in()).ok_or(ENDED)?;
-            if call.args.next()? == b"TOKEN" {
+            let (kind, ttl_ms) = (call.args.next()?, milliseconds(call)?);
+            if kind != b"TICKET" {
                 bearer.token = Some(key);
             }
-            let ttl_ms = u32::try_from(call.args.next_integer()?).map_err(|_| SYNTAX)?;
-            PassChange::Issue { key, bearer, ttl_ms }
+            match kind == b"EXTENSIBLE" && can_extend {
+                true => PassChange::IssueExtensible { key, bearer, ttl_ms },
+                false => PassChange::Issue { key, bearer, ttl_ms },
+            }
         }
     };
     if !call.node.shared.store.has(Feature::Passes) {
@@ -81,12 +92,34 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     let stamp = format!("{}.{}", bearer.user.0, bearer.times_off);
     let token = bearer.token.as_ref().map_or(&[][..], |key| key);
     let lasting = Bearer { token: None, ..bearer }.encode();
-    call.reply.array(6);
+    call.reply.array(7);
     for word in [name.as_bytes(), stamp.as_bytes(), &bearer.encode(), &lasting, token] {
         call.reply.bulk(word);
     }
     call.reply.integer(integer(token_ms));
+    call.reply.integer(shared.store.pass(key).is_some_and(|it| it.term == Term::Extended).into());
     DONE
+}
+
+/// The exception to A6: `etcd grpc-proxy` renews the leases of its clients without their tokens.
+fn find_lessee(call: &mut Call<'_>) -> Outcome {
+    let address = call.connection.client.peer().ip().to_canonical().to_string();
+    let lessee = call.node.shared.store.etcd_lessee(call.args.next_integer()?, address.as_bytes());
+    match lessee.ok_or(UNLEARNED)? {
+        Lessee::User(user) => {
+            let account = call.connection.login.access().users.acting(user);
+            let times_off = account.map_err(|_| refusal(call))?.times_off();
+            call.bulk(Bearer { user, times_off, basis: Basis::LeaseAddress, token: None }.encode())
+        }
+        Lessee::Other => Err(refusal(call)),
+        // This node may not have heard of the grant.
+        Lessee::Nobody if !call.connection.has_proof => Err(NO_MASTER.into()),
+        Lessee::Nobody => call.bulk(""),
+    }
+}
+
+fn milliseconds(call: &mut Call<'_>) -> Result<u32, CommandError> {
+    u32::try_from(call.args.next_integer()?).map_err(|_| SYNTAX)
 }
 
 /// A client throws its token away when it is told that it has ended, so a node that may be wrong

@@ -5,7 +5,9 @@
 //! may do what therefore belongs here.
 
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Flag, Property, Wrapper, key_slot};
+use warlock_store::{
+    Class, CommandSpec, Feature, Flag, Group, Property, Wrapper, authorize_etcd, key_slot,
+};
 
 use crate::access::opening::{Closure, Until};
 use crate::client::commands::{Command, Kind, NodeView, is_connection_command, master};
@@ -53,6 +55,12 @@ pub(super) fn admit(
         return Err(LOADING.to_owned().into());
     }
     state.login.judge(spec, request, state.transaction.database().unwrap_or(state.database))?;
+    if spec.group == Group::Etcd
+        && let Some(account) = state.login.account()
+        && turn.shared.store.has(Feature::EtcdCategories)
+    {
+        authorize_etcd(account, spec, request).map_err(Refusal::Denied)?;
+    }
     if state.is_resp2_subscriber() && !command.suits_subscribers(request) {
         return Err(Refusal::Other(format!(
             "ERR Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET \

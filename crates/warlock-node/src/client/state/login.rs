@@ -8,7 +8,9 @@ use warlock_paxos::Instant;
 use warlock_resp::{Request, RequestSpans};
 use warlock_store::access::{Access, Account, Basis, Bearer, CertificateField, Denial};
 use warlock_store::entry::User;
-use warlock_store::{Class, CommandSpec, Flag, Property, Reader, authorize, lookup};
+use warlock_store::{
+    Class, CommandSpec, Flag, Group, Property, Reader, Renewal, authorize, lookup,
+};
 
 use super::origin::Origin;
 use crate::access::openness::{Demand, Openness, Port};
@@ -47,6 +49,8 @@ enum Standing {
     /// Its user may do everything.
     Unrestricted,
     Restricted,
+    /// It may only renew etcd leases, as far as its user may (A6).
+    Renewing,
     Barred(Bar),
     /// The connection must close (A4).
     Revoked,
@@ -138,6 +142,7 @@ impl Login {
     /// Its login, for a token or a ticket. That of an app has none.
     pub(crate) fn bearer(&self) -> Option<Bearer> {
         let basis = match self.credential.as_deref() {
+            _ if self.is_by_lease_address() => return None,
             Some(Credential::Bearer(bearer)) => return Some(*bearer),
             Some(Credential::App) => return None,
             Some(Credential::Certificate) if !self.is_anonymous() => {
@@ -232,7 +237,12 @@ impl Login {
             _ if is_greeting() => Ok(()),
             Standing::Barred(bar) => Err(Refusal::Barred(bar)),
             Standing::Revoked => Err(Refusal::Barred(Bar::NoLogin)),
-            Standing::Restricted => {
+            Standing::Renewing
+                if spec.group != Group::Etcd || spec.renewal(&request) != Renewal::Only =>
+            {
+                Err(Refusal::Barred(Bar::NoLogin))
+            }
+            Standing::Restricted | Standing::Renewing => {
                 let account = self.account.as_ref().ok_or(Refusal::Barred(Bar::NoLogin))?;
                 authorize(account, spec, &request, db).map_err(Refusal::Denied)
             }
@@ -350,11 +360,17 @@ impl Login {
             }
             None => Standing::Barred(Bar::NoLogin),
             Some(_) if demand == Some(Demand::Protected) => Standing::Barred(Bar::Protected),
+            Some(_) if self.is_by_lease_address() => Standing::Renewing,
             Some(_) if !self.access.has_users() => Standing::Open,
             Some(account) if account.is_unrestricted() => Standing::Unrestricted,
             Some(_) => Standing::Restricted,
         };
         self.barred_since = self.bar().map(|_| self.barred_since.unwrap_or(now));
+    }
+
+    fn is_by_lease_address(&self) -> bool {
+        let credential = self.credential.as_deref();
+        matches!(credential, Some(Credential::Bearer(Bearer { basis: Basis::LeaseAddress, .. })))
     }
 
     /// The enabled user that the certificate names (A13).

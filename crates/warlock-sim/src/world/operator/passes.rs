@@ -15,6 +15,10 @@ impl World {
         let (user, basis) = (User::ANONYMOUS, Basis::Nothing);
         let bearer = Bearer { user, times_off: 0, basis, token: Some(token) };
         let change = match self.random.pick(&[None, Some(500), Some(60_000)]) {
+            Some(ttl_ms) if key[0] == 2 && key == token => {
+                PassChange::IssueExtensible { key, bearer, ttl_ms }
+            }
+            Some(ttl_ms) if key[0] == 2 => PassChange::Extend { key, ttl_ms },
             Some(ttl_ms) => PassChange::Issue { key, bearer, ttl_ms },
             None => PassChange::End(key),
         };

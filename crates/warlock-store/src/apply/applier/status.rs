@@ -1,7 +1,7 @@
 //! What the host can ask the applier about the state.
 
 use warlock_data::base::deadline::Clock;
-use warlock_data::base::limits::ETCD_LEASED_MANY;
+use warlock_data::base::limits::{ETCD_LEASED_MANY, ETCD_OUTAGE_US};
 use warlock_data::log::entry::ConnectionId;
 use warlock_keyspace::features::feeds;
 use warlock_keyspace::keyspace::Keyspace;
@@ -126,6 +126,14 @@ impl Applier {
     pub fn may_end_large_lease(&self, log_time_us: u64) -> bool {
         self.keyspace.state.etcd.counts.leased_keys > ETCD_LEASED_MANY
             && self.locks.first_due_us.is_some_and(|us| us <= log_time_us)
+    }
+
+    /// Whether a batch at this log time may end an outage, after which many etcd leases restart.
+    #[must_use]
+    pub const fn may_restart_many_leases(&self, log_time_us: u64) -> bool {
+        let State { etcd, clock, .. } = &self.keyspace.state;
+        etcd.counts.leases > ETCD_LEASED_MANY
+            && log_time_us.saturating_sub(clock.log_time_us) >= ETCD_OUTAGE_US
     }
 
     /// The size of the key space of the etcd API, as of the last batch.

@@ -3,6 +3,7 @@
 //! The verdict decides what a log entry does. So it depends only on the account, the request and
 //! the [profile](profile::Profile) of the command, which the front end and the log share.
 
+mod etcd;
 mod profile;
 
 use warlock_data::access::{Account, Denial, Rights, Selector};
@@ -14,6 +15,8 @@ use crate::commands::args::parse_database;
 use crate::commands::etcd_syntax::denied_key;
 use crate::commands::spec::{CommandSpec, Extra, Place, migrated_keys};
 
+pub use etcd::authorize_etcd;
+pub(crate) use etcd::keeps_etcd;
 pub use profile::acl_categories;
 
 /// Checks the command, keys, channels and databases of a request in database `db`. Of `LOCK.GUARD`

@@ -18,7 +18,8 @@ use warlock_resp::{Request, RequestSpans};
 use super::spec::{CommandSpec, Renewal};
 
 pub(crate) use authorize::is_allowed_by;
-pub use authorize::{acl_categories, authorize, authorize_name};
+pub(crate) use authorize::keeps_etcd;
+pub use authorize::{acl_categories, authorize, authorize_etcd, authorize_name};
 pub use check::check;
 pub(crate) use check::{check_version, wrong_arity};
 pub use key_slot::key_slot;

@@ -90,12 +90,33 @@ fn the_newest_deletion_frees_its_memory() {
 }
 
 #[test]
-fn a_restore_passes_the_revisions_of_the_time_since() {
+fn a_restore_with_a_wrong_date_passes_the_revisions_of_the_time_since() {
+    const CENTURY_MS: u64 = 100 * 365 * 86_400_000;
     let mut trio = Trio::new();
+    trio.pass(CENTURY_MS);
     txn(&mut trio, "PUT a 1");
     trio.hold_up(60_000);
     trio.change(Change::Restored);
     assert_eq!(txn(&mut trio, "GET a"), "[[[a 1 2 2 1 0]] 1 0 1006000002]");
     assert_eq!(trio.ask(11, "ETCD.CHANGES 3"), "[nil 1006000001 1006000002 1006000002 0]");
     assert_eq!(keys_at(&mut trio, 2), "-ERR");
+}
+
+#[test]
+fn the_revision_rises_in_every_order_of_restores() {
+    const YEAR_2030_MS: u64 = 1_893_456_000_000;
+    let (mut trio, mut draw, mut backups) = (Trio::new(), Draw(3), Vec::new());
+    trio.pass(YEAR_2030_MS - trio.now_us() / 1000);
+    for _ in 0..20 {
+        backups.push(Vec::from_iter(trio.replicas[0].applier.snapshot()));
+        txn(&mut trio, "PUT a 1");
+        let (seen, now_us) = (counts(&trio).revision, trio.now_us());
+        let backup = &backups[draw.below(backups.len())];
+        for replica in &mut trio.replicas {
+            replica.restore(backup).unwrap();
+            replica.log_time_us = now_us + 1000;
+        }
+        trio.change(Change::Restored);
+        assert!(counts(&trio).compacted > seen, "{:?} after {seen}", counts(&trio));
+    }
 }

@@ -90,6 +90,28 @@ fn every_end_of_a_lease_deletes_its_keys_in_one_revision() {
 }
 
 #[test]
+fn leases_start_again_after_an_outage_and_sessions_do_not() {
+    for (version, outage_ms, left) in [(4, 14_000, "10 12"), (4, 500, "5 12"), (3, 14_000, "-1 0")]
+    {
+        let mut trio = Trio::new();
+        trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
+        for line in ["ETCD.LEASE GRANT 1 12", "ETCD.LEASE GRANT 2 3", "SESSION.OPEN 5000"] {
+            trio.ask(11, line);
+        }
+        trio.pass(4200);
+        trio.restore();
+        trio.hold_up(outage_ms);
+        trio.change_master();
+        trio.pass(1500);
+        assert_eq!(trio.ask(21, "ETCD.LEASE_RO TTL 1"), format!("[[] {left} 1]"));
+        let sessions = trio.replicas[0].reader.lock_counts().sessions;
+        assert_eq!(sessions, u64::from(version == 4), "nothing else is extended or revived");
+        trio.pass(11_000);
+        assert_eq!(counts(&trio).leases, 0);
+    }
+}
+
+#[test]
 fn a_lease_and_a_deletion_have_a_limit_on_their_keys() {
     let mut replica = warlock_store::conformance::Replica::new(crate::small());
     let mut is_done =

@@ -1,7 +1,7 @@
 //! Who may use which keys and leases (E2, A5, A6).
 
-use warlock_store::Directive;
-use warlock_store::access::{Act, Change, UsersChange};
+use warlock_store::access::{Act, Basis, Bearer, Change, PassChange, Term, UsersChange};
+use warlock_store::{Directive, Lessee};
 
 use super::{counts, txn};
 use crate::trio::{NOTHING, Trio, Who};
@@ -97,4 +97,72 @@ fn feature_version_2_refuses_the_category_as_its_release_does() {
         );
     }
     assert_eq!(txn(&mut trio, "PUT a v"), "-ERR");
+}
+
+#[test]
+fn the_categories_read_and_write_take_away_what_only_all_has_given() {
+    let reads = ["TXN_RO GET a", "TXN GET a", "CHANGES 1", "LEASE_RO LIST"];
+    let writes = ["TXN PUT a v", "TXN DEL a", "LEASE GRANT 0 9", "COMPACT 1", "IMPORT END 1"];
+    let both = ["TXN DEL a PREV", "TXN IF VALUE a = v THEN ELSE PUT a v END"];
+    for (version, rules, may) in [
+        (4, "+@all -@write", [true, false, false]),
+        (4, "+@all -@read", [false, true, false]),
+        (4, "+@all -@read (~* +@all -@write)", [true, true, false]),
+        (4, "+@all -@write (~b +@etcd -etcd.lease)", [true, false, false]),
+        (4, "+@all -@read +@read -@dangerous", [true; 3]),
+        (4, "+@all +@etcd -@read -@write", [true; 3]),
+        (3, "+@all -@read -@write", [true; 3]),
+    ] {
+        let mut trio = Trio::new();
+        trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
+        trio.set_user(&format!("app on nopass ~* {rules}"));
+        trio.log_in(APP, "app");
+        for (lines, may) in [&reads[..], &writes, &both].into_iter().zip(may) {
+            for line in lines {
+                let reply = trio.ask(APP, &format!("ETCD.{line}"));
+                assert_eq!(reply != "-NOPERM", may, "{rules}: {line}");
+            }
+        }
+    }
+    let mut trio = with_users("~* +@all -@read (~b +@etcd)");
+    txn(&mut trio, "IF THEN PUT a v PUT b v ELSE END");
+    assert_eq!(trio.ask(OTHER, "ETCD.CHANGES 1"), "[[[b v 2 2 1 0] nil] 2 2 0 2]");
+}
+
+#[test]
+fn a_lease_keeps_the_address_of_its_grant() {
+    let (mut trio, longest) = (with_users("+@all"), "a".repeat(64));
+    assert_eq!(trio.ask(APP, &format!("ETCD.LEASE GRANT 1 60 FROM {longest}a")), "-ERR");
+    trio.ask(APP, &format!("ETCD.LEASE GRANT 1 60 FROM {longest}"));
+    trio.ask(APP, "ETCD.LEASE GRANT 2 60");
+    trio.restore();
+    for replica in &trio.replicas {
+        let found = [(1, &*longest), (1, "a"), (2, ""), (3, "a")]
+            .map(|(id, address)| replica.reader.etcd_lessee(id, address.as_bytes()).unwrap());
+        let owner = Lessee::User(trio.user(APP));
+        assert_eq!(found, [owner, Lessee::Other, Lessee::Other, Lessee::Nobody]);
+    }
+}
+
+#[test]
+fn an_extension_outlasts_a_snapshot_and_revives_no_token() {
+    let (mut trio, key, ttl_ms) = (with_users("+@all"), [1; 32], 1000);
+    let bearer =
+        Bearer { user: trio.user(APP), times_off: 0, basis: Basis::Nothing, token: Some(key) };
+    let extension = PassChange::Extend { key, ttl_ms };
+    for (change, term) in [
+        (PassChange::IssueExtensible { key, bearer, ttl_ms }, Some(Term::Fresh)),
+        (extension, Some(Term::Extended)),
+        (extension, Some(Term::Extended)),
+        (PassChange::End(key), None),
+        (extension, None),
+    ] {
+        trio.pass(900);
+        trio.change(Change::Pass(change));
+        trio.restore();
+        for replica in &trio.replicas {
+            let found = replica.reader.pass(&key).map(|it| (it.term, it.expires_us));
+            assert_eq!(found, term.map(|term| (term, trio.now_us() + 1_000_000)));
+        }
+    }
 }

@@ -51,6 +51,7 @@ pub(super) const PARAMETERS: &[Parameter] = &[
     ("databases", |_| DATABASES.to_string(), Never("the number of databases is fixed")),
     ("dir", |front| front.identity.data_dir.display().to_string(), Setting("data_dir")),
     ("etcd-history-bytes", |_| String::new(), Cluster),
+    ("etcd-renew-by-address", |_| String::new(), Cluster),
     ("http-auth", |_| String::new(), Security),
     ("io-threads", |front| front.workers.to_string(), Setting("client.workers")),
     ("join-token", |_| String::new(), Security),
