@@ -226,3 +226,12 @@ test('the keys and leases of the etcd API are counted, and a lease is a session'
   await visit(page, 'sessions');
   await sees(page, 'etcd lease 00000000000000ff');
 });
+
+test('a lock of the etcd API is shown with its lease and its queue', async () => {
+  for (const lease of [171, 170]) {
+    await cluster.send(['ETCD.LEASE', 'GRANT', lease, 600]);
+    await cluster.send(['ETCD.TXN', 'PUT', `/<b>job/${lease.toString(16)}`, '', 'LEASE', lease]);
+  }
+  await visit(page, 'locks');
+  await page.locator('tr', { hasText: /<b>job.*00000000000000ab.*1 waiter/ }).waitFor();
+});

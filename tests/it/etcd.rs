@@ -13,6 +13,7 @@ mod recipes;
 mod refusals;
 mod renewals;
 mod requests;
+mod runbooks;
 mod watches;
 
 use serde_json::Value as Json;

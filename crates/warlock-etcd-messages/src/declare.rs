@@ -41,6 +41,9 @@ macro_rules! messages {
     (@fields $name:ident [$($done:tt)*] $tag:tt $field:ident uint64 $($rest:tt)*) => {
         messages!(@fields $name [$($done)* ($tag $field [u64] uint64)] $($rest)*);
     };
+    (@fields $name:ident [$($done:tt)*] $tag:tt $field:ident uint32 $($rest:tt)*) => {
+        messages!(@fields $name [$($done)* ($tag $field [u32] uint32)] $($rest)*);
+    };
     (@fields $name:ident [$($done:tt)*] $tag:tt $field:ident bool $($rest:tt)*) => {
         messages!(@fields $name [$($done)* ($tag $field [bool] bool)] $($rest)*);
     };

@@ -122,6 +122,20 @@ impl<T: Json + Default> Json for Vec<T> {
     }
 }
 
+impl Json for u32 {
+    fn read(&mut self, value: &Value, words: Words) -> Result<(), String> {
+        let mut wide = 0_u64;
+        wide.read(value, words)?;
+        *self = wide.try_into().or(Err("must be an integer of 32 bits"))?;
+        Ok(())
+    }
+
+    fn write(&self, out: &mut String, _: Words) -> bool {
+        _ = write!(out, "{self}");
+        *self != 0
+    }
+}
+
 impl Json for Bytes {
     fn read(&mut self, value: &Value, _: Words) -> Result<(), String> {
         const FAULT: &str = "must be a string in base64";

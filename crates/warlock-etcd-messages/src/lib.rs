@@ -22,6 +22,7 @@ pub const SORT_TARGETS: &[&str] = &["KEY", "VERSION", "CREATE", "MOD", "VALUE"];
 pub const COMPARE_RESULTS: &[&str] = &["EQUAL", "GREATER", "LESS", "NOT_EQUAL"];
 pub const COMPARE_TARGETS: &[&str] = &["VERSION", "CREATE", "MOD", "VALUE", "LEASE"];
 pub const ALARM_ACTIONS: &[&str] = &["GET", "ACTIVATE", "DEACTIVATE"];
+pub const HEALTH_STATES: &[&str] = &["UNKNOWN", "SERVING", "NOT_SERVING", "SERVICE_UNKNOWN"];
 pub const EVENT_KINDS: &[&str] = &["PUT", "DELETE"];
 /// A filter has the number of the kind of events that it drops.
 pub const FILTERS: &[&str] = &["NOPUT", "NODELETE"];
@@ -189,6 +190,10 @@ messages! {
         4 client_urls as "clientURLs": [string],
         5 is_learner as "isLearner": bool,
     }
+    SnapshotResponse { 1 header: ResponseHeader, 2 remaining_bytes: uint64, 3 blob: bytes }
+    MoveLeaderRequest { 1 target_id as "targetID": uint64 }
+    HashKvRequest { 1 revision: int64 }
+    HashKvResponse { 1 header: ResponseHeader, 2 hash: uint32, 3 compact_revision: int64 }
     AlarmRequest { 1 action: (enum ALARM_ACTIONS) }
     StatusResponse {
         1 header: ResponseHeader,
@@ -207,6 +212,12 @@ messages! {
     RawAuthenticateRequest { 1 name: bytes, 2 password: bytes }
     AuthenticateResponse { 1 header: ResponseHeader, 2 token: string }
     AuthStatusResponse { 1 header: ResponseHeader, 2 enabled: bool }
+}
+
+// The health check of gRPC.
+messages! {
+    HealthRequest { 1 service: string }
+    HealthResponse { 1 status: (enum HEALTH_STATES) }
 }
 
 impl Event {

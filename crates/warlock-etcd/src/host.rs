@@ -2,7 +2,8 @@
 
 use std::sync::atomic::AtomicU64;
 
-use warlock_bridge::link::Node;
+use hyper::{HeaderMap, Response};
+use warlock_bridge::link::{Node, Peer};
 use warlock_etcd_messages::{Member, ResponseHeader};
 
 /// The node that the API runs in.
@@ -22,6 +23,22 @@ pub trait Cluster: Send + Sync + 'static {
     /// The members, whose addresses have no scheme yet, and whether all that are up have told
     /// theirs.
     fn members(&self) -> (Vec<Member>, bool);
+
+    /// The version of etcd that the node reports.
+    fn version(&self) -> &str;
+
+    /// The node's metrics as text, or the refusal of this visitor.
+    fn metrics(&self, visitor: &Peer, headers: &HeaderMap) -> Response<String>;
+
+    /// Looks at the other members for those metrics. It is called every second.
+    fn sample_peers(&self);
+
+    /// A hash of this node's keys at a revision or the newest one, with the newest and the
+    /// compacted revision. It reads all keys, and checks no right.
+    ///
+    /// # Errors
+    /// An error reply.
+    fn hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String>;
 
     /// Whether the feature version in force records the address of a lease.
     fn has_lease_addresses(&self) -> bool;

@@ -59,6 +59,12 @@ pub(crate) const START_TIME_MAX: Duration = Duration::from_secs(5);
 /// For the other members to tell their addresses.
 pub(crate) const MEMBERS_TIME_MAX: Duration = Duration::from_millis(1500);
 
+/// For a transfer of the leadership.
+pub(crate) const TRANSFER_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// Bytes of a backup in one response.
+pub(crate) const BLOB_BYTES: usize = MIB / 4;
+
 /// Between two replies to `progress_notify` (E5).
 pub const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 

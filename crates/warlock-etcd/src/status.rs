@@ -15,8 +15,9 @@ pub(crate) struct Status {
 }
 
 /// The status codes of gRPC that occur. Their names are part of some texts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Code {
+    Canceled = 1,
     Unknown = 2,
     InvalidArgument = 3,
     NotFound = 5,
@@ -82,6 +83,7 @@ impl Code {
             }
             Self::Unauthenticated => StatusCode::UNAUTHORIZED,
             Self::PermissionDenied => StatusCode::FORBIDDEN,
+            Self::Canceled => StatusCode::REQUEST_TIMEOUT,
             Self::NotFound => StatusCode::NOT_FOUND,
             Self::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
             Self::Unknown | Self::Internal => StatusCode::INTERNAL_SERVER_ERROR,

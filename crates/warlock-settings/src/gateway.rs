@@ -36,6 +36,8 @@ pub struct EtcdSettings {
     pub listen: Option<SocketAddr>,
     /// The address that its clients are told, as `HOST:PORT`, if that is not derived.
     pub advertise: Option<String>,
+    /// The version of etcd that it reports, as `MAJOR.MINOR.PATCH`.
+    pub version: String,
 }
 
 /// Section `[registry]`.
@@ -92,6 +94,7 @@ impl EtcdSettings {
         Self {
             listen: values.listen("etcd.listen").first().map(|it| it.address),
             advertise: Some(values.text("etcd.advertise").to_owned()).filter(|it| !it.is_empty()),
+            version: values.text("etcd.version").trim_start_matches('v').to_owned(),
         }
     }
 
@@ -132,7 +135,14 @@ pub(crate) fn relations(values: &Values) -> impl Iterator<Item = Problem> {
     ];
     let is_enabled = RegistrySettings::of(values).is_enabled;
     let unmet = lacks.into_iter().filter(move |(is_lacking, _)| is_enabled && *is_lacking);
-    unmet.map(|(_, complaint)| values.problem("registry.enabled", complaint.to_owned()))
+    let version = (!is_etcd_version(&EtcdSettings::of(values).version))
+        .then(|| values.problem("etcd.version", "must be a version like \"3.5.30\"".to_owned()));
+    unmet.map(|(_, it)| values.problem("registry.enabled", it.to_owned())).chain(version)
+}
+
+fn is_etcd_version(text: &str) -> bool {
+    let is_number = |part: &str| part.parse::<u16>().is_ok_and(|it| it.to_string() == part);
+    text.split('.').map(is_number).eq([true; 3])
 }
 
 #[cfg(test)]
@@ -202,6 +212,9 @@ mod tests {
             ("gateway.origins = \"https://app.test/page\"", "without a path"),
             ("gateway.origins = \"null\"", "serve the page over HTTP"),
             ("registry.enabled = \"perhaps\"", "must be true or false"),
+            ("etcd.version = \"3.6\"", "must be a version like"),
+            ("tls.etcd_ca_file = \"ca.pem\"", "also set tls.etcd_ca_user"),
+            ("tls.etcd_ca_user = \"app\"", "also set tls.etcd_ca_file"),
             ("registry.expires_max = 0", "must be a time from 1 to"),
             ("registry.enabled = true", "also set gateway.listen"),
             (

@@ -408,6 +408,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"\""),
     },
     Key {
+        path: "etcd.version",
+        comment: "Version of etcd that this node reports. It changes no behaviour.",
+        kind: Kind::Text,
+        standard: Standard::Default("\"3.5.30\""),
+    },
+    Key {
         path: "registry.enabled",
         comment: "Whether the gateway serves the domain registry.",
         kind: Kind::Switch,
@@ -463,6 +469,19 @@ const DEFAULTS: &[Key] = &[
         path: "tls.ca_file",
         comment: "PEM file with the CAs that sign client certificates, besides the built-in CA.",
         kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.etcd_ca_file",
+        comment: "PEM file with CAs whose certificates all log in as tls.etcd_ca_user on the etcd \
+                  port.",
+        kind: Kind::File,
+        standard: Standard::Default("\"\""),
+    },
+    Key {
+        path: "tls.etcd_ca_user",
+        comment: "The user of the certificates of tls.etcd_ca_file.",
+        kind: Kind::Text,
         standard: Standard::Default("\"\""),
     },
     Key {

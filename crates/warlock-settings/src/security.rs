@@ -27,6 +27,10 @@ pub struct TlsSettings {
     pub names: Vec<String>,
     /// The CAs that sign the certificates of clients.
     pub ca_file: Option<PathBuf>,
+    /// The CAs whose certificates all log in as one user on the etcd port.
+    pub etcd_ca_file: Option<PathBuf>,
+    /// That user.
+    pub etcd_ca_user: String,
     /// The CAs that sign the certificates of peers.
     pub peer_ca_file: Option<PathBuf>,
 }
@@ -64,6 +68,8 @@ impl TlsSettings {
             own: own.map(|(cert_file, key_file)| CertificateFiles { cert_file, key_file }),
             names: values.list("tls.names"),
             ca_file: values.file("tls.ca_file"),
+            etcd_ca_file: values.file("tls.etcd_ca_file"),
+            etcd_ca_user: values.text("tls.etcd_ca_user").to_owned(),
             peer_ca_file: values.file("tls.peer_ca_file"),
         }
     }
@@ -75,8 +81,13 @@ pub(crate) fn relations(values: &Values) -> impl Iterator<Item = Problem> {
         ("tls.cert_file", "tls.key_file", "the file with its private key"),
         ("tls.key_file", "tls.cert_file", "the file with its certificate"),
         ("tls.peer_ca_file", "tls.cert_file", "the certificate that this node shows to its peers"),
+        ("tls.etcd_ca_file", "tls.etcd_ca_user", "the user of its certificates"),
+        ("tls.etcd_ca_user", "tls.etcd_ca_file", "the CA whose certificates log in as this user"),
     ];
-    let is_given = |path| values.file(path).is_some();
+    let is_given = |path| match path {
+        "tls.etcd_ca_user" => !values.text(path).is_empty(),
+        _ => values.file(path).is_some(),
+    };
     let unmet = needs.into_iter().filter(move |it| is_given(it.0) && !is_given(it.1));
     unmet.map(|(given, needed, what)| values.problem(given, format!("also set {needed}, {what}")))
 }

@@ -68,7 +68,7 @@ fn a_login_works_on_every_node_and_only_while_its_rights_last() {
     }
 }
 
-fn connect(secured: &Secured, id: u16, identity: Option<&str>) -> Etcd {
+pub(super) fn connect(secured: &Secured, id: u16, identity: Option<&str>) -> Etcd {
     let tls = Http::tls_config(&fs::read_to_string(&secured.ca).unwrap(), identity).unwrap();
     Etcd::connect(secured.cluster.node(id).etcd_address(), Some(tls))
 }

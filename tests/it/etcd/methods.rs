@@ -48,7 +48,12 @@ const METHODS: &[Method] = methods! {
     "v3electionpb.Election/Resign" "election/resign" ResignRequest HeaderResponse
     "etcdserverpb.Cluster/MemberList" "cluster/member/list" MemberListRequest MemberListResponse
     "etcdserverpb.Maintenance/Status" "maintenance/status" Empty StatusResponse
-    "etcdserverpb.Maintenance/Snapshot" "maintenance/snapshot" Empty Empty
+    "etcdserverpb.Maintenance/Snapshot" "maintenance/snapshot" Empty SnapshotResponse
+    "etcdserverpb.Maintenance/MoveLeader" "maintenance/transfer-leadership"
+        MoveLeaderRequest HeaderResponse
+    "etcdserverpb.Maintenance/HashKV" "maintenance/hashkv" HashKvRequest HashKvResponse
+    "etcdserverpb.Cluster/MemberAdd" "cluster/member/add" Empty Empty
+    "grpc.health.v1.Health/Check" "" HealthRequest HealthResponse
     "etcdserverpb.Auth/Authenticate" "auth/authenticate" AuthenticateRequest AuthenticateResponse
 };
 
@@ -92,7 +97,8 @@ pub(super) fn from_wire(mut response: Json) -> Json {
 fn each_scalar(value: &mut Json, has_bytes: bool, change: &dyn Fn(&mut Json, bool)) {
     if let Json::Object(fields) = value {
         let has_text_name = fields.contains_key("password") || fields.contains_key("ID");
-        for (name, field) in fields {
+        // It has 32 bits, and so is a number in both forms.
+        for (name, field) in fields.iter_mut().filter(|(name, _)| *name != "hash") {
             let has_bytes = BYTES.contains(&name.as_str()) || (name == "name" && !has_text_name);
             each_scalar(field, has_bytes, change);
         }

@@ -26,8 +26,8 @@ fn bad_requests_get_an_error_and_change_nothing() {
     }
     let error = client.with("origin", "null").call("Put", json!({"key": "k"})).unwrap_err();
     assert!(error.starts_with("7 ") && error.contains("Origin"), "{error}");
-    let error = client.call("Snapshot", json!({})).unwrap_err();
-    assert!(error.starts_with("12 ") && error.contains("warlock-admin backup"), "{error}");
+    let error = client.call("MemberAdd", json!({})).unwrap_err();
+    assert!(error.starts_with("12 ") && error.contains("warlock-admin join"), "{error}");
     bad_json_is_refused(cluster.node(1));
     assert_eq!(client.put("first", ""), 2);
     each_limit_is_exact(&client);

@@ -53,6 +53,8 @@ pub struct CertificateNames {
     pub uris: Vec<String>,
     /// When it was issued, in seconds from the Unix epoch.
     pub issued: u64,
+    /// The user of all certificates of its authority. The names then do not count.
+    pub mapped_user: Option<String>,
 }
 
 /// All that the node's verdicts on a request depend on. Equal identities share connections.

@@ -117,6 +117,7 @@ impl Running {
         let snapshots = disk::start_snapshots(snapshots, disk_inbox, transport.chunks())?;
         let own = (front_identity(settings, settings_file, incarnation), data_dir);
         let Listeners { client, gateway, etcd, http, certificates: tls, .. } = listeners;
+        let etcd = etcd.map(|listener| (listener, hints.clone()));
         let (front, apis) = serve(settings, client, (gateway, etcd), own, &shared, tls, asks)?;
         http.show_node(Arc::clone(&shared), Arc::clone(&metrics), hints);
         let machine = Machine::new(applier, roles.leader.log_time, front.queues.len());
@@ -193,7 +194,7 @@ impl Running {
 fn serve(
     settings: &Settings,
     port: resp::Listeners,
-    (gateway, etcd): (Option<GatewayServer>, Option<std::net::TcpListener>),
+    (gateway, etcd): (Option<GatewayServer>, Option<(std::net::TcpListener, SecurityHints)>),
     (shown, data_dir): (Identity, &AnchoredPath),
     shared: &Arc<Shared>,
     tls: Arc<Certificates>,
@@ -201,7 +202,7 @@ fn serve(
 ) -> std::io::Result<(FrontHandle, Vec<ApiThread>)> {
     let room = files::of_clients(shared.store.has_engine())?;
     let room = room.saturating_sub(gateway.as_ref().map_or(0, GatewayServer::files));
-    let etcd = etcd.map(|listener| EtcdPort::new(listener, settings, room));
+    let etcd = etcd.map(|(listener, hints)| EtcdPort::new(listener, hints, settings, room));
     let room = room.saturating_sub(etcd.as_ref().map_or(0, EtcdPort::files));
     let (workers, limits) = (settings.client.workers, front_limits(settings, room));
     let front = resp::start(

@@ -184,6 +184,8 @@ features! {
     EtcdLeaseAddresses since 4,
     /// Each etcd lease has its whole time to live again after an outage.
     EtcdLeaseRestarts since 4,
+    /// `ETCD.LEASE_RO LOCKS` lists the locks and elections of etcd clients.
+    EtcdLockListing since 4,
     /// A restore derives the etcd revision from the date. Before, it adds to that of the state.
     EtcdDatedRevisions since 4,
     /// Ending or extending the lock request of another user needs the right to all its names.

@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::listener::{Encryption, open};
 
+use super::authority::AnyAuthority;
 use super::condition::Conditions;
 use super::routes;
 use crate::limits::{
@@ -53,7 +54,8 @@ pub(super) async fn run(
             .boxed()
     });
     let builder = builder();
-    let mut connection = pin!(builder.serve_connection(TokioIo::new(socket), service));
+    let mut connection =
+        pin!(builder.serve_connection(TokioIo::new(AnyAuthority::new(socket)), service));
     let result = tokio::select! {
         biased;
         result = &mut connection => result,

@@ -52,7 +52,13 @@ impl Input {
     /// Without a deadline, the time runs from the first byte of the message.
     async fn next(&mut self, mut deadline: Option<Instant>) -> Result<Option<Bytes>> {
         loop {
+            let received = self.splitter.buffer.len();
             if let Some(message) = self.splitter.next(self.wire)? {
+                // It was compressed.
+                if message.len() > received {
+                    self.memory = None;
+                    self.memory = self.seat.hold(received + message.len())?;
+                }
                 return Ok(Some(message));
             }
             let has_begun = !self.splitter.buffer.is_empty();

@@ -1,8 +1,10 @@
 //! Accepts connections. One port serves HTTP/1 and HTTP/2, plain and with TLS.
 
+mod authority;
 mod condition;
 mod connection;
 mod input;
+mod metrics;
 mod output;
 mod routes;
 #[cfg(test)]
@@ -86,6 +88,7 @@ async fn run(
         never = accept(listener, &api, &tls, &seats, &conditions) => match never {},
         never = conditions.follow(&*api.cluster) => match never {},
         never = learn_members(&*api.cluster) => match never {},
+        never = metrics::sample_peers(&*api.cluster) => match never {},
         _ = stage.wait_for(|stage| *stage != Stage::Serving) => {}
     }
     conditions.stop();

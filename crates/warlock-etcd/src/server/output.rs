@@ -12,6 +12,7 @@ use hyper::{HeaderMap, Response, StatusCode};
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde_json::{Value, json};
 
+use super::metrics::Handled;
 use super::wire::Wire;
 use crate::seats::Held;
 use crate::services::Messages;
@@ -29,6 +30,8 @@ pub(super) struct Output {
     owes_trailers: bool,
     /// Counts the call until its response is sent.
     pub(super) call: Option<Held>,
+    /// Takes the outcome of a stream.
+    pub(super) handled: Option<Handled>,
 }
 
 /// Bytes that count for their connection until they are sent.
@@ -36,7 +39,7 @@ struct Counted(Vec<u8>, #[expect(dead_code, reason = "it is a guard")] Held);
 
 impl Output {
     pub(super) fn of(wire: Wire, first: Option<Bytes>, rest: Option<Messages<Bytes>>) -> Self {
-        Self { first, rest, owes_trailers: wire == Wire::Grpc, call: None }
+        Self { first, rest, owes_trailers: wire == Wire::Grpc, call: None, handled: None }
     }
 
     pub(super) fn into_response(self, wire: Wire) -> Response<Self> {
@@ -52,6 +55,9 @@ impl Output {
     /// The last frame of a stream that has ended with this error, or without one.
     fn end(&mut self, status: Option<Status>) -> Option<Frame<Bytes>> {
         self.rest = None;
+        if let Some(handled) = self.handled.take() {
+            handled.end(status.as_ref().map(|it| it.code));
+        }
         if std::mem::take(&mut self.owes_trailers) {
             return Some(Frame::trailers(trailers(status.as_ref())));
         }

@@ -8,15 +8,17 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, Request, Response, StatusCode, Uri};
+use hyper::{Method, Request, Response, StatusCode};
 use serde_json::json;
 
 use super::condition::Conditions;
 use super::input::Input;
+use super::metrics::{self, Handled};
 use super::output::{Output, counted, page, refusal};
 use super::wire::Wire;
 use crate::services::{
-    Call, Client, Messages, auth, cluster, election, kv, lease, lock, renewal, watch,
+    Call, Client, Messages, auth, cluster, election, health, kv, lease, lock, maintenance, renewal,
+    watch,
 };
 use crate::status::{Code, Result, Status, TIMED_OUT};
 
@@ -93,15 +95,20 @@ const ROUTES: &[(&str, &[&str], Handler)] = &[
     ("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"], unary!(cluster::alarm)),
     ("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"],
         unary!(cluster::defragment)),
+    ("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"],
+        streaming!(maintenance::snapshot)),
+    ("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"],
+        unary!(maintenance::move_leader)),
+    ("/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"], unary!(maintenance::hash)),
     ("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"], unary!(auth::authenticate)),
     ("/etcdserverpb.Auth/AuthStatus", &["auth/status"], unary!(auth::status)),
+    ("/grpc.health.v1.Health/Check", &[], unary!(health::check)),
+    ("/grpc.health.v1.Health/Watch", &[], streaming!(health::watch)),
 ];
 
 /// A word in the path of methods that are not offered, and what takes their place.
 const REPLACEMENTS: &[(&str, &str)] = &[
-    ("snapshot", "`warlock-admin backup`"),
     ("hash", "`warlock-admin digest`"),
-    ("leader", "`warlock-admin transfer-master`"),
     ("downgrade", "`warlock-admin upgrade status`"),
     ("member", "`warlock-admin join`, `remove` or `promote`"),
     ("auth", "ACL SETUSER and `warlock-admin secure`"),
@@ -125,30 +132,43 @@ pub(super) async fn answer(
         return refusal(wire, &FROM_BROWSER);
     }
     let found = match route {
-        Some(route) => ROUTES.iter().find(|(_, routes, _)| routes.contains(&route)),
-        None if is_grpc => ROUTES.iter().find(|(method, ..)| *method == path),
-        None => return describe(&parts.uri, &client),
+        Some(route) => ROUTES.iter().position(|(_, routes, _)| routes.contains(&route)),
+        None if is_grpc => ROUTES.iter().position(|(method, ..)| *method == path),
+        None => return describe(&parts, &client),
     };
-    let Some((.., handler)) = found else { return refusal(wire, &unimplemented(path)) };
+    let Some(method) = found else { return refusal(wire, &unimplemented(path)) };
     if parts.method != Method::POST {
         let mut response = refusal(wire, &Code::Unimplemented.saying("this method needs POST"));
         *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
         return response;
     }
-    match Exchange::new(parts, wire, client, conditions).run(*handler, body).await {
+    let (handled, (.., handler)) = (Handled::new(method), ROUTES[method]);
+    let mut result = Exchange::new(parts, wire, client, conditions).run(handler, body).await;
+    match &mut result {
+        Ok(output) if output.rest.is_some() => output.handled = Some(handled),
+        result => handled.end(result.as_ref().err().map(|status| status.code)),
+    }
+    match result {
         Ok(output) => output.into_response(wire),
         Err(status) => refusal(wire, &status),
     }
 }
 
 /// The pages beside the API.
-fn describe(uri: &Uri, client: &Client) -> Response<Output> {
+fn describe(Parts { uri, headers, .. }: &Parts, client: &Client) -> Response<Output> {
     // A liveness probe asks so, and must not restart a node for lack of a majority.
     let is_local = uri.query().is_some_and(|it| it.contains("serializable=true"));
     let is_ready = || is_local || client.api.cluster.facts().is_ready;
     match uri.path() {
         "/version" => {
-            page(StatusCode::OK, &json!({ "etcdserver": cluster::VERSION, "etcdcluster": "3.5.0" }))
+            let server = client.api.cluster.version();
+            let cluster = format!("{}0", server.trim_end_matches(|it| it != '.'));
+            page(StatusCode::OK, &json!({ "etcdserver": server, "etcdcluster": cluster }))
+        }
+        "/metrics" => {
+            let paths = Vec::from_iter(ROUTES.iter().map(|(path, ..)| *path));
+            let page = metrics::page(client, headers, &paths);
+            page.map(|text| Output::of(Wire::Json, Some(text.into()), None))
         }
         "/health" | "/readyz" if !is_ready() => {
             let reason = "the node is not ready: see `warlock-admin status`";
@@ -231,5 +251,5 @@ impl Exchange {
 
 const FROM_BROWSER: Status =
     Code::PermissionDenied.saying("the etcd API refuses requests that have the header Origin");
-const NO_PAGE: Status = Code::NotFound
-    .saying("this port has the etcd v3 API under /v3/, and no v2 API. Metrics are on http.listen");
+const NO_PAGE: Status =
+    Code::NotFound.saying("this port has the etcd v3 API under /v3/, and no v2 API");

@@ -96,3 +96,19 @@ fn a_field_of_the_wrong_type_is_named() {
         assert_eq!(Wire::Json.decode::<RangeRequest>(text.into()).unwrap_err().text, fault);
     }
 }
+
+#[test]
+fn gzip_is_unpacked_up_to_the_limit_of_a_message() {
+    let send = |length: usize, missing: usize| {
+        let (zeros, mut packed) = (vec![0; length], Vec::new());
+        let mut packer = flate2::bufread::GzEncoder::new(&zeros[..], flate2::Compression::fast());
+        std::io::copy(&mut packer, &mut packed).unwrap();
+        packed.truncate(packed.len() - missing);
+        let body =
+            [&[1][..], &u32::try_from(packed.len()).unwrap().to_be_bytes(), &packed].concat();
+        split(Wire::Grpc, &body, 1000).map(|it| it[0].len()).map_err(|it| it.code)
+    };
+    assert_eq!(send(MESSAGE_BYTES_MAX, 0), Ok(MESSAGE_BYTES_MAX));
+    assert_eq!(send(MESSAGE_BYTES_MAX + 1, 0), Err(Code::ResourceExhausted));
+    assert_eq!(send(10, 1), Err(Code::Internal));
+}

@@ -1,6 +1,9 @@
 //! How gRPC and JSON delimit and encode messages.
 
+use std::io::Read;
+
 use bytes::{Buf, Bytes, BytesMut};
+use flate2::bufread::MultiGzDecoder;
 use warlock_etcd_messages::{Empty, Json, Message, PREFIX_LENGTH, TxnRequest, frame};
 
 use crate::limits::{
@@ -89,6 +92,21 @@ fn malformed(error: prost::DecodeError) -> Status {
     Code::Internal.because(format!("grpc: error unmarshalling request: {error}"))
 }
 
+fn decompress(packed: &[u8]) -> Result<Bytes> {
+    const GZIP: [u8; 2] = [0x1f, 0x8b];
+    if !packed.starts_with(&GZIP) {
+        return Err(Code::Unimplemented.saying("grpc: compressed messages must use gzip"));
+    }
+    let (mut message, most) = (Vec::new(), MESSAGE_BYTES_MAX);
+    match MultiGzDecoder::new(packed).take(most as u64 + 1).read_to_end(&mut message) {
+        Ok(length) if length <= most => Ok(message.into()),
+        Ok(_) => Err(Code::ResourceExhausted
+            .because(format!("grpc: received message after decompression larger than max {most}"))),
+        Err(error) => Err(Code::Internal
+            .because(format!("grpc: failed to decompress the received message: {error}"))),
+    }
+}
+
 fn read_json(bytes: &[u8], message: &mut dyn Json) -> Result<()> {
     let value = serde_json::from_slice(bytes).map_err(|error| format!("invalid JSON: {error}"));
     value
@@ -110,9 +128,7 @@ impl Splitter {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
-        if flag != 0 {
-            return Err(Code::Unimplemented.saying("grpc: compressed messages are not supported"));
-        } else if length > MESSAGE_BYTES_MAX {
+        if length > MESSAGE_BYTES_MAX {
             let text = format!(
                 "grpc: received message larger than max ({length} vs. {MESSAGE_BYTES_MAX})"
             );
@@ -121,7 +137,8 @@ impl Splitter {
             return Ok(None);
         }
         self.buffer.advance(PREFIX_LENGTH);
-        Ok(Some(self.take(length)))
+        let message = self.take(length);
+        if flag == 0 { Ok(Some(message)) } else { decompress(&message).map(Some) }
     }
 
     fn next_object(&mut self) -> Result<Option<Bytes>> {

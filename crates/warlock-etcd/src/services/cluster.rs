@@ -18,9 +18,6 @@ use crate::limits::MEMBERS_TIME_MAX;
 use crate::status::{Code, NO_LEADER, NO_SPACE, Result};
 use crate::watches::probe;
 
-/// Kubernetes serves consistent lists from its cache only with 3.5.13 or later.
-pub(crate) const VERSION: &str = "3.5.16";
-
 /// The least size that is reported, because tools divide by it.
 const SIZE_MIN: u64 = 4096;
 
@@ -64,7 +61,7 @@ pub(crate) async fn status(call: &Call, _: Empty) -> Result<StatusResponse> {
     Ok(StatusResponse {
         raft_term: header.raft_term,
         header: Some(header),
-        version: VERSION.to_owned(),
+        version: cluster.version().to_owned(),
         db_size: size,
         db_size_in_use: size,
         leader: master.unwrap_or(0),

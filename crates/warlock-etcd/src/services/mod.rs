@@ -3,9 +3,11 @@
 pub(crate) mod auth;
 pub(crate) mod cluster;
 pub(crate) mod election;
+pub(crate) mod health;
 pub(crate) mod kv;
 pub(crate) mod lease;
 pub(crate) mod lock;
+pub(crate) mod maintenance;
 mod queue;
 pub(crate) mod renewal;
 pub(crate) mod watch;

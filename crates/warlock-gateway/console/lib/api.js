@@ -117,7 +117,7 @@ export async function readAll(commands) {
 }
 
 /** @param {Command} words */
-async function readUnlessDenied(words) {
+export async function readUnlessDenied(words) {
   if (denied.has(words[0])) return undefined;
   try {
     return await command(...words);

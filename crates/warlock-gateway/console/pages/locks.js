@@ -1,6 +1,6 @@
 // The page Locks: those with the longest waits, and all others.
 
-import { command } from '../lib/api.js';
+import { command, readUnlessDenied } from '../lib/api.js';
 import { name, patternOf, toUrl } from '../lib/bytes.js';
 import { h } from '../lib/dom.js';
 import { count, counted, duration } from '../lib/format.js';
@@ -114,7 +114,48 @@ export function locksPage(page) {
           ),
       },
     ),
+    live(
+      { ...page, noteFresh() {} },
+      { every: 2000, load: () => loadEtcd(filter), render: ofEtcd },
+    ),
   ];
+}
+
+/**
+ * A name and its contenders, the holder first: lease, revision and milliseconds to live.
+ * @typedef {[import('../lib/bytes.js').Text, [string, number, number][]]} EtcdLock
+ */
+
+/** @param {string} filter @returns {Promise<EtcdLock[]>} */
+async function loadEtcd(filter) {
+  if (!cluster.overview?.etcd?.leases) return [];
+  const pattern = filter ? patternOf(filter) : '*';
+  return (await readUnlessDenied(['ETCD.LEASE_RO', 'LOCKS', pattern, 'COUNT', ROWS + 1])) ?? [];
+}
+
+/** @param {EtcdLock[]} locks */
+function ofEtcd(locks) {
+  const rows = locks
+    .slice(0, ROWS)
+    .map(([lock, [[lease, revision, ttl], ...waiters]]) => ({
+      key: toUrl(lock),
+      cells: [
+        name(lock),
+        h('code', null, lease),
+        count(revision),
+        duration(ttl),
+        waiters.length > 0 ? counted(waiters.length, 'waiter') : muted('none'),
+      ],
+    }));
+  return (
+    rows.length > 0 &&
+    card(
+      'Locks and elections of etcd',
+      null,
+      table(['Lock', 'Lease', '>Revision', '>TTL', '>Queue'], rows),
+      locks.length > ROWS && pager('There are more. Filter by name to find them.', []),
+    )
+  );
 }
 
 /** @param {string} filter @param {string | null} next */
@@ -122,7 +163,7 @@ function none(filter, next) {
   if (next) return empty('None found so far', 'The scan has not finished.');
   if (filter)
     return empty('No lock matches', 'Type a part of the name, or a pattern such as job:*.');
-  return empty('No lock is held', [
+  return empty(cluster.overview?.etcd?.leases ? 'No native lock is held' : 'No lock is held', [
     'Take one with ',
     h('code', null, 'LOCK.ACQUIRE name owner PX 60000'),
     '. Locks made with SET NX are ',

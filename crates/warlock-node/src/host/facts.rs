@@ -171,7 +171,7 @@ impl Host {
             None => tracing::debug!("no master with a quorum is reachable"),
         }
         let activity = &self.shared.counters.activity;
-        master.inspect(|ballot| activity.etcd.note_ballot(*ballot));
+        master.inspect(|ballot| activity.etcd.note_master(*ballot));
         if master.is_some_and(|it| activity.journal.lock().note_master(now, it, self.node)) {
             activity.failovers.fetch_add(1, Ordering::Relaxed);
         }

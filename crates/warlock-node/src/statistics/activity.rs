@@ -64,9 +64,21 @@ pub struct EtcdActivity {
     pub watches: AtomicU64,
     /// What stands for the term of Raft. It never falls (E11).
     pub term: AtomicU64,
+    /// How often this node has learned of another master, the first one included.
+    pub master_changes: AtomicU64,
+    /// The node id of the last one.
+    master: AtomicU64,
 }
 
 impl EtcdActivity {
+    /// Takes the ballot of a master that this node reaches.
+    pub(crate) fn note_master(&self, ballot: Ballot) {
+        let node = ballot.node.number().into();
+        let is_other = self.master.swap(node, Ordering::Relaxed) != node;
+        self.master_changes.fetch_add(is_other.into(), Ordering::Relaxed);
+        self.note_ballot(ballot);
+    }
+
     /// Raises the term to that of a ballot. Rounds start again in each view.
     pub fn note_ballot(&self, ballot: Ballot) {
         const ROUNDS: u64 = 1_000_000_000;

@@ -6,6 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use axum::http::{HeaderMap, Response};
 use warlock_bridge::limits::LINKS_MAX;
 use warlock_etcd::limits::CONNECTIONS_MAX;
 use warlock_etcd::{Cluster, Facts, Options};
@@ -18,6 +19,7 @@ use warlock_store::Feature;
 
 use super::port::{ApiThread, adopt, connect};
 use super::{Share, host_of};
+use crate::http::{EtcdMetrics, SecurityHints};
 use crate::process::readiness::unready;
 use crate::process::{clock, files};
 use crate::resp::{FrontHandle, Relay};
@@ -26,6 +28,7 @@ use crate::tls::{Certificates, PortTls};
 /// The port of the etcd API, before it is served.
 pub struct EtcdPort {
     listener: TcpListener,
+    hints: SecurityHints,
     share: Share,
 }
 
@@ -34,14 +37,21 @@ struct Host {
     node: u16,
     shared: Arc<Shared>,
     relay: Relay,
+    metrics: EtcdMetrics,
+    version: String,
 }
 
 impl EtcdPort {
     /// It takes its part of the `room` for open files.
-    pub fn new(listener: TcpListener, settings: &Settings, room: usize) -> Self {
+    pub fn new(
+        listener: TcpListener,
+        hints: SecurityHints,
+        settings: &Settings,
+        room: usize,
+    ) -> Self {
         let full = Share { connections: CONNECTIONS_MAX, links: LINKS_MAX };
         let files = files::of_gateway(room, settings.client.connections_max, full.files());
-        Self { listener, share: full.within(files) }
+        Self { listener, hints, share: full.within(files) }
     }
 
     /// The most files that it opens.
@@ -63,7 +73,9 @@ impl EtcdPort {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let listener = adopt(self.listener, &runtime)?;
         let (node, relay) = (settings.node_id.number(), front.relay(address));
-        let host = Arc::new(Host { node, shared, relay });
+        let metrics = EtcdMetrics::new(Arc::clone(&shared), self.hints);
+        let version = settings.etcd.version.clone();
+        let host = Arc::new(Host { node, shared, relay, metrics, version });
         let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
         let options = Options { connections, links, memory: settings.client.memory_max };
         ApiThread::start("etcd", runtime, |stages| {
@@ -135,6 +147,22 @@ impl Cluster for Host {
             is_learner: node.role == Role::Observer,
         });
         (members.collect(), is_complete)
+    }
+
+    fn version(&self) -> &str {
+        &self.version
+    }
+
+    fn metrics(&self, visitor: &Peer, headers: &HeaderMap) -> Response<String> {
+        self.metrics.page(visitor, headers)
+    }
+
+    fn sample_peers(&self) {
+        self.metrics.sample_peers();
+    }
+
+    fn hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String> {
+        self.shared.store.etcd_hash(revision)
     }
 
     fn has_lease_addresses(&self) -> bool {

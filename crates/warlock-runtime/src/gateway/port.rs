@@ -11,6 +11,7 @@ use warlock_bridge::listener::Stage;
 use warlock_gateway::Peer;
 
 use crate::resp::{BACKLOG, Relay};
+use crate::tls::certificate_of;
 
 /// The thread of an API. Dropping it closes all connections.
 pub struct ApiThread {
@@ -61,11 +62,6 @@ pub(super) fn adopt(
 
 /// A connection to the node on behalf of a client.
 pub(super) fn connect(relay: &Relay, peer: &Peer) -> io::Result<UnixStream> {
-    let certificate = peer.certificate.as_ref().map(|it| warlock_node::client::CertificateNames {
-        common_name: it.common_name.clone(),
-        uris: it.uris.clone(),
-        issued: it.issued,
-    });
     let app_user = peer.app.as_ref().map(|app| app.user.clone());
-    relay.connect(peer.address, peer.is_tls, certificate, app_user)
+    relay.connect(peer.address, peer.is_tls, certificate_of(peer), app_user)
 }

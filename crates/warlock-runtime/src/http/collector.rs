@@ -1,6 +1,7 @@
 //! The metrics that are read from the node's shared state at each scrape.
 
 mod activity;
+pub(super) mod etcd;
 
 use std::fmt;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,6 +15,7 @@ use warlock_store::authorize_name;
 
 use crate::keyring::Keyring;
 use crate::process::clock;
+use crate::tls::certificate_of;
 
 /// Bytes of an `Authorization` header.
 const AUTHORIZATION_LENGTH_MAX: usize = 8 * 1024;
@@ -30,6 +31,7 @@ pub(super) enum Refusal {
 }
 
 /// What tells a node that its cluster is secured, before its state does.
+#[derive(Clone)]
 pub struct SecurityHints {
     /// `cluster.token_file` is set.
     pub has_token: bool,
@@ -62,7 +64,11 @@ pub(super) fn admit(
     if openness.demand(Port::Status, false).is_none() {
         return if is_behind { Err(Refusal::PolicyUnknown) } else { Ok(()) };
     }
-    let (name, password) = credentials(headers).ok_or(Refusal::NoLogin)?;
+    let Some((name, password)) = credentials(headers) else {
+        // Only the etcd port asks for a certificate.
+        let account = certificate_of(visitor).and_then(|it| it.account(&access));
+        return authorize_name(account.ok_or(Refusal::NoLogin)?, "info").or(Err(Refusal::NoRight));
+    };
     let (address, login) = (visitor.address.ip(), (&name[..], &password[..]));
     match shared.logins.check(&access, address, login, Patience::None, clock::now()) {
         // Anybody can be a user without a password, and `default` is one at first.
@@ -85,31 +91,43 @@ fn credentials(headers: &HeaderMap) -> Option<(Vec<u8>, Vec<u8>)> {
     scheme.eq_ignore_ascii_case("basic").then_some((name, password))
 }
 
-impl IntoResponse for Refusal {
-    fn into_response(self) -> Response {
-        match self {
+impl Refusal {
+    pub(super) fn page(self) -> Response<String> {
+        let (status, header, text) = match self {
             Self::PolicyUnknown => {
                 let text = "this node does not know yet whether its cluster requires a login\n";
-                (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
+                (StatusCode::SERVICE_UNAVAILABLE, None, text)
             }
             Self::NoTls => {
                 let text = "tls-http is required: use https:// on the same port\n";
-                (StatusCode::FORBIDDEN, text).into_response()
+                (StatusCode::FORBIDDEN, None, text)
             }
             Self::NoLogin => {
-                let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"Warlock\"")];
+                let challenge = (header::WWW_AUTHENTICATE, "Basic realm=\"Warlock\"");
                 let text = "http-auth is required: log in as a user who has a password\n";
-                (StatusCode::UNAUTHORIZED, challenge, text).into_response()
+                (StatusCode::UNAUTHORIZED, Some(challenge), text)
             }
             Self::TooManyFailures => {
                 let text = "too many failed logins: try again in a second\n";
-                (StatusCode::TOO_MANY_REQUESTS, [(header::RETRY_AFTER, "1")], text).into_response()
+                (StatusCode::TOO_MANY_REQUESTS, Some((header::RETRY_AFTER, "1")), text)
             }
             Self::NoRight => {
                 let text = "this user may not run INFO: ACL SETUSER NAME +info\n";
-                (StatusCode::FORBIDDEN, text).into_response()
+                (StatusCode::FORBIDDEN, None, text)
             }
-        }
+        };
+        let mut page = Response::new(text.to_owned());
+        let headers =
+            header.into_iter().chain([(header::CONTENT_TYPE, "text/plain; charset=utf-8")]);
+        page.headers_mut().extend(headers.map(|(name, it)| (name, HeaderValue::from_static(it))));
+        *page.status_mut() = status;
+        page
+    }
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        self.page().into_response()
     }
 }
 

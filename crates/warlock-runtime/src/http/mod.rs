@@ -5,6 +5,7 @@
 
 mod arrival;
 mod collector;
+mod etcd;
 mod exposition;
 mod guard;
 mod page;
@@ -32,6 +33,7 @@ use warlock_node::status::Status;
 
 use self::arrival::Arrival;
 use self::collector::{CertificateCollector, GatewayCollector, NodeCollector};
+pub(crate) use self::etcd::EtcdMetrics;
 use self::exposition::Format;
 pub use self::guard::SecurityHints;
 use crate::metrics::{Metrics, PREFIX};

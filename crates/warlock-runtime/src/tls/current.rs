@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
@@ -29,6 +29,7 @@ pub struct Current {
     pub(crate) for_gateway: Arc<ServerConfig>,
     /// For the etcd API. It also offers HTTP/2.
     pub(crate) for_etcd: Arc<ServerConfig>,
+    mapping: Option<Mapping>,
     /// The node's certificate from the built-in authority, followed by that of the authority.
     pub(crate) built_in: Option<Arc<CertifiedKey>>,
     /// The chain in `tls.cert_file`.
@@ -37,6 +38,14 @@ pub struct Current {
     pub(crate) peer_roots: Option<Arc<RootCertStore>>,
     /// When each kind of certificate expires, from the Unix epoch.
     pub(super) expiries: Vec<(&'static str, Duration)>,
+}
+
+/// Tells the certificates of `tls.etcd_ca_file` from the others that the etcd port accepts.
+#[derive(Debug)]
+struct Mapping {
+    user: String,
+    mapped: Arc<dyn ClientCertVerifier>,
+    ordinary: Option<Arc<dyn ClientCertVerifier>>,
 }
 
 impl Current {
@@ -49,10 +58,12 @@ impl Current {
     pub(super) fn new(files: &Loaded, bundle: &str, built_in: Option<Arc<CertifiedKey>>) -> Self {
         let authorities: Vec<_> =
             CertificateDer::pem_slice_iter(bundle.as_bytes()).flatten().collect();
-        let client_roots = roots(authorities.iter().chain(&files.client_authorities));
-        let verifier = client_roots.map_or_else(WebPkiClientVerifier::no_client_auth, |roots| {
-            let builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
-            builder.allow_unauthenticated().build().expect("it has roots and no revocation lists")
+        let ordinary = authorities.iter().chain(&files.client_authorities);
+        let (of_clients, of_etcd) = (verifier(ordinary.clone()), files.etcd_authorities.iter());
+        let mapping = (!files.etcd_authorities.is_empty()).then(|| Mapping {
+            user: files.etcd_user.clone(),
+            mapped: verifier(of_etcd.clone()),
+            ordinary: ordinary.clone().next().map(|_| Arc::clone(&of_clients)),
         });
         let shown = Arc::new(Shown(files.own.clone().or_else(|| built_in.clone())));
         let expiries = [
@@ -60,13 +71,16 @@ impl Current {
             ("ca", &authorities[..]),
             ("cert_file", files.own.as_ref().map_or(&[][..], |it| &it.cert[..])),
             ("ca_file", &files.client_authorities[..]),
+            ("etcd_ca_file", &files.etcd_authorities[..]),
             ("peer_ca_file", &files.peer_authorities[..]),
         ];
         let expiries = expiries.iter().filter_map(|(kind, it)| Some((*kind, subject::expiry(it)?)));
-        let for_clients = server(verifier, Arc::clone(&shown));
+        let for_clients = server(of_clients, Arc::clone(&shown));
         let mut for_gateway = ServerConfig::clone(&for_clients);
         for_gateway.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
-        let mut for_etcd = for_gateway.clone();
+        let mut for_etcd =
+            Arc::unwrap_or_clone(server(verifier(ordinary.chain(of_etcd)), Arc::clone(&shown)));
+        for_etcd.alpn_protocols.clone_from(&for_gateway.alpn_protocols);
         for_etcd.alpn_protocols.insert(0, b"h2".to_vec());
         Self {
             expiries: expiries.collect(),
@@ -75,6 +89,7 @@ impl Current {
             for_gateway: Arc::new(for_gateway),
             for_etcd: Arc::new(for_etcd),
             for_http: server(WebPkiClientVerifier::no_client_auth(), shown),
+            mapping,
             built_in,
             own: files.own.clone(),
             peer_roots: roots(files.peer_authorities.iter()),
@@ -91,6 +106,26 @@ impl Current {
     pub fn names(&self, chain: &[CertificateDer<'_>]) -> Option<CertificateNames> {
         let is_own = self.own.as_ref().is_some_and(|own| own.cert.first() == chain.first());
         chain.first().filter(|_| !is_own).and_then(subject::names)
+    }
+
+    /// The same on the port with this configuration. The names in a certificate of
+    /// `tls.etcd_ca_file` never count: that authority must not be able to name an administrator.
+    pub(super) fn names_at(
+        &self,
+        port: &Arc<ServerConfig>,
+        chain: &[CertificateDer<'_>],
+    ) -> Option<CertificateNames> {
+        let (names, (leaf, rest)) = (self.names(chain)?, chain.split_first()?);
+        let has_signed = |authorities: &Arc<dyn ClientCertVerifier>| {
+            authorities.verify_client_cert(leaf, rest, UnixTime::now()).is_ok()
+        };
+        match self.mapping.as_ref().filter(|_| Arc::ptr_eq(port, &self.for_etcd)) {
+            None => Some(names),
+            Some(Mapping { user, mapped, .. }) if has_signed(mapped) => {
+                Some(CertificateNames { mapped_user: Some(user.clone()), ..names })
+            }
+            Some(Mapping { ordinary, .. }) => ordinary.iter().any(has_signed).then_some(names),
+        }
     }
 }
 
@@ -110,6 +145,15 @@ fn roots<'a>(
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.cloned());
     (!roots.is_empty()).then(|| Arc::new(roots))
+}
+
+fn verifier<'a>(
+    authorities: impl Iterator<Item = &'a CertificateDer<'static>>,
+) -> Arc<dyn ClientCertVerifier> {
+    roots(authorities).map_or_else(WebPkiClientVerifier::no_client_auth, |roots| {
+        let builder = WebPkiClientVerifier::builder_with_provider(roots, provider());
+        builder.allow_unauthenticated().build().expect("it has roots and no revocation lists")
+    })
 }
 
 fn server(verifier: Arc<dyn ClientCertVerifier>, shown: Arc<Shown>) -> Arc<ServerConfig> {

@@ -23,6 +23,7 @@ impl Dates {
         let kinds = [
             (CHAIN, files.own.as_ref().map_or(&[][..], |it| &it.cert[..])),
             ("tls.ca_file", &files.client_authorities),
+            ("tls.etcd_ca_file", &files.etcd_authorities),
             ("tls.peer_ca_file", &files.peer_authorities),
             (BUILT_IN, authorities),
         ];

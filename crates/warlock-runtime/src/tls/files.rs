@@ -30,13 +30,17 @@ pub struct FileError {
 pub(super) struct Loaded {
     pub(super) own: Option<Arc<CertifiedKey>>,
     pub(super) client_authorities: Vec<CertificateDer<'static>>,
+    pub(super) etcd_authorities: Vec<CertificateDer<'static>>,
+    /// The user of all certificates that those have signed.
+    pub(super) etcd_user: String,
     pub(super) peer_authorities: Vec<CertificateDer<'static>>,
 }
 
-/// The files of `[tls]`. Each of the three groups changes by itself.
+/// The files of `[tls]`. Each group changes by itself.
 pub struct Files {
     own: Option<Group>,
     clients: Option<Group>,
+    etcd: Option<Group>,
     peers: Option<Group>,
     pub(super) loaded: Loaded,
 }
@@ -65,13 +69,16 @@ impl Files {
         let single =
             |setting, path: &Option<PathBuf>| Some(Group::read(&[(setting, path.as_ref()?)]));
         let clients = single("tls.ca_file", &settings.ca_file);
+        let etcd = single("tls.etcd_ca_file", &settings.etcd_ca_file);
         let peers = single("tls.peer_ca_file", &settings.peer_ca_file);
         let loaded = Loaded {
             own: own.as_ref().map(Group::certified_key).transpose()?,
             client_authorities: clients.as_ref().map_or(Ok(Vec::new()), Group::authorities)?,
+            etcd_authorities: etcd.as_ref().map_or(Ok(Vec::new()), Group::authorities)?,
+            etcd_user: settings.etcd_ca_user.clone(),
             peer_authorities: peers.as_ref().map_or(Ok(Vec::new()), Group::authorities)?,
         };
-        Ok(Self { own, clients, peers, loaded })
+        Ok(Self { own, clients, etcd, peers, loaded })
     }
 
     /// The certificates that have expired, or soon will.
@@ -93,7 +100,8 @@ impl Files {
     /// was loaded, or why the old content stays in force. `hosts` are those that the node
     /// advertises.
     pub(super) fn reload(&mut self, hosts: &[String]) -> Vec<Result<&'static str, FileError>> {
-        let (Self { own, clients, peers, loaded }, now, mut verdicts) = (self, date(), Vec::new());
+        let (Self { own, clients, etcd, peers, loaded }, now, mut verdicts) =
+            (self, date(), Vec::new());
         let chain_of =
             |own: &Option<Arc<CertifiedKey>>| own.iter().flat_map(|it| it.cert.clone()).collect();
         let old: Vec<_> = chain_of(&loaded.own);
@@ -106,6 +114,10 @@ impl Files {
         });
         if let Some(group) = clients.as_mut().and_then(Group::changed) {
             let verdict = group.authorities().map(|it| loaded.client_authorities = it);
+            verdicts.extend(group.conclude(verdict));
+        }
+        if let Some(group) = etcd.as_mut().and_then(Group::changed) {
+            let verdict = group.authorities().map(|it| loaded.etcd_authorities = it);
             verdicts.extend(group.conclude(verdict));
         }
         // A new certificate and a new authority may fit only each other.

@@ -29,7 +29,7 @@ use crate::process::clock;
 
 pub use certificates::Certificates;
 pub use current::Current;
-pub(crate) use port::PortTls;
+pub(crate) use port::{PortTls, certificate_of};
 
 /// The first byte that a TLS client sends. No other protocol on a node's ports begins with it.
 pub(crate) const FIRST_BYTE: u8 = 0x16;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls::ServerConfig;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
-use warlock_bridge::link::CertificateNames;
+use warlock_bridge::link::{CertificateNames, Peer};
 use warlock_bridge::listener::{Encryption, Handshake, Socket};
 
 use super::{Certificates, Current};
@@ -24,14 +24,21 @@ impl Encryption for PortTls {
             let current = certificates.current();
             let handshake = TlsAcceptor::from(Arc::clone(config(&current))).accept(stream).await;
             let stream = handshake.inspect_err(|it| certificates.note_failure(address, it)).ok()?;
-            let names =
-                stream.get_ref().1.peer_certificates().and_then(|chain| current.names(chain));
+            let chain = stream.get_ref().1.peer_certificates();
+            let names = chain.and_then(|chain| current.names_at(config(&current), chain));
             let names = names.map(|it| CertificateNames {
                 common_name: it.common_name,
                 uris: it.uris,
                 issued: it.issued,
+                mapped_user: it.mapped_user,
             });
             Some((Box::new(stream) as Box<dyn Socket>, names))
         })
     }
+}
+
+/// The certificate of a client, in the form in which the node judges it.
+pub(crate) fn certificate_of(peer: &Peer) -> Option<warlock_node::client::CertificateNames> {
+    let CertificateNames { common_name, uris, issued, mapped_user } = peer.certificate.clone()?;
+    Some(warlock_node::client::CertificateNames { common_name, uris, issued, mapped_user })
 }

@@ -58,7 +58,7 @@ pub(super) fn names(certificate: &CertificateDer<'_>) -> Option<CertificateNames
     let mut issuers = certificate.issuer().iter_common_name().filter_map(|it| it.as_str().ok());
     let is_backdated = issuers.any(|name| name.starts_with(AUTHORITY_NAME));
     let issued = begins + if is_backdated { CLOCK_SKEW_MAX.as_secs() } else { 0 };
-    Some(CertificateNames { common_name, uris: uris.collect(), issued })
+    Some(CertificateNames { common_name, uris: uris.collect(), issued, mapped_user: None })
 }
 
 /// Whom a certificate names, and its first and last moment from the Unix epoch.

@@ -615,9 +615,24 @@ impl Reader {
         if !is_on || !self.has(Feature::EtcdLeaseAddresses) {
             return Some(Lessee::Other);
         }
+        self.look_at_etcd(|space| space.lessee(id, address))
+    }
+
+    /// A hash of all etcd keys at a revision, with the newest and the compacted revision. It may
+    /// take long, but holds no lock.
+    ///
+    /// # Errors
+    /// The error reply.
+    pub fn etcd_hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String> {
+        let hash = self.look_at_etcd(|space| space.hash(revision));
+        hash.ok_or("TRYAGAIN the etcd keys are not complete yet")?.map_err(|it| it.text(""))
+    }
+
+    fn look_at_etcd<T>(&self, look: impl FnOnce(&Space) -> T) -> Option<T> {
         let is_seeded = self.shared.hasher().is_seeded();
         let mut scope = is_seeded.then(|| Scope::of_reader(&self.shared, 0, 0, None))?;
-        Some(Space::of(&mut scope).ok()?.lessee(id, address))
+        let space = Space::of(&mut scope).ok()?;
+        scope.release().ok().map(|()| look(&space))
     }
 
     /// The size of the key space of the etcd API, as of the last batch.

@@ -2,6 +2,7 @@
 
 use warlock_data::access::{Account, Rights};
 use warlock_data::base::error::Outcome;
+use warlock_data::base::pattern::Pattern;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_keyspace::features::etcd::request::Operation;
@@ -12,7 +13,7 @@ use super::etcd_syntax::{has_verb, puts_nothing};
 use super::spec::cost::nothing;
 use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
 use super::step::{Host, Step};
-use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse};
+use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse, to_usize};
 
 const SINCE: &str = "0.3.0";
 const ALONE: &str = "noscript no_multi";
@@ -54,7 +55,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("<GRANT lease seconds [FROM address] | RENEW lease | REVOKE lease>"),
     read("etcd.lease_ro", -2, describe_leases, ALONE, "etcd")
         .docs(SINCE, "O(N) for N leases or keys", "List the leases of etcd keys, or describe one")
-        .usage("<LIST | TTL lease [KEYS]>"),
+        .usage("<LIST | TTL lease [KEYS] | LOCKS pattern [COUNT count]>"),
     read("etcd.login", 2, login, ALONE, "etcd")
         .light()
         .docs(SINCE, "O(1)", "Tell whether an etcd client with this user name has to log in")
@@ -135,6 +136,10 @@ fn describe_leases(step: &mut Step<'_, '_, '_>) -> Outcome {
         args.end().and_then(|()| describe_lease(step, &space, id, has_keys))
     } else if args.takes("LIST") {
         args.end().and_then(|()| list_leases(step, &space))
+    } else if step.scope.shared.has(Feature::EtcdLockListing) && args.takes("LOCKS") {
+        let pattern = Pattern::parse(args.next()?).ok_or("ERR the pattern is too slow to match")?;
+        let most = if args.takes("COUNT") { to_usize(args.next_positive()?) } else { usize::MAX };
+        args.end().and_then(|()| list_locks(step, &space, &pattern, most))
     } else {
         Err(SYNTAX)
     }
@@ -172,6 +177,44 @@ fn list_leases(step: &mut Step<'_, '_, '_>, space: &Space) -> Outcome {
     step.reply.array(2);
     step.reply.array(ids.len());
     ids.into_iter().chain([space.revision()]).try_for_each(|number| step.reply_integer(number))
+}
+
+/// Replies the first locks whose keys the user may read (A5). Each is its name and its contenders,
+/// the holder first: the lease as `etcdctl` shows it, the revision, and the milliseconds to live.
+fn list_locks(
+    step: &mut Step<'_, '_, '_>,
+    space: &Space,
+    pattern: &Pattern,
+    most: usize,
+) -> Outcome {
+    step.scope.release()?;
+    step.scope.work(space.leased_keys())?;
+    let (all, visibility) = (space.contenders(), visibility(step));
+    step.scope.work(all.iter().map(|it| pattern.cost(it.name)).sum())?;
+    let queues = all.chunk_by(|one, next| one.name == next.name).filter(|queue| {
+        pattern.matches(queue[0].name) && queue.iter().all(|it| visibility.shows(it.key))
+    });
+    let queues = Vec::from_iter(queues.take(most));
+    let mut deadlines_ms = Vec::new();
+    for contender in queues.iter().copied().flatten() {
+        let session = leases::session(step.scope, space, contender.lease)?;
+        deadlines_ms.push(session.map_or(0, |it| it.deadline_ms));
+        step.scope.release()?;
+    }
+    let (mut deadlines_ms, now_ms) = (deadlines_ms.into_iter(), step.scope.moment.now_ms());
+    step.reply.array(queues.len());
+    for queue in queues {
+        step.reply.array(2);
+        step.reply.bulk(queue[0].name);
+        step.reply.array(queue.len());
+        for (contender, deadline_ms) in queue.iter().zip(&mut deadlines_ms) {
+            step.reply.array(3);
+            step.reply.bulk(format!("{:016x}", contender.lease).as_bytes());
+            step.reply.integer(contender.created);
+            step.reply.integer(deadline_ms.saturating_sub(now_ms).cast_signed());
+        }
+    }
+    Ok(())
 }
 
 fn login(step: &mut Step<'_, '_, '_>) -> Outcome {

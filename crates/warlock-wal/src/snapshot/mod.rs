@@ -169,7 +169,7 @@ impl<D: Disk> Snapshots<D> {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Err(SnapshotError::Absent { file: name.to_owned() })
             }
-            other => SnapshotReader::open(other.doing("open", name)?, name),
+            other => SnapshotReader::open_own(other.doing("open", name)?, name),
         }
     }
 

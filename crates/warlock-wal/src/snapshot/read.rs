@@ -60,7 +60,7 @@ impl<F: SnapshotSource> AnySnapshot<F> {
     /// Like [`SnapshotReader::open`], but verifies a later format instead of refusing it.
     pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
         let length = file.size().doing("look at", name)?;
-        let mut verifier = Verifier::new(length);
+        let mut verifier = Verifier::of_backup(length);
         let mut read = 0;
         match read_header(&mut file, name, &mut verifier, &mut read) {
             Ok(meta) => {
@@ -81,9 +81,22 @@ impl<F: SnapshotSource> AnySnapshot<F> {
 
 impl<F: SnapshotSource> SnapshotReader<F> {
     /// Reads and checks the header of a snapshot, which may be in any place; `name` is for errors.
-    pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
+    pub fn open(file: F, name: &str) -> Result<Self, SnapshotError> {
+        Self::open_with(file, name, Verifier::of_backup)
+    }
+
+    /// The same for one in a data directory, which has no trailer.
+    pub(super) fn open_own(file: F, name: &str) -> Result<Self, SnapshotError> {
+        Self::open_with(file, name, Verifier::new)
+    }
+
+    fn open_with(
+        mut file: F,
+        name: &str,
+        verifier: fn(u64) -> Verifier,
+    ) -> Result<Self, SnapshotError> {
         let length = file.size().doing("look at", name)?;
-        let (mut verifier, mut read) = (Verifier::new(length), 0);
+        let (mut verifier, mut read) = (verifier(length), 0);
         let meta = read_header(&mut file, name, &mut verifier, &mut read)?;
         Ok(Self { file, name: name.to_owned(), length, meta, verifier, read })
     }

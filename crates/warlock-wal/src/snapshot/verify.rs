@@ -1,12 +1,17 @@
 //! Verifying the bytes of a snapshot as they come, from a disk or from a peer.
 
 use bytes::Bytes;
+use sha2::{Digest as _, Sha256};
 
 use super::format::{self, CHUNK_HEAD_LENGTH, FOOTER_LENGTH, HEADER_LENGTH, Header, Tally};
 use super::{SnapshotError, SnapshotMeta};
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
 use crate::limits::SNAPSHOT_CHUNK_BYTES_MAX;
+
+/// A backup from `etcdctl snapshot save` is padded to whole blocks, which their SHA-256 follows.
+const BLOCK_LENGTH: u64 = 512;
+const HASH_LENGTH: usize = 32;
 
 /// An incremental parser that verifies a snapshot and returns its chunks.
 #[derive(Debug)]
@@ -17,6 +22,8 @@ pub(super) struct Verifier {
     owner: Option<(ClusterKey, Lineage)>,
     tally: Tally,
     next: Next,
+    /// Of all bytes so far, if the length is that of a backup with such a trailer.
+    hash: Option<Box<Sha256>>,
 }
 
 /// What comes next.
@@ -28,6 +35,8 @@ enum Next {
     /// The chunk with this head.
     Chunk([u8; CHUNK_HEAD_LENGTH]),
     Footer,
+    Padding(u16),
+    Hash,
     Nothing,
 }
 
@@ -54,7 +63,13 @@ impl Verifier {
     /// For a snapshot of `length` bytes.
     pub(super) fn new(length: u64) -> Self {
         let next = Next::Header(Vec::with_capacity(HEADER_LENGTH));
-        Self { length, meta: None, owner: None, tally: Tally::new(0, 0), next }
+        Self { length, meta: None, owner: None, tally: Tally::new(0, 0), next, hash: None }
+    }
+
+    /// The same for a backup, which may have a trailer.
+    pub(super) fn of_backup(length: u64) -> Self {
+        let hash = (length % BLOCK_LENGTH == HASH_LENGTH as u64).then(Box::default);
+        Self { hash, ..Self::new(length) }
     }
 
     /// What the snapshot says about itself, once its header is verified.
@@ -86,6 +101,8 @@ impl Verifier {
             Next::Head => CHUNK_HEAD_LENGTH,
             Next::Chunk(head) => length(*head),
             Next::Footer => FOOTER_LENGTH,
+            Next::Padding(length) => usize::from(*length),
+            Next::Hash => HASH_LENGTH,
             Next::Nothing => 0,
         }
     }
@@ -93,6 +110,9 @@ impl Verifier {
     /// Takes exactly the bytes that it [needs](Self::needs). Returns them if they are a good chunk.
     pub(super) fn take(&mut self, bytes: Bytes) -> Result<Option<Bytes>, Flaw> {
         assert_eq!(bytes.len(), self.needs(), "bytes of a snapshot are taken as they are needed");
+        if let Some(hash) = self.hash.as_mut().filter(|_| !matches!(self.next, Next::Hash)) {
+            hash.update(&bytes);
+        }
         match &mut self.next {
             Next::Header(part) => {
                 part.extend_from_slice(&bytes);
@@ -112,7 +132,17 @@ impl Verifier {
             }
             Next::Footer => {
                 let end = self.tally.length + FOOTER_LENGTH as u64;
-                if *bytes != self.tally.footer() || end != self.length {
+                let padding = self.length.checked_sub(end + HASH_LENGTH as u64);
+                let padding = padding.filter(|it| *it < BLOCK_LENGTH && self.hash.is_some());
+                if *bytes != self.tally.footer() || (end != self.length && padding.is_none()) {
+                    return Err(Flaw::Damaged(self.tally.length));
+                }
+                self.next =
+                    padding.and_then(|it| it.try_into().ok()).map_or(Next::Nothing, Next::Padding);
+            }
+            Next::Padding(_) => self.next = Next::Hash,
+            Next::Hash => {
+                if self.hash.take().is_none_or(|hash| hash.finalize()[..] != *bytes) {
                     return Err(Flaw::Damaged(self.tally.length));
                 }
                 self.next = Next::Nothing;

@@ -1,6 +1,7 @@
 //! `lock`, `locks`, `sessions` and `force-unlock`.
 
 mod channel;
+mod etcd;
 mod family;
 mod hold;
 mod program;
@@ -14,6 +15,7 @@ use serde_json::json;
 use warlock_client::{Claim, Client, Command, LockInfo, SessionInfo};
 use warlock_errors::ErrorCode;
 
+use self::etcd::EtcdLock;
 use crate::cli::LockAction;
 use crate::cluster::survey::ready_node;
 use crate::output::failure::Failure;
@@ -30,7 +32,12 @@ pub(super) async fn run(
             return watchdog::serve().await.map_err(|it| run::not_started(&it));
         }
         LockAction::Locks { pattern } => {
-            show_locks(&ready_node(client).await?.locks(pattern).await?, output);
+            let client = ready_node(client).await?;
+            show_locks(
+                &client.locks(pattern).await?,
+                &etcd::locks(&client, pattern).await?,
+                output,
+            );
         }
         LockAction::Sessions => show_sessions(&ready_node(client).await?.sessions().await?, output),
         LockAction::ForceUnlock { name, reason, token } => {
@@ -63,14 +70,18 @@ async fn force_token(
     })
 }
 
-fn show_locks(locks: &[LockInfo], output: &Output) {
+fn show_locks(locks: &[LockInfo], of_etcd: &[EtcdLock], output: &Output) {
     if output.json {
         let object = |lock: &LockInfo| {
             let (holders, waiters) = (objects(&lock.holders), objects(&lock.waiters));
             let name = String::from_utf8_lossy(&lock.name);
             json!({ "name": name, "holders": holders, "waiters": waiters })
         };
-        return output.print_json(&json!({ "locks": Vec::from_iter(locks.iter().map(object)) }));
+        let mut all = json!({ "locks": Vec::from_iter(locks.iter().map(object)) });
+        if !of_etcd.is_empty() {
+            all["etcd_locks"] = json!(of_etcd);
+        }
+        return output.print_json(&all);
     }
     let mut table = output.table(&["LOCK", "STATE", "MODE", "OWNER", "TOKEN", "AGE", "TTL"]);
     for lock in locks {
@@ -87,6 +98,19 @@ fn show_locks(locks: &[LockInfo], output: &Output) {
                 claim.token.map_or_else(|| "-".to_owned(), |token| token.to_string()),
                 time(claim.age),
                 claim.ttl.map_or_else(|| "-".to_owned(), time),
+            ]);
+        }
+    }
+    for lock in of_etcd {
+        for (place, contender) in [&lock.holder].into_iter().chain(&lock.waiters).enumerate() {
+            table.add_row([
+                printable(&lock.name),
+                if place == 0 { "holds" } else { "waits" }.to_owned(),
+                "etcd".to_owned(),
+                printable(&format!("lease {}", contender.lease)),
+                if place == 0 { contender.revision.to_string() } else { "-".to_owned() },
+                "-".to_owned(),
+                time(Duration::from_millis(contender.ttl_ms)),
             ]);
         }
     }

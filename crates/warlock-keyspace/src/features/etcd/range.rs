@@ -3,6 +3,7 @@
 use warlock_data::base::error::Outcome;
 use warlock_data::value::tree::Tree;
 use warlock_resp::mutant;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::request::{Comparison, Field, Operand, Query};
 use super::space::{COMPACTED, FUTURE, Space, positions};
@@ -46,6 +47,15 @@ impl Space {
         let found = self.version_at(span.key, revision).filter(|it| !it.is_deletion());
         let count = found.is_some().into();
         select(found.into_iter(), count, query)
+    }
+
+    /// A hash of all keys at a revision or the newest one, with the newest revision and the floor.
+    pub fn hash(&self, revision: Option<i64>) -> Outcome<(u32, [i64; 2])> {
+        let all = Span { key: &[0], end: Some(&[0]) };
+        self.check_query(&Query { revision, ..Query::of(all) })?;
+        let versions = self.versions(all, revision.unwrap_or(self.head.revision));
+        let hash = versions.fold(u64::MAX, |hash, it| xxh3_64_with_seed(&it.encode(), hash));
+        Ok(((hash >> u32::BITS) as u32, [self.head.revision, self.head.floor]))
     }
 
     /// As in etcd, a span without keys has zeros for its numbers, and fails any test of a value.

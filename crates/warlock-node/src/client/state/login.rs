@@ -6,7 +6,7 @@ use std::sync::Arc;
 use sha2::{Digest as _, Sha256};
 use warlock_paxos::Instant;
 use warlock_resp::{Request, RequestSpans};
-use warlock_store::access::{Access, Account, Basis, Bearer, CertificateField, Denial};
+use warlock_store::access::{Access, Account, Basis, Bearer, Denial};
 use warlock_store::entry::User;
 use warlock_store::{
     Class, CommandSpec, Flag, Group, Property, Reader, Renewal, authorize, lookup,
@@ -375,14 +375,7 @@ impl Login {
 
     /// The enabled user that the certificate names (A13).
     fn certified(&self) -> Option<User> {
-        let certificate = self.origin.certificate.as_ref()?;
-        let names = match self.access.policy.certificate_user {
-            CertificateField::Off => &[],
-            CertificateField::CommonName => certificate.common_name.as_slice(),
-            CertificateField::Uri => certificate.uris.as_slice(),
-        };
-        let is_valid = |name: &&String| !self.access.users.is_revoked(name, certificate.issued);
-        names.iter().filter(is_valid).find_map(|name| self.enabled(name))
+        self.origin.certificate.as_ref()?.account(&self.access).map(Account::number)
     }
 
     fn enabled(&self, name: &str) -> Option<User> {

@@ -1,5 +1,7 @@
 //! How a client has reached the node.
 
+use warlock_store::access::{Access, Account, CertificateField};
+
 /// What the owner of the socket knows of a client. The default is a plain connection on this
 /// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +36,23 @@ pub struct CertificateNames {
     pub uris: Vec<String>,
     /// When it was issued, in seconds from the Unix epoch.
     pub issued: u64,
+    /// The user of all certificates of its authority. The names then do not count.
+    pub mapped_user: Option<String>,
+}
+
+impl CertificateNames {
+    /// The enabled user that the certificate logs in (A13).
+    #[must_use]
+    pub fn account<'a>(&self, access: &'a Access) -> Option<&'a Account> {
+        let names = match access.policy.certificate_user {
+            _ if self.mapped_user.is_some() => self.mapped_user.as_slice(),
+            CertificateField::Off => &[],
+            CertificateField::CommonName => self.common_name.as_slice(),
+            CertificateField::Uri => self.uris.as_slice(),
+        };
+        let valid = names.iter().filter(|name| !access.users.is_revoked(name, self.issued));
+        valid.filter_map(|name| access.users.named(name.as_bytes())).find(|it| it.is_enabled())
+    }
 }
 
 impl Default for Origin {

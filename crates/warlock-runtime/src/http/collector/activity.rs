@@ -17,7 +17,7 @@ use crate::process::clock;
 
 /// The bounds of the buckets, as powers of two of microseconds: from 16 us to 8 s for commands and
 /// syncs, and from 1 ms to 18 minutes for locks.
-const LATENCIES: RangeInclusive<u32> = 4..=23;
+pub(super) const LATENCIES: RangeInclusive<u32> = 4..=23;
 const WAITS: RangeInclusive<u32> = 10..=30;
 
 pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
@@ -68,7 +68,7 @@ fn etcd(out: &mut Output<'_>, status: EtcdStatus) -> fmt::Result {
     out.gauge("etcd_history_bytes", "Memory of past versions of etcd keys", status.history_bytes)
 }
 
-fn buckets(
+pub(super) fn buckets(
     mut encoder: MetricEncoder<'_>,
     of: &Histogram,
     powers: RangeInclusive<u32>,

@@ -166,3 +166,17 @@ fn an_extension_outlasts_a_snapshot_and_revives_no_token() {
         }
     }
 }
+
+#[test]
+fn a_user_sees_the_locks_whose_keys_it_may_read() {
+    let mut trio = with_users("~* +@all");
+    trio.ask(11, "ETCD.LEASE GRANT 10 60");
+    trio.ask(11, "ETCD.LEASE GRANT 11 30");
+    for (key, lease) in [("/app/job/b", 11), ("/app/job/a", 10), ("/app/b", 10), ("/x/a", 10)] {
+        txn(&mut trio, &format!("PUT {key} v LEASE {lease}"));
+    }
+    let job = "[[/app/job [[000000000000000b 2 30000] [000000000000000a 3 60000]]]]";
+    assert_eq!(trio.ask(APP, "ETCD.LEASE_RO LOCKS *"), job);
+    assert_eq!(trio.ask(OTHER, "ETCD.LEASE_RO LOCKS * COUNT 1"), job);
+    assert_eq!(trio.ask(OTHER, "ETCD.LEASE_RO LOCKS /?"), "[[/x [[000000000000000a 5 60000]]]]");
+}

@@ -12,7 +12,7 @@ fn remote() -> Origin {
 fn certified(user: &str) -> Origin {
     let uris = vec!["spiffe://other".to_owned(), format!("spiffe://{user}")];
     let certificate =
-        Some(CertificateNames { common_name: Some(user.to_owned()), uris, issued: 0 });
+        Some(CertificateNames { common_name: Some(user.to_owned()), uris, ..Default::default() });
     Origin { is_tls: true, certificate, ..remote() }
 }
 

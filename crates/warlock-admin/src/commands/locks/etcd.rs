@@ -1,0 +1,48 @@
+//! The locks and elections of etcd clients, for `locks`.
+
+use serde::Serialize;
+use warlock_client::{Client, Command, Error, Value};
+
+use crate::output::failure::Failure;
+
+#[derive(Serialize)]
+pub(super) struct EtcdLock {
+    pub(super) name: String,
+    pub(super) holder: Contender,
+    pub(super) waiters: Vec<Contender>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Contender {
+    /// In hexadecimal, as `etcdctl lease revoke` takes it.
+    pub(super) lease: String,
+    /// The revision that has created its key.
+    pub(super) revision: i64,
+    pub(super) ttl_ms: u64,
+}
+
+/// There are none for a user without the right to etcd keys, or before feature version 4.
+pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
+    let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern]);
+    let locks: Vec<Value> = match client.query(&command).await {
+        Err(Error::Server(_)) => Vec::new(),
+        reply => reply?,
+    };
+    locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
+}
+
+fn lock(reply: &Value) -> Option<EtcdLock> {
+    let Value::Array(fields) = reply else { return None };
+    let [Value::Bulk(name), Value::Array(queue)] = &fields[..] else { return None };
+    let (name, mut queue) = (String::from_utf8_lossy(name).into(), queue.iter().map(contender));
+    Some(EtcdLock { name, holder: queue.next()??, waiters: queue.collect::<Option<_>>()? })
+}
+
+fn contender(reply: &Value) -> Option<Contender> {
+    let Value::Array(fields) = reply else { return None };
+    let [Value::Bulk(lease), Value::Integer(revision), Value::Integer(ttl_ms)] = &fields[..] else {
+        return None;
+    };
+    let lease = String::from_utf8_lossy(lease).into();
+    Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs() })
+}
