@@ -2,7 +2,8 @@
 # Moves data, Patroni and Kubernetes from a real etcd to Warlock. Needs root. It installs what it
 # needs below target/, with micromamba and pip.
 #
-#   scripts/stages/etcd.sh [OPTION...]  runs tests/etcd with options of pytest, such as -k patroni
+#   scripts/stages/etcd.sh [OPTION...]  runs tests/etcd with options of pytest, such as -k import
+#   scripts/stages/etcd.sh --patroni    only Patroni, for which Kubernetes is not installed
 #
 # WARLOCKD names the program to test, with warlock-admin beside it; the default is a debug build.
 # ETCD_SERVER names another etcd. KUBERNETES_BIN, POSTGRES_BIN and PATRONI_BIN name directories
@@ -29,7 +30,11 @@ need() { # variable, program, package
 require_root etcd.sh
 etcd_server
 use_newer_servers
-need KUBERNETES_BIN kube-apiserver kubernetes-server=1.34
+if [[ $* == --patroni ]]; then
+    set -- -k patroni
+else
+    need KUBERNETES_BIN kube-apiserver kubernetes-server=1.34
+fi
 need POSTGRES_BIN postgres postgresql
 
 tools=$target/tools/etcd
