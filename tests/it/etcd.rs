@@ -14,6 +14,7 @@ mod refusals;
 mod renewals;
 mod requests;
 mod runbooks;
+mod sizes;
 mod watches;
 
 use serde_json::Value as Json;

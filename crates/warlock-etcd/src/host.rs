@@ -27,6 +27,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// The version of etcd that the node reports.
     fn version(&self) -> &str;
 
+    /// Bytes of a request, in protobuf.
+    fn request_bytes_max(&self) -> usize;
+
     /// The node's metrics as text, or the refusal of this visitor.
     fn metrics(&self, visitor: &Peer, headers: &HeaderMap) -> Response<String>;
 

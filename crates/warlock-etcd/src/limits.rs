@@ -2,17 +2,28 @@
 
 use std::time::Duration;
 
-/// Bytes of a request, in protobuf.
-pub const REQUEST_BYTES_MAX: usize = 3 * MIB / 2;
+/// Bytes of events in one fragment of a response to a watch.
+pub(crate) const FRAGMENT_BYTES: usize = 3 * MIB / 2;
 
-/// Bytes of a gRPC message that is read at all. As in etcd, a longer one gets another error.
-pub const MESSAGE_BYTES_MAX: usize = 2 * MIB;
+/// Bytes of a gRPC message that is read at all, if a request may have so many. As in etcd, a longer
+/// one gets another error.
+pub(crate) const fn message_bytes_max(request_bytes_max: usize) -> usize {
+    request_bytes_max + MIB / 2
+}
 
-/// Bytes of a request in JSON.
-pub const JSON_BYTES_MAX: usize = 3 * MIB;
+/// The same for a request in JSON.
+pub(crate) const fn json_bytes_max(request_bytes_max: usize) -> usize {
+    2 * request_bytes_max
+}
 
-/// Bytes of a reply.
+/// Bytes of a reply that is not read in pages.
 pub const REPLY_BYTES_MAX: usize = 256 * MIB;
+
+/// Bytes of the reply to a range in key order.
+pub(crate) const RANGE_BYTES_MAX: usize = i32::MAX as usize;
+
+/// Bytes of such a reply that are kept in memory. A longer one is read again while it is sent.
+pub(crate) const KEPT_RANGE_BYTES: usize = 32 * MIB;
 
 /// Bytes of the headers of a request.
 pub const HEAD_BYTES_MAX: u16 = 16 * 1024;

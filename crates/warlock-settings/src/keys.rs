@@ -408,6 +408,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"\""),
     },
     Key {
+        path: "etcd.request_bytes_max",
+        comment: "Maximum size of an etcd request in bytes, like --max-request-bytes of etcd.",
+        kind: Kind::Size(KIB, 16 * KIB * KIB),
+        standard: Standard::Default("1572864"),
+    },
+    Key {
         path: "etcd.version",
         comment: "Version of etcd that this node reports. It changes no behaviour.",
         kind: Kind::Text,

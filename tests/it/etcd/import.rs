@@ -11,7 +11,7 @@ use super::{builder, revision};
 #[test]
 fn an_import_keeps_revisions_versions_and_leases() {
     needs!(RealEtcd::program());
-    let cluster = builder().nodes(1).start();
+    let cluster = builder().nodes(1).set("etcd.request_bytes_max", "500000").start();
     let (real, node) = (RealEtcd::start(&cluster), cluster.node(1));
     let (source, target, url) = (&real.client, Etcd::of(node), format!("etcd://{}", real.address));
     for batch in 0..12 {
@@ -23,7 +23,8 @@ fn an_import_keeps_revisions_versions_and_leases() {
     source.ok("Put", json!({"key": "\0\u{ff}", "value": "x".repeat(600_000), "lease": lease}));
     source.ok("DeleteRange", json!({"key": "k/7"}));
 
-    done(node, &["import", &url]);
+    let said = done(node, &["import", &url]);
+    assert!(said.contains("cannot write 1 key again") && said.contains("\\x00\\xff ("), "{said}");
     let [expected, copy] =
         [source, &target].map(|it| it.ok("Range", json!({"key": "\0", "range_end": "\0"})));
     let newest = revision(&expected);

@@ -18,7 +18,7 @@ use warlock_etcd_messages::{KeyValue, Message, RangeRequest};
 use self::source::{Source, all_keys, split_scheme};
 use self::target::Target;
 use super::cluster::Cluster;
-use super::limits::PAUSE;
+use super::limits::{ETCD_OVERSIZED_NAMED, ETCD_REQUEST_LENGTH, PAUSE};
 use super::progress::{Phase, Progress};
 use super::unfit;
 use crate::cli::Import;
@@ -40,6 +40,10 @@ pub(super) struct Summary {
     leases: u64,
     /// Keys that clients have written or deleted in the source since its revision.
     changed_in_source: u64,
+    /// Keys that no request could write again.
+    oversized: u64,
+    /// The first of them, each with its bytes.
+    oversized_keys: BTreeMap<String, u64>,
 }
 
 struct Job<'a> {
@@ -107,10 +111,11 @@ impl Job<'_> {
         let revision = self.summary.source_revision;
         self.summary.revision = self.target.begin(revision)?;
         self.progress.begin(Phase::Copying, self.summary.keys);
+        let most = self.target.request_bytes_max().unwrap_or(ETCD_REQUEST_LENGTH);
         let copy_page = |pairs: &[KeyValue]| {
             for pair in pairs {
                 self.digest.update(pair.encode_length_delimited_to_vec());
-                self.summary.bytes += (pair.key.len() + pair.value.len()) as u64;
+                self.summary.count(pair, most);
                 *self.keys_by_lease.entry(pair.lease).or_default() += 1;
             }
             self.target.add_keys(pairs).map(|()| self.progress.advance(pairs.len() as u64))
@@ -180,6 +185,17 @@ impl Job<'_> {
 }
 
 impl Summary {
+    fn count(&mut self, pair: &KeyValue, request_bytes_max: u64) {
+        let length = (pair.key.len() + pair.value.len()) as u64;
+        self.bytes += length;
+        if length >= request_bytes_max {
+            self.oversized += 1;
+            if self.oversized_keys.len() < ETCD_OVERSIZED_NAMED {
+                self.oversized_keys.insert(pair.key.escape_ascii().to_string(), length);
+            }
+        }
+    }
+
     /// Prints it, and returns the exit status.
     pub(super) fn print(&self, output: &Output) -> ExitCode {
         let Self { source, source_revision, revision, changed_in_source, .. } = self;
@@ -189,6 +205,14 @@ impl Summary {
              verified: the cluster has the same keys at revision {revision}\n",
             bytes(self.bytes)
         );
+        if self.oversized > 0 {
+            let keys = counted(self.oversized, "key");
+            text += &format!("warning: clients cannot write {keys} again, for their size\n");
+            for (key, length) in &self.oversized_keys {
+                text += &format!("  {key:.200} ({})\n", bytes(*length));
+            }
+            text += "  next: Raise etcd.request_bytes_max on every node.\n";
+        }
         if *changed_in_source > 0 {
             text += &format!(
                 "warning: the source was written to during the import, and the cluster lacks {}\n  \

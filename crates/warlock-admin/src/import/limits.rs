@@ -42,6 +42,12 @@ pub(super) const PAGE_KEYS: &str = "500";
 /// Keys of a page from etcd. With values of 1.5 MiB, it stays below the 2 GiB that etcd can send.
 pub(super) const ETCD_PAGE_KEYS: i64 = 1000;
 
+/// The default of `etcd.request_bytes_max`.
+pub(super) const ETCD_REQUEST_LENGTH: u64 = 1536 * 1024;
+
+/// Keys beyond that setting that an import names.
+pub(super) const ETCD_OVERSIZED_NAMED: usize = 20;
+
 /// Bytes that such a page should have.
 pub(super) const ETCD_PAGE_LENGTH: u32 = 4 * 1024 * 1024;
 

@@ -541,8 +541,11 @@ pub const OBJECT_HISTORY_BYTES: u64 = 64 * 1024;
 /// They are kept for at least this long after the last change, and at most twice as long.
 pub const OBJECT_HISTORY_MS: u64 = 15 * 60 * 1000;
 
-/// Bytes of the words of an etcd transaction. The etcd API accepts 1.5 MiB in its own encoding.
-pub const ETCD_WORDS_BYTES: usize = 2 * 1024 * 1024;
+/// Bytes of the words of an etcd transaction. The etcd API accepts 16 MiB in its own encoding.
+pub const ETCD_WORDS_BYTES: usize = 17 * 1024 * 1024;
+
+/// The same under feature version 3.
+pub const ETCD_FIRST_WORDS_BYTES: usize = 2 * 1024 * 1024;
 
 /// Comparisons of an etcd transaction, and operations of each of its branches, nested ones
 /// included.
@@ -551,7 +554,7 @@ pub const ETCD_OPERATIONS_MAX: usize = 1024;
 /// Levels of etcd transactions.
 pub const ETCD_NESTING_MAX: usize = 16;
 
-/// Keys of one etcd lease, and keys that one request deletes.
+/// Keys of one etcd lease, and under feature version 3 keys that one request deletes.
 pub const ETCD_KEYS_AT_ONCE: u64 = 100_000;
 
 /// Leased keys from which the end of a session may take long, and leases from which their restart

@@ -186,6 +186,9 @@ features! {
     EtcdLeaseRestarts since 4,
     /// `ETCD.LEASE_RO LOCKS` lists the locks and elections of etcd clients.
     EtcdLockListing since 4,
+    /// An etcd request may exceed 2 MiB and delete any number of keys. The history of a large
+    /// deletion stays for a moment.
+    EtcdSizes since 4,
     /// A restore derives the etcd revision from the date. Before, it adds to that of the state.
     EtcdDatedRevisions since 4,
     /// Ending or extending the lock request of another user needs the right to all its names.

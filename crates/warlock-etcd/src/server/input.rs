@@ -17,14 +17,16 @@ pub(super) struct Input {
     body: Incoming,
     wire: Wire,
     seat: Seat,
+    /// Of a request, in protobuf.
+    pub(super) bytes_max: usize,
     splitter: Splitter,
     /// For the buffer, and for the last message that came out of it.
     memory: Option<Held>,
 }
 
 impl Input {
-    pub(super) fn new(body: Incoming, wire: Wire, seat: Seat) -> Self {
-        Self { body, wire, seat, splitter: Splitter::default(), memory: None }
+    pub(super) fn new(body: Incoming, wire: Wire, seat: Seat, bytes_max: usize) -> Self {
+        Self { body, wire, seat, bytes_max, splitter: Splitter::default(), memory: None }
     }
 
     /// The one message of a request. In JSON, an empty body stands for `{}`.
@@ -41,8 +43,11 @@ impl Input {
 
     pub(super) fn stream<M: Message + Json + Default + 'static>(self) -> Messages<M> {
         let next = async |mut input: Self| {
-            let message =
-                input.next(None).await?.map(|bytes| input.wire.decode(bytes)).transpose()?;
+            let message = input
+                .next(None)
+                .await?
+                .map(|bytes| input.wire.decode(bytes, input.bytes_max))
+                .transpose()?;
             input.memory = None;
             Ok(message.map(|message| (message, input)))
         };
@@ -53,7 +58,7 @@ impl Input {
     async fn next(&mut self, mut deadline: Option<Instant>) -> Result<Option<Bytes>> {
         loop {
             let received = self.splitter.buffer.len();
-            if let Some(message) = self.splitter.next(self.wire)? {
+            if let Some(message) = self.splitter.next(self.wire, self.bytes_max)? {
                 // It was compressed.
                 if message.len() > received {
                     self.memory = None;

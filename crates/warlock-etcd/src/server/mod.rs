@@ -4,6 +4,7 @@ mod authority;
 mod condition;
 mod connection;
 mod input;
+mod long_range;
 mod metrics;
 mod output;
 mod routes;

@@ -13,9 +13,11 @@ use serde_json::json;
 
 use super::condition::Conditions;
 use super::input::Input;
+use super::long_range;
 use super::metrics::{self, Handled};
 use super::output::{Output, counted, page, refusal};
 use super::wire::Wire;
+use crate::services::ranges::{self, Listing};
 use crate::services::{
     Call, Client, Messages, auth, cluster, election, health, kv, lease, lock, maintenance, renewal,
     watch,
@@ -40,7 +42,7 @@ macro_rules! unary {
     ($method:path, $decode:ident) => {
         |exchange, mut input| {
             Box::pin(async move {
-                let request = exchange.wire.$decode(input.only().await?)?;
+                let request = exchange.wire.$decode(input.only().await?, input.bytes_max)?;
                 let response = $method(&exchange.call, request).await?;
                 exchange.respond(exchange.wire.encode(&response, false))
             })
@@ -69,7 +71,7 @@ macro_rules! streaming {
 /// The path of each method in gRPC, its paths in JSON, and its handler.
 #[rustfmt::skip]
 const ROUTES: &[(&str, &[&str], Handler)] = &[
-    ("/etcdserverpb.KV/Range", &["kv/range"], unary!(kv::range)),
+    ("/etcdserverpb.KV/Range", &["kv/range"], |it, input| Box::pin(it.range(input))),
     ("/etcdserverpb.KV/Put", &["kv/put"], unary!(kv::put)),
     ("/etcdserverpb.KV/Txn", &["kv/txn"], unary!(kv::txn, decode_txn)),
     ("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], unary!(kv::delete)),
@@ -212,7 +214,8 @@ impl Exchange {
             self.conditions.require_leader(&*api.cluster)?;
         }
         let call = seat.begin_call()?;
-        let mut output = handler(self, Input::new(body, self.wire, seat.clone())).await?;
+        let input = Input::new(body, self.wire, seat.clone(), api.cluster.request_bytes_max());
+        let mut output = handler(self, input).await?;
         output.call = Some(call);
         Ok(output)
     }
@@ -221,6 +224,14 @@ impl Exchange {
     fn respond(&self, bytes: Vec<u8>) -> Result<Output> {
         let memory = self.call.client.seat.hold(bytes.len()).or(Err(TIMED_OUT))?;
         Ok(Output::of(self.wire, Some(counted(bytes, memory)), None))
+    }
+
+    async fn range(&self, mut input: Input) -> Result<Output> {
+        let request = self.wire.decode(input.only().await?, input.bytes_max)?;
+        match ranges::range(&self.call, request).await? {
+            Listing::Whole(response) => self.respond(self.wire.encode(&response, false)),
+            Listing::Long(range) => self.stream(long_range::encode(self.wire, range)).await,
+        }
     }
 
     async fn wait(&self, handler: Handler, input: Input) -> Result<Output> {

@@ -9,8 +9,12 @@ use warlock_etcd_messages::{Message, PutRequest, RangeRequest, TxnRequest, Watch
 
 use super::wire::{Splitter, Wire};
 use crate::commands::Operation;
-use crate::limits::{JSON_BYTES_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX};
+use crate::limits::{json_bytes_max, message_bytes_max};
 use crate::status::{Code, Result, TOO_LARGE, TOO_MANY_OPERATIONS};
+
+const REQUEST_BYTES_MAX: usize = 1536 * 1024;
+const MESSAGE_BYTES_MAX: usize = message_bytes_max(REQUEST_BYTES_MAX);
+const JSON_BYTES_MAX: usize = json_bytes_max(REQUEST_BYTES_MAX);
 
 const TXN: &str = r#"{"compare":[{"key":"YQ==","target":"MOD","result":1,"modRevision":"7"}],
     "x":"}\"{",
@@ -21,7 +25,7 @@ fn split(wire: Wire, body: &[u8], piece: usize) -> Result<Vec<Bytes>> {
     let (mut splitter, mut messages) = (Splitter::default(), Vec::new());
     for piece in body.chunks(piece) {
         splitter.buffer.extend_from_slice(piece);
-        while let Some(message) = splitter.next(wire)? {
+        while let Some(message) = splitter.next(wire, REQUEST_BYTES_MAX)? {
             messages.push(message);
         }
     }
@@ -31,7 +35,10 @@ fn split(wire: Wire, body: &[u8], piece: usize) -> Result<Vec<Bytes>> {
 fn example(wire: Wire) -> Vec<u8> {
     match wire {
         Wire::Json => TXN.into(),
-        Wire::Grpc => wire.encode(&Wire::Json.decode::<TxnRequest>(TXN.into()).unwrap(), false),
+        Wire::Grpc => wire.encode(
+            &Wire::Json.decode::<TxnRequest>(TXN.into(), REQUEST_BYTES_MAX).unwrap(),
+            false,
+        ),
     }
 }
 
@@ -53,10 +60,11 @@ proptest! {
         prop_assert_eq!(&messages, &split(wire, &body, body.len()));
         prop_assert!(!damage.is_empty() || messages.as_ref().is_ok_and(|it| it.len() == 2));
         for message in messages.into_iter().flatten() {
-            _ = wire.decode::<WatchRequest>(message.clone());
-            let Ok(txn) = wire.decode::<TxnRequest>(message) else { continue };
+            _ = wire.decode::<WatchRequest>(message.clone(), REQUEST_BYTES_MAX);
+            let Ok(txn) = wire.decode::<TxnRequest>(message, REQUEST_BYTES_MAX) else { continue };
             _ = Operation::Txn(&txn).append(Command::new("ETCD.TXN"));
-            prop_assert_eq!(Wire::Json.decode(Wire::Json.encode(&txn, false).into()), Ok(txn));
+            let json = Wire::Json.encode(&txn, false);
+            prop_assert_eq!(Wire::Json.decode(json.into(), REQUEST_BYTES_MAX), Ok(txn));
         }
     }
 }
@@ -67,7 +75,7 @@ fn a_request_may_have_its_limit_and_no_byte_more() {
         let send = |length: usize| {
             let put = PutRequest { value: vec![0; length - 4].into(), ..PutRequest::default() };
             let message = split(wire, &wire.encode(&put, false), 1 << 16)?.remove(0);
-            wire.decode::<PutRequest>(message).map(|it| it.encoded_len())
+            wire.decode::<PutRequest>(message, REQUEST_BYTES_MAX).map(|it| it.encoded_len())
         };
         assert_eq!(send(REQUEST_BYTES_MAX), Ok(REQUEST_BYTES_MAX));
         assert_eq!(send(REQUEST_BYTES_MAX + 1), Err(TOO_LARGE));
@@ -80,7 +88,10 @@ fn a_request_may_have_its_limit_and_no_byte_more() {
 
 #[test]
 fn a_flood_of_empty_entries_is_refused_before_it_is_decoded() {
-    assert_eq!(Wire::Grpc.decode_txn([10, 0].repeat(700_000).into()), Err(TOO_MANY_OPERATIONS));
+    assert_eq!(
+        Wire::Grpc.decode_txn([10, 0].repeat(700_000).into(), REQUEST_BYTES_MAX),
+        Err(TOO_MANY_OPERATIONS)
+    );
     let json = format!(r#"{{"compare":[{}{{}}]}}"#, "{},".repeat(700_000));
     assert_eq!(split(Wire::Json, json.as_bytes(), 1 << 16), Err(TOO_MANY_OPERATIONS));
 }
@@ -93,7 +104,10 @@ fn a_field_of_the_wrong_type_is_named() {
         (r#"{"revision":1.7987e15}"#, "revision: must be an integer of 64 bits"),
         (r#"{"sortOrder":"UP"}"#, "sort_order: must be one of NONE, ASCEND, DESCEND"),
     ] {
-        assert_eq!(Wire::Json.decode::<RangeRequest>(text.into()).unwrap_err().text, fault);
+        assert_eq!(
+            Wire::Json.decode::<RangeRequest>(text.into(), REQUEST_BYTES_MAX).unwrap_err().text,
+            fault
+        );
     }
 }
 

@@ -6,9 +6,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use flate2::bufread::MultiGzDecoder;
 use warlock_etcd_messages::{Empty, Json, Message, PREFIX_LENGTH, TxnRequest, frame};
 
-use crate::limits::{
-    JSON_BYTES_MAX, JSON_COMMAS_MAX, MESSAGE_BYTES_MAX, REQUEST_BYTES_MAX, TXN_ENTRIES_MAX,
-};
+use crate::limits::{JSON_COMMAS_MAX, TXN_ENTRIES_MAX, json_bytes_max, message_bytes_max};
 use crate::status::{Code, Result, Status, TOO_LARGE, TOO_MANY_OPERATIONS};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +51,13 @@ impl TxnOutline {
 }
 
 impl Wire {
-    pub(super) fn decode<M: Message + Json + Default>(self, bytes: Bytes) -> Result<M> {
+    pub(super) fn decode<M: Message + Json + Default>(
+        self,
+        bytes: Bytes,
+        most: usize,
+    ) -> Result<M> {
         if self == Self::Grpc {
-            return if bytes.len() > REQUEST_BYTES_MAX {
+            return if bytes.len() > most {
                 Err(TOO_LARGE)
             } else {
                 M::decode(bytes).map_err(malformed)
@@ -63,17 +65,17 @@ impl Wire {
         }
         let mut message = M::default();
         read_json(&bytes, &mut message)?;
-        if message.encoded_len() > REQUEST_BYTES_MAX { Err(TOO_LARGE) } else { Ok(message) }
+        if message.encoded_len() > most { Err(TOO_LARGE) } else { Ok(message) }
     }
 
-    pub(super) fn decode_txn(self, bytes: Bytes) -> Result<TxnRequest> {
+    pub(super) fn decode_txn(self, bytes: Bytes, most: usize) -> Result<TxnRequest> {
         let may_be_many = self == Self::Grpc && bytes.len() > 2 * TXN_ENTRIES_MAX;
         if may_be_many
             && TxnOutline::decode(&bytes[..]).map_err(malformed)?.entries() > TXN_ENTRIES_MAX
         {
             return Err(TOO_MANY_OPERATIONS);
         }
-        self.decode(bytes)
+        self.decode(bytes, most)
     }
 
     /// A response of a JSON stream is one line.
@@ -92,12 +94,12 @@ fn malformed(error: prost::DecodeError) -> Status {
     Code::Internal.because(format!("grpc: error unmarshalling request: {error}"))
 }
 
-fn decompress(packed: &[u8]) -> Result<Bytes> {
+fn decompress(packed: &[u8], most: usize) -> Result<Bytes> {
     const GZIP: [u8; 2] = [0x1f, 0x8b];
     if !packed.starts_with(&GZIP) {
         return Err(Code::Unimplemented.saying("grpc: compressed messages must use gzip"));
     }
-    let (mut message, most) = (Vec::new(), MESSAGE_BYTES_MAX);
+    let mut message = Vec::new();
     match MultiGzDecoder::new(packed).take(most as u64 + 1).read_to_end(&mut message) {
         Ok(length) if length <= most => Ok(message.into()),
         Ok(_) => Err(Code::ResourceExhausted
@@ -116,39 +118,37 @@ fn read_json(bytes: &[u8], message: &mut dyn Json) -> Result<()> {
 
 impl Splitter {
     /// Takes the next message out of the buffer, if it is complete.
-    pub(super) fn next(&mut self, wire: Wire) -> Result<Option<Bytes>> {
+    pub(super) fn next(&mut self, wire: Wire, request_bytes_max: usize) -> Result<Option<Bytes>> {
         match wire {
-            Wire::Grpc => self.next_frame(),
-            Wire::Json => self.next_object(),
+            Wire::Grpc => self.next_frame(message_bytes_max(request_bytes_max)),
+            Wire::Json => self.next_object(json_bytes_max(request_bytes_max)),
         }
     }
 
-    fn next_frame(&mut self) -> Result<Option<Bytes>> {
+    fn next_frame(&mut self, most: usize) -> Result<Option<Bytes>> {
         let Some(&[flag, ref length @ ..]) = self.buffer.first_chunk::<PREFIX_LENGTH>() else {
             return Ok(None);
         };
         let length = u32::from_be_bytes(*length) as usize;
-        if length > MESSAGE_BYTES_MAX {
-            let text = format!(
-                "grpc: received message larger than max ({length} vs. {MESSAGE_BYTES_MAX})"
-            );
+        if length > most {
+            let text = format!("grpc: received message larger than max ({length} vs. {most})");
             return Err(Code::ResourceExhausted.because(text));
         } else if self.buffer.len() < PREFIX_LENGTH + length {
             return Ok(None);
         }
         self.buffer.advance(PREFIX_LENGTH);
         let message = self.take(length);
-        if flag == 0 { Ok(Some(message)) } else { decompress(&message).map(Some) }
+        if flag == 0 { Ok(Some(message)) } else { decompress(&message, most).map(Some) }
     }
 
-    fn next_object(&mut self) -> Result<Option<Bytes>> {
+    fn next_object(&mut self, most: usize) -> Result<Option<Bytes>> {
         if self.scanned == 0 {
             self.buffer.advance(self.buffer.len() - self.buffer.trim_ascii_start().len());
         }
         while let Some(byte) = self.buffer.get(self.scanned) {
             self.scanned += 1;
             match (byte, self.is_in_string) {
-                _ if self.scanned > JSON_BYTES_MAX => return Err(TOO_LARGE),
+                _ if self.scanned > most => return Err(TOO_LARGE),
                 (b'{' | b'[', false) => self.depth += 1,
                 _ if self.depth == 0 => {
                     return Err(Code::InvalidArgument.saying("a request is a JSON object"));

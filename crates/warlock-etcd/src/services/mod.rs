@@ -9,6 +9,7 @@ pub(crate) mod lease;
 pub(crate) mod lock;
 pub(crate) mod maintenance;
 mod queue;
+pub(crate) mod ranges;
 pub(crate) mod renewal;
 pub(crate) mod watch;
 

@@ -8,7 +8,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use warlock_etcd_messages::{Event, Message, WatchCreateRequest, WatchRequest, WatchResponse};
 
 use super::{Call, Messages};
-use crate::limits::{PROGRESS_INTERVAL, PROGRESS_REQUESTS_MAX, REQUEST_BYTES_MAX};
+use crate::limits::{FRAGMENT_BYTES, PROGRESS_INTERVAL, PROGRESS_REQUESTS_MAX};
 use crate::status::{Result, Status};
 use crate::watches::{News, Watcher};
 
@@ -166,7 +166,7 @@ impl WatchStream {
         let (mut last, mut bytes) = (self.responses.push_back_mut(empty.clone()), 0);
         for event in events {
             let length = event.encoded_len() + 4;
-            if bytes > 0 && bytes + length > REQUEST_BYTES_MAX {
+            if bytes > 0 && bytes + length > FRAGMENT_BYTES {
                 last.fragment = true;
                 (last, bytes) = (self.responses.push_back_mut(empty.clone()), 0);
             }

@@ -60,6 +60,8 @@ pub struct LockActivity {
 pub struct EtcdActivity {
     /// The address that clients are told, if the API is on.
     pub address: OnceLock<String>,
+    /// The setting `etcd.request_bytes_max`, if the API is on.
+    pub request_bytes_max: OnceLock<usize>,
     /// Open watches.
     pub watches: AtomicU64,
     /// What stands for the term of Raft. It never falls (E11).

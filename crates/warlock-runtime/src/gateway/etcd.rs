@@ -14,7 +14,7 @@ use warlock_etcd_messages::{Member, ResponseHeader};
 use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
 use warlock_node::status::{Role, State};
-use warlock_settings::Settings;
+use warlock_settings::{EtcdSettings, Settings};
 use warlock_store::Feature;
 
 use super::port::{ApiThread, adopt, connect};
@@ -38,7 +38,7 @@ struct Host {
     shared: Arc<Shared>,
     relay: Relay,
     metrics: EtcdMetrics,
-    version: String,
+    settings: EtcdSettings,
 }
 
 impl EtcdPort {
@@ -74,8 +74,8 @@ impl EtcdPort {
         let listener = adopt(self.listener, &runtime)?;
         let (node, relay) = (settings.node_id.number(), front.relay(address));
         let metrics = EtcdMetrics::new(Arc::clone(&shared), self.hints);
-        let version = settings.etcd.version.clone();
-        let host = Arc::new(Host { node, shared, relay, metrics, version });
+        _ = shared.counters.activity.etcd.request_bytes_max.set(settings.etcd.request_bytes_max);
+        let host = Arc::new(Host { node, shared, relay, metrics, settings: settings.etcd.clone() });
         let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
         let options = Options { connections, links, memory: settings.client.memory_max };
         ApiThread::start("etcd", runtime, |stages| {
@@ -150,7 +150,11 @@ impl Cluster for Host {
     }
 
     fn version(&self) -> &str {
-        &self.version
+        &self.settings.version
+    }
+
+    fn request_bytes_max(&self) -> usize {
+        self.settings.request_bytes_max
     }
 
     fn metrics(&self, visitor: &Peer, headers: &HeaderMap) -> Response<String> {

@@ -2,6 +2,7 @@
 
 use warlock_data::access::{Account, Rights};
 use warlock_data::base::error::Outcome;
+use warlock_data::base::limits::ETCD_FIRST_WORDS_BYTES;
 use warlock_data::base::pattern::Pattern;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
@@ -70,6 +71,9 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
 
 fn txn(step: &mut Step<'_, '_, '_>) -> Outcome {
     judge_categories(step)?;
+    if !step.scope.shared.has(Feature::EtcdSizes) {
+        etcd_syntax::check_length(step.request, ETCD_FIRST_WORDS_BYTES)?;
+    }
     let operation = etcd_syntax::operation(step.request)?;
     if step.is_read && operation.any(|it| !matches!(it, Operation::Get(_))) {
         return refuse("ERR ETCD.TXN_RO changes nothing: use ETCD.TXN");

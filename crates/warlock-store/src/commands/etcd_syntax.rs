@@ -43,10 +43,13 @@ struct Parser<'a> {
     operations: usize,
 }
 
+pub(super) fn check_length(request: Request<'_>, bytes_max: usize) -> Outcome {
+    let fits = request.args().map(<[u8]>::len).sum::<usize>() <= bytes_max;
+    if fits { Ok(()) } else { Err("ERR etcdserver: request is too large".into()) }
+}
+
 pub(super) fn operation(request: Request<'_>) -> Outcome<Operation<'_>> {
-    if request.args().map(<[u8]>::len).sum::<usize>() > ETCD_WORDS_BYTES {
-        return Err("ERR etcdserver: request is too large".into());
-    }
+    check_length(request, ETCD_WORDS_BYTES)?;
     let mut parser = Parser { args: Args::new(request, 1), comparisons: 0, operations: 0 };
     let operation = parser.operation(0)?;
     parser.args.end().map(|()| operation)

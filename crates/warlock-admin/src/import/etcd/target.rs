@@ -93,6 +93,13 @@ impl Target {
         })
     }
 
+    /// The setting `etcd.request_bytes_max`, if the node serves the API and the user may ask.
+    pub(super) fn request_bytes_max(&mut self) -> Option<u64> {
+        let reply = self.cluster.call(&["WARLOCK", "STATUS"].map(str::as_bytes)).ok()?;
+        let status: serde_json::Value = serde_json::from_slice(bytes(&reply)).ok()?;
+        status["etcd_request_bytes_max"].as_u64()
+    }
+
     pub(super) fn lease_ids(&mut self) -> Result<BTreeSet<i64>, Failure> {
         self.list(&[b"ETCD.LEASE_RO", b"LIST"], integer).map(BTreeSet::from_iter)
     }

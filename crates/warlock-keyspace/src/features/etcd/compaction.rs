@@ -2,7 +2,8 @@
 //!
 //! A compaction moves the floor at once. The versions below it stay for a moment of *grace*, in
 //! which the watches that were up to date read their last events. Later batches then free them.
-//! History beyond its budget gets no grace, and goes with its oldest revision first.
+//! History beyond its budget goes with its oldest revision first. It gets a grace only after a
+//! large deletion.
 
 use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::{
@@ -27,6 +28,11 @@ const FIRST_DATE_US: u64 = 1_735_689_600_000_000;
 /// The revision of a date in 2053. A later one would leave too few for the cluster.
 const DATED_MAX: i64 = ETCD_REVISION_MAX / 10 * 9;
 
+/// The bytes of history from which a deletion is large, and those that earn it one more grace.
+const LARGE_DELETION_BYTES: u64 = 1024 * 1024;
+const BYTES_PER_GRACE: u64 = 16 * LARGE_DELETION_BYTES;
+const GRACES_MAX: u64 = 30;
+
 /// The next thing to do.
 #[derive(Clone, Copy, Debug)]
 enum Task<'a> {
@@ -50,6 +56,26 @@ pub fn compact(scope: &mut Scope<'_>, revision: i64) -> Outcome<i64> {
     Ok(head.revision)
 }
 
+/// Like [`Space::edit`], for a step that deletes keys. A large deletion would push all events out
+/// of the history at once, also those that watches on other keys have yet to read.
+pub(super) fn edit_deleting<T>(scope: &mut Scope<'_>, edit: impl FnOnce(&mut Space) -> T) -> T {
+    let budget = budget(scope.state(), scope.state().etcd.counts.history_bytes);
+    let may_hold = scope.shared.has(Feature::EtcdSizes);
+    Space::edit(scope, |space| {
+        let before = space.history_bytes();
+        let (result, after) = (edit(space), space.history_bytes());
+        let (added, head) = (after.saturating_sub(before), &mut space.head);
+        // A series of deletions must not hold the history for ever.
+        let was_within = before <= budget.saturating_add(LARGE_DELETION_BYTES);
+        if may_hold && added >= LARGE_DELETION_BYTES && after > budget && was_within {
+            let grace_us = ETCD_GRACE_US * added.div_ceil(BYTES_PER_GRACE).min(GRACES_MAX);
+            let floor = head.grace.map_or(head.stripped, |(floor, _)| floor);
+            (head.grace, head.is_held) = (Some((floor, space.now_us + grace_us)), true);
+        }
+        result
+    })
+}
+
 /// Passes every revision that the cluster may have reached after this state, and compacts (E8).
 ///
 /// A backup knows nothing of the restores since it was taken. All that they share is the date, so
@@ -66,7 +92,7 @@ pub fn note_restore(scope: &mut Scope<'_>) {
         head.revision =
             if is_dated && dated > head.revision { dated } else { head.revision + step };
         (head.floor, head.kept, head.stripped) = (head.revision, head.revision, head.revision);
-        (head.changed_us, head.grace) = (Some(*now_us), None);
+        (head.changed_us, head.grace, head.is_held) = (Some(*now_us), None, false);
     });
 }
 
@@ -110,7 +136,7 @@ impl Space {
         }
         let oldest = Change::decode(self.changes.get(0)?);
         let is_excess = bytes > budget.max(ETCD_HISTORY_LEAST) && oldest.revision < head.revision;
-        if oldest.revision < head.kept || is_excess {
+        if oldest.revision < head.kept || (is_excess && !head.is_held) {
             return Some(Task::Forget(oldest));
         }
         if oldest.revision == head.stripped {
@@ -130,6 +156,7 @@ impl Space {
             Some(Task::CompactAll) => self.raise_floor(self.head.revision),
             Some(Task::EndGrace(floor)) => {
                 let head = &mut self.head;
+                head.is_held = false;
                 (head.kept, head.stripped, head.unstripped) = (head.kept.max(floor), floor, 0);
                 head.grace =
                     (head.floor > floor).then_some((head.floor, self.now_us + ETCD_GRACE_US));

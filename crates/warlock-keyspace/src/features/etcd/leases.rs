@@ -12,6 +12,7 @@ use warlock_data::base::limits::{
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
+use super::compaction::edit_deleting;
 use super::space::{Space, WHOLE};
 use crate::features::locks::{Locks, RELEASED, Session};
 use crate::keyspace::scope::Scope;
@@ -125,7 +126,7 @@ pub(crate) fn id_in(name: &[u8]) -> Option<i64> {
 /// many.
 pub fn end(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<u64> {
     let Some(id) = of_session(scope, number, name)?.map(|(_, id)| id) else { return Ok(0) };
-    Ok(Space::edit(scope, |space| {
+    Ok(edit_deleting(scope, |space| {
         let keys = Vec::from_iter(space.keys_of(id).map(Vec::from));
         keys.iter().skip(mutant!(KeyOutlivesLease).into()).for_each(|key| space.delete(key));
         space.leases.delete(&id.to_be_bytes(), false);

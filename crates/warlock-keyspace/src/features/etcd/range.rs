@@ -41,7 +41,13 @@ impl Space {
 
     pub(super) fn query<'a>(&'a self, query: &Query<'a>) -> Found<'a> {
         let (span, revision) = (query.span, query.revision.unwrap_or(self.head.revision));
-        if span.end.is_some() {
+        let is_reversed = query.order == Field::Key && query.is_descending;
+        if is_reversed && revision == self.head.revision {
+            let places = positions(&self.current, span);
+            let (count, elements) = (places.end - places.start, self.current.iter_back(places.end));
+            let versions = places.zip(elements).map(|(_, element)| Version::decode(element));
+            return select(versions, count, &Query { is_descending: false, ..*query });
+        } else if span.end.is_some() {
             return select(self.versions(span, revision), self.count_at(span, revision), query);
         }
         let found = self.version_at(span.key, revision).filter(|it| !it.is_deletion());

@@ -57,6 +57,9 @@ pub(super) struct Head {
     pub(super) grace: Option<(i64, u64)>,
     /// The number of the import that has begun and not ended.
     pub(super) import: Option<i64>,
+    /// The history may exceed its budget until the grace ends. If so, its element has one more byte.
+    #[wincode(skip)]
+    pub(super) is_held: bool,
 }
 
 /// An element of the tree of changes: its fields in their order, big endian.
@@ -200,18 +203,20 @@ impl<'a> View<'a> for Space {
         let Value::Trees(trees) = value else { return Self::default() };
         let [current, past, changes, leased, leases, stored_head]: [Tree; 6] =
             trees.into_owned().try_into().expect(WHOLE);
-        let head =
+        let head: Option<Head> =
             stored_head.get(0).and_then(|it| wincode::deserialize(it.strip_prefix(HEAD)?).ok());
-        let head = head.expect(WHOLE);
+        let is_held = stored_head.get(0).is_some_and(|it| it.len() > HEAD_LENGTH);
+        let head = Head { is_held, ..head.expect(WHOLE) };
         Self { head, current, past, changes, leased, leases, stored_head, made: 0, now_us: 0 }
     }
 
     fn into_value(self) -> (Encoding, Value<'a>) {
         let Self { head, current, past, changes, leased, leases, mut stored_head, .. } = self;
-        let mut element = [0; HEAD_LENGTH];
+        let mut element = [0; HEAD_LENGTH + 1];
         element[..HEAD.len()].copy_from_slice(HEAD);
-        wincode::serialize_into(&mut element[HEAD.len()..], &head).expect("the head fits");
-        stored_head.put(HEAD, &element);
+        wincode::serialize_into(&mut element[HEAD.len()..HEAD_LENGTH], &head)
+            .expect("the head fits");
+        stored_head.put(HEAD, &element[..HEAD_LENGTH + usize::from(head.is_held)]);
         let trees = vec![current, past, changes, leased, leases, stored_head];
         (Self::NEW, Value::Trees(Cow::Owned(trees)))
     }
@@ -233,6 +238,7 @@ impl Default for Head {
             unstripped: 0,
             grace,
             import,
+            is_held: false,
         }
     }
 }

@@ -8,14 +8,15 @@ use std::collections::BTreeMap;
 use smallvec::SmallVec;
 use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::ETCD_KEYS_AT_ONCE;
+use warlock_data::base::version::Feature;
 use warlock_resp::{ReplyWriter, mutant};
 
-use super::leases;
 use super::range::count;
 use super::request::{Operation, Put, Query};
 use super::space::Space;
 use super::span::Span;
 use super::version::Version;
+use super::{compaction, leases};
 use crate::keyspace::scope::Scope;
 
 /// The operations that run, in the order of their replies.
@@ -51,7 +52,10 @@ pub fn execute(
     for (&lease, &more) in &plan.attached {
         leases::admit_keys(scope, &space, lease, more)?;
     }
-    if plan.writes {
+    if plan.deleted > 0 {
+        drop(space);
+        compaction::edit_deleting(scope, |space| plan.run(space, reply));
+    } else if plan.writes {
         drop(space);
         Space::edit(scope, |space| plan.run(space, reply));
     } else {
@@ -75,7 +79,7 @@ impl<'p> Plan<'p> {
             Operation::Put(put) => self.add_put(put, space)?,
             &Operation::Delete { span, replies_previous } => {
                 self.deleted += count(&space.current, span);
-                if self.deleted > ETCD_KEYS_AT_ONCE {
+                if self.deleted > ETCD_KEYS_AT_ONCE && !scope.shared.has(Feature::EtcdSizes) {
                     let advice = "keys: delete them in smaller ranges. Nothing was changed";
                     let text =
                         format!("ERR a request deletes at most {ETCD_KEYS_AT_ONCE} {advice}");

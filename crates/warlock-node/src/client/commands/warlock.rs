@@ -134,8 +134,21 @@ fn status(call: &mut Call<'_>) -> Outcome {
     let (warnings, certificates) =
         (call.node.shared.warnings(), call.node.shared.certificate_notices(&status));
     let etcd = call.node.shared.etcd_status();
+    let etcd_request_bytes_max =
+        call.node.shared.counters.activity.etcd.request_bytes_max.get().copied();
     let rollback = call.node.shared.rollback.lock().clone();
-    json(&StatusReply { status, memory, etcd, rollback, warnings, certificates }, call)
+    json(
+        &StatusReply {
+            status,
+            memory,
+            etcd,
+            etcd_request_bytes_max,
+            rollback,
+            warnings,
+            certificates,
+        },
+        call,
+    )
 }
 
 /// The reply to `WARLOCK STATUS`.
@@ -146,6 +159,8 @@ struct StatusReply {
     memory: MemoryStatus,
     #[serde(skip_serializing_if = "Option::is_none")]
     etcd: Option<EtcdStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    etcd_request_bytes_max: Option<usize>,
     #[serde(skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

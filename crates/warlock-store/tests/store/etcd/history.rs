@@ -120,3 +120,21 @@ fn the_revision_rises_in_every_order_of_restores() {
         assert!(counts(&trio).compacted > seen, "{:?} after {seen}", counts(&trio));
     }
 }
+
+#[test]
+fn a_large_deletion_leaves_the_events_of_other_keys_for_a_moment() {
+    let mut trio = Trio::new();
+    trio.direct(11, Directive::Configure(b"etcd-history-bytes\n200000\n"));
+    for key in 0..100 {
+        txn(&mut trio, &format!("PUT k{key} {key:020000}"));
+    }
+    for operation in ["PUT a 1", "DEL k TO l", "PUT a 2"] {
+        txn(&mut trio, operation);
+    }
+    trio.restore();
+    trio.pass(GRACE_MS - 1);
+    let both = "[[[a 1 102 102 1 0] nil [a 2 102 104 2 0] nil] 104 104 0 0]";
+    assert_eq!(trio.ask(11, "ETCD.CHANGES 102 KEY a"), both);
+    trio.pass(1);
+    assert!(counts(&trio).history_bytes <= 200_000);
+}

@@ -112,8 +112,9 @@ fn leases_start_again_after_an_outage_and_sessions_do_not() {
 }
 
 #[test]
-fn a_lease_and_a_deletion_have_a_limit_on_their_keys() {
+fn a_lease_has_a_limit_on_its_keys_and_from_version_4_a_deletion_has_none() {
     let mut replica = warlock_store::conformance::Replica::new(crate::small());
+    replica.applier.request_feature_version(3);
     let mut is_done =
         |line: &str| replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes)))[0] != b'-';
     let keys = String::from_iter((0..ETCD_KEYS_AT_ONCE).map(|key| format!(" k{key} v 2 2 1 7")));
@@ -122,7 +123,13 @@ fn a_lease_and_a_deletion_have_a_limit_on_their_keys() {
     }
     assert!(is_done("ETCD.TXN PUT k0 w LEASE 7") && !is_done("ETCD.TXN PUT l v LEASE 7"));
     assert!(is_done("ETCD.TXN PUT l v") && !is_done("ETCD.TXN DEL k TO m"));
-    assert!(is_done("ETCD.TXN DEL k TO l"));
+    let long = format!("ETCD.TXN PUT l {}", "x".repeat(2 << 20));
+    assert!(!is_done(&long));
+    replica.applier.request_feature_version(4);
+    for line in [&*long, "ETCD.TXN DEL k TO m"] {
+        assert_eq!(replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes)))[0], b'*');
+    }
+    assert_eq!(replica.reader.etcd_counts().keys, 0);
 }
 
 #[test]
