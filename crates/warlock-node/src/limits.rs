@@ -87,7 +87,8 @@ pub const BEHIND_SLOTS_MAX: u64 = 64;
 /// What long commands have taken for so long tells how long the rest will take.
 pub const RATE_KNOWN_AFTER: Span = Span::from_millis(1_000);
 
-/// A snapshot is due once long batches have taken this long, because a restart repeats them.
+/// A snapshot is due once long batches have taken this long, because a restart repeats them. A
+/// large state allows [`REPEATED_NANOS_PER_BYTE`] instead, if that is more.
 pub const WORK_REPEATED_MAX: Span = Span::from_millis(20_000);
 
 /// The same for short ones, of which millions may be in a log that is not long; and so many
@@ -126,6 +127,9 @@ pub const LOG_KEPT_FACTOR: u64 = 4;
 
 /// The log after the newest snapshot may always use the inverse of this fraction of the memory.
 pub const LOG_IN_MEMORY_SHARE: u64 = 8;
+
+/// Memory that a restart needs for each batch of the log, beside its bytes.
+pub const RECOVERED_BATCH_BYTES: u64 = 256;
 
 /// Bytes that may wait for the disk or the state machine. This bounds the memory of a slow node.
 pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -68,6 +68,7 @@ impl Host {
             self.snapshots.policy.note_work(took, is_long);
             self.proposing.uploads.note_standstill(now, since);
         }
+        self.snapshots.policy.note_batch(decided.batch.as_bytes().len());
         count(&self.shared.counters.commands_applied, progress.commands);
         count(&self.shared.counters.slots_decided, 1);
 

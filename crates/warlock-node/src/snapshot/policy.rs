@@ -6,8 +6,8 @@ use warlock_paxos::{Ballot, Instant, Span};
 
 use crate::api::shared::{Shared, SnapshotHistory};
 use crate::limits::{
-    LOG_IN_MEMORY_SHARE, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX, SNAPSHOT_REST,
-    WORK_REPEATED_MAX,
+    LOG_IN_MEMORY_SHARE, RECOVERED_BATCH_BYTES, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
+    SNAPSHOT_REST, WORK_REPEATED_MAX,
 };
 use crate::util::throttle::LogThrottle;
 
@@ -33,6 +33,8 @@ pub(crate) struct SnapshotPolicy {
     recovered_bytes: u64,
     /// Bytes that this process had written to the log when the last snapshot began.
     written_before: u64,
+    /// Memory that a restart would need for the batches applied since then.
+    replay_bytes: u64,
     /// Time spent on long batches since then. A restart would spend it again.
     long_work: Span,
     /// The same for all other batches.
@@ -55,6 +57,11 @@ impl SnapshotPolicy {
         self.is_wanted = true;
     }
 
+    /// Records an applied batch of this length.
+    pub(crate) const fn note_batch(&mut self, bytes: usize) {
+        self.replay_bytes += bytes as u64 + RECOVERED_BATCH_BYTES;
+    }
+
     /// Records the time that a batch took.
     pub(crate) fn note_work(&mut self, took: Span, is_long: bool) {
         let total = if is_long { &mut self.long_work } else { &mut self.short_work };
@@ -64,6 +71,7 @@ impl SnapshotPolicy {
     /// Records that a restart will not repeat the batches so far.
     pub(crate) const fn forget_work(&mut self) {
         (self.long_work, self.short_work) = (Span::ZERO, Span::ZERO);
+        self.replay_bytes = 0;
     }
 
     /// Postpones a check until the running batch ends. The next batch may follow at once, so a
@@ -136,16 +144,59 @@ impl SnapshotPolicy {
     /// Whether the log has grown enough for a snapshot. The threshold rises with the size of the
     /// state, so that snapshots do not cost more than the log.
     pub(crate) fn is_due(&self, log: LogUse, state_bytes: u64) -> bool {
-        // A restart holds the log in memory beside the state, so it must fit there.
+        // A restart holds the batches in memory beside the state, so they must fit there.
         let free = self.memory_max.saturating_sub(state_bytes);
-        let free = free.max(self.memory_max / LOG_IN_MEMORY_SHARE);
-        self.growth(log) >= self.after_bytes.max(state_bytes).min(free)
+        let free = free.max(self.memory_max.max(state_bytes) / LOG_IN_MEMORY_SHARE);
+        self.growth(log) >= self.after_bytes.max(state_bytes)
+            || self.replay_bytes >= free
             || self.is_replay_slow(state_bytes)
     }
 
     /// Whether replaying the log would take too long, compared with restoring the state.
     pub(crate) fn is_replay_slow(&self, state_bytes: u64) -> bool {
         let restoring = Span::from_nanos(state_bytes.saturating_mul(REPEATED_NANOS_PER_BYTE));
-        self.long_work >= WORK_REPEATED_MAX || self.short_work >= SHORT_REPEATED_MAX.plus(restoring)
+        self.long_work >= WORK_REPEATED_MAX.max(restoring)
+            || self.short_work >= SHORT_REPEATED_MAX.plus(restoring)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1024 * 1024;
+    const PAGE: u64 = 4096;
+
+    /// Batches of this length, each with a sync of its own, until a snapshot is due.
+    fn batches_until_due(memory_max: u64, state_bytes: u64, length: usize) -> u64 {
+        let mut policy = SnapshotPolicy::new(256 * MIB, memory_max, 0);
+        let is_due = |count: &u64| {
+            policy.note_batch(length);
+            let written = count * (length as u64).next_multiple_of(PAGE);
+            policy.is_due(LogUse { written, held: written }, state_bytes)
+        };
+        (1..u64::MAX).find(is_due).unwrap()
+    }
+
+    #[test]
+    fn snapshots_of_a_full_node_add_at_most_a_page_to_a_small_write() {
+        // In the last case, `CONFIG SET maxmemory` has raised the limit.
+        for (limit, state) in [(32, 32), (1024, 1024), (32, 1024)] {
+            let each = state * MIB / batches_until_due(limit * MIB, state * MIB, 200);
+            assert!(each <= PAGE, "{each} bytes with {state} of {limit} MiB");
+        }
+    }
+
+    #[test]
+    fn the_log_is_bounded_in_memory_and_on_disk() {
+        assert_eq!(batches_until_due(64 * MIB, 64 * MIB, 1 << 20), 8);
+        assert_eq!(batches_until_due(u64::MAX, MIB, 200), 256 * MIB / PAGE);
+    }
+
+    #[test]
+    fn a_larger_state_allows_more_long_batches() {
+        let mut policy = SnapshotPolicy::default();
+        policy.note_work(WORK_REPEATED_MAX, true);
+        assert!(policy.is_replay_slow(0) && !policy.is_replay_slow(1024 * MIB));
     }
 }

@@ -1,6 +1,7 @@
 //! Frames: records gathered for one sync, and their bytes. See `docs/internals/format-log.md`.
 
 use std::io::IoSlice;
+use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes};
 use warlock_paxos::{Ballot, Batch, NodeId, Slot, SlotRange, View};
@@ -210,7 +211,7 @@ pub(crate) fn entries(frame: &Bytes, mark: &Mark) -> Option<Vec<Entry>> {
             _ => return None,
         };
         let batch = (end <= frame.len() && crc32c::crc32c(&frame[body_start..end]) == checksum)
-            .then(|| Batch::from_bytes(frame.slice(body_start..end)).ok())
+            .then(|| Batch::from_bytes(body(frame, body_start..end)).ok())
             .flatten();
         entries.push(Entry { slot, ballot, batch });
         body_start = end;
@@ -218,9 +219,26 @@ pub(crate) fn entries(frame: &Bytes, mark: &Mark) -> Option<Vec<Entry>> {
     Some(entries)
 }
 
+/// A slice would keep the whole frame in memory, and much of a short frame is padding.
+fn body(frame: &Bytes, range: Range<usize>) -> Bytes {
+    const SHORT: u64 = 16 * PAGE_BYTES;
+    match frame.len() as u64 <= SHORT {
+        true => Bytes::copy_from_slice(&frame[range]),
+        false => frame.slice(range),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_record_does_not_keep_its_page_in_memory() {
+        let frame = Bytes::from(vec![7; 4096]);
+        let record = body(&frame, 200..300);
+        assert!(frame.is_unique());
+        assert_eq!(record, [7; 100][..]);
+    }
 
     #[test]
     fn a_mark_counts_the_zero_sectors_that_are_written() {
