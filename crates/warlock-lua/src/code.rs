@@ -50,7 +50,16 @@ impl Hint {
 }
 
 impl Chunk {
-    /// Its approximate size in memory, in bytes.
+    /// The memory that it takes, in bytes. This differs between platforms and releases.
+    #[must_use]
+    pub fn footprint(&self) -> usize {
+        let strings: usize = self.strings.iter().map(|text| BLOCK + text.bytes.len()).sum();
+        let prototypes: usize = self.prototypes.iter().map(Prototype::footprint).sum();
+        let lists = block(&self.prototypes) + block(&self.strings) + block(&self.hints);
+        size_of::<Self>() + self.name.len() + lists + strings + prototypes
+    }
+
+    /// The bytes that a script is charged for loading it. All replicas count the same.
     pub fn bytes(&self) -> usize {
         const EACH: usize = 64;
         let strings: usize = self.strings.iter().map(|text| EACH + text.bytes.len()).sum();
@@ -70,6 +79,27 @@ pub(crate) struct Prototype {
     pub(crate) has_varargs: bool,
     /// Where its upvalues come from, in the function around it.
     pub(crate) captures: Vec<Capture>,
+}
+
+impl Prototype {
+    /// Frees the spare capacity that compiling has left.
+    pub(crate) fn shrink(&mut self) {
+        self.code.shrink_to_fit();
+        self.lines.shrink_to_fit();
+        self.names.shrink_to_fit();
+    }
+
+    fn footprint(&self) -> usize {
+        let names: usize = self.names.iter().map(|(.., name)| BLOCK + name.text.len()).sum();
+        names + block(&self.code) + block(&self.lines) + block(&self.names) + block(&self.captures)
+    }
+}
+
+/// What an allocator adds to a block, roughly.
+const BLOCK: usize = 16;
+
+const fn block<T>(list: &Vec<T>) -> usize {
+    BLOCK + list.capacity() * size_of::<T>()
 }
 
 /// A variable of the function around.

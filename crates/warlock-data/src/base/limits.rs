@@ -104,8 +104,8 @@ pub const LINKED_WAITERS_MAX: usize = 4096;
 /// If pending batches correct the date by more microseconds, reads wait for them.
 pub const DATE_SPREAD_US_MAX: u64 = 10_000;
 
-/// Bytes of compiled scripts at which a reader of compound reads forgets them all.
-pub const CATALOG_BYTES: usize = 16 * 1024 * 1024;
+/// A reader of compound reads keeps this many times less compiled code than the applier.
+pub const CATALOG_SHARE: usize = 4;
 
 /// The keys that a read lists in one step if each may cost a read of the disk.
 pub const SHORT_DISK_READ: u64 = 256;
@@ -281,8 +281,12 @@ pub const FUEL_PER_WORK: u64 = 32;
 /// A script may hold so many bytes for each element that a step may look at: 32 to 128 MiB.
 pub const MEMORY_PER_SCRIPT_WORK: u64 = 16;
 
-/// Bytes of compiled scripts at which a replica forgets them all.
-pub const COMPILED_BYTES: usize = 32 * 1024 * 1024;
+/// The applier's compiled scripts may take the memory limit divided by this.
+pub const COMPILED_SHARE: u64 = 32;
+/// They may always take so many bytes.
+pub const COMPILED_BYTES_MIN: usize = 4 * 1024 * 1024;
+/// And never more than so many.
+pub const COMPILED_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Lines that one script may write into the log of its node.
 pub const LOGGED_LINES: usize = 16;

@@ -67,6 +67,8 @@ pub struct Shared {
     pub removals: RemovalCounters,
     /// Random choices that readers made; no part of the state.
     pub draws: AtomicU64,
+    /// No part of the state.
+    pub compiled: Arc<CompiledMemory>,
     /// Bytes of the longest reply to a read; no part of the state.
     pub reply_max: AtomicUsize,
     /// Held by readers that hold locks for long.
@@ -77,6 +79,14 @@ pub struct Shared {
     pub unsettled: UnsettledHashes,
     /// Made when the first batch is pending; no part of the state.
     pub pending: OnceLock<Marks>,
+}
+
+/// The memory of the compiled scripts of all threads.
+#[derive(Debug, Default)]
+pub struct CompiledMemory {
+    pub bytes: AtomicUsize,
+    /// The memory limit of the node, of which they may take a share.
+    pub memory_max: AtomicU64,
 }
 
 /// The statistics that are published once per batch.
@@ -188,6 +198,7 @@ impl Shared {
             counts: RwLock::default(),
             removals: RemovalCounters::default(),
             draws: AtomicU64::new(0),
+            compiled: Arc::default(),
             long_reads: RwLock::new(()),
             read_views: ReadViews::default(),
             usage: Usage::default(),

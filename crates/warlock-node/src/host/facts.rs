@@ -119,6 +119,7 @@ impl Host {
 
     /// Refreshes `status`, and runs the periodic checks of the state, the disk and memory.
     pub(super) fn check_health(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
+        self.shared.store.limit_compiled(self.shared.memory_max());
         self.health.overview.note_work(self.runner.watch_work(now, &self.shared.store));
         let wished = self.health.overview.watch_lease(now, &self.shared);
         out.extend(wished.map(|length| Effect::Leader(ToLeader::Lease(length))));

@@ -47,6 +47,7 @@ use super::transaction::transact;
 use super::{admin, rights};
 use crate::commands::executor::{CommandSet, Executor};
 use crate::commands::legacy::Legacy as _;
+use crate::commands::script_cache::ScriptCache;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
 ///
@@ -97,9 +98,11 @@ impl Applier {
     pub(super) fn new(keyspace: Keyspace, commands: CommandSet) -> Self {
         let mut sizing = Sizing::default();
         sizing.complete(&keyspace.shared);
+        let mut executor = Executor { commands, ..Executor::default() };
+        executor.scripts.compiled = ScriptCache::new(&keyspace.shared);
         Self {
             keyspace,
-            executor: Executor { commands, ..Executor::default() },
+            executor,
             next_slot: FIRST_SLOT,
             date_ahead_us: 0,
             requested_version: FEATURE_VERSION,

@@ -87,7 +87,7 @@ impl Reader {
         let mut executor = Executor { commands: self.commands.clone(), ..Executor::default() };
         executor.observation.observer = observer;
         let draws = self.shared.draws.fetch_add(1, Ordering::Relaxed).reverse_bits();
-        let runner = Runner { executor, catalog: Catalog::default(), digest: None, draws };
+        let runner = Runner { executor, catalog: Catalog::new(&self.shared), digest: None, draws };
         CompoundReader { shared: Arc::clone(&self.shared), runner }
     }
 }

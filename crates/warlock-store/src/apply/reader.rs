@@ -519,6 +519,17 @@ impl Reader {
         ScriptCounts::of(&self.shared)
     }
 
+    /// Bytes that compiled scripts and functions take on this node.
+    #[must_use]
+    pub fn compiled_bytes(&self) -> u64 {
+        self.shared.compiled.bytes.load(Ordering::Relaxed) as u64
+    }
+
+    /// Limits them to their share of this memory limit.
+    pub fn limit_compiled(&self, memory_max: u64) {
+        self.shared.compiled.memory_max.store(memory_max, Ordering::Relaxed);
+    }
+
     /// The settings that are part of the state.
     #[must_use]
     pub fn settings(&self) -> Settings {

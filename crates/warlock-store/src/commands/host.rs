@@ -59,6 +59,10 @@ impl Host for Executor {
         self.scripts.compile(sha, name, source)
     }
 
+    fn forget_compiled(&mut self) {
+        self.scripts.compiled.clear();
+    }
+
     fn run_script(&mut self, step: &mut Step<'_, '_, '_>, call: Call<'_>) -> Outcome {
         step.run_script(self, call)
     }

@@ -43,6 +43,7 @@ mod random;
 pub(crate) mod ranges;
 pub(crate) mod room;
 pub(crate) mod scan;
+pub(crate) mod script_cache;
 pub(crate) mod script_call;
 pub(crate) mod script_catalog;
 pub(crate) mod script_counts;

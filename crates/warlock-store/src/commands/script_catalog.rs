@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use warlock_data::base::limits::{CATALOG_BYTES, COMPOUND_SOURCE_LENGTH, PARTS};
+use warlock_data::base::limits::{CATALOG_SHARE, COMPOUND_SOURCE_LENGTH, PARTS};
 use warlock_keyspace::features::scripts::{Dialect, Flags, Invocation, sha1_hex};
 use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::shared::Shared;
@@ -15,6 +15,7 @@ use warlock_resp::{Request, mutant};
 
 use super::executor::Executor;
 use super::legacy::Legacy as _;
+use super::script_cache::ScriptCache;
 use super::script_call::Sha;
 use super::script_host::compile_source;
 use super::spec::{CommandSpec, Flag, ScriptName};
@@ -31,8 +32,7 @@ pub(crate) struct Catalog {
     /// Where the entry of a word is: by [`ScriptName`], and by whether the command ends in `_RO`.
     places: [[BTreeMap<Box<[u8]>, usize>; 2]; 3],
     entries: Vec<Entry>,
-    chunks: BTreeMap<Sha, Arc<Chunk>>,
-    bytes: usize,
+    chunks: ScriptCache,
 }
 
 #[derive(Debug)]
@@ -63,6 +63,10 @@ struct Stored {
 }
 
 impl Catalog {
+    pub(crate) fn new(shared: &Shared) -> Self {
+        Self { chunks: ScriptCache::new(shared), ..Self::default() }
+    }
+
     /// The script of a valid request, with the digest under which the state has it. `None` if the
     /// log has to run it. It never waits for a lock.
     pub(crate) fn find(
@@ -77,8 +81,8 @@ impl Catalog {
             return None;
         }
         let dialect = Some(shared.version().dialect());
-        if self.dialect != dialect || self.bytes > CATALOG_BYTES {
-            *self = Self { dialect, ..Self::default() };
+        if self.dialect != dialect {
+            *self = Self { dialect, ..Self::new(shared) };
         }
         let (row, column) = (naming as usize, usize::from(is_read_only));
         let known = self.places[row][column].get(word).copied();
@@ -87,6 +91,10 @@ impl Catalog {
         };
         let place = match known {
             Some(place) if is_valid(&self.entries[place]) => place,
+            _ if self.chunks.bytes() > self.chunks.bytes_max() / CATALOG_SHARE => {
+                *self = Self::new(shared);
+                return self.find(shared, (spec, request), may_compile);
+            }
             Some(place) => {
                 self.entries[place] =
                     self.load(shared, (naming, is_read_only), word, may_compile)?;
@@ -96,7 +104,7 @@ impl Catalog {
                 let entry = self.load(shared, (naming, is_read_only), word, may_compile)?;
                 self.places[row][column].insert(word.into(), self.entries.len());
                 self.entries.push(entry);
-                self.bytes += ENTRY_BYTES + word.len();
+                self.chunks.count(ENTRY_BYTES + word.len());
                 self.entries.len() - 1
             }
         };
@@ -119,14 +127,13 @@ impl Catalog {
         if !flags.map_or(is_read_only, Flags::only_reads) || length > COMPOUND_SOURCE_LENGTH {
             return Some(Entry { digest, script: None });
         }
-        if may_compile && !self.chunks.contains_key(&sha) {
+        if may_compile && self.chunks.get(&sha).is_none() {
             let (name, source) = match &function {
                 Some((_, library)) => (functions::CHUNK, functions::source(&mut scope, library)),
                 None => (scripting::CHUNK, scripting::with_source(&mut scope, sha, <[u8]>::to_vec)),
             };
             drop(scope);
             let chunk = compile_source(name, &source.ok()??).ok()?;
-            self.bytes += chunk.bytes();
             self.chunks.insert(sha, chunk);
         }
         let chunk = Arc::clone(self.chunks.get(&sha)?);

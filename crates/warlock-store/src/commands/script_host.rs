@@ -9,14 +9,13 @@
 //! tried in the same way [outside the log](crate::CompoundReader).
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 
 use warlock_data::access::{Account, Denial};
 use warlock_data::base::limits::{
-    COMPILED_BYTES, FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES,
-    MEMORY_PER_SCRIPT_WORK, REPLY_LENGTH_MAX, SCRIPT_FUEL, SHARED_FUEL, TRANSACTION_WORK_MAX,
+    FUEL_ALWAYS, FUEL_PER_WORK, LOGGED_LENGTH, LOGGED_LINES, MEMORY_PER_SCRIPT_WORK,
+    REPLY_LENGTH_MAX, SCRIPT_FUEL, SHARED_FUEL, TRANSACTION_WORK_MAX,
 };
 use warlock_data::base::placement::ODD;
 use warlock_data::base::version::{Feature, Version};
@@ -38,6 +37,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::executor::{Executor, answer_here};
 use super::legacy::Legacy as _;
 use super::room::{self, Route, ScriptRoom};
+use super::script_cache::ScriptCache;
 use super::script_call::{Call, Known, Sha};
 use super::step::Step;
 use super::{CommandError, Outcome, refuse, script_server, to_usize};
@@ -50,8 +50,7 @@ pub(crate) struct Scripts {
     /// That of the interpreter and of what is compiled.
     dialect: Option<Dialect>,
     interpreter: Option<Box<Interpreter>>,
-    compiled: BTreeMap<Sha, Arc<Chunk>>,
-    compiled_bytes: usize,
+    pub(crate) compiled: ScriptCache,
     /// The script that was last looked up.
     pub(super) last: Option<Known>,
     /// Outside the log, for a client that tracks keys: the hashes of those that were read.
@@ -77,7 +76,8 @@ impl Scripts {
         let dialect = Some(version.dialect());
         if self.dialect != dialect {
             // Compiled code remembers where the fields of libraries are.
-            *self = Self { dialect, ..Self::default() };
+            self.compiled.clear();
+            *self = Self { dialect, compiled: mem::take(&mut self.compiled), ..Self::default() };
         }
     }
 
@@ -89,10 +89,6 @@ impl Scripts {
         source: &[u8],
     ) -> Result<Arc<Chunk>, String> {
         let chunk = compile_source(name, source)?;
-        if self.compiled_bytes > COMPILED_BYTES {
-            (self.compiled, self.compiled_bytes) = (BTreeMap::new(), 0);
-        }
-        self.compiled_bytes += chunk.bytes();
         self.compiled.insert(sha, Arc::clone(&chunk));
         Ok(chunk)
     }

@@ -167,6 +167,7 @@ fn script(step: &mut Step<'_, '_, '_>, host: &mut dyn Host) -> Outcome {
             let _ = args.takes("ASYNC") || args.takes("SYNC");
             args.end().map_err(|_| "ERR SCRIPT FLUSH only support SYNC|ASYNC option")?;
             forget(step.scope, [SCRIPTS, EVALUATED]);
+            host.forget_compiled();
             step.reply.simple("OK");
         }
         b"kill" => return Err(NOT_BUSY),

@@ -71,6 +71,9 @@ pub(crate) trait Host {
     /// Compiles a source, and keeps its code.
     fn compile(&mut self, sha: Sha, name: &str, source: &[u8]) -> Result<Arc<Chunk>, String>;
 
+    /// Frees the code that was kept.
+    fn forget_compiled(&mut self);
+
     /// Runs a script or a function, and replies what it returns.
     fn run_script(&mut self, step: &mut Step<'_, '_, '_>, call: Call<'_>) -> Outcome;
 
