@@ -11,8 +11,19 @@ use warlock_support::wait::wait_for;
 use crate::{Context as _, Error, Result};
 
 /// The functions whose calls are allocations.
-const ALLOCATORS: [&str; 6] =
-    ["malloc", "calloc", "realloc", "je_malloc", "je_calloc", "je_realloc"];
+const ALLOCATORS: [&str; 11] = [
+    "malloc",
+    "calloc",
+    "realloc",
+    "je_malloc",
+    "je_calloc",
+    "je_realloc",
+    "_rjem_malloc",
+    "_rjem_calloc",
+    "_rjem_realloc",
+    "_rjem_mallocx",
+    "_rjem_rallocx",
+];
 
 /// The profiles of the processes that were started under [`Self::wrapper`].
 #[derive(Debug)]

@@ -11,11 +11,15 @@ install_packages() {
     "${apt[@]}" update && "${apt[@]}" install --yes --no-install-recommends "${packages[@]}"
 }
 
-# A newcomer may have no root, no network or no Debian. Only the compiler is indispensable.
+# A newcomer may have no root, no network or no Debian. Only cc and make are indispensable.
 install_what_is_possible() {
     if ((EUID == 0)) && command -v apt-get >/dev/null && install_packages; then return; fi
     if ! command -v cc >/dev/null; then
         echo "setup: there is no C compiler (cc): install the package build-essential or gcc" >&2
+        exit 1
+    fi
+    if ! command -v make >/dev/null; then
+        echo "setup: there is no make, which builds the allocator: install the package make" >&2
         exit 1
     fi
     local package missing=()

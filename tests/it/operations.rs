@@ -12,6 +12,7 @@ mod http;
 mod import;
 mod login;
 mod membership;
+mod memory;
 mod migrate;
 mod monitoring;
 mod program;

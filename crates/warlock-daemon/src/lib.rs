@@ -20,3 +20,5 @@ mod security;
 mod unit;
 
 pub use cli::main;
+pub use warlock_node::client::HeapFacts;
+pub use warlock_runtime::process::heap::Allocator;

@@ -22,6 +22,7 @@ use clap::FromArgMatches;
 use clap::error::{ContextKind, ErrorKind};
 use warlock_errors::DaemonExit;
 use warlock_runtime::gateway::{self, WORKER_FLAG};
+use warlock_runtime::process::heap::{self, Allocator};
 use warlock_runtime::process::watcher::{self, WATCH_FLAG};
 use warlock_runtime::process::{fatal_entry, journal, program};
 use warlock_terminal::{manual, wrap};
@@ -50,7 +51,8 @@ impl<E: Display> From<E> for Failure {
 
 /// Runs `warlockd` with the arguments of this process. `--version` prints `version`.
 #[must_use]
-pub fn main(version: &'static str) -> ExitCode {
+pub fn main(version: &'static str, allocator: &'static dyn Allocator) -> ExitCode {
+    heap::install(allocator);
     program::restore_name();
     fatal_entry::report_panics();
     let Err(Failure(exit, message)) = run(version) else { return ExitCode::SUCCESS };
@@ -61,6 +63,7 @@ pub fn main(version: &'static str) -> ExitCode {
 fn run(version: &'static str) -> Result<(), Failure> {
     let first = std::env::args_os().nth(1);
     if first.as_ref().is_some_and(|it| it == WORKER_FLAG) {
+        heap::start_purging();
         gateway::work();
         return Ok(());
     } else if first.as_ref().is_some_and(|it| it == gateway::voter::FLAG)

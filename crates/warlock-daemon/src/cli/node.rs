@@ -13,7 +13,7 @@ use warlock_runtime::backend::lsm::{self, damage};
 use warlock_runtime::process::log::Log;
 use warlock_runtime::process::systemd::Manager;
 use warlock_runtime::process::watcher::Watcher;
-use warlock_runtime::process::{program, restarts};
+use warlock_runtime::process::{heap, program, restarts};
 use warlock_settings::{BackendKind, Layers, Settings};
 use warlock_wal::AnchoredPath;
 
@@ -60,6 +60,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
         follow_join_file(&mut settings);
     }
     let log = Log::start(&settings.log, settings.node_id)?;
+    heap::start_purging();
     warn_of_doubts(&settings, &layers)?;
     reload::on_hangup(layers)?;
     if cli.exit_with_stdin {

@@ -1,7 +1,6 @@
 //! Reads a snapshot, and verifies all of it before any of it takes effect.
 
 use std::collections::BTreeMap;
-use std::hint::black_box;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -206,7 +205,6 @@ impl Restore {
     fn items(&self, hasher: Hasher, body: &[u8]) -> Result<(), RestoreError> {
         let mut spill = self.spill.as_ref().map(Mutex::lock);
         let records = self.small_items(hasher, body, spill.as_deref_mut())?;
-        make_room(body.len());
         let mut sums: [Sum; TABLES] = Default::default();
         let table = |record: &Record<'_>| (hasher.shard(record.hash), record.db);
         for run in records.chunk_by(|one, two| table(one) == table(two)) {
@@ -362,15 +360,6 @@ fn build_index(shards: &mut [Shard], hasher: Hasher, db: usize) {
         *index = sorted;
     }
 }
-
-/// Has the allocator ask for the memory of a chunk at once. For a thread other than the first, that
-/// of glibc otherwise asks for each page by a system call, which is a quarter of a restore.
-fn make_room(bytes: usize) {
-    drop(black_box(Vec::<u8>::with_capacity(bytes.min(ROOM_MAX))));
-}
-
-/// Longer chunks are of one long value, which has memory of its own.
-const ROOM_MAX: usize = 256 * 1024;
 
 #[derive(Debug)]
 struct Record<'a> {

@@ -31,7 +31,7 @@ pub use connection::{Connection, Connections};
 pub use front::endpoint::Endpoint;
 pub use front::registry::Client;
 pub use front::tuning::{LogLevel, Tuning};
-pub use front::{Front, Identity, Pose, ProcessFacts, Surroundings, UnixSocket};
+pub use front::{Front, HeapFacts, Identity, Pose, ProcessFacts, Surroundings, UnixSocket};
 pub use state::origin::{CertificateNames, Origin};
 pub use worker::Turn;
 pub use worker::admission::Admission;

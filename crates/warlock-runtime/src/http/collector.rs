@@ -17,7 +17,7 @@ use warlock_gateway::server::{Statistics, Times};
 use warlock_node::status::{NodeStatus, State, Status};
 use warlock_node::{DenialKind, Shared};
 
-use crate::process::{clock, restarts};
+use crate::process::{clock, heap, restarts};
 
 /// The number of databases that a client can select.
 const DATABASES: u8 = 16;
@@ -56,6 +56,7 @@ impl Collector for NodeCollector {
         own.map_or(Ok(()), |own| member(out, own))?;
         consensus(out, shared)?;
         clients(out, shared)?;
+        memory(out, shared)?;
         activity::encode(out, shared)
     }
 }
@@ -240,6 +241,19 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let date = shared.log_clock.at(clock::now()).map_or(0, |time| time.date_micros());
     let help = "The cluster's wall-clock time since the Unix epoch, or 0 while unknown";
     out.seconds("log_clock_seconds", help, Duration::from_micros(date).as_secs_f64())
+}
+
+fn memory(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
+    out.gauge("resident_bytes", "Resident memory of the process", heap::resident_bytes())?;
+    let heap = heap::facts().unwrap_or_default();
+    let help = "Memory that the process has allocated and not freed";
+    out.gauge("allocator_allocated_bytes", help, heap.allocated_bytes)?;
+    let help = "Pages that hold allocated memory. The excess over that is fragmentation";
+    out.gauge("allocator_active_bytes", help, heap.active_bytes)?;
+    let help = "Active pages, the allocator's own records, and free pages not yet returned";
+    out.gauge("allocator_resident_bytes", help, heap.resident_bytes)?;
+    let help = "Memory of compiled scripts and functions";
+    out.gauge("compiled_scripts_bytes", help, shared.store.compiled_bytes())
 }
 
 fn read(counter: &AtomicU64) -> u64 {

@@ -387,6 +387,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("warlock_masterships", "Consensus"),
     ("warlock_snapshots", "Snapshots and catching up"),
     ("warlock_commands", "Clients and data"),
+    ("warlock_resident_bytes", "Memory of the process"),
     ("warlock_command_latency_seconds", "Latency and locks"),
     ("warlock_certificate_expiry_seconds", "Security"),
     ("warlock_gateway_requests", "Gateway"),

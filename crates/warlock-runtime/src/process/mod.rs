@@ -3,6 +3,7 @@
 pub mod clock;
 pub mod fatal_entry;
 pub mod files;
+pub mod heap;
 pub mod journal;
 pub mod log;
 pub mod priority;

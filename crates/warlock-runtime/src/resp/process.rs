@@ -2,10 +2,10 @@
 
 use std::fs;
 
-use warlock_node::client::{LogLevel, ProcessFacts, Surroundings};
+use warlock_node::client::{HeapFacts, LogLevel, ProcessFacts, Surroundings};
 use warlock_paxos::{Instant, LogTime};
 
-use crate::process::{clock, log};
+use crate::process::{clock, heap, log};
 
 #[derive(Debug)]
 pub(super) struct Process;
@@ -29,6 +29,10 @@ impl Surroundings for Process {
 
     fn set_log_level(&self, level: LogLevel) {
         log::set_level(level);
+    }
+
+    fn heap(&self) -> Option<HeapFacts> {
+        heap::facts()
     }
 
     fn process(&self) -> ProcessFacts {

@@ -141,7 +141,6 @@ fn a_monitor_sees_scripts_transactions_and_the_writes_of_other_nodes() {
 
 /// The beginnings of the names that the exporter finds only on Redis, and why.
 const ABSENT: &[(&[&str], &str)] = &[
-    (&["allocator_"], "the allocator has no statistics"),
     (&["active_defrag_running", "defrag_"], "nothing is defragmented"),
     (
         &["aof_last_cow_size", "latest_fork", "module_fork_", "rdb_last_cow_size"],

@@ -196,15 +196,27 @@ fn memory(node: NodeView<'_>, page: &mut Page) {
     page.line("mem_clients_normal", super::memory::buffered(node));
     page.size("maxmemory", node.memory_max());
     page.line("maxmemory_policy", node.settings().get("maxmemory-policy"));
-    page.line("mem_allocator", "libc");
-    page.line(
-        "mem_fragmentation_ratio",
-        two_decimals(u128::from(resident) * 100 / u128::from(dataset.max(1))),
-    );
-    page.line("mem_fragmentation_bytes", i128::from(resident) - i128::from(dataset));
+    let heap = node.front.surroundings.heap();
+    page.line("mem_allocator", heap.as_ref().map_or("libc", |heap| &heap.allocator));
+    excess(page, "mem_fragmentation", resident, dataset);
+    if let Some(heap) = heap {
+        page.line("allocator_allocated", heap.allocated_bytes);
+        page.line("allocator_active", heap.active_bytes);
+        page.line("allocator_resident", heap.resident_bytes);
+        excess(page, "allocator_frag", heap.active_bytes, heap.allocated_bytes);
+        excess(page, "allocator_rss", heap.resident_bytes, heap.active_bytes);
+        excess(page, "rss_overhead", resident, heap.resident_bytes);
+    }
     // All of `used_memory` counts towards `maxmemory`.
     page.line("mem_not_counted_for_evict", 0);
     scripts(node, page);
+}
+
+/// Writes the ratio and the difference of two sizes.
+fn excess(page: &mut Page, name: &str, whole: u64, part: u64) {
+    let hundredths = u128::from(whole) * 100 / u128::from(part.max(1));
+    page.line(&format!("{name}_ratio"), two_decimals(hundredths));
+    page.line(&format!("{name}_bytes"), i128::from(whole) - i128::from(part));
 }
 
 fn scripts(node: NodeView<'_>, page: &mut Page) {
@@ -215,6 +227,7 @@ fn scripts(node: NodeView<'_>, page: &mut Page) {
     page.line("used_memory_scripts_eval", counts.script_bytes);
     page.line("used_memory_functions", counts.function_bytes);
     page.size("used_memory_scripts", counts.script_bytes + counts.function_bytes);
+    page.size("used_memory_vm_total", node.shared.store.compiled_bytes());
 }
 
 fn persistence(node: NodeView<'_>, page: &mut Page) {

@@ -15,7 +15,7 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("4.0.0", "O(1)", "Say what is wrong with the memory of this node"),
     help("memory|help", "4.0.0"),
     subcommand("memory|malloc-stats", 2, allocator_stats, "").tips(NONDETERMINISTIC)
-        .docs("4.0.0", "O(1)", "Accepted; the allocator has no statistics"),
+        .docs("4.0.0", "O(1)", "Get the totals of the allocator"),
     subcommand("memory|purge", 2, |call| call.ok(), "")
         .tips("request_policy:all_shards response_policy:all_succeeded")
         .docs("4.0.0", "O(1)", "Accepted, as the allocator gives memory back by itself"),
@@ -24,7 +24,13 @@ pub(super) const COMMANDS: &[Row] = &[
 ];
 
 fn allocator_stats(call: &mut Call<'_>) -> Outcome {
-    call.bulk("Stats not supported for the current allocator")
+    let Some(heap) = call.node.front.surroundings.heap() else {
+        return call.bulk("Stats not supported for the current allocator");
+    };
+    call.bulk(format!(
+        "Version: {}\nAllocated: {}, active: {}, resident: {}\n",
+        heap.allocator, heap.allocated_bytes, heap.active_bytes, heap.resident_bytes
+    ))
 }
 
 /// Bytes of the incomplete requests and unsent replies of all clients.

@@ -166,6 +166,11 @@ pub trait Surroundings: Debug + Send + Sync + 'static {
     /// What the operating system reports about the process.
     fn process(&self) -> ProcessFacts;
 
+    /// The statistics of the allocator, if it has any.
+    fn heap(&self) -> Option<HeapFacts> {
+        None
+    }
+
     /// The level of the process's log.
     fn log_level(&self) -> LogLevel {
         LogLevel::Info
@@ -194,6 +199,19 @@ pub struct ProcessFacts {
     pub system_ticks: u64,
     /// The part of both that the thread of the roles has used: in user mode, and in kernel mode.
     pub core_ticks: (u64, u64),
+}
+
+/// What the allocator reports, for `INFO` and the metrics.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HeapFacts {
+    /// Its name and version.
+    pub allocator: String,
+    /// The blocks in use, rounded up to their size classes.
+    pub allocated_bytes: u64,
+    /// The pages that hold them.
+    pub active_bytes: u64,
+    /// Those pages, the allocator's own records, and free pages that it has not returned yet.
+    pub resident_bytes: u64,
 }
 
 /// How a node describes itself in `INFO`, `HELLO`, `CONFIG GET` and `WARLOCK`.
