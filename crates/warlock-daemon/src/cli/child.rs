@@ -79,6 +79,8 @@ impl NodeProcess {
         if let Some(pid) = self.pid().and_then(|it| Pid::from_raw(it.try_into().ok()?)) {
             // Its pid is not reused until it is waited for. An error means that it has ended.
             _ = kill_process(pid, Signal::TERM);
+            // A stopped process handles no signal.
+            _ = kill_process(pid, Signal::CONT);
         }
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use std::{env, fmt, io};
 
 use backon::{BackoffBuilder, ExponentialBackoff, ExponentialBuilder};
+use rustix::process::Signal;
 use tokio::time::Instant;
 use warlock_errors::DaemonExit;
 use warlock_runtime::process::program;
@@ -18,13 +19,16 @@ use warlock_settings::redis::setting_of;
 use warlock_wal::AnchoredPath;
 
 use super::apis::{APIS, Api};
-use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback};
+use super::{DevError, DevOptions, OWN_SETTINGS, Ports, directory, loopback, test_mode};
 use crate::cli::child::NodeProcess;
 
 const UNIX_SOCKET: &str = "client.unix_socket";
 
 /// The bytes of log between two snapshots that the nodes of a temporary cluster share.
 const TEMPORARY_LOG_BYTES: u64 = 16 * 1024 * 1024;
+
+/// The same for each node of `--test`.
+const TEST_LOG_BYTES: u64 = 1024 * 1024;
 
 /// The wait before a node is restarted doubles up to the maximum.
 const RESTART_WAITS: ExponentialBuilder = ExponentialBuilder::new()
@@ -45,7 +49,7 @@ pub(super) struct Child {
     pub(super) due: Option<Instant>,
     pub(super) process: NodeProcess,
     arguments: Vec<String>,
-    log: PathBuf,
+    pub(super) log: PathBuf,
     started: Instant,
     waits: ExponentialBackoff,
 }
@@ -54,10 +58,14 @@ pub(super) struct Child {
 pub(super) struct Exit {
     pub(super) node: u16,
     pub(super) pid: u32,
-    status: io::Result<ExitStatus>,
+    pub(super) status: io::Result<ExitStatus>,
 }
 
 impl Exit {
+    pub(super) fn was_killed(&self) -> bool {
+        self.status.as_ref().is_ok_and(|status| status.signal() == Some(Signal::KILL.as_raw()))
+    }
+
     /// Whether the node may run if it is started again.
     pub(super) fn may_pass(&self) -> bool {
         let permanent = Some(DaemonExit::Permanent.code().into());
@@ -110,8 +118,8 @@ impl Child {
     }
 
     /// Plans the next start; a node that fails again and again waits longer and longer.
-    pub(super) fn start_later(&mut self) {
-        if self.started.elapsed() >= STEADY {
+    pub(super) fn start_later(&mut self, is_intended: bool) {
+        if is_intended || self.started.elapsed() >= STEADY {
             self.waits = RESTART_WAITS.build();
         }
         self.due = self.waits.next().map(|wait| Instant::now() + wait);
@@ -129,6 +137,11 @@ impl Child {
     /// Where it serves an API, if it does.
     pub(super) fn address(&self, api: Api) -> Option<SocketAddr> {
         api.find(&self.arguments).map(|(_, address)| address)
+    }
+
+    /// Whether it goes without an API because the port was taken.
+    pub(super) fn lacks_api(&self, options: &DevOptions) -> bool {
+        APIS.into_iter().any(|api| self.address(api) != api.address(options, self.node))
     }
 
     pub(super) fn url(&self, api: Api) -> String {
@@ -173,7 +186,11 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
     let apis = APIS
         .into_iter()
         .filter_map(|api| Some((api.setting, api.address(options, node)?.to_string())));
-    let own = own.into_iter().chain(apis).chain(small_log(options));
+    let for_tests = test_mode::SETTINGS
+        .into_iter()
+        .filter(|(path, _)| options.test && !is_given(options, path))
+        .map(|(path, value)| (path, value.to_owned()));
+    let own = own.into_iter().chain(apis).chain(small_log(options)).chain(for_tests);
     let own = own.map(|(path, value)| (path.to_owned(), value));
     let is_shared = |flag: &str| !gives(flag, UNIX_SOCKET) && !Api::is_set_by(flag);
     let shared = options.settings.iter().filter(|(flag, _)| is_shared(flag));
@@ -189,17 +206,21 @@ pub(super) fn settings(options: &DevOptions, node: u16, data: &Path) -> Vec<(Str
 /// The settings that keep a temporary cluster under 100 MB. A node takes the space of five log
 /// files at its start, and keeps the log of its last two snapshots.
 fn small_log(options: &DevOptions) -> Vec<(&'static str, String)> {
-    let is_given = |path: &str| {
-        let variable = format!("WARLOCK_{}", path.to_uppercase().replace('.', "_"));
-        options.settings.iter().any(|(flag, _)| gives(flag, path))
-            || env::vars_os().any(|it| it.0.to_string_lossy().replace(['-', '.'], "_") == variable)
-    };
-    let after = TEMPORARY_LOG_BYTES / u64::from(options.nodes);
+    let after =
+        if options.test { TEST_LOG_BYTES } else { TEMPORARY_LOG_BYTES / u64::from(options.nodes) };
+    let is_small = options.test || options.data_dir.is_none();
     let settings =
         [("wal.segment_bytes", "1mb".to_owned()), ("wal.snapshot_after_bytes", after.to_string())];
     // The second must be at least the first, so it is lowered only together with it.
-    let is_left = |(path, _): &(&str, String)| options.data_dir.is_none() && !is_given(path);
+    let is_left = |(path, _): &(&str, String)| is_small && !is_given(options, path);
     settings.into_iter().take_while(is_left).collect()
+}
+
+/// Whether a flag or a variable gives the setting with this path.
+fn is_given(options: &DevOptions, path: &str) -> bool {
+    let variable = format!("WARLOCK_{}", path.to_uppercase().replace('.', "_"));
+    options.settings.iter().any(|(flag, _)| gives(flag, path))
+        || env::vars_os().any(|it| it.0.to_string_lossy().replace(['-', '.'], "_") == variable)
 }
 
 /// Whether a flag gives the setting with this path.

@@ -5,11 +5,12 @@
 mod apis;
 mod children;
 mod demo;
+mod free_ports;
+mod report;
+mod test_mode;
 mod watch;
 
-use std::env;
-use std::fmt::Write as _;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener};
 use std::path::{Path, PathBuf};
 use std::task::Poll;
@@ -17,7 +18,10 @@ use std::time::Duration;
 
 use apis::{Api, ETCD, GATEWAY};
 use children::{Child, Exit};
+use free_ports::FreePorts;
+use report::Event;
 use tempfile::TempDir;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 use warlock_errors::ErrorCode;
 use warlock_paxos::Ballot;
@@ -45,6 +49,9 @@ const ELECTION_TIME_MAX: Duration = Duration::from_secs(3);
 /// Lines of a log that are shown when a node fails at its start.
 const LAST_WORDS: usize = 5;
 
+/// How often free ports are chosen, if other programs take them before the nodes do.
+const PORT_CHOICES_MAX: u32 = 5;
+
 fn directory(node: u16) -> String {
     format!("node-{node}")
 }
@@ -68,14 +75,19 @@ pub(crate) const OWN_SETTINGS: &[&str] = &[
     "etcd.advertise",
 ];
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub(super) struct DevOptions {
     /// Number of nodes, 1 to 7
     #[arg(long, value_name = "NUMBER", default_value_t = 3)]
     nodes: u16,
     /// Client port of node 1. Its peer port is 100 higher, its HTTP port 200, its gateway 300, and
-    /// its etcd API 400
-    #[arg(long, value_name = "PORT", default_value_t = 7001)]
+    /// its etcd API 400. With 0, free ports are chosen
+    #[arg(
+        long,
+        value_name = "PORT",
+        default_value_t = 7001,
+        default_value_if("test", "true", "0")
+    )]
     base_port: u16,
     /// Keep data and logs here [default: a temporary directory, removed at the end]
     #[arg(id = "dev_data_dir", long = "data-dir", value_name = "DIR")]
@@ -87,6 +99,13 @@ pub(super) struct DevOptions {
     /// Implies --restart
     #[arg(long)]
     demo: bool,
+    /// Print each event as one line of JSON
+    #[arg(long)]
+    json: bool,
+    /// Run a small cluster for tests until standard input closes. It does not sync, and ignores the
+    /// environment. Implies --base-port 0, --json and --restart
+    #[arg(long)]
+    test: bool,
     /// Further settings for every node, by key path.
     #[arg(skip)]
     pub(super) settings: Vec<(String, String)>,
@@ -99,7 +118,9 @@ pub(crate) enum DevError {
     Usage(String),
     #[error("{0}: {1}")]
     System(String, io::Error),
-    /// A port is taken, or the nodes do not form a cluster, or have all exited.
+    #[error("{0}")]
+    PortTaken(String),
+    /// The nodes do not form a cluster, or have all exited.
     #[error("{0}")]
     Cluster(String),
 }
@@ -124,26 +145,82 @@ fn loopback(port: u16) -> SocketAddr {
 
 /// Runs a cluster until the operator stops it.
 pub(super) fn run(options: &DevOptions) -> Result<(), DevError> {
-    check(options)?;
-    let data = Data::open(options.data_dir.as_deref())?;
+    let failed = |error| DevError::System("cannot start".into(), error);
+    let (input, input_closed) = oneshot::channel();
+    if options.test {
+        test_mode::leave_environment().map_err(failed)?;
+        test_mode::watch_input(input).map_err(failed)?;
+    }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| DevError::System("cannot start".into(), error))?;
-    let outcome = runtime.block_on(async {
-        let mut shutdown = Shutdown::install()
+    runtime.map_err(failed)?.block_on(async {
+        let signals = Shutdown::install()
             .and_then(Shutdown::with_terminal)
             .map_err(|error| DevError::System("cannot catch signals".into(), error))?;
-        let mut cluster = Cluster::start(options, data.path())?;
-        let outcome = tokio::select! {
-            outcome = cluster.supervise() => outcome,
-            _ = shutdown.next() => Ok(()),
-        };
-        tokio::select! {
-            () = cluster.stop() => {}
-            _ = shutdown.next() => cluster.kill().await,
+        let ends = &mut Ends { signals, input_closed };
+        match options.base_port {
+            0 => run_on_free_ports(options, ends).await,
+            _ => run_cluster(options, ends, false).await,
         }
-        outcome
-    });
-    data.close(outcome.is_ok());
+    })
+}
+
+/// What tells a cluster to stop.
+struct Ends {
+    signals: Shutdown,
+    /// Only with `--test`.
+    input_closed: oneshot::Receiver<()>,
+}
+
+async fn run_on_free_ports(options: &DevOptions, ends: &mut Ends) -> Result<(), DevError> {
+    if let Some(data) = options.data_dir.as_ref().filter(|it| it.join(directory(1)).exists()) {
+        return Err(DevError::Usage(format!(
+            "the nodes in {} know each other by their ports: write --base-port with the client \
+             port that node 1 had, or choose another --data-dir",
+            data.display()
+        )));
+    }
+    let mut choices = 1;
+    loop {
+        let none = || DevError::PortTaken("no ports are free on 127.0.0.1: stop a cluster".into());
+        let ports = FreePorts::choose().ok_or_else(none)?;
+        let options = DevOptions { base_port: ports.base, ..options.clone() };
+        let may_retry = choices < PORT_CHOICES_MAX && options.data_dir.is_none();
+        match run_cluster(&options, ends, may_retry).await {
+            Err(DevError::PortTaken(_)) if may_retry => choices += 1,
+            outcome => return outcome,
+        }
+    }
+}
+
+/// If the caller `may_retry` on other ports, the cluster runs only with all of its ports.
+async fn run_cluster(
+    options: &DevOptions,
+    ends: &mut Ends,
+    may_retry: bool,
+) -> Result<(), DevError> {
+    check(options)?;
+    let data = Data::open(options.data_dir.as_deref())?;
+    let mut cluster = Cluster::start(options, data.path())?;
+    let outcome = if may_retry && cluster.children.iter().any(|child| child.lacks_api(options)) {
+        Err(DevError::PortTaken("the port of an API is taken".into()))
+    } else {
+        tokio::select! {
+            outcome = cluster.supervise() => outcome,
+            _ = ends.signals.next() => Ok(()),
+            _ = &mut ends.input_closed, if options.test => {
+                if !cluster.is_ready {
+                    complain("--test ends when standard input closes: give it an open pipe");
+                }
+                Ok(())
+            }
+        }
+    };
+    tokio::select! {
+        () = cluster.stop() => {}
+        _ = ends.signals.next() => cluster.kill().await,
+    }
+    let is_retried = may_retry && matches!(outcome, Err(DevError::PortTaken(_)));
+    data.close(outcome.is_ok() || is_retried || options.test);
     outcome
 }
 
@@ -155,7 +232,10 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
     }
     let base_max = u16::MAX - 2 * PORT_SPAN - NODES_MAX;
     if !(1..=base_max).contains(&options.base_port) {
-        let text = format!("--base-port {}: must be 1 to {base_max}", options.base_port);
+        let text = format!(
+            "--base-port {}: must be 1 to {base_max}, or 0 for free ports",
+            options.base_port
+        );
         return Err(DevError::Usage(text));
     }
     let is_own = |(flag, value): &&(String, String)| {
@@ -195,7 +275,7 @@ fn check(options: &DevOptions) -> Result<(), DevError> {
         let uses = [("clients", ports.client), ("peers", ports.peer), ("HTTP", ports.http)];
         for (what, port) in uses {
             if let Err(error) = TcpListener::bind(loopback(port)) {
-                return Err(DevError::Cluster(format!(
+                return Err(DevError::PortTaken(format!(
                     "port {port} ({what} of node {node}) cannot be used: {error}; stop what uses \
                      it, or choose another --base-port: each node takes one port above it, and \
                      those 100, 200, 300 and 400 higher"
@@ -267,6 +347,9 @@ struct Cluster {
     is_kept: bool,
     restart: bool,
     demo: bool,
+    json: bool,
+    test: bool,
+    is_ready: bool,
     master: Option<Ballot>,
 }
 
@@ -276,33 +359,41 @@ impl Cluster {
             .map(|node| Child::start(options, node, data))
             .collect::<Result<_, _>>()?;
         let (data, is_kept) = (data.to_owned(), options.data_dir.is_some());
-        let (restart, demo) = (options.restart || options.demo, options.demo);
-        Ok(Self { children, data, is_kept, restart, demo, master: None })
+        let DevOptions { demo, test, .. } = *options;
+        let (restart, json) = (options.restart || demo || test, options.json || test);
+        Ok(Self {
+            children,
+            data,
+            is_kept,
+            restart,
+            demo,
+            json,
+            test,
+            is_ready: false,
+            master: None,
+        })
     }
 
     /// Reports what happens; returns when it makes no sense to go on.
     async fn supervise(&mut self) -> Result<(), DevError> {
         self.wait_until_ready().await?;
+        self.is_ready = true;
         let mut watcher = Watcher::new(self.https());
         let clients = self.children.iter().map(|child| loopback(child.ports.client).to_string());
         // It ends with this function, before the nodes are stopped.
         let _workload = self.demo.then(|| demo::start(&clients.collect::<Vec<_>>()));
-        say(&if io::stdout().is_terminal() {
-            super::fitted(&self.introduction())
-        } else {
-            self.ready_line()
-        });
+        self.report(Event::Ready);
         // When the master was there last; nothing once its absence was told.
         let mut led = None;
         loop {
             if let Some(ballot) = watcher.newest_master() {
                 led = Some(Instant::now());
                 if self.master.is_none_or(|known| known < ballot) {
-                    say(&format!("master {} {ballot}", ballot.node));
+                    self.report(Event::Master(ballot));
                     self.master = Some(ballot);
                 }
             } else if led.is_some_and(|led| led.elapsed() > ELECTION_TIME_MAX) {
-                say(&format!("the cluster is stopped: {}", watcher.reasons()));
+                self.report(Event::Stopped(&watcher.reasons()));
                 led = None;
             }
             let due = self.children.iter().filter_map(|child| child.due).min();
@@ -347,88 +438,24 @@ impl Cluster {
     fn drop_if_removed(&mut self, exit: &Exit) -> Result<(), DevError> {
         let has_others = self.children.len() > 1;
         let process = &mut self.child(exit.node).process;
-        if !(has_others && matches!(process.take_failure(), Some((ErrorCode::NodeRemoved, _)))) {
+        let code = process.take_failure().map(|(code, _)| code);
+        if !(has_others && code == Some(ErrorCode::NodeRemoved)) {
             let log = process.log_end(LAST_WORDS);
-            return Err(DevError::Cluster(format!("{exit} before the cluster was ready\n{log}")));
+            let is_taken = code == Some(ErrorCode::CannotListen);
+            let error = if is_taken { DevError::PortTaken } else { DevError::Cluster };
+            return Err(error(format!("{exit} before the cluster was ready\n{log}")));
         }
         complain(&format!("node {} was removed from the cluster, and does not run", exit.node));
         self.children.retain(|child| child.node != exit.node);
         Ok(())
     }
 
-    /// What people see when the cluster is ready: where everything is, and what to try.
-    fn introduction(&self) -> String {
-        let row = |[node, client, gateway, page, process]: [&str; 5]| {
-            format!("  {node:<6}{client:<17}{gateway:<24}{page:<25}{process}\n")
-        };
-        let mut text = "\n".to_owned() + &row(["NODE", "CLIENTS", "GATEWAY", "STATUS PAGE", "PID"]);
-        for child @ Child { node, ports, pid, .. } in &self.children {
-            let (node, client) = (format!("n{node}"), loopback(ports.client).to_string());
-            let page = format!("http://{}/", loopback(ports.http));
-            text += &row([&node, &client, &child.url(GATEWAY), &page, &pid.to_string()]);
-        }
-        for Child { node, unix_socket, .. } in &self.children {
-            text.extend(unix_socket.as_ref().map(|path| format!("  n{node:<5}{path}\n")));
-        }
-        let Some(first) = self.children.first() else { return text };
-        let (port, last) = (first.ports.client, self.children.last().unwrap_or(first));
-        let curl =
-            first.address(GATEWAY).map(|it| format!("curl http://{it}/v1/keys/lock:demo\n    "));
-        if let Some(console) = self.console() {
-            let _ = writeln!(text, "\n  Open the console at {console}");
-        }
-        let etcd = self.children.iter().filter_map(|child| Some(child.address(ETCD)?.to_string()));
-        if let endpoints @ [_, ..] = &Vec::from_iter(etcd)[..] {
-            let _ = writeln!(text, "\n  The etcd API is at {}", endpoints.join(","));
-        }
-        if self.demo {
-            text += DEMO;
-        }
-        let _ = write!(
-            text,
-            "\n  Data and logs are in {}{}.\n\n  Try in another terminal:\n    \
-             redis-cli -p {port} SET lock:demo me NX PX 30000\n    \
-             redis-cli -p {} GET lock:demo\n    \
-             {}{} --addr 127.0.0.1:{port} status\n\n  Ctrl-C stops everything.\n",
-            self.data.display(),
-            if self.is_kept { "" } else { ", until Ctrl-C; --data-dir DIR keeps them" },
-            last.ports.client,
-            curl.unwrap_or_default(),
-            admin()
-        );
-        text
-    }
-
-    /// The address of the console on the last node, which is the least likely first master.
-    fn console(&self) -> Option<String> {
-        let gateway = self.children.iter().rev().find_map(|child| child.address(GATEWAY))?;
-        Some(format!("http://{gateway}/ui/"))
-    }
-
-    /// The same for programs: the `ready` line, and one each for the gateways, the console and
-    /// etcd.
-    fn ready_line(&self) -> String {
-        let list = |item: fn(&Child) -> String| {
-            self.children.iter().map(item).collect::<Vec<_>>().join(",")
-        };
-        format!(
-            "ready nodes={} clients={} http={} pids={} data={}\ngateway {}\nconsole {}\netcd {}",
-            self.children.len(),
-            list(|child| loopback(child.ports.client).to_string()),
-            list(|child| loopback(child.ports.http).to_string()),
-            list(|child| child.pid.to_string()),
-            self.data.display(),
-            list(|child| child.url(GATEWAY)),
-            self.console().as_deref().unwrap_or("off"),
-            list(|child| child.url(ETCD))
-        )
-    }
-
     fn exited(&mut self, exit: Exit) -> Result<(), DevError> {
-        say(&exit.to_string());
+        self.report(Event::Exited(&exit));
         if self.restart && exit.may_pass() {
-            self.child(exit.node).start_later();
-        } else if io::stdout().is_terminal() && self.children.iter().any(Child::runs) {
+            let is_intended = self.test && exit.was_killed();
+            self.child(exit.node).start_later(is_intended);
+        } else if self.has_person() && self.children.iter().any(Child::runs) {
             let line = self.child(exit.node).command_line();
             say(&format!("  To restart it (--restart does that automatically):\n    {line}"));
         } else if self.children.iter().all(|child| !child.runs()) {
@@ -438,10 +465,11 @@ impl Cluster {
     }
 
     fn start_again(&mut self) -> Result<(), DevError> {
-        for child in &mut self.children {
+        for place in 0..self.children.len() {
+            let child = &mut self.children[place];
             if child.due.take_if(|due| *due <= Instant::now()).is_some() {
                 child.start_again()?;
-                say(&format!("node {} pid {} restarted", child.node, child.pid));
+                self.report(Event::Restarted(&self.children[place]));
             }
         }
         Ok(())
@@ -449,6 +477,12 @@ impl Cluster {
 
     /// Asks all children to stop, and kills those that take too long.
     async fn stop(&mut self) {
+        if self.test && !self.is_kept {
+            // Their data is about to be removed.
+            for child in &mut self.children {
+                child.process.kill().await;
+            }
+        }
         self.children.iter().for_each(|child| child.process.terminate());
         let all_gone = async {
             for child in &mut self.children {
@@ -493,25 +527,6 @@ fn say(line: &str) {
 fn complain(line: &str) {
     let _ = writeln!(io::stderr(), "warlockd dev: {line}");
 }
-
-/// How to call `warlock-admin`: it lies beside this program, and may not be in the path.
-fn admin() -> String {
-    let beside = warlock_runtime::process::program::path().with_file_name(ADMIN);
-    let directory = beside.parent().unwrap_or(Path::new(""));
-    let path = env::var_os("PATH").unwrap_or_default();
-    if !beside.exists() || env::split_paths(&path).any(|it| it == directory) {
-        return ADMIN.to_owned();
-    }
-    let here = env::current_dir().unwrap_or_default();
-    beside.strip_prefix(here).unwrap_or(&beside).display().to_string()
-}
-
-const DEMO: &str = "
-  The demo is running. Its lock demo:report is stuck: free it in the console.
-  To watch a failover, kill -9 the PID of the master. It is then restarted.
-";
-
-const ADMIN: &str = "warlock-admin";
 
 #[cfg(test)]
 mod tests;

@@ -1,3 +1,5 @@
+use warlock_settings::Durability;
+
 use super::*;
 
 fn options() -> DevOptions {
@@ -7,6 +9,8 @@ fn options() -> DevOptions {
         data_dir: None,
         restart: false,
         demo: false,
+        json: false,
+        test: false,
         settings: Vec::new(),
     }
 }
@@ -20,11 +24,7 @@ fn options_are_checked_at_their_limits() {
     assert_eq!(refusal(&DevOptions { nodes: 0, ..options() }), "--nodes 0: must be 1 to 7");
     assert_eq!(refusal(&DevOptions { nodes: 8, ..options() }), "--nodes 8: must be 1 to 7");
     let text = refusal(&DevOptions { base_port: 65_329, ..options() });
-    assert_eq!(text, "--base-port 65329: must be 1 to 65328");
-    assert_eq!(
-        refusal(&DevOptions { base_port: 0, ..options() }),
-        "--base-port 0: must be 1 to 65328"
-    );
+    assert_eq!(text, "--base-port 65329: must be 1 to 65328, or 0 for free ports");
     let settings = vec![("peer.listen".to_owned(), "127.0.0.1:1".to_owned())];
     assert_eq!(
         refusal(&DevOptions { settings, ..options() }),
@@ -88,6 +88,20 @@ fn only_a_temporary_cluster_gets_a_small_log_and_given_settings_win() {
     assert_eq!(log(DevOptions { data_dir: Some("data".into()), ..options() }), (64, 256));
     assert_eq!(log(with("wal.segment_bytes")), (32, 256));
     assert_eq!(log(with("wal.snapshot_after_bytes")), (1, 32));
+}
+
+#[test]
+fn only_a_test_cluster_gives_up_durability_and_given_settings_win() {
+    let of = |options: DevOptions| {
+        let flags = children::settings(&options, 1, Path::new("data"));
+        Layers { flags, ..Layers::default() }.settings().unwrap()
+    };
+    assert_eq!(of(DevOptions { json: true, ..options() }).durability, Durability::Fsync);
+    let test = of(DevOptions { test: true, ..options() });
+    assert_eq!(test.durability, Durability::Os);
+    assert_eq!((test.wal.segment_bytes, test.backend.memory_max), (1 << 20, 256 << 20));
+    let settings = vec![("maxmemory".into(), "1gb".into())];
+    assert_eq!(of(DevOptions { test: true, settings, ..options() }).backend.memory_max, 1 << 30);
 }
 
 #[test]
