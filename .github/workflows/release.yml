@@ -6,28 +6,67 @@ permissions:
   contents: read
 jobs:
   build:
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 90
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      options: --init
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/toolchain
       - name: Check that the tag names the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
       - run: scripts/package
-      - run: scripts/web.sh --pack dist
+      - run: scripts/stages/wheel-check
       - name: Collect the files
         run: |
-          cp target/archive/*.tar.gz target/debian/*.deb dist
-          cd dist
-          sha256sum -- *.tar.gz *.deb *.tgz >SHA256SUMS
+          mkdir dist
+          cp target/archive/*.tar.gz target/debian/*.deb target/wheels/warlock_server-*.whl dist
+      - name: Add the clients, which are the same on every platform
+        if: matrix.architecture == 'amd64'
+        run: |
+          cp target/wheels/warlock_client-*.whl dist
+          scripts/web.sh --pack dist
       - uses: actions/upload-artifact@v4
         with:
-          name: dist
+          name: dist-${{ matrix.architecture }}
           path: dist
-  publish:
+  image:
     needs: build
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    permissions:
+      contents: read
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          name: dist-${{ matrix.architecture }}
+          path: dist
+      - name: Build and push the image
+        run: |
+          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}-$ARCHITECTURE
+          docker build --file config/Dockerfile --tag "$image" dist
+          docker run --rm "$image" --version
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker push "$image"
+  publish:
+    needs: image
+    runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
       contents: write
@@ -38,14 +77,18 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
-          name: dist
+          pattern: dist-*
+          merge-multiple: true
           path: dist
-      - name: Build and push the image
+      - name: Add the chart and the checksums
         run: |
-          install -D --target-directory=target/debian dist/*.deb
+          helm package config/helm --destination dist
+          cd dist
+          sha256sum -- *.tar.gz *.deb *.tgz *.whl >SHA256SUMS
+      - name: Give both images one name
+        run: |
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
-          docker build --file config/Dockerfile --tag "$image" target/debian
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker push "$image"
+          docker buildx imagetools create --tag "$image" "$image"-{amd64,arm64}
       - name: Draft the release
         run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag dist/*

@@ -11,13 +11,18 @@ PACKAGE = "warlock_client"
 # Classes that are not exported, but that programs get from the exported ones.
 RETURNED = ["Guarded", "LossEvent", "Observer", "Pipeline"]
 # Programs construct only these.
-CONSTRUCTED = ["Warlock", "Change", "Reset"]
+CONSTRUCTED = ["Warlock", "Change", "Reset", "Cluster"]
 PUBLIC = re.compile(r"[a-z]\w*|__(a?(enter|exit|iter|next)|await|call|len)__")
 
 
 def facts() -> set[str]:
     about = metadata.metadata("warlock-client")
-    found = {f"python {about['Requires-Python']}", f"needs {about.get_all('Requires-Dist')}"}
+    needs = [it for it in about.get_all("Requires-Dist", []) if "extra ==" not in it]
+    found = {f"python {about['Requires-Python']}", f"needs {needs}"}
+    found.update(f"has the extra {it}" for it in about.get_all("Provides-Extra", []))
+    if resources.files(PACKAGE).joinpath("testing.py").is_file():
+        testing = importlib.import_module(f"{PACKAGE}.testing")
+        found.update(of_class(f"{PACKAGE}.testing.Cluster", testing.Cluster))
     if resources.files(PACKAGE).joinpath("py.typed").is_file():
         found.add("has type hints")
     for path in [PACKAGE, f"{PACKAGE}.asyncio"]:
