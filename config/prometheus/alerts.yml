@@ -163,6 +163,18 @@ groups:
           description: A request has waited for more than 5 minutes.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocklonglockwait
 
+      # The last line adds the label `user`.
+      - alert: WarlockLimitNearlyReached
+        expr: |
+          (warlock_limit_used / warlock_limit_max >= 0.9)
+          + ignoring (user) group_right () 0 * warlock_limit_largest_user
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is near its limit: {{ $labels.limit }}"
+          description: "Nine tenths are used, most by {{ or $labels.user $labels.prefix }}."
+          runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocklimitnearlyreached
+
       - alert: WarlockFailedLogins
         expr: round(sum by (job) (increase(warlock_denials_total{reason="auth"}[5m]))) > 10
         labels: {severity: warning}

@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { Cluster, confirm, eventually, launch, open, press, sees, visit } from './harness.js';
 
-const VIEWS = ['cluster', 'locks', 'sessions', 'keys', 'live', 'speed', 'access'];
+const VIEWS = ['cluster', 'locks', 'sessions', 'keys', 'live', 'speed', 'access', 'usage'];
 
 let cluster, browser, page;
 
@@ -175,6 +175,18 @@ test('the rules of a user are edited and tried', async () => {
   await page.getByRole('dialog').waitFor({ state: 'detached' });
   await page.getByRole('cell', { name: /ACL SETUSER shop/ }).waitFor();
   assert.doesNotMatch(await page.locator('main').innerText(), /secret|[0-9a-f]{64}/);
+});
+
+test('usage has the connections of a user on all nodes, and its name as text', async (t) => {
+  await cluster.ask('ACL SETUSER <b>team on >secret +@all');
+  for (const node of [1, 2, 3]) {
+    const client = await cluster.connect(node);
+    t.after(() => client.destroy());
+    client.write('AUTH <b>team secret\r\n');
+  }
+  await visit(page, 'usage');
+  const row = page.getByRole('row').filter({ hasText: /^<b>team/ });
+  await row.getByRole('cell', { name: '3', exact: true }).waitFor();
 });
 
 test('a client is killed', async () => {

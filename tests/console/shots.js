@@ -16,6 +16,7 @@ const VIEWS = [
   'live',
   'speed',
   'access',
+  'usage',
 ];
 
 const LOOKS = {

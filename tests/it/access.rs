@@ -7,6 +7,7 @@ mod certificates;
 mod openness;
 mod operators;
 mod routes;
+pub(crate) mod usage;
 mod users;
 
 use warlock_tests::{Client, text};

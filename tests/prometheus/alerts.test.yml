@@ -242,6 +242,23 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="WarlockLongLockWait", job="a"}'}
 
+  - name: a user leaks connections, and a quota is half used
+    interval: 1m
+    input_series:
+      - {series: 'warlock_limit_used{job="a", limit="connections"}', values: 89x4 90x9}
+      - {series: 'warlock_limit_max{job="a", limit="connections"}', values: 100x14}
+      - {series: 'warlock_limit_largest_user{job="a", limit="connections", user="u"}', values: 8x14}
+      - {series: 'warlock_limit_used{job="a", limit="quota", prefix="p:"}', values: 50x14}
+      - {series: 'warlock_limit_max{job="a", limit="quota", prefix="p:"}', values: 100x14}
+      - {series: 'warlock_limit_largest_user{job="a", limit="quota", prefix="p:"}', values: 0x14}
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing, exp_samples: []}
+      - eval_time: 7m
+        expr: count by (alertname, limit, user) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - value: 1
+            labels: '{alertname="WarlockLimitNearlyReached", limit="connections", user="u"}'
+
   - name: logins fail
     interval: 1m
     input_series:

@@ -11,6 +11,7 @@
 //! | `auth` | callers, tokens and tickets |
 //! | `link` | RESP connections to the node |
 //! | `problem` | errors, and their HTTP statuses |
+//! | `places` | tables that users share |
 //! | `budget` | the memory of large requests and replies |
 //! | `limits` | the limits of links and logins |
 
@@ -21,4 +22,5 @@ mod fuzzing;
 pub mod limits;
 pub mod link;
 pub mod listener;
+pub mod places;
 pub mod problem;

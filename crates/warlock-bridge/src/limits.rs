@@ -13,6 +13,7 @@ pub(crate) const LARGE_READ_BYTES: usize = MIB;
 
 /// Connections to the node. Each takes two open files, so the node may allow fewer. Three quarters
 /// may serve a wait, seven eighths one request or one feed, and the rest is for short requests.
+/// The headroom of the first two comes out of that rest.
 pub const LINKS_MAX: usize = 2048;
 
 /// Shared connections of one caller, for reads and again for writes.
@@ -83,6 +84,15 @@ pub const TOKENS_MAX: usize = 65_536;
 /// Event streams and WebSockets. The rest of the HTTP connections is left for other requests.
 pub const STREAMS_MAX: usize = 8192;
 
+/// Readers of feeds: one for each feed and login that has followers.
+pub const FEED_READERS_MAX: usize = 512;
+
+/// The users whose refusals one table counts.
+pub(crate) const REFUSED_USERS_MAX: usize = 10_000;
+
+/// For so long after it has refused a client, a table of connections is reported as full.
+pub(crate) const REFUSAL_SHOWN: Duration = Duration::from_secs(10);
+
 /// The memory of one change that `GET /v1/watch` passes on. A longer one is reported as a gap.
 pub(crate) const PUSH_BYTES_MAX: usize = 16 * KIB;
 
@@ -93,3 +103,4 @@ pub const SIGNAL_BYTES_MAX: usize = 64 * KIB;
 pub(crate) const INBOX_BYTES_MAX: usize = MIB;
 
 const _: () = assert!(TOKENS_PER_USER_MAX < TOKENS_MAX);
+const _: () = assert!(FEED_READERS_MAX < LINKS_MAX / 2);

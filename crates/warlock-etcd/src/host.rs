@@ -1,13 +1,18 @@
 //! What the node tells of itself and its cluster. Keys and users are reached only by commands.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use hyper::{HeaderMap, Response};
 use warlock_bridge::link::{Node, Peer};
+use warlock_bridge::places::Places;
 use warlock_etcd_messages::{Member, ResponseHeader};
 
 /// The node that the API runs in.
-pub trait Host: Node + Cluster {}
+pub trait Host: Node + Cluster {
+    /// Has the node report on tables that the users of the API share.
+    fn show(&self, tables: Vec<Arc<Places>>);
+}
 
 /// A node's view of its cluster.
 pub trait Cluster: Send + Sync + 'static {
@@ -45,6 +50,9 @@ pub trait Cluster: Send + Sync + 'static {
 
     /// Whether the feature version in force records the address of a lease.
     fn has_lease_addresses(&self) -> bool;
+
+    /// Whether clients can be of different users.
+    fn has_users(&self) -> bool;
 
     /// Counts the open watches.
     fn watches(&self) -> &AtomicU64;

@@ -37,6 +37,9 @@ pub(crate) const JSON_COMMAS_MAX: usize = 16 * TXN_ENTRIES_MAX;
 /// Open connections, if the limit on open files leaves room for them.
 pub const CONNECTIONS_MAX: usize = 10_000;
 
+/// Further connections that may show their user while most of those are of one (T5).
+pub(crate) const CONNECTIONS_SPARE: usize = 16;
+
 /// Streams of one connection.
 pub const STREAMS_MAX: u32 = 4096;
 

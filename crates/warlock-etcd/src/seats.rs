@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 use warlock_bridge::budget::{Budget, Reservation};
 use warlock_bridge::listener::{Connection, Connections};
+use warlock_bridge::places::Places;
 
-use crate::limits::{CALLS_MAX, EVENTS_BYTES, STALL_TIME_MAX, UNCOUNTED_BYTES};
+use crate::limits::{CALLS_MAX, CONNECTIONS_SPARE, EVENTS_BYTES, STALL_TIME_MAX, UNCOUNTED_BYTES};
 use crate::status::{BUSY, Result};
 
 /// How often a stream that waits for memory looks again.
@@ -57,19 +58,30 @@ struct Use {
 
 impl Seats {
     pub(crate) fn new(connections_max: usize, bytes_max: usize) -> Self {
-        let (connections, budget) = (Connections::default(), Budget::new(bytes_max));
+        let (connections, budget) = (Connections::new(connections_max), Budget::new(bytes_max));
         Self(Arc::new(Mutex::new(Table { connections_max, connections, calls: 0, budget })))
     }
 
     /// Starts the task of a new connection. Returns whether there is a place for it.
-    pub(crate) fn admit<F>(&self, address: IpAddr, run: impl FnOnce(Seat) -> F) -> bool
+    pub(crate) fn admit<F>(
+        &self,
+        address: IpAddr,
+        has_users: bool,
+        run: impl FnOnce(Seat) -> F,
+    ) -> bool
     where
         F: Future<Output = ()> + Send + 'static,
     {
         let mut table = self.0.lock();
         if table.connections.open().len() >= table.connections_max {
-            let Some(number) = table.dispensable(address) else { return false };
-            table.close(number);
+            match table.dispensable(address) {
+                Some(number) => table.close(number),
+                None if has_users && table.has_spare() => {}
+                None => {
+                    table.connections.users().note_refused_stranger();
+                    return false;
+                }
+            }
         }
         let (number, memory) = (table.connections.next_number(), table.budget.reservation());
         let seat = Seat { seats: self.clone(), number };
@@ -80,12 +92,33 @@ impl Seats {
         true
     }
 
+    pub(crate) fn users(&self) -> Arc<Places> {
+        Arc::clone(self.0.lock().connections.users())
+    }
+
     pub(crate) fn calls(&self) -> usize {
         self.0.lock().calls
     }
 }
 
 impl Seat {
+    /// Has the connection count for the user of a call. If all are taken, it displaces one of
+    /// another user, or is closed.
+    pub(crate) fn claim(&self, user: &Arc<str>) -> Result<()> {
+        let mut table = self.seats.0.lock();
+        let Table { connections, connections_max, .. } = &*table;
+        if connections.open().len() > *connections_max && !connections.is_assigned(self.number) {
+            let Some(victim) = connections.displaced_by(user) else {
+                connections.users().note_refusal(user);
+                table.close(self.number);
+                return Err(BUSY);
+            };
+            table.close(victim);
+        }
+        table.connections.assign(self.number, user);
+        Ok(())
+    }
+
     /// At the limit, a connection with over twice the calls of this one is closed.
     pub(crate) fn begin_call(&self) -> Result<Held> {
         let mut table = self.seats.0.lock();
@@ -170,6 +203,12 @@ impl Table {
         all.max().filter(|(most, _)| *most > 2 * (count(newcomer) + 1)).map(|(_, newest)| newest)
     }
 
+    /// Whether a newcomer beyond the limit may stay until it has shown its user.
+    fn has_spare(&self) -> bool {
+        self.connections.open().len() < self.connections_max + CONNECTIONS_SPARE
+            && self.connections.users().majority().is_some()
+    }
+
     /// Returns whether a connection may hold `more` bytes.
     fn make_room(&mut self, number: u64, more: usize) -> bool {
         while let Some(own) = self.connections.state_mut(number).map(|it| it.memory.bytes()) {
@@ -216,7 +255,7 @@ mod tests {
     impl Client {
         fn of(seats: &Seats, address: IpAddr) -> Option<Self> {
             let ((tx, rx), mut client) = (oneshot::channel(), None);
-            seats.admit(address, |seat| {
+            seats.admit(address, true, |seat| {
                 client = Some(Self(seat, tx));
                 rx.map(drop)
             });
@@ -243,6 +282,21 @@ mod tests {
         assert!(Client::of(&seats, HERE).is_none() && !busy.is_closed().await);
         let other = Client::of(&seats, [10, 0, 0, 1].into());
         assert!(other.is_some(), "one address cannot keep out another");
+    }
+
+    #[tokio::test]
+    async fn busy_connections_of_one_user_give_way_only_to_another() {
+        let seats = Seats::new(3, MIB);
+        let call_as = |user: &str| {
+            let client = Client::of(&seats, HERE).unwrap();
+            let call = client.0.begin_call().unwrap();
+            _ = client.0.claim(&user.into());
+            (client, call)
+        };
+        let all = ["reports", "reports", "reports", "reports", "billing"].map(call_as);
+        for ((client, _), is_closed) in all.iter().zip([true, false, false, true, false]) {
+            assert_eq!(client.is_closed().await, is_closed);
+        }
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ import { lockPage } from './pages/lock.js';
 import { locksPage } from './pages/locks.js';
 import { sessionsPage } from './pages/sessions.js';
 import { speedPage } from './pages/speed.js';
+import { usagePage } from './pages/usage.js';
 import { createShell } from './shell.js';
 
 /** @typedef {(page: import('./lib/view.js').Page) => HTMLElement[]} Render */
@@ -29,6 +30,7 @@ const PAGES = new Map(
     ['live', ['Live', livePage]],
     ['speed', ['Speed', speedPage]],
     ['access', ['Access', accessPage]],
+    ['usage', ['Usage', usagePage]],
   ]),
 );
 

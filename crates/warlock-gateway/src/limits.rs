@@ -3,16 +3,13 @@
 
 use std::time::Duration;
 
-use warlock_bridge::limits::{LINKS_MAX, SIGNAL_BYTES_MAX};
+use warlock_bridge::limits::SIGNAL_BYTES_MAX;
 
 const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 
 /// Arrays and objects inside each other in a JSON body.
 pub const JSON_DEPTH_MAX: usize = 64;
-
-/// Readers of feeds: one for each feed and login that has followers.
-pub const FEED_READERS_MAX: usize = 512;
 
 /// Names in the filter of an event stream.
 pub(crate) const FEED_FILTER_NAMES_MAX: usize = 64;
@@ -41,8 +38,6 @@ pub const FEED_OUTAGE_MAX: Duration = Duration::from_secs(15);
 
 /// The time between two signs of life in an event stream.
 pub const FEED_KEEP_ALIVE: Duration = Duration::from_secs(10);
-
-const _: () = assert!(FEED_READERS_MAX < LINKS_MAX / 2);
 
 /// The time to live of a lock or a session, unless the request names one, in milliseconds.
 pub const LEASE_TTL_MS: u64 = 30_000;

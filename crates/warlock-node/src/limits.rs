@@ -16,6 +16,18 @@ pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
 /// If a long command delays others for more than this, they get as much time before the next.
 pub const HELD_UP: Span = Span::from_millis(100);
 
+/// The expected work that a user with neighbours may have in the log from one node (T6).
+pub(crate) const PACED_WORK_MAX: Span = Span::from_millis(20);
+
+/// The longest rest of a user after a slow entry, whose time may include a pause of the process.
+pub(crate) const PACED_REST_MAX: Span = Span::from_millis(3000);
+
+/// For so long after its last write, a user is a neighbour of the others.
+pub(crate) const NEIGHBOUR_KEPT: Span = Span::from_millis(60_000);
+
+/// The users that metrics and the reports of peers name.
+pub const BUSIEST_USERS_MAX: usize = 32;
+
 /// Bytes of a command that `MONITOR` shows.
 pub const MONITORED_LENGTH_MAX: usize = 16 * 1024;
 

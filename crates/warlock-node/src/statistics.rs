@@ -9,6 +9,7 @@ pub mod report;
 pub(crate) mod tally;
 pub(crate) mod totals;
 pub(crate) mod turn;
+pub mod users;
 pub(crate) mod words;
 
 use std::collections::BTreeMap;

@@ -6,6 +6,7 @@ mod lease;
 mod membership;
 mod memory;
 mod rollback;
+mod usage;
 
 use std::fmt;
 
@@ -19,6 +20,7 @@ pub use self::lease::{LeaseSource, LeaseStatus, ShortLease};
 pub use self::membership::MembershipFacts;
 pub use self::memory::{FeedStatus, MemoryStatus};
 pub use self::rollback::{FlushStatus, RollbackStatus};
+pub use self::usage::{LimitUse, Usage, UserUsage};
 
 /// The cluster as one node sees it. Its JSON form is a public interface.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@ mod apps;
 pub mod discovery;
 pub mod etcd;
 pub mod port;
+pub(crate) mod tables;
 pub mod voter;
 
 use std::io;
@@ -21,6 +22,7 @@ use warlock_gateway::sockets::{Merger, Voters};
 use warlock_gateway::{App, AppPort, Budget, Gateway, Node, Peer};
 use warlock_node::Shared;
 use warlock_node::access::openness::{Openness, Port};
+use warlock_node::client::may_be_paced;
 use warlock_node::status::State;
 use warlock_resp::RequestSpans;
 use warlock_settings::{BackendKind, Settings};
@@ -28,7 +30,8 @@ use warlock_store::{Class, CommandSpec, Renewal};
 
 use self::announcer::Announcer;
 use self::apps::Apps;
-use self::port::{ApiThread, adopt, connect};
+use self::port::{ApiThread, adopt, connect, user_of};
+use self::tables::GatewayTables;
 use crate::process::{clock, files, program};
 use crate::resp::{FrontHandle, Relay};
 use crate::tls::{Certificates, PortTls};
@@ -45,6 +48,7 @@ pub struct GatewayServer {
     address: SocketAddr,
     share: Share,
     statistics: Arc<Statistics>,
+    tables: GatewayTables,
     thread: ApiThread,
 }
 
@@ -109,20 +113,22 @@ impl GatewayServer {
             .then(|| Announcer::new(Arc::clone(&host), settings, address));
         let voters = Voters::new(voter::command, settings.gateway.rooms_max);
         let merger = Merger::new(worker, settings.gateway.drops_deleted_content);
+        let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
+        let tables = GatewayTables(Arc::clone(&statistics), gateway.tables().into());
         let thread = ApiThread::start("gateway", runtime, |stages| async move {
             if let Some(announcer) = announcer {
                 tokio::spawn(announcer.run(stages.clone()));
             }
-            let gateway = Gateway::new(Arc::<Host>::clone(&site), links, budget);
             let routers = server::routers(gateway, Vec::from_iter(registry), merger, voters);
             server::serve(listener, of_app, site, tls, routers, options, stages).await;
         })?;
-        Ok(Self { host, address, share, statistics, thread })
+        Ok(Self { host, address, share, statistics, tables, thread })
     }
 
     /// Passes requests on to the node from now on.
     pub fn open(self, shared: Arc<Shared>, front: &FrontHandle) -> ApiThread {
         shared.counters.activity.gateway.get_or_init(|| self.address);
+        shared.counters.activity.users.show(Box::new(self.tables));
         self.host.node.get_or_init(|| (shared, front.relay(self.address)));
         self.thread
     }
@@ -185,6 +191,14 @@ impl Node for Host {
     fn only_reads(&self, name: &[u8]) -> bool {
         let is_read = |it: &CommandSpec| it.class == Class::Read && it.subcommands.is_empty();
         warlock_store::lookup(name).is_some_and(|it| is_read(it) && !it.runs_script())
+    }
+
+    fn user_of(&self, peer: &Peer) -> String {
+        self.node.get().map(|(shared, _)| user_of(shared, peer)).unwrap_or_default()
+    }
+
+    fn may_pace(&self, commands: &[u8]) -> bool {
+        self.node.get().is_some_and(|(shared, _)| may_be_paced(commands, shared))
     }
 
     fn is_behind(&self) -> bool {

@@ -1,10 +1,11 @@
-//! The memory of etcd keys (E7), and where an operator sees them.
+//! The memory of etcd keys (E7), the limit on watches, and where an operator sees them.
 
 use serde_json::json;
 use warlock_tests::{eventually, operate};
 
 use super::client::Etcd;
 use super::{await_metric, builder, command};
+use crate::access::usage::{add_teams, await_figure};
 
 const NO_SPACE: &str = "8 etcdserver: mvcc: database space exceeded";
 
@@ -68,4 +69,29 @@ fn status_metrics_verify_and_export_count_the_keys() {
     command(node, &format!("SESSION.CLOSE {}", session.trim_matches(['[', ']'])));
     assert_eq!(watch.events_until(6)[0]["type"], "DELETE");
     await_metric(node, "warlock_etcd_leases", 0);
+}
+
+#[test]
+fn a_lock_waits_and_is_granted_while_another_user_has_all_watches() {
+    let cluster = builder().nodes(1).start();
+    let (node, mut admin) = (cluster.node(1), add_teams(cluster.node(1)));
+    let [reports, billing] = ["reports", "billing"].map(|name| {
+        let client = Etcd::of(node);
+        let login = client.ok("Authenticate", json!({"name": name, "password": "secret"}));
+        client.with("token", login["token"].as_str().unwrap())
+    });
+    // Each counts as a thousand.
+    let long = json!({"key": "k".repeat(999 * 1024)});
+    let _leaked = Vec::from_iter((0..100).map(|_| reports.watch(long.clone())));
+    let (_, refusal) = reports.try_watch(&json!({"key": "k"}));
+    assert!(refusal.to_string().contains("limit of watches"), "{refusal}");
+
+    let request = || json!({"name": "leader", "lease": billing.grant()});
+    let held = billing.ok("Lock", request());
+    let mut waiter = billing.begin("Lock", request());
+    await_figure(&mut admin, "billing", "watches", 2);
+    billing.ok("Unlock", json!({"key": held["key"]}));
+    waiter.receive().unwrap();
+    let status = warlock_tests::done(node, &["status"]);
+    assert!(status.starts_with("degraded") && status.contains("reports has 100000"), "{status}");
 }

@@ -9,7 +9,7 @@ use super::{Findings, SourceFile, files};
 /// after it.
 const LAYERS: &[(&str, &str)] = &[
     ("admin", "commands import cluster machine output cli manual"),
-    ("bridge", "listener auth link problem budget limits fuzzing"),
+    ("bridge", "listener auth link problem places budget limits fuzzing"),
     ("etcd", "server services watches commands seats host status limits"),
     (
         "gateway",

@@ -151,6 +151,8 @@ pub(crate) enum Action {
     },
     /// List the members with their addresses and their lag behind the master.
     Members,
+    /// Show what each user holds, and how much of the shared limits and the quotas is used.
+    Usage,
     /// Watch the nodes, the contended locks and the busiest commands.
     ///
     /// The screen is updated every second, and goes on with another node when one fails. Keys: up
@@ -590,6 +592,7 @@ impl Arguments {
             | Action::Upgrade(UpgradeAction::Status)
             | Action::Check { .. }
             | Action::Members
+            | Action::Usage
             | Action::LocalReads(LocalReadsAction::List)
             | Action::Priority(_)
             | Action::Quota { .. }

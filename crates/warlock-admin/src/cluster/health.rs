@@ -10,7 +10,7 @@ use warlock_errors::texts::NO_MASTER;
 use warlock_node::status::{Role, ShortLease, State};
 
 use super::status::{CertificateNotice, Node, Status};
-use crate::output::failures;
+use crate::output::{failures, printable};
 
 /// No cluster has more voters.
 const VOTERS_MAX: usize = 7;
@@ -65,6 +65,7 @@ impl Survey {
         for (node, report) in &others {
             let notices = report.certificates.iter().filter(|it| it.node == 0).cloned();
             status.certificates.extend(notices.map(|it| CertificateNotice { node: *node, ..it }));
+            status.limits.extend(report.limits.iter().filter(|it| it.node.is_some()).cloned());
         }
         status.certificates.sort_by_key(|it| it.node);
         Self { asked, status, others }
@@ -109,6 +110,7 @@ impl Survey {
             Some(_) if self.short_lease().is_some() || !self.uncertified().is_empty() => {
                 Health::Degraded
             }
+            Some(_) if self.status.limits.iter().any(|it| it.full) => Health::Degraded,
             Some(_) => Health::Healthy,
         }
     }
@@ -140,6 +142,8 @@ impl Survey {
         }
         problems
             .extend(self.uncertified().iter().map(|it| format!("renew the certificate of n{it}")));
+        let full = self.status.limits.iter().filter(|it| it.full);
+        problems.extend(full.map(|it| format!("{} is reached", printable(&it.title()))));
         if let Some(found) = self.short_lease() {
             problems.push(found.reason.clone());
             // A voter that is too far away answers, but may be no help in an election.

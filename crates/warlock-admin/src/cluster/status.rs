@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Deserializer, Serialize};
 use warlock_node::status::{
-    EtcdStatus, LeaseStatus, MemoryStatus, Role, RollbackStatus, SnapshotProgress, SnapshotStage,
-    State, Trouble,
+    EtcdStatus, LeaseStatus, LimitUse, MemoryStatus, Role, RollbackStatus, SnapshotProgress,
+    SnapshotStage, State, Trouble,
 };
 
 use crate::output::counted;
@@ -40,6 +40,9 @@ pub(crate) struct Status {
     /// The certificates that have expired, or soon will: of the node, and in a survey of all nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) certificates: Vec<CertificateNotice>,
+    /// The limits that are nine tenths used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) limits: Vec<LimitUse>,
     #[serde(deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
 }

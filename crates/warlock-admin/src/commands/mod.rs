@@ -19,6 +19,7 @@ mod token;
 mod top;
 mod transfer;
 mod upgrade;
+mod usage;
 mod watch;
 
 use std::path::Path;
@@ -108,9 +109,11 @@ const fn uses_cluster(action: &Action) -> bool {
 /// Whether the subcommand sends requests through an [`Operator`]. The others limit their own.
 const fn needs_operator(action: &Action) -> bool {
     use Action::{App, Audit, Backup, Check, Digest, Exec, Export, Feeds, Import, Locks, Members};
-    use Action::{Snapshot, Status, Token, Top, Upgrade, Version, WaitReady, Watch};
-    let reads =
-        matches!(action, Status | Check { .. } | Members | Top { .. } | WaitReady | Audit { .. });
+    use Action::{Snapshot, Status, Token, Top, Upgrade, Usage, Version, WaitReady, Watch};
+    let reads = matches!(
+        action,
+        Status | Check { .. } | Members | Usage | Top { .. } | WaitReady | Audit { .. }
+    );
     let copies =
         matches!(action, Backup { .. } | Export(_) | Import(_) | Watch(_) | Feeds | App(_));
     let is_one_call = matches!(action, Token(_) | Digest | Snapshot | Version | Exec { .. });
@@ -141,6 +144,7 @@ async fn dispatch(
         Action::Status => return status::status(&client, output).await,
         Action::Check { node } => return status::check(&client, *node, output).await,
         Action::Members => status::members(&client, output).await?,
+        Action::Usage => usage::usage(&client, output).await?,
         Action::Top { once } => top::top(*once || arguments.json, &client, output).await?,
         Action::WaitReady => ready::wait_ready(&client, output).await?,
         Action::Upgrade(action) => upgrade::run(*action, &client, operator, output).await?,

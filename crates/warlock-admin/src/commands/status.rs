@@ -13,7 +13,7 @@ use warlock_node::status::{
 };
 
 use super::upgrade::Progress;
-use super::{lease, placement};
+use super::{lease, placement, usage};
 use crate::cluster::health::Health;
 use crate::cluster::query::describe;
 use crate::cluster::status::{Node, Status};
@@ -64,6 +64,7 @@ pub(super) async fn status(client: &Client, output: &Output) -> Result<ExitCode,
     text.extend(round_trips(membership.node, nodes).map(|it| format!("\n{it}\n")));
     text.extend(lease::notes(&survey).map(|it| format!("\n{it}\n")));
     text.extend(status.warnings.iter().map(|it| format!("\nwarning: {it}\n")));
+    text.extend(usage::warnings(&status.limits));
     text.extend(certificates(status).map(|it| format!("\n{it}")));
     output.show(&Judged { health, verdict, status }, &text);
     Ok(if health == Health::Stopped { AdminExit::NoMaster.code() } else { 0 }.into())

@@ -1,22 +1,22 @@
 //! The user of a request, and its way to the node.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::{fmt, future};
 
 use axum_core::extract::FromRequestParts;
 use http::request::Parts;
 use parking_lot::Mutex;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 use warlock_errors::HttpError;
 
 use super::gateway::Gateway;
 use super::header::{Shown, require_privacy};
 use super::tokens::Grant;
-use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX, STREAMS_MAX};
+use crate::limits::{LOGIN_WAIT_MAX, LOGIN_WAITS_MAX};
 use crate::link::{Access, Command, Identity, Login, Peer, Pool, Reply, Script, User};
+use crate::places::Place;
 use crate::problem::Problem;
 
 /// Whoever has sent a request. The node judges each of its commands.
@@ -38,9 +38,25 @@ pub struct Visit {
     pool: Arc<Mutex<Option<Arc<Pool>>>>,
     /// The present request waits or streams for as long as its client is there.
     is_open_ended: Arc<AtomicBool>,
+    seating: Option<Weak<dyn Seating>>,
+}
+
+/// The place of an HTTP connection among those of its port.
+pub trait Seating: Send + Sync {
+    /// Has the connection count for the user of a request, before that is executed.
+    ///
+    /// # Errors
+    /// All connections are taken, and none gives way to this user.
+    fn claim(&self, user: &Arc<str>) -> Result<(), Problem>;
 }
 
 impl Visit {
+    /// That of a connection whose users are counted.
+    #[must_use]
+    pub fn new(seating: Weak<dyn Seating>) -> Self {
+        Self { seating: Some(seating), ..Self::default() }
+    }
+
     /// Whether the present request lasts for as long as its client is there.
     pub fn is_open_ended(&self) -> bool {
         self.is_open_ended.load(Ordering::Relaxed)
@@ -148,7 +164,7 @@ impl Caller {
         ticket: Option<&[u8]>,
     ) -> Result<Self, Problem> {
         match ticket.filter(|_| peer(parts).is_ok_and(|it| it.app.is_none())) {
-            Some(ticket) => Self::by_ticket(gateway, peer(parts)?, ticket).await,
+            Some(ticket) => Self::by_ticket(gateway, peer(parts)?, ticket).await?.seated(parts),
             None => Self::from_request_parts(parts, gateway).await,
         }
     }
@@ -162,9 +178,14 @@ impl Caller {
     }
 
     /// A place for one more event stream or WebSocket.
-    pub fn stream_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let place = Arc::clone(&self.gateway.0.streams).try_acquire_owned();
-        place.map_err(|_| Problem::busy(STREAMS_MAX, "event streams and WebSockets"))
+    pub fn stream_place(&self) -> Result<Place, Problem> {
+        self.pool.place_in(&self.gateway.0.streams, "event streams and WebSockets")
+    }
+
+    /// The same caller, if the connection of the request has a seat for its user.
+    fn seated(self, parts: &Parts) -> Result<Self, Problem> {
+        let seating = parts.extensions.get::<Visit>().and_then(|it| it.seating.as_ref()?.upgrade());
+        seating.map_or(Ok(()), |it| it.claim(self.pool.user_name())).map(|()| self)
     }
 
     /// The holder of a ticket, which this uses up.
@@ -212,7 +233,7 @@ impl FromRequestParts<Gateway> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Gateway) -> Result<Self, Problem> {
         let visit = parts.extensions.get().cloned();
-        Ok(Self { visit, ..Self::of_request(parts, gateway).await? })
+        Self { visit, ..Self::of_request(parts, gateway).await? }.seated(parts)
     }
 }
 

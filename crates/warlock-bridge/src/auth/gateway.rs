@@ -3,13 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use tokio::sync::Semaphore;
-
 use super::gates::Gates;
 use super::tokens::Tokens;
 use crate::budget::Budget;
 use crate::limits::STREAMS_MAX;
 use crate::link::{Links, Node};
+use crate::places::Places;
 
 /// The state of the routers: the connections to the node, and the tokens that it has issued.
 #[derive(Clone)]
@@ -20,7 +19,7 @@ pub(super) struct Shared {
     pub(super) gates: Gates,
     pub(super) tokens: Tokens,
     pub(super) tickets: Tokens,
-    pub(super) streams: Arc<Semaphore>,
+    pub(super) streams: Arc<Places>,
 }
 
 impl Gateway {
@@ -43,8 +42,15 @@ impl Gateway {
             gates: Gates::default(),
             tokens: Tokens::new(prefix),
             tickets: Tokens::new("warlock-ticket-"),
-            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            streams: Places::new("streams", STREAMS_MAX),
         }))
+    }
+
+    /// The tables that its users share: of links, waits, readers of feeds, and streams.
+    #[must_use]
+    pub fn tables(&self) -> [Arc<Places>; 4] {
+        let [links, waits, feed_readers] = self.0.links.tables();
+        [links, waits, feed_readers, &self.0.streams].map(Arc::clone)
     }
 
     /// The node that it runs in.

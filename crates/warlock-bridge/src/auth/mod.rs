@@ -10,6 +10,6 @@ mod passes;
 mod tests;
 mod tokens;
 
-pub use caller::{Caller, Visit, peer};
+pub use caller::{Caller, Seating, Visit, peer};
 pub use gateway::Gateway;
 pub use logins::{LoginKey, Subscription};

@@ -136,6 +136,12 @@ impl Identity {
 }
 
 impl Login {
+    /// The name of its user, if a password or a token tells it.
+    pub(super) fn user_name(&self) -> Option<Arc<str>> {
+        let of_password = || Some(String::from_utf8_lossy(&self.password.as_ref()?.name).into());
+        self.user.as_ref().map(|user| user.name.as_str().into()).or_else(of_password)
+    }
+
     /// Whether it can end while its user keeps all rights. The log knows only the user.
     pub(super) const fn can_end_alone(&self) -> bool {
         self.password.is_some() || self.bearer.is_some()

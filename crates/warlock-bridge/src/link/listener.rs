@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::sync::{Notify, OwnedSemaphorePermit};
 use warlock_errors::HttpError;
 
 use super::command::{Access, Command, Request};
@@ -19,6 +19,7 @@ use super::connection::{Connection, Job, Loss};
 use super::pool::{Pool, conclude};
 use super::reply::Reply;
 use crate::limits::{ATTEMPTS_MAX, INBOX_BYTES_MAX, SIGNAL_BYTES_MAX};
+use crate::places::Place;
 use crate::problem::Problem;
 
 /// What a queued message takes besides its text, in bytes.
@@ -65,7 +66,7 @@ pub struct Interest {
 
 impl Listener {
     /// It runs until it is dropped, or until the node closes its connection.
-    pub(super) fn start(pool: &Arc<Pool>, place: OwnedSemaphorePermit) -> Self {
+    pub(super) fn start(pool: &Arc<Pool>, place: Place) -> Self {
         let ((tx, rx), audience) = (unbounded_channel(), Arc::default());
         tokio::spawn(run(Arc::clone(pool), rx, Arc::clone(&audience), place));
         Self { tx, audience }
@@ -94,7 +95,7 @@ async fn run(
     pool: Arc<Pool>,
     mut rx: UnboundedReceiver<Job>,
     audience: Arc<Mutex<Audience>>,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 ) {
     let mut connection = match connect(&pool).await {
         Ok(connection) => connection,

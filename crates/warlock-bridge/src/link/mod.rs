@@ -37,6 +37,16 @@ pub trait Node: Send + Sync + 'static {
         false
     }
 
+    /// The user of a client at `peer` that shows no password or token.
+    fn user_of(&self, _peer: &Peer) -> String {
+        "default".to_owned()
+    }
+
+    /// Whether pacing may hold one of these encoded commands back, and all behind it.
+    fn may_pace(&self, _commands: &[u8]) -> bool {
+        false
+    }
+
     /// Whether slow commands of other clients are delaying requests.
     fn is_behind(&self) -> bool {
         false

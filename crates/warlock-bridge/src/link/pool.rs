@@ -17,9 +17,10 @@ use super::reply::Reply;
 use super::weak_map::WeakMap;
 use crate::budget::{Budget, Purpose};
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, PUSH_BYTES_MAX, QUEUED_BYTES_MAX, REPLY_BYTES_MAX,
-    REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, PUSH_BYTES_MAX, QUEUED_BYTES_MAX,
+    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
+use crate::places::{Place, Places};
 use crate::problem::Problem;
 
 /// What a queued request takes besides its commands, in bytes.
@@ -34,9 +35,10 @@ pub(crate) struct Links {
     listeners: WeakMap<Identity, Listener>,
     most: usize,
     places: Arc<Semaphore>,
-    exclusive_places: Arc<Semaphore>,
+    exclusive_places: Arc<Places>,
     /// Fewer than those, so that waiters do not keep out the command that would end their wait.
-    waiting_places: Semaphore,
+    waiting_places: Arc<Places>,
+    feed_readers: Arc<Places>,
     /// For checks of passwords while there is no exclusive place, so that waits lock nobody out.
     login_places: Arc<Semaphore>,
     queued_bytes: Arc<Semaphore>,
@@ -49,17 +51,21 @@ pub(crate) struct Links {
 pub struct Pool {
     links: Arc<Links>,
     identity: Identity,
+    user_name: Arc<str>,
     /// That of the first client. It is only shown.
     port: u16,
     reads: Lanes,
     writes: Lanes,
+    /// The same for requests that may be paced, behind which no renewal must wait (T6).
+    paced_reads: Lanes,
+    paced_writes: Lanes,
 }
 
 /// A connection for one holder. To drop it closes it, which ends a wait.
 pub struct Exclusive {
     pool: Arc<Pool>,
     connection: Option<Connection>,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Links {
@@ -70,8 +76,9 @@ impl Links {
             listeners: WeakMap::default(),
             most,
             places: Arc::new(Semaphore::new(most)),
-            exclusive_places: Arc::new(Semaphore::new(exclusive(most))),
-            waiting_places: Semaphore::new(waiting(most)),
+            exclusive_places: Places::new("links", exclusive(most)),
+            waiting_places: Places::new("waits", waiting(most)),
+            feed_readers: Places::new("feed_readers", FEED_READERS_MAX),
             login_places: Arc::new(Semaphore::new(most.div_ceil(16))),
             queued_bytes: Arc::new(Semaphore::new(queued_bytes(&budget))),
             budget,
@@ -83,13 +90,22 @@ impl Links {
     pub(crate) fn pool(self: &Arc<Self>, identity: Identity, peer: &Peer) -> Arc<Pool> {
         self.pools.find(&identity).unwrap_or_else(|| {
             let (links, port) = (Arc::clone(self), peer.address.port());
-            let (reads, writes) = Default::default();
-            self.pools.insert(identity.clone(), Pool { links, identity, port, reads, writes })
+            let (reads, writes, paced_reads, paced_writes) = Default::default();
+            let of_origin = || self.node.user_of(&identity.peer(port)).into();
+            let user_name = identity.login.user_name().unwrap_or_else(of_origin);
+            self.pools.insert(
+                identity.clone(),
+                Pool { links, identity, user_name, port, reads, writes, paced_reads, paced_writes },
+            )
         })
     }
 
     pub(crate) fn node(&self) -> &dyn Node {
         &*self.node
+    }
+
+    pub(crate) const fn tables(&self) -> [&Arc<Places>; 3] {
+        [&self.exclusive_places, &self.waiting_places, &self.feed_readers]
     }
 
     /// Has the node judge a login as it judges that of any new client, throttling included (A8).
@@ -112,10 +128,10 @@ impl Links {
         replies.pop().unwrap_or(Reply::Null).into_result()
     }
 
-    async fn login_place(&self) -> Option<OwnedSemaphorePermit> {
-        match self.exclusive_place() {
-            Ok(place) => Some(place),
-            Err(_) => Arc::clone(&self.login_places).acquire_owned().await.ok(),
+    async fn login_place(&self) -> (Option<Place>, Option<OwnedSemaphorePermit>) {
+        match self.exclusive_places.take_for_stranger() {
+            Some(place) => (Some(place), None),
+            None => (None, Arc::clone(&self.login_places).acquire_owned().await.ok()),
         }
     }
 
@@ -178,11 +194,6 @@ impl Links {
             .and_then(Result::ok)
             .ok_or_else(|| Problem::busy(self.most, "connections to its node"))
     }
-
-    fn exclusive_place(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let place = Arc::clone(&self.exclusive_places).try_acquire_owned();
-        place.map_err(|_| Problem::busy(exclusive(self.most), "waits, feeds and long commands"))
-    }
 }
 
 impl Pool {
@@ -208,14 +219,18 @@ impl Pool {
         self: &Arc<Self>,
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
-        let place = self.links.waiting_places.try_acquire();
-        let _place = place.map_err(|_| Problem::busy(waiting(self.links.most), "waits"))?;
+        let _place = self.place_in(&self.links.waiting_places, "waits")?;
         self.exclusive()?.send(Access::Write, commands).await
     }
 
     async fn share(self: &Arc<Self>, request: Request) -> Result<Vec<Reply>, Problem> {
         let (access, most) = (request.access, queued_bytes(&self.links.budget));
-        let lanes = if access == Access::Read { &self.reads } else { &self.writes };
+        let lanes = match (access, self.links.node.may_pace(&request.bytes)) {
+            (Access::Read, false) => &self.reads,
+            (Access::Write, false) => &self.writes,
+            (Access::Read, true) => &self.paced_reads,
+            (Access::Write, true) => &self.paced_writes,
+        };
         let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
         let mut attempts = 0;
         loop {
@@ -256,7 +271,7 @@ impl Pool {
 
     /// A connection for one holder, if there is room for it.
     pub fn exclusive(self: &Arc<Self>) -> Result<Exclusive, Problem> {
-        let place = self.links.exclusive_place()?;
+        let place = self.exclusive_place()?;
         Ok(Exclusive { pool: Arc::clone(self), connection: None, _place: place })
     }
 
@@ -265,9 +280,27 @@ impl Pool {
         let (listeners, key) = (&self.links.listeners, self.identity.standing());
         let listener = match listeners.find(&key).filter(|it| it.is_open()) {
             Some(listener) => listener,
-            None => listeners.insert(key, Listener::start(self, self.links.exclusive_place()?)),
+            None => listeners.insert(key, Listener::start(self, self.exclusive_place()?)),
         };
         Ok(Interest::new(listener))
+    }
+
+    /// A place for one more reader of a feed.
+    pub fn feed_reader_place(&self) -> Result<Place, Problem> {
+        self.place_in(&self.links.feed_readers, "pairs of a feed and a login")
+    }
+
+    fn exclusive_place(&self) -> Result<Place, Problem> {
+        self.place_in(&self.links.exclusive_places, "waits, feeds and long commands")
+    }
+
+    pub(crate) fn place_in(&self, table: &Arc<Places>, what: &str) -> Result<Place, Problem> {
+        table.take(&self.user_name, 1).ok_or_else(|| Problem::busy(table.limit(), what))
+    }
+
+    /// The user for whom its places count. It decides no right.
+    pub const fn user_name(&self) -> &Arc<str> {
+        &self.user_name
     }
 
     /// The pool of the same client in another database.

@@ -35,6 +35,10 @@ impl Node for Door {
         self.0.send(far).map_err(io::Error::other)?;
         Ok(near)
     }
+
+    fn may_pace(&self, commands: &[u8]) -> bool {
+        commands.ends_with(b"paced\r\n")
+    }
 }
 
 impl Stage {
@@ -209,6 +213,19 @@ async fn a_reply_without_memory_is_dropped_and_a_small_one_is_not() {
     let long = stage.call(Access::Write, &format!("SET a {text}"));
     assert_eq!(problem(long).await, (503, "gateway-busy".to_owned()));
     assert_eq!(stage.pool.budget().reserved(), BUDGET);
+}
+
+#[tokio::test]
+async fn a_renewal_does_not_wait_behind_a_paced_request() {
+    let mut stage = Stage::new();
+    let _script = stage.call(Access::Write, "FCALL paced");
+    let mut held = stage.accept().await;
+    held.expect("FCALL paced").await;
+    let renewal = stage.call(Access::Write, "SESSION.RENEW 1");
+    let mut free = stage.accept().await;
+    free.expect("SESSION.RENEW 1").await;
+    free.say(":1\r\n").await;
+    assert_eq!(number(renewal).await, 1);
 }
 
 #[tokio::test]

@@ -2,14 +2,20 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use tokio::task::AbortHandle;
+
+use crate::places::{Place, Places};
 
 /// Connections by their numbers, each with the state `T` of its API.
 pub struct Connections<T> {
     open: BTreeMap<u64, Connection<T>>,
     by_address: HashMap<IpAddr, usize>,
     last_number: u64,
+    users: Arc<Places>,
+    /// Of the connections that have shown a user.
+    places: BTreeMap<u64, Place>,
 }
 
 /// An open connection.
@@ -22,13 +28,22 @@ pub struct Connection<T> {
     pub state: T,
 }
 
-impl<T> Default for Connections<T> {
-    fn default() -> Self {
-        Self { open: BTreeMap::new(), by_address: HashMap::new(), last_number: 0 }
-    }
-}
-
 impl<T> Connections<T> {
+    /// An empty table for about `limit` connections.
+    #[must_use]
+    pub fn new(limit: usize) -> Self {
+        let (open, by_address, places) = Default::default();
+        Self { open, by_address, last_number: 0, users: Places::of_connections(limit), places }
+    }
+
+    /// Has an open connection count for the user of its latest request.
+    pub fn assign(&mut self, number: u64, user: &Arc<str>) {
+        let is_known = self.places.get(&number).is_some_and(|it| it.is_of(user));
+        if !is_known && self.open.contains_key(&number) {
+            self.places.insert(number, self.users.take_anyway(user));
+        }
+    }
+
     /// A number that is greater than all earlier ones.
     pub const fn next_number(&mut self) -> u64 {
         self.last_number += 1;
@@ -44,6 +59,7 @@ impl<T> Connections<T> {
     /// Frees the place of a connection. Its task goes on.
     pub fn remove(&mut self, number: u64) -> Option<Connection<T>> {
         let connection = self.open.remove(&number)?;
+        self.places.remove(&number);
         match self.by_address.get_mut(&connection.address) {
             Some(count @ 2..) => *count -= 1,
             _ => _ = self.by_address.remove(&connection.address),
@@ -59,6 +75,23 @@ impl<T> Connections<T> {
     /// All of them, the oldest first.
     pub const fn open(&self) -> &BTreeMap<u64, Connection<T>> {
         &self.open
+    }
+
+    /// How many each user has.
+    pub const fn users(&self) -> &Arc<Places> {
+        &self.users
+    }
+
+    /// Whether a connection counts for a user.
+    pub fn is_assigned(&self, number: u64) -> bool {
+        self.places.contains_key(&number)
+    }
+
+    /// The connection that gives way to one of `user` when none is idle: the oldest of another
+    /// user who has more than half of them (T5).
+    pub fn displaced_by(&self, user: &str) -> Option<u64> {
+        let other = self.users.majority().filter(|it| **it != *user)?;
+        self.places.iter().find(|(_, place)| place.is_of(&other)).map(|(number, _)| *number)
     }
 
     /// How many are from this address.

@@ -60,8 +60,14 @@ pub async fn serve<H: Host>(
     let budget = Budget::for_replies(options.memory, 2 * REPLY_BYTES_MAX);
     let gateway =
         Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
-    let api = Api { gateway, cluster: Arc::<H>::clone(&host), readers: Readers::new(host) };
+    let api = Api {
+        gateway,
+        cluster: Arc::<H>::clone(&host),
+        readers: Readers::new(Arc::<H>::clone(&host)),
+    };
     let seats = Seats::new(options.connections, options.memory);
+    let [links, ..] = api.gateway.tables();
+    host.show(vec![seats.users(), links, Arc::clone(&api.readers.watches)]);
     boxed_run(listener, Arc::new(api), tls, seats, stage).await;
 }
 
@@ -122,9 +128,11 @@ async fn accept(
             sleep(PAUSE).await;
             continue;
         };
+        let has_users = api.cluster.has_users();
         let (api, tls, address) = (Arc::clone(api), Arc::clone(tls), socket.1.ip());
-        if seats.admit(address, |seat| connection::run(socket, api, tls, seat, conditions.clone()))
-        {
+        if seats.admit(address, has_users, |seat| {
+            connection::run(socket, api, tls, seat, conditions.clone())
+        }) {
             tokio::task::yield_now().await;
         }
     }

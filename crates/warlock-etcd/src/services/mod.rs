@@ -55,6 +55,11 @@ pub(crate) struct Call {
 
 impl Call {
     async fn caller(&self) -> Result<Cow<'_, Caller>> {
+        let caller = self.identify().await?;
+        self.client.seat.claim(caller.pool().user_name()).map(|()| caller)
+    }
+
+    async fn identify(&self) -> Result<Cow<'_, Caller>> {
         let Client { api, peer, caller, .. } = &*self.client;
         let Some(token) = self.token.as_ref().map(HeaderValue::as_bytes) else {
             return Ok(Cow::Borrowed(caller));

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
 use warlock_bridge::auth::{Caller, LoginKey};
 use warlock_bridge::link::Command;
+use warlock_bridge::places::Places;
 use warlock_etcd_messages::{Event, Message};
 
 use super::inbox::{Due, Inbox};
@@ -35,7 +36,7 @@ const LINGER_TIME: Duration = Duration::from_secs(3);
 pub(crate) struct Readers {
     by_login: Mutex<HashMap<LoginKey, Arc<Reader>>>,
     pub(super) cluster: Arc<dyn Cluster>,
-    pub(super) watches: Arc<Semaphore>,
+    pub(crate) watches: Arc<Places>,
     pub(super) catching_up: Semaphore,
 }
 
@@ -68,7 +69,7 @@ impl Readers {
         Arc::new(Self {
             by_login: Mutex::default(),
             cluster,
-            watches: Arc::new(Semaphore::new(WATCHES_MAX)),
+            watches: Places::new("watches", WATCHES_MAX),
             catching_up: Semaphore::new(CATCHING_UP_MAX),
         })
     }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::sync::OwnedSemaphorePermit;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::link::Command;
+use warlock_bridge::places::Place;
 use warlock_etcd_messages::{Event, Message, WatchCreateRequest};
 
 use super::inbox::{Due, Inbox};
@@ -49,7 +49,7 @@ struct Watch {
     drops: [bool; 2],
     /// That of its entry in the reader's index.
     number: u64,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Watcher {
@@ -71,9 +71,9 @@ impl Watcher {
     ) -> Result<(i64, Option<i64>)> {
         // The bytes of the request would keep the whole input of their connection.
         let [key, end] = [&request.key, &request.range_end].map(|it| Bytes::copy_from_slice(it));
-        let weight = u32::try_from(1 + (key.len() + end.len()) / 1024).unwrap_or(u32::MAX);
+        let weight = 1 + (key.len() + end.len()) / 1024;
         let _place =
-            Arc::clone(&self.readers.watches).try_acquire_many_owned(weight).or(Err(TOO_MANY))?;
+            self.readers.watches.take(self.caller.pool().user_name(), weight).ok_or(TOO_MANY)?;
         let span = Span { key, end };
         let page = self.read_fresh(changes(0, &span)).await?;
         let next =

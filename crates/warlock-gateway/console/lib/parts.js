@@ -24,6 +24,7 @@ const ICONS = {
   live: 'M3 12h4l3-7 4 14 3-7h4',
   speed: 'M4 4v16h16M7 15l4-5 3 3 5-7',
   access: 'M12 3 5 6v6c0 4 3 7.5 7 9 4-1.5 7-5 7-9V6z',
+  usage: `${CIRCLE}M12 3v9l6.4 6.4M12 12h9`,
   folder: 'M3 6h6l2 2.5h10V19H3z',
   arrow: 'M4 12h15M14 7l5 5-5 5',
   search: 'M11 4a7 7 0 1 0 0 14 7 7 0 0 0 0-14zM16 16l4.5 4.5',

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use warlock_bridge::auth::Caller;
+use warlock_bridge::places::Place;
 use warlock_bridge::problem::Problem;
 
 use super::cursor::{Cursor, Page};
@@ -29,7 +30,7 @@ pub(super) struct Follower {
     /// Reads what is no longer in the tail.
     cursor: Cursor,
     progress: Progress,
-    _holds: (Arc<Reader>, OwnedSemaphorePermit),
+    _holds: (Arc<Reader>, Place),
 }
 
 /// What a follower has asked for.

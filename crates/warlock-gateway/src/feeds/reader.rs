@@ -4,20 +4,20 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Semaphore, watch};
 use tokio::task::AbortHandle;
 use warlock_bridge::link::{Identity, Pool, WeakMap};
+use warlock_bridge::places::Place;
 use warlock_bridge::problem::Problem;
 
 use super::cursor::{Cursor, Page};
 use super::event::Event;
 use super::position::{Position, Window};
-use crate::limits::{FEED_CATCH_UPS_MAX, FEED_READERS_MAX, FEED_TAIL_BYTES};
+use crate::limits::{FEED_CATCH_UPS_MAX, FEED_TAIL_BYTES};
 
 /// All readers of a gateway, and the limits on them.
 pub(super) struct Readers {
     all: WeakMap<(Bytes, Identity), Reader>,
-    readers: Arc<Semaphore>,
     /// Followers that read for themselves at a time.
     pub(super) catch_ups: Semaphore,
 }
@@ -26,7 +26,7 @@ pub(super) struct Readers {
 pub(super) struct Reader {
     pub(super) tail: watch::Receiver<Tail>,
     task: AbortHandle,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 /// The newest entries of a feed.
@@ -43,11 +43,7 @@ pub(super) struct Tail {
 
 impl Readers {
     pub(super) fn new() -> Self {
-        Self {
-            all: WeakMap::default(),
-            readers: Arc::new(Semaphore::new(FEED_READERS_MAX)),
-            catch_ups: Semaphore::new(FEED_CATCH_UPS_MAX),
-        }
+        Self { all: WeakMap::default(), catch_ups: Semaphore::new(FEED_CATCH_UPS_MAX) }
     }
 
     /// The reader for a follower that has just been allowed to see `window`.
@@ -61,9 +57,7 @@ impl Readers {
         if let Some(reader) = self.all.find(&key).filter(|it| it.tail.borrow().end.is_none()) {
             return Ok(reader);
         }
-        let place = Arc::clone(&self.readers).try_acquire_owned();
-        let place =
-            place.map_err(|_| Problem::busy(FEED_READERS_MAX, "pairs of a feed and a login"))?;
+        let place = pool.feed_reader_place()?;
         let cursor = Cursor::new(Arc::clone(pool), name.clone(), Some(pool.exclusive()?));
         let (tx, tail) = watch::channel(Tail::new(window));
         let task = tokio::spawn(read(cursor, window.last, tx)).abort_handle();

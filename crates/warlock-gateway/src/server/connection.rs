@@ -48,7 +48,7 @@ pub(super) async fn run<R: Responder>(
     let opened = timeout(seat.limits().head_time, open(stream, address, &*encryption)).await;
     let (Ok(Some((stream, peer))), seat) = (opened, Arc::new(seat)) else { return };
     let (limits, own) = (*seat.limits(), Arc::clone(&seat));
-    let visit = Visit::default();
+    let visit = Visit::new(Arc::<Seat>::downgrade(&seat));
     let stream = Watched::new(stream, Arc::clone(&seat), visit.clone());
     let service = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(visit.clone());

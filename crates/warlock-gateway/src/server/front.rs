@@ -87,7 +87,7 @@ impl<S: Site> Front<S> {
         peer: Peer,
         seat: &Seat,
     ) -> Result<Response<Body>, Refusal> {
-        seat.refusal.clone().map_or(Ok(()), Err)?;
+        seat.refusal().filter(|_| !seat.may_displace()).map_or(Ok(()), Err)?;
         if let Some(meant) = request.headers().get(CLUSTER)
             && meant != self.cluster().ok_or(Refusal::Starting)?
         {
@@ -144,7 +144,7 @@ impl<S: Site> Responder for Front<S> {
         let is_of_script = request.headers().contains_key(REQUESTED_WITH);
         let mut wording = self.wordings.iter().find(|it| it.covers(request.uri().path()));
         let (origin, answer) = match self.sites.judge(&request, peer.is_tls, &*self.site) {
-            Ok((Some(origin), _)) if is_preflight(&request) && seat.refusal.is_none() => {
+            Ok((Some(origin), _)) if is_preflight(&request) && seat.refusal().is_none() => {
                 (Some(origin), Ok(preflight(request.headers())))
             }
             Ok((origin, visitor)) => {
@@ -167,16 +167,16 @@ impl<S: Site> Responder for Front<S> {
         };
         let mut response = answer.unwrap_or_else(|refusal| {
             let mut response = refusal.into_response();
-            if has_body || seat.refusal.is_some() {
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            }
             if has_body {
+                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
                 seat.activity().has_unread_input = true;
                 seat.release();
             }
             response
         });
-        if is_of_event_source && seat.refusal.is_none() {
+        if seat.refusal().is_some() {
+            response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+        } else if is_of_event_source {
             feeds::keep_reconnecting(&mut response);
         }
         if let Some(wording) = wording {

@@ -50,7 +50,7 @@ impl Responder for Router {
     ) -> Response<Outgoing> {
         let mut request = request.map(|_| Body::empty());
         request.extensions_mut().insert(peer);
-        let Ok(response) = match seat.refusal.clone() {
+        let Ok(response) = match seat.refusal() {
             None => self.clone().call(request).await,
             Some(refusal) => Ok(([("connection", "close")], refusal).into_response()),
         };

@@ -73,7 +73,7 @@ impl Refusal {
         (status.as_u16(), response)
     }
 
-    fn problem(self) -> Problem {
+    pub(super) fn problem(self) -> Problem {
         let detail = self.detail();
         let error = match self {
             Self::Starting => return Problem::new(ErrorCode::Loading, detail),

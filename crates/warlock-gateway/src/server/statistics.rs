@@ -1,10 +1,11 @@
 //! What a gateway counts.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use warlock_bridge::budget::Budget;
+use warlock_bridge::places::Places;
 
 /// The groups of routes, each with the starts of its paths. Clients cannot add to these names.
 const ROUTES: [(&str, &[&str]); 11] = [
@@ -28,6 +29,8 @@ pub struct Statistics {
     pub responses: [AtomicU64; 5],
     /// Connections that are open.
     pub connections: AtomicU64,
+    /// The same by user, once the port is served.
+    pub users: OnceLock<Arc<Places>>,
     /// Connections that were closed to make room for others.
     pub evictions: AtomicU64,
     /// The memory for large transfers.
@@ -52,8 +55,8 @@ impl Statistics {
     /// Those of a gateway that has not served yet.
     #[must_use]
     pub fn new(budget: Arc<Budget>) -> Self {
-        let (responses, connections, evictions, times) = Default::default();
-        Self { responses, connections, evictions, budget, times }
+        let (responses, connections, users, evictions, times) = Default::default();
+        Self { responses, connections, users, evictions, budget, times }
     }
 
     /// The name and the times of each group of routes.

@@ -1,7 +1,8 @@
 //! The open connections, and what they share: places, and memory for bodies.
 //!
 //! When either runs out, a connection that does nothing with it gives way. So clients that connect
-//! and then stall cannot keep others out.
+//! and then stall cannot keep others out. If all are busy, and most are of one user, a newcomer is
+//! refused only when its request has shown that user too (T5).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -12,10 +13,11 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
 use tokio::time::Instant;
+use warlock_bridge::auth::Seating;
 use warlock_bridge::budget::{Budget, Purpose, Reservation, Shortage};
 use warlock_bridge::listener::{Connection, Connections};
+use warlock_bridge::problem::Problem;
 
 use super::limits::BUFFER_LENGTH;
 use super::refusal::Refusal;
@@ -34,7 +36,6 @@ pub(super) struct ConnectionTable {
     entries: Mutex<Entries>,
 }
 
-#[derive(Default)]
 struct Entries {
     connections: Connections<Arc<Mutex<Activity>>>,
     /// The search for a connection that gives way goes round, and goes on at this number.
@@ -42,7 +43,7 @@ struct Entries {
     /// The memory of the connections that hold any.
     holders: BTreeMap<u64, Reservation>,
     /// The tasks that tell their clients that there is no room, the oldest first.
-    refusals: VecDeque<AbortHandle>,
+    refusals: VecDeque<(u64, Entry)>,
 }
 
 type Entry = Connection<Arc<Mutex<Activity>>>;
@@ -86,12 +87,15 @@ pub(super) struct Seat {
     number: u64,
     activity: Arc<Mutex<Activity>>,
     /// The answer to its request if there is no room for the connection.
-    pub(super) refusal: Option<Refusal>,
+    refusal: Mutex<Option<Refusal>>,
 }
 
 impl ConnectionTable {
     pub(super) fn new(limits: Limits, statistics: Arc<Statistics>) -> Arc<Self> {
-        let (is_stopping, departures, entries) = Default::default();
+        let (is_stopping, departures, holders, refusals) = Default::default();
+        let connections = Connections::new(limits.connections);
+        statistics.users.get_or_init(|| Arc::clone(connections.users()));
+        let entries = Mutex::new(Entries { connections, hand: 0, holders, refusals });
         let table = Arc::new(Self { limits, statistics, is_stopping, departures, entries });
         let weak = Arc::downgrade(&table);
         let reclaim = move || weak.upgrade().is_some_and(|it| it.evict_stalled(limits.stall_time));
@@ -116,16 +120,31 @@ impl ConnectionTable {
         let (number, activity) =
             (entries.connections.next_number(), Arc::new(Mutex::new(Activity::new())));
         let refusal = lack.filter(|_| resting.is_none());
-        let is_refused = refusal.is_some();
+        let (is_refused, refusal) = (refusal.is_some(), Mutex::new(refusal));
         let seat =
             Seat { table: Arc::clone(self), number, activity: Arc::clone(&activity), refusal };
         let task = tokio::spawn(run(seat)).abort_handle();
+        let entry = Entry { address, task, state: activity };
         if is_refused {
-            return entries.refuse(task, self.limits.refusals);
+            return entries.refuse(number, entry, self.limits.refusals);
         }
-        entries.connections.insert(number, Entry { address, task, state: activity });
-        self.statistics.connections.fetch_add(1, Ordering::Relaxed);
+        self.insert(&mut entries, number, entry);
         resting.is_some()
+    }
+
+    fn insert(&self, entries: &mut Entries, number: u64, entry: Entry) {
+        entries.connections.insert(number, entry);
+        self.statistics.connections.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Gives a connection that was to be refused the place of one of another user.
+    fn displace(&self, entries: &mut Entries, number: u64, user: &str) -> Option<()> {
+        let victim = entries.connections.displaced_by(user)?;
+        let position = entries.refusals.iter().position(|(own, _)| *own == number)?;
+        let (_, entry) = entries.refusals.remove(position)?;
+        self.evict(entries, victim);
+        self.insert(entries, number, entry);
+        Some(())
     }
 
     /// Tells every connection to end after its running request.
@@ -205,11 +224,12 @@ impl Entries {
     }
 
     /// Keeps the task of a refusal. Returns whether the oldest was ended for it.
-    fn refuse(&mut self, task: AbortHandle, most: usize) -> bool {
-        self.refusals.retain(|task| !task.is_finished());
-        self.refusals.push_back(task);
+    fn refuse(&mut self, number: u64, entry: Entry, most: usize) -> bool {
+        self.connections.users().note_refused_stranger();
+        self.refusals.retain(|(_, it)| !it.task.is_finished());
+        self.refusals.push_back((number, entry));
         let oldest = (self.refusals.len() > most).then(|| self.refusals.pop_front()).flatten();
-        oldest.inspect(AbortHandle::abort).is_some()
+        oldest.inspect(|(_, it)| it.task.abort()).is_some()
     }
 }
 
@@ -258,6 +278,15 @@ impl Seat {
         self.table.entries.lock().holders.remove(&self.number);
     }
 
+    pub(super) fn refusal(&self) -> Option<Refusal> {
+        self.refusal.lock().clone()
+    }
+
+    /// Whether its refusal depends on its user.
+    pub(super) fn may_displace(&self) -> bool {
+        self.table.entries.lock().connections.users().majority().is_some()
+    }
+
     pub(super) fn statistics(&self) -> &Statistics {
         &self.table.statistics
     }
@@ -272,6 +301,19 @@ impl Seat {
 
     pub(super) fn is_stopping(&self) -> bool {
         self.table.is_stopping.load(Ordering::Relaxed)
+    }
+}
+
+impl Seating for Seat {
+    fn claim(&self, user: &Arc<str>) -> Result<(), Problem> {
+        let (mut entries, mut refusal) = (self.table.entries.lock(), self.refusal.lock());
+        refusal.take_if(|_| self.table.displace(&mut entries, self.number, user).is_some());
+        if let Some(refusal) = &*refusal {
+            entries.connections.users().note_refusal(user);
+            return Err(refusal.clone().problem());
+        }
+        entries.connections.assign(self.number, user);
+        Ok(())
     }
 }
 

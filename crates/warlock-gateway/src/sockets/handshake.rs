@@ -14,8 +14,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::upgrade::OnUpgrade;
 use sha1::{Digest as _, Sha1};
-use tokio::sync::OwnedSemaphorePermit;
 use warlock_bridge::auth::{Caller, Gateway};
+use warlock_bridge::places::Place;
 use warlock_bridge::problem::{Problem, invalid};
 
 use super::socket::Socket;
@@ -35,7 +35,7 @@ pub(super) struct Handshake {
     upgrade: OnUpgrade,
     headers: HeaderMap,
     caller: Caller,
-    place: OwnedSemaphorePermit,
+    place: Place,
 }
 
 impl Handshake {

@@ -19,6 +19,7 @@ use crate::access::opening::{Closure, Opening};
 use crate::access::openness::{Exposure, Openness, Port};
 use crate::access::secrets::Secrets;
 use crate::access::status::CertificateNotice;
+use crate::api::pacer::Pacer;
 use crate::api::stalls::Stalls;
 use crate::statistics::counters::Counters;
 use crate::statistics::report::Report;
@@ -220,6 +221,8 @@ pub struct Shared {
     pub log_clock: LogClockCell,
     /// How far writes have to go.
     pub pace: PaceCell,
+    /// When the costly entries of each user may enter the log.
+    pub pacer: Pacer,
     /// When the sockets of clients were left unread.
     pub stalls: Stalls,
     /// State machine, for readers.
@@ -286,6 +289,7 @@ impl Shared {
             freshness: Freshness::default(),
             log_clock: LogClockCell::default(),
             pace: PaceCell::default(),
+            pacer: Pacer::default(),
             stalls: Stalls::default(),
             store,
             status: Mutex::new(Arc::new(status)),
@@ -483,6 +487,7 @@ impl Report {
             etcd_peers,
             etcd_watches: activity.etcd.watches.load(Ordering::Relaxed),
             rates: activity.history.lock().newest(),
+            usage: Some(shared.usage_of_node().of_busiest()),
         }
     }
 }

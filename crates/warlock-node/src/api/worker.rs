@@ -17,6 +17,7 @@ pub use warlock_store::entry::{Caller, ConnectionId};
 
 use crate::api::jobs::Report;
 use crate::api::operations::Operation;
+use crate::api::pacer::Clearance;
 use crate::api::queries::{Query, QueryId};
 use crate::statistics::{CommandReport, Remarks};
 
@@ -37,6 +38,8 @@ pub struct Chunk {
     pub cancelled: Vec<ConnectionId>,
     /// For the slow log and the monitors.
     pub remarks: Remarks,
+    /// Those of its paced entries.
+    pub clearances: Vec<Clearance>,
 }
 
 impl Chunk {
@@ -120,6 +123,8 @@ pub enum WorkerRequest {
     Cancel(ConnectionId),
     /// Answers [`Answer::Postponed`]: these paused connections have room for more replies.
     Resume(Vec<ConnectionId>),
+    /// A connection has not needed its [`Answer::Cleared`], so it is the turn of the next one.
+    ClearNext,
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
     /// The connection has closed: drop its [`Self::Wait`], [`Self::Operate`] or [`Self::Query`].
@@ -139,6 +144,8 @@ pub enum Answer {
     /// The state keeps postponed commands of these connections. Each comes with whether it is
     /// paused, and needs a [`WorkerRequest::Resume`].
     Postponed(Vec<(ConnectionId, bool)>),
+    /// The paced request of this connection may enter the log.
+    Cleared(ConnectionId, Clearance),
     /// News for all workers.
     Told(Arc<[Bulletin]>),
     /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads under the ticket may now run on
@@ -198,6 +205,8 @@ pub enum Bulletin {
     MonitorsOverrun,
     /// A worker may track more keys than its limit, and has had no other answer to check that.
     TrackingOverrun,
+    /// This connection has to make room for one of another user (T5).
+    Displaced(ConnectionId),
     /// The users or the security policy have changed.
     AccessChanged,
     /// For clients that have asked to be told.

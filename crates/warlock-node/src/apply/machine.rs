@@ -8,6 +8,7 @@ mod outboxes;
 mod owed;
 pub(crate) mod recorder;
 mod resuming;
+pub(crate) mod timesheet;
 
 use std::mem;
 use std::sync::Arc;
@@ -27,6 +28,7 @@ pub(crate) use self::outboxes::refusal;
 use self::outboxes::{Outboxes, Recipient};
 use self::owed::OwedReplies;
 use self::recorder::Recorder;
+use self::timesheet::Timesheet;
 use crate::api::worker::{Answer, Bulletin, Caller, Chunk};
 use crate::apply::tracker::{Position, Tracker};
 use crate::limits::SEQUENCE_BITS;
@@ -169,6 +171,10 @@ impl Machine {
         &mut self.executor.applier
     }
 
+    pub(crate) const fn timesheet(&mut self) -> &mut Timesheet {
+        &mut self.executor.timesheet
+    }
+
     /// Whether `batch` may take long: it has at least `bytes` bytes, or a heavy command.
     pub(crate) fn is_long(&mut self, batch: &Batch, bytes: usize) -> bool {
         let (applier, time_us) = (&self.executor.applier, batch.stamp().log_time.micros());
@@ -217,10 +223,12 @@ impl Machine {
                     self.apply_commands((index, proposal, chunk), later, skipped, progress, out)
             {
                 progress.next = Some((index, entry));
+                self.executor.time_for(None);
                 self.executor.tracker.end();
                 return false;
             }
         }
+        self.executor.time_for(None);
         self.executor.tracker.reach(Position::Upkeep);
         if self.executor.applier.has_postponed() && self.executor.applier.find_due() {
             // Nothing in the batch shows how long they take.

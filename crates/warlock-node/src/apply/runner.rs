@@ -5,6 +5,7 @@ use warlock_store::entry::Entries;
 use warlock_store::{Applier, Forecast, Pending, Reader, Replaced, Restored};
 use warlock_wal::SnapshotMeta;
 
+use crate::apply::machine::timesheet::Timesheet;
 use crate::apply::machine::{Decided, Machine, Work};
 use crate::apply::uploads::NAME_LENGTH;
 
@@ -187,6 +188,11 @@ impl BatchRunner {
     /// The store, unless a batch is being applied.
     pub(crate) fn applier(&mut self) -> Option<&mut Applier> {
         self.machine.as_mut().map(|machine| machine.applier())
+    }
+
+    /// The times of the users' entries, unless a batch is being applied.
+    pub(crate) fn timesheet(&mut self) -> Option<&mut Timesheet> {
+        self.machine.as_mut().map(|machine| machine.timesheet())
     }
 
     /// Whether a backing Redis is still being filled, or has stalled. Such a node should not lead:

@@ -107,6 +107,9 @@ pub const CONNECTIONS_SPARE: usize = 16;
 /// How long a spare connection is kept, so that an idle one does not lock out the next operator.
 pub const SPARE_MAX: Span = Span::from_millis(3000);
 
+/// How long it may be idle in a cluster with users, while more than half of them are taken.
+pub const SPARE_IDLE_MAX: Span = Span::from_millis(400);
+
 /// For so long a new client that has sent no request counts as neither plain nor anonymous.
 pub const ARRIVAL_MAX: Span = Span::from_millis(1000);
 

@@ -27,11 +27,12 @@ mod state;
 mod worker;
 
 pub use commands::{command_table, has_no_effect, parse_users_file};
-pub use connection::{Connection, Connections};
+pub use connection::{Connection, Connections, may_be_paced};
 pub use front::endpoint::Endpoint;
 pub use front::registry::Client;
 pub use front::tuning::{LogLevel, Tuning};
 pub use front::{Front, HeapFacts, Identity, Pose, ProcessFacts, Surroundings, UnixSocket};
+pub use state::login::user_without_password;
 pub use state::origin::{CertificateNames, Origin};
 pub use worker::Turn;
 pub use worker::admission::Admission;

@@ -15,6 +15,7 @@ mod listening;
 mod listing;
 mod logins;
 mod order;
+mod pacing;
 mod placement;
 mod server;
 mod slots;

@@ -37,3 +37,5 @@ pub(crate) const fn of_fault(fault: Fault) -> &'static str {
 }
 pub(crate) const CERTIFICATE: &str =
     "Replace the certificate. `warlock-admin status` lists those of all nodes.";
+pub(crate) const LIMIT: &str =
+    "Look for a leak in the programs that use it. `warlock-admin usage` shows who holds what.";

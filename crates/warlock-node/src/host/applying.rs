@@ -51,12 +51,16 @@ impl Host {
 
     /// Handles a batch that has been applied.
     pub fn handle_applied(&mut self, now: Instant, work: Work, out: &mut Vec<Effect>) {
-        let Work { mut machine, decided, began, progress, mut answers } = work;
+        let Work { mut machine, mut decided, began, progress, mut answers } = work;
         if let Some(error) = progress.engine_error {
             out.push(Effect::Fatal(Fatal::Engine(error)));
         }
         answer_all(answers.drain(..), out);
         machine.spare_answers = answers;
+        if machine.is_repeating {
+            machine.timesheet().totals.clear();
+        }
+        self.pacing.handle_applied(now, machine.timesheet(), &mut decided.chunks, out);
         self.workers.announce_access(out);
         self.follow_placement(now, out);
         let busy_since = self.runner.finish(machine, decided.slot);

@@ -115,9 +115,13 @@ impl Health {
     }
 
     pub(super) fn send_report(&self, to: NodeId, out: &mut Vec<Effect>) {
-        let body = serde_json::to_vec(&Report::of(&self.shared)).ok();
+        let encode =
+            |it: &Report| serde_json::to_vec(it).ok().filter(|it| it.len() <= NOTE_BODY_MAX);
+        let report = Report::of(&self.shared);
+        // The names of users may be long.
+        let body = encode(&report).or_else(|| encode(&Report { usage: None, ..report }));
         let note = |body: Vec<u8>| Note { kind: NoteKind::Report, body: body.into() };
-        let note = body.filter(|body| body.len() <= NOTE_BODY_MAX).map(note);
+        let note = body.map(note);
         out.extend(note.map(|note| Effect::SendNote { to, note }));
     }
 

@@ -7,6 +7,7 @@
 //! | part | job |
 //! |---|---|
 //! | [`Proposing`] | commands on their way into the log, and the clients that wait for it |
+//! | [`Pacing`] | the turns of users with costly commands |
 //! | [`Snapshots`] | snapshots, write-backs, backups and the truncation of the log |
 //! | [`Health`] | the condition of this node and its peers, and `status` |
 //! | [`Operating`] | operator commands and cluster-wide queries |
@@ -18,6 +19,7 @@ mod effect;
 mod facts;
 mod health;
 mod operating;
+mod pacing;
 mod proposing;
 mod querying;
 mod requests;
@@ -35,6 +37,7 @@ use warlock_paxos::{Ballot, Incarnation, Instant, NodeId, Notice, Slot, Span, Su
 pub use self::effect::{Control, Effect, Fatal};
 use self::health::Health;
 use self::operating::{Operating, answer_relayed, deliver};
+use self::pacing::Pacing;
 use self::proposing::Proposing;
 use self::snapshots::Snapshots;
 use self::uses::UseExchange;
@@ -100,6 +103,7 @@ pub struct Host {
     runner: BatchRunner,
     uses: UseExchange,
     proposing: Proposing,
+    pacing: Pacing,
     snapshots: Snapshots,
     health: Health,
     operating: Operating,
@@ -123,6 +127,7 @@ impl Host {
             runner: BatchRunner::new(machine, applied, options.support.newest, options.long_batch),
             uses: UseExchange::new(Arc::clone(&shared)),
             proposing: Proposing::new(&options, Arc::clone(&shared)),
+            pacing: Pacing::new(Arc::clone(&shared)),
             snapshots: Snapshots::new(&options, &shared, applied, log_bytes),
             health: Health::new(options, Arc::clone(&shared)),
             shared,
@@ -150,6 +155,7 @@ impl Host {
                 self.proposing.resumer.note_room(connections);
                 self.proposing.resume(now, &self.health.overview, false, out);
             }
+            WorkerRequest::ClearNext => self.pacing.clear_due(now, false, out),
             WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
             WorkerRequest::Index { worker, ticket, needs } => {
                 let asks_master = self.shared.read_lease.held(|| now).is_none();
@@ -200,6 +206,8 @@ impl Host {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
             Notice::Failed { ticket, fate } => {
                 self.proposing.handle_failed(now, ticket, fate, out);
+                // Without a master, paced requests would time out one after the other.
+                self.pacing.clear_due(now, self.health.overview.master().is_none(), out);
                 self.propose(now, out);
                 self.proposing.upload(now, out);
             }
@@ -307,6 +315,7 @@ impl Host {
         if self.proposing.is_cut_off(now, &self.health.overview) {
             self.workers.interrupt(CUT_OFF, Vec::new(), out);
         }
+        self.pacing.handle_tick(now, self.runner.timesheet(), out);
         self.name_module_commands(now, out);
         self.proposing.propose_acts(now, &self.health.overview, out);
         self.follow_placement(now, out);

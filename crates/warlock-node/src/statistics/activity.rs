@@ -12,6 +12,7 @@ use warlock_store::LockChange;
 use super::history::History;
 use super::journal::Journal;
 use super::report::PeerReports;
+use super::users::UserActivity;
 use crate::statistics::histogram::Histogram;
 
 /// The measurements of one node since its start.
@@ -35,6 +36,8 @@ pub struct Activity {
     pub gateway: OnceLock<SocketAddr>,
     /// The etcd API of this node.
     pub etcd: EtcdActivity,
+    /// What each user holds and does on this node.
+    pub users: UserActivity,
     /// The setting `backend.memory_max`.
     pub(crate) memory_max: AtomicU64,
     pub(crate) history: Mutex<History>,

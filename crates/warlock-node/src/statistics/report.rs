@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use warlock_paxos::{Instant, Span};
 
 use super::history::Rates;
+use crate::status::Usage;
 
 const ASKED_EVERY: Span = Span::from_millis(1000);
 
@@ -43,6 +44,8 @@ pub struct Report {
     pub etcd_watches: u64,
     /// Those of its last second.
     pub rates: Option<Rates>,
+    /// Its own limits, and what its busiest users hold on it.
+    pub usage: Option<Usage>,
 }
 
 /// The last report of each peer.

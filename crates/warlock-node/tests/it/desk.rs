@@ -104,6 +104,7 @@ impl Desk {
             | WorkerRequest::Query { .. }
             | WorkerRequest::Served { .. }
             | WorkerRequest::Resume(_)
+            | WorkerRequest::ClearNext
             | WorkerRequest::Cancel(_) => return,
         };
         self.turn.take_answer(answer, &mut self.connection);

@@ -8,16 +8,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::http::{HeaderMap, Response};
 use warlock_bridge::limits::LINKS_MAX;
+use warlock_bridge::places::Places;
 use warlock_etcd::limits::CONNECTIONS_MAX;
 use warlock_etcd::{Cluster, Facts, Options};
 use warlock_etcd_messages::{Member, ResponseHeader};
 use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
+use warlock_node::client::may_be_paced;
 use warlock_node::status::{Role, State};
 use warlock_settings::{EtcdSettings, Settings};
 use warlock_store::Feature;
 
-use super::port::{ApiThread, adopt, connect};
+use super::port::{ApiThread, adopt, connect, user_of};
+use super::tables::EtcdTables;
 use super::{Share, host_of};
 use crate::http::{EtcdMetrics, SecurityHints};
 use crate::process::readiness::unready;
@@ -92,11 +95,23 @@ fn advertised(settings: &Settings, listen: SocketAddr) -> String {
     settings.etcd.advertise.clone().or(derived).unwrap_or_else(|| listen.to_string())
 }
 
-impl warlock_etcd::Host for Host {}
+impl warlock_etcd::Host for Host {
+    fn show(&self, tables: Vec<Arc<Places>>) {
+        self.shared.counters.activity.users.show(Box::new(EtcdTables(tables)));
+    }
+}
 
 impl Node for Host {
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
         connect(&self.relay, peer)
+    }
+
+    fn user_of(&self, peer: &Peer) -> String {
+        user_of(&self.shared, peer)
+    }
+
+    fn may_pace(&self, commands: &[u8]) -> bool {
+        may_be_paced(commands, &self.shared)
     }
 
     fn is_behind(&self) -> bool {
@@ -171,6 +186,10 @@ impl Cluster for Host {
 
     fn has_lease_addresses(&self) -> bool {
         self.shared.store.has(Feature::EtcdLeaseAddresses)
+    }
+
+    fn has_users(&self) -> bool {
+        self.shared.store.access().has_users()
     }
 
     fn watches(&self) -> &AtomicU64 {

@@ -9,7 +9,10 @@ use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use warlock_bridge::listener::Stage;
 use warlock_gateway::Peer;
+use warlock_node::Shared;
+use warlock_node::client::{Origin, user_without_password};
 
+use crate::process::clock;
 use crate::resp::{BACKLOG, Relay};
 use crate::tls::certificate_of;
 
@@ -64,4 +67,11 @@ pub(super) fn adopt(
 pub(super) fn connect(relay: &Relay, peer: &Peer) -> io::Result<UnixStream> {
     let app_user = peer.app.as_ref().map(|app| app.user.clone());
     relay.connect(peer.address, peer.is_tls, certificate_of(peer), app_user)
+}
+
+/// The user of a client that shows no password or token.
+pub(super) fn user_of(shared: &Shared, peer: &Peer) -> String {
+    let app_user = peer.app.as_ref().map(|app| app.user.clone());
+    let origin = Origin { certificate: certificate_of(peer), app_user, ..Origin::default() };
+    user_without_password(origin, &shared.store, clock::now())
 }

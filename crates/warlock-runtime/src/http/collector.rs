@@ -2,6 +2,7 @@
 
 mod activity;
 pub(super) mod etcd;
+mod usage;
 
 use std::fmt;
 use std::sync::Arc;
@@ -57,7 +58,8 @@ impl Collector for NodeCollector {
         consensus(out, shared)?;
         clients(out, shared)?;
         memory(out, shared)?;
-        activity::encode(out, shared)
+        activity::encode(out, shared)?;
+        usage::encode(out, &shared.usage().of_busiest())
     }
 }
 

@@ -159,7 +159,12 @@ async fn status_page(
         Some((shared, ..)) => {
             let status = Arc::clone(&shared.status.lock());
             let gateway = shared.counters.activity.gateway.get().copied();
-            page::render(&status, unready(shared, clock::now()).as_deref(), gateway)
+            page::render(
+                &status,
+                unready(shared, clock::now()).as_deref(),
+                &shared.near_limits(),
+                gateway,
+            )
         }
         None => page::render_starting(sources.phase()),
     };

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use warlock_node::status::{NodeStatus, Role, State, Status};
+use warlock_node::status::{LimitUse, NodeStatus, Role, State, Status};
 
 const STYLE: &str = "\
 :root { color-scheme: light dark; }
@@ -33,14 +33,16 @@ footer { font-size: .875rem; margin-top: 1rem; opacity: .7; }
 pub(super) fn render(
     status: &Status,
     unready: Option<&str>,
+    near_limits: &[LimitUse],
     gateway: Option<SocketAddr>,
 ) -> String {
     page(&html! {
         h1 { "Cluster " (status.cluster) }
         @match unready {
             Some(reason) => p.down { "Not ready: " (reason) },
-            None => (verdict(status)),
+            None => (verdict(status, near_limits)),
         }
+        @for limit in near_limits { p.recovering { "Warning: " (limit) } }
         p {
             @if let Some(master) = status.master {
                 "Master n" (master) " " code { (status.ballot) } " \u{b7} "
@@ -101,8 +103,8 @@ fn console(status: &Status, gateway: SocketAddr) -> String {
 }
 
 /// The health of the cluster as this node sees it. `warlock-admin status` asks all nodes.
-fn verdict(status: &Status) -> Markup {
-    let is_whole = status.voters().all(NodeStatus::is_well);
+fn verdict(status: &Status, limits: &[LimitUse]) -> Markup {
+    let is_whole = status.voters().all(NodeStatus::is_well) && !limits.iter().any(|it| it.full);
     let (class, word) = if is_whole { ("up", "Healthy") } else { ("faulty", "Degraded") };
     let survives = match status.survives().unwrap_or(0) {
         0 => "no failure".to_owned(),

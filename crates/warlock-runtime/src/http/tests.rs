@@ -18,6 +18,7 @@ use warlock_store::access::{Change, UsersChange};
 use warlock_support::reference;
 
 use super::*;
+use crate::gateway::tables::EtcdTables;
 use crate::keyring::{Keyring, Standing};
 use crate::process::files::HTTP_MAX;
 use crate::tls::testing::{Fixture, client, connect};
@@ -389,6 +390,7 @@ const SECTIONS: &[(&str, &str)] = &[
     ("warlock_commands", "Clients and data"),
     ("warlock_resident_bytes", "Memory of the process"),
     ("warlock_command_latency_seconds", "Latency and locks"),
+    ("warlock_user_connections", "Users and shared limits"),
     ("warlock_certificate_expiry_seconds", "Security"),
     ("warlock_gateway_requests", "Gateway"),
     ("warlock_build", "Program"),
@@ -411,6 +413,9 @@ fn metrics_reference_is_current() {
         Some(Trouble { reason: "why".into(), is_refused: false, remedy: "", lasts_ms: None });
     *shared.status.lock() = Arc::new(status);
     shared.counters.activity.last_backup_us.store(1, Ordering::Relaxed);
+    let watches = warlock_bridge::places::Places::new("watches", 1);
+    let _watch = watches.take(&"app".into(), 1);
+    shared.counters.activity.users.show(Box::new(EtcdTables(vec![watches])));
     let mut page = REFERENCE_HEAD.to_owned();
     for family in fetch(address, "/metrics").split("# HELP ").skip(1) {
         let mut lines = family.lines();

@@ -88,6 +88,8 @@ counters! {
     lease_set,
     /// Small values of `batch-budget` that were proposed.
     budget_set,
+    /// Costly requests that have waited for their turn.
+    paced,
     /// Starts with an edited lease in the settings.
     lease_edited,
     /// Records of another longest grant.

@@ -1,9 +1,11 @@
 //! Gives each process its own limits on replies and on long batches. None of them may change what
 //! a batch does, which the comparison of digests checks. The same runs have small budgets for their
-//! batches, so that commands are postponed.
+//! batches, so that commands are postponed, and entries seem slow, so that users are paced.
+
+use std::cell::Cell;
 
 use warlock_node::{Machine, ReplyLimits};
-use warlock_paxos::LogTime;
+use warlock_paxos::{Instant, LogTime, Span};
 use warlock_store::{Applier, Reader};
 
 use super::World;
@@ -24,6 +26,7 @@ impl World {
             store.limit_replies(self.random.pick(&[30, 1000, usize::MAX]));
         }
         machine.limit_replies(limits);
+        machine.time_by(slow_stopwatch);
         machine
     }
 
@@ -52,4 +55,11 @@ impl World {
             process.shared.store.limit_replies(usize::MAX);
         }
     }
+}
+
+/// Advances by the same step at each reading. Only differences between readings count, so a run
+/// does not depend on earlier ones of its thread.
+fn slow_stopwatch() -> Instant {
+    thread_local!(static NOW: Cell<Instant> = const { Cell::new(Instant::from_nanos(0)) });
+    NOW.replace(NOW.get().after(Span::from_millis(12)))
 }

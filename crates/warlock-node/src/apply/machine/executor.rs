@@ -5,9 +5,10 @@
 
 use warlock_paxos::{Batch, LogTime, NodeId, Origin, Slot};
 use warlock_resp::{ReplyWriter, Request, RequestSpans};
-use warlock_store::entry::{Entries, Head, Kind};
+use warlock_store::entry::{Entries, Head, Kind, User};
 use warlock_store::{Applied, Applier, Directive};
 
+use super::timesheet::Timesheet;
 use crate::apply::tracker::{Tracker, Untracked, command_names};
 use crate::apply::uploads::{NAME_LENGTH, name_of};
 
@@ -33,11 +34,33 @@ pub(super) struct Executor {
     /// Nodes that have said that they reach the master only by way of others.
     pub(super) relayed: Vec<NodeId>,
     pub(super) tracker: Box<dyn Tracker>,
+    pub(super) timesheet: Timesheet,
 }
 
 impl Executor {
     pub(super) fn new(applier: Applier, log_time: LogTime) -> Self {
-        Self { applier, log_time, reset: None, relayed: Vec::new(), tracker: Box::new(Untracked) }
+        Self {
+            applier,
+            log_time,
+            reset: None,
+            relayed: Vec::new(),
+            tracker: Box::new(Untracked),
+            timesheet: Timesheet::default(),
+        }
+    }
+
+    /// Has the time from now on count for this user, or for none.
+    #[inline]
+    pub(super) fn time_for(&mut self, user: Option<User>) {
+        if self.timesheet.user() != user {
+            self.switch_user(user);
+        }
+    }
+
+    #[inline(never)]
+    fn switch_user(&mut self, user: Option<User>) {
+        let recorder = self.applier.observer().expect("a machine is made with a recorder");
+        self.timesheet.switch(user, recorder);
     }
 
     pub(super) fn begin_batch(&mut self, slot: Slot, batch: &Batch) {
@@ -68,6 +91,7 @@ impl Executor {
         reply: &mut ReplyWriter<'_>,
     ) -> Applied {
         if head.kind == Kind::Directive {
+            self.time_for(None);
             let directive = self.applier.directive(request);
             if let Directive::Run(names) = directive {
                 return self.run_parts(names, reply);
@@ -75,6 +99,8 @@ impl Executor {
             if self.follow(directive, origin, reply) {
                 return Applied::Done;
             }
+        } else {
+            self.time_for(Some(head.user));
         }
         self.applier.apply_or_postpone(head, request, reply, fuel)
     }
@@ -128,6 +154,7 @@ impl Executor {
         let mut spans = RequestSpans::default();
         match whole.as_ref().map(|whole| Entries::new(whole).next(&mut spans)) {
             Some(Some(Ok((head, request)))) => {
+                self.time_for((head.kind != Kind::Directive).then_some(head.user));
                 self.tracker.reach_assembled(command_names(head, request));
                 return self.applier.apply_or_postpone(head, &request, reply, None);
             }

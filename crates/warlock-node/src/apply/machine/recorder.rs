@@ -11,6 +11,7 @@ use warlock_paxos::{Instant, NodeId, Span};
 use warlock_store::entry::ConnectionId;
 use warlock_store::{Context, Flag, Group, Lookups, Observed, Observer, Property};
 
+use crate::api::pacer::is_costly;
 use crate::api::worker::Bulletin;
 use crate::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
 use crate::statistics::tally::{Tally, is_same};
@@ -40,6 +41,8 @@ pub(crate) struct Recorder {
     /// The last error that a script got. It counts unless it becomes the script's own reply.
     script_error: Option<Vec<u8>>,
     report: CommandReport,
+    /// The times of the scripts, transactions and heavy commands that were whole entries.
+    costly: Vec<Span>,
     /// While there is a monitor.
     lines: Option<Lines>,
 }
@@ -87,6 +90,7 @@ impl Default for Recorder {
             slow_before: 0,
             script_error: None,
             report: CommandReport::default(),
+            costly: Vec::new(),
             lines: None,
         }
     }
@@ -95,6 +99,14 @@ impl Default for Recorder {
 impl Recorder {
     pub(crate) const fn set_clock(&mut self, clock: fn() -> Instant) {
         self.clock = clock;
+    }
+
+    pub(super) fn now(&self) -> Instant {
+        (self.clock)()
+    }
+
+    pub(super) fn take_costly(&mut self) -> impl Iterator<Item = Span> {
+        self.costly.drain(..)
     }
 
     /// Sets whether the next batch gets lines.
@@ -120,6 +132,7 @@ impl Recorder {
         peer: Option<(ConnectionId, String)>,
     ) {
         self.remarks.slow_from = slow_from;
+        self.costly.clear();
         self.lines = peer.map(|peer| {
             self.remarks.peers = [peer].into();
             Lines::default()
@@ -181,7 +194,9 @@ impl Recorder {
         let runs_others = spec.group == Group::Scripting
             || spec.wrapper.is_some()
             || spec.has(Property::ExecutesTransaction);
-        if !runs_others && !spec.is_heavy(&request) && !times_all(self.remarks.slow_from) {
+        if runs_others || spec.is_heavy(&request) {
+            self.costly.extend((self.open.is_empty() && is_costly(spec, request)).then_some(took));
+        } else if !times_all(self.remarks.slow_from) {
             let new = Sample { name, took, left: CALLS_PER_SAMPLE, calls: 0 };
             let old = match self.samples.iter().position(|it| is_same(it.name, name)) {
                 Some(place) => Some(mem::replace(&mut self.samples[place], new)),

@@ -5,6 +5,7 @@ use std::mem;
 use warlock_paxos::NodeId;
 use warlock_resp::RequestSpans;
 use warlock_store::Applied;
+use warlock_store::entry::Kind;
 
 use super::{Answers, Machine};
 use crate::api::replies::UNKNOWN;
@@ -37,6 +38,7 @@ impl Machine {
         while let Some(due) = self.executor.applier.next_due() {
             let (head, request) = due.decode(&mut spans);
             self.executor.tracker.reach_assembled(command_names(head, request));
+            self.executor.time_for((head.kind != Kind::Directive).then_some(head.user));
             let owed = head.caller.and_then(|caller| self.owed.take(caller.connection, due.id));
             let (recipient, remarks) = owed.unzip();
             self.recorder().begin_proposal(NodeId::new(due.origin.node), remarks.as_ref());
@@ -48,6 +50,7 @@ impl Machine {
             }
             self.end_chunk(recipient.worker, &[], out);
         }
+        self.executor.time_for(None);
         self.executor.tracker.reach(Position::Upkeep);
     }
 }

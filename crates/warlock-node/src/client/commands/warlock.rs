@@ -21,7 +21,7 @@ use crate::access::status::{AuditLine, CertificateNotice};
 use crate::api::operations::Operation;
 use crate::api::worker::{Bulletin, Maintenance};
 use crate::client::worker::conditions::LOADING;
-use crate::status::{EtcdStatus, MembershipFacts, MemoryStatus, RollbackStatus, Status};
+use crate::status::{EtcdStatus, LimitUse, MembershipFacts, MemoryStatus, RollbackStatus, Status};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Row] = &[
@@ -80,6 +80,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .docs("0.2.0", "O(1)", "Return problems, load and recent events of the cluster as JSON"),
     row("warlock|history", -2, observing::history, "").kind(Kind::Diagnostic).usage("[step]")
         .docs("0.2.0", "O(1)", "Return recent rates and latencies of this node as JSON"),
+    row("warlock|usage", 2, observing::usage, "").kind(Kind::Diagnostic)
+        .docs("0.4.0", "O(N) for N users", "Return what each user holds, and the limits, as JSON"),
     subcommand("warlock|watch", 3, observing::watch, "noscript").usage("pattern")
         .categories("admin dangerous").needs(Needs::Quorum)
         .docs("0.2.0", "O(1)", "Be told of the changes of keys and locks with matching names"),
@@ -146,6 +148,7 @@ fn status(call: &mut Call<'_>) -> Outcome {
             rollback,
             warnings,
             certificates,
+            limits: call.node.shared.near_limits(),
         },
         call,
     )
@@ -167,6 +170,8 @@ struct StatusReply {
     warnings: Vec<&'static str>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     certificates: Vec<CertificateNotice>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    limits: Vec<LimitUse>,
 }
 
 fn members(call: &mut Call<'_>) -> Outcome {

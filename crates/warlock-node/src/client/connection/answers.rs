@@ -55,6 +55,12 @@ impl Turn {
                 courier.invalidate_gathered(&mut gathered, None);
             }
             Answer::Postponed(queues) => courier.postponed(queues),
+            Answer::Cleared(id, clearance) => {
+                let connection = courier.connections.touch(id, true);
+                if !connection.is_some_and(|it| it.pipeline.on_cleared(clearance, courier.turn)) {
+                    courier.turn.batcher.ask(|_| WorkerRequest::ClearNext);
+                }
+            }
             Answer::Asked { id, query, at } => courier.turn.serve((id, &query, at), configure_node),
             Answer::Told(bulletins) => bulletins.iter().for_each(|it| courier.bulletin(it)),
             Answer::Indexed { ticket, allowed } => courier.indexed(ticket, allowed),
@@ -258,6 +264,9 @@ impl<C: Connections> Courier<'_, C> {
             Bulletin::MonitorsOverrun => self.dismiss_monitors("one batch has too many commands"),
             // Every answer ends with that check.
             Bulletin::TrackingOverrun => {}
+            Bulletin::Displaced(id) => {
+                self.connections.touch(*id, true).into_iter().for_each(|it| it.is_displaced = true);
+            }
             Bulletin::AccessChanged => {
                 for client in self.turn.front.registry.all() {
                     self.push(client.connection(), |it, turn| it.follow_users(turn));

@@ -21,6 +21,7 @@ mod wait;
 use std::io::{self, Write};
 use std::mem;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Instant, Span};
 use warlock_resp::{Progress, ProtocolError, RequestParser, RequestSpans};
@@ -31,8 +32,9 @@ pub use self::answers::Connections;
 use self::arrivals::has_renewal;
 use self::closing::Fault;
 use self::pipeline::Pipeline;
+pub use self::pipeline::pacing::may_be_paced;
 use super::front::registry::{Client, Mark, Usage};
-use super::limits::{BUFFER_RETAINED, DISMISSAL_MAX, SPARE_MAX};
+use super::limits::{BUFFER_RETAINED, CONNECTIONS_SPARE, DISMISSAL_MAX, SPARE_IDLE_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
 use super::state::origin::Origin;
 use super::worker::Turn;
@@ -58,6 +60,8 @@ pub struct Connection {
     ended: bool,
     /// Parsing stopped because the pipeline took no more requests.
     stalled: bool,
+    /// A client of another user has taken its seat.
+    is_displaced: bool,
     began: Instant,
     published: Option<Usage>,
 }
@@ -68,6 +72,7 @@ impl Connection {
     pub fn new(id: ConnectionId, client: Arc<Client>, turn: &Turn) -> Self {
         client.assign(turn.batcher.worker(), id);
         let login = Login::new(Origin::default(), turn.shared.store.access(), turn.now);
+        client.set_seat(Some(turn.shared.counters.activity.users.connections.enter(login.user())));
         let authenticated = login.is_let_in();
         let pipeline = Pipeline::new(client, login, turn);
         Self {
@@ -77,6 +82,7 @@ impl Connection {
             input: Vec::new(),
             ended: false,
             stalled: false,
+            is_displaced: false,
             began: turn.now,
             published: None,
         }
@@ -84,12 +90,16 @@ impl Connection {
 
     /// Records how the client has connected. Call it before the first bytes are received.
     pub fn set_origin(&mut self, origin: Origin, turn: &Turn) {
+        if origin.is_gateway {
+            self.client().set_seat(None);
+        }
         self.pipeline.state.login = Login::new(origin, turn.shared.store.access(), turn.now);
         self.pipeline.state.publish_login();
     }
 
     /// Marks the connection as over the connection limit: it may run only connection commands.
-    pub const fn restrict(&mut self) {
+    pub fn restrict(&mut self) {
+        self.client().set_seat(None);
         self.pipeline.state.is_spare = true;
     }
 
@@ -216,6 +226,7 @@ impl Connection {
         let deferred = deferred.as_ref().map_or(&[][..], |deferred| deferred.encoded());
         !wait.is_waiting()
             && !wait.is_paused()
+            && !self.pipeline.is_paced()
             && [deferred, &self.input, unreceived].into_iter().any(|it| has_renewal(it, spans))
     }
 
@@ -352,10 +363,15 @@ impl Connection {
     }
 
     /// Whether the node has ended the connection and the client may still be sending. Closing a
-    /// socket with unread input would discard the last replies.
+    /// socket with unread input would discard the last replies. That risk is taken for a spare
+    /// connection whose place another user may need.
     #[must_use]
-    pub const fn was_at_fault(&self) -> bool {
-        self.pipeline.closing.was_at_fault() && !self.ended
+    pub fn was_at_fault(&self) -> bool {
+        self.pipeline.closing.was_at_fault() && !self.ended && !self.is_spare_among_users()
+    }
+
+    fn is_spare_among_users(&self) -> bool {
+        self.is_spare() && self.pipeline.state.login.access().has_users()
     }
 
     /// Whether the connection has nothing left to do.
@@ -363,7 +379,8 @@ impl Connection {
     pub fn is_done(&self, turn: &Turn) -> bool {
         // Guesses that were left behind must not use up the verdicts of their address.
         let has_left = self.ended || self.pipeline.arrivals.has_hung_up();
-        (self.ended && self.pipeline.wait.is_unbounded())
+        self.is_displaced
+            || (self.ended && self.pipeline.wait.is_unbounded())
             || (has_left && self.pipeline.state.login.retry_at().is_some())
             || ((self.pipeline.closing.has_begun() || turn.stopping) && self.pipeline.is_quiet())
     }
@@ -392,6 +409,14 @@ impl Connection {
             return Some("it has not logged in within 10 seconds");
         }
         let idle = turn.now.since(self.client().seen().max(pipeline.output.last_sent()));
+        let crowd = (turn.front.tuning.connections_max() + CONNECTIONS_SPARE / 2) as u64;
+        if self.is_spare_among_users()
+            && idle > SPARE_IDLE_MAX
+            && pipeline.is_quiet()
+            && turn.shared.connections.load(Ordering::Relaxed) > crowd
+        {
+            return Some("it is over client.connections_max, and others need its place");
+        }
         let is_idle = turn.front.tuning.idle_max().is_some_and(|limit| idle > limit);
         let state = &pipeline.state;
         let gets_pushes = state.is_subscribed() || state.is_monitor || state.watch.is_some();

@@ -10,10 +10,12 @@ mod exec;
 mod jobs;
 mod local;
 mod order;
+pub(super) mod pacing;
 mod postponement;
 mod replies;
 mod request;
 mod rights;
+mod seating;
 
 use std::sync::Arc;
 
@@ -21,6 +23,7 @@ use warlock_paxos::{Instant, mutant};
 use warlock_resp::ReplyWriter;
 use warlock_store::Class;
 
+use self::pacing::Pace;
 use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
 use super::ongoing::Ongoing;
@@ -52,6 +55,7 @@ pub(crate) struct Pipeline {
     pub(super) arrivals: Arrivals,
     in_flight: InFlight,
     postponed: Postponed,
+    pace: Pace,
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
     pub(super) read_grant: ReadGrant,
@@ -77,6 +81,7 @@ impl Pipeline {
             arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
             postponed: Postponed::default(),
+            pace: Pace::Unasked,
             deferred: None,
             read_grant: ReadGrant::new(connected),
             scripts_following: 0,
@@ -130,6 +135,7 @@ impl Pipeline {
         if let Some(deferred) = &mut self.deferred {
             deferred.clear();
         }
+        self.pace = Pace::Unasked;
         self.ongoing.end_listing();
         self.read_grant.revoke();
     }
@@ -154,12 +160,14 @@ impl Pipeline {
     }
 
     /// Handles the end of the client's stream. Returns whether its requests were dropped, because
-    /// `CLIENT PAUSE` holds them and the client may have given up.
+    /// `CLIENT PAUSE` or pacing holds them and the client may have given up.
     pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
         self.report_hang_up(turn);
         let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
         let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
-        let is_paused = self.wait.is_paused() || (will_pause && !self.wait.is_for_host());
+        let is_paused = self.wait.is_paused()
+            || self.is_paced_for_long()
+            || (will_pause && !self.wait.is_for_host());
         if is_paused {
             self.drop_deferred_and_close();
         }
@@ -204,7 +212,7 @@ impl Pipeline {
             || (self.in_flight.is_long()
                 && (self.deferred_count() > 0 || !self.in_flight.has_room_for_long(turn)))
             // The login that waits decides which limits the next request has.
-            || (!self.state.login.is_let_in() && self.unanswered() > 0)
+            || ((!self.state.login.is_let_in() || self.state.is_spare) && self.unanswered() > 0)
             || turn.stopping
             || turn.flooded()
             || depth >= turn.front.limits.pipeline_depth

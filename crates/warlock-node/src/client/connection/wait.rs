@@ -6,12 +6,14 @@ use std::sync::atomic::Ordering;
 use warlock_paxos::NodeId;
 use warlock_store::CommandSpec;
 use warlock_store::access::Act;
+use warlock_store::entry::User;
 
 use crate::api::operations::Operation;
 use crate::client::commands::{OperationReply, ReplicasReply};
 use crate::client::connection::recording::record;
 use crate::client::front::Front;
 use crate::client::worker::Turn;
+use crate::statistics::users::Counted;
 
 /// What a command waits for.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +32,8 @@ pub(super) enum Awaiting {
 #[derive(Debug, Default)]
 pub(super) struct Wait {
     awaiting: Option<Awaiting>,
+    /// Counts a blocked command for its user.
+    counted: Option<Counted>,
     /// `CLIENT PAUSE` holds the first deferred request.
     is_paused: bool,
     /// The connection closes after the awaited reply.
@@ -47,7 +51,13 @@ impl Wait {
         }
     }
 
+    pub(super) fn block(&mut self, spec: &'static CommandSpec, user: User, turn: &Turn) {
+        self.begin(Awaiting::Data(spec), &turn.front);
+        self.counted = Some(turn.shared.counters.activity.users.waits.enter(user));
+    }
+
     pub(super) fn end(&mut self, front: &Front) {
+        self.counted = None;
         if self.awaiting.take().is_some() {
             front.blocked.fetch_sub(1, Ordering::Relaxed);
         }

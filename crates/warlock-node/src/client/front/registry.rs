@@ -12,10 +12,12 @@ use parking_lot::Mutex;
 use warlock_paxos::Instant;
 use warlock_resp::Protocol;
 use warlock_store::access::Account;
+use warlock_store::entry::User;
 
 use super::endpoint::Endpoint;
 use crate::api::worker::ConnectionId;
 use crate::client::limits::ARRIVAL_MAX;
+use crate::statistics::users::Counted;
 
 const NEVER: u64 = u64::MAX;
 
@@ -29,6 +31,8 @@ pub struct Client {
     file: i32,
     opened: Instant,
     names: Mutex<Names>,
+    /// Its place under `client.connections_max`. Spare connections and the APIs' links have none.
+    seat: Mutex<Option<Counted>>,
     /// When the last request came, in nanoseconds of the clock, or [`NEVER`].
     seen: AtomicU64,
     connection: AtomicU64,
@@ -165,6 +169,7 @@ impl Client {
             file,
             opened: now,
             names: Mutex::default(),
+            seat: Mutex::default(),
             seen: AtomicU64::new(NEVER),
             connection: AtomicU64::new(0),
             worker: AtomicUsize::new(0),
@@ -280,6 +285,15 @@ impl Client {
         change(&mut self.names.lock());
     }
 
+    pub(crate) fn set_seat(&self, seat: Option<Counted>) {
+        *self.seat.lock() = seat;
+    }
+
+    /// Has its seat, if it has one, count for this user.
+    pub(crate) fn move_seat(&self, user: User) {
+        self.seat.lock().iter_mut().for_each(|seat| seat.move_to(user));
+    }
+
     /// The flags of the connection, in the letters of Redis.
     pub(crate) fn flags(&self, summary: &Summary) -> String {
         let has = |mark| summary.marks.has(mark);
@@ -357,7 +371,21 @@ impl Registry {
 
     pub(crate) fn close(&self, client: &Client) {
         client.closed.store(true, Ordering::Relaxed);
+        client.set_seat(None);
         self.clients.lock().remove(&client.id);
+    }
+
+    /// Takes the seat of the connection that a user misses least: the one that has been idle for
+    /// longest, and one that waits or listens only if there is no other.
+    pub(crate) fn unseat_idlest(&self, user: User) -> Option<Arc<Client>> {
+        let is_own = |it: &&Arc<Client>| it.seat.lock().as_ref().map(Counted::user) == Some(user);
+        let rank = |it: &&Arc<Client>| {
+            let (summary, is_busy) = (it.summary(), it.waiting.load(Ordering::Relaxed) > 0);
+            (summary.is_blocked || summary.is_subscribed(), is_busy, it.seen())
+        };
+        // Under the lock, so that two workers do not take the same seat.
+        let clients = self.clients.lock();
+        clients.values().filter(is_own).min_by_key(rank).inspect(|it| it.set_seat(None)).cloned()
     }
 
     pub(crate) fn find(&self, id: i64) -> Option<Arc<Client>> {

@@ -1,6 +1,7 @@
 //! What `CONFIG SET` changes on one node, until it restarts.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
@@ -12,7 +13,7 @@ use crate::client::limits::{Limits, TRACKED_MAX};
 /// their initial values.
 #[derive(Debug)]
 pub struct Tuning {
-    connections_max: AtomicUsize,
+    pub(crate) connections_max: Arc<AtomicUsize>,
     /// Zero without a limit.
     idle_nanos: AtomicU64,
     /// Tracked keys of all workers. Zero leaves each its own limit.
@@ -29,7 +30,7 @@ struct Changed {
 impl Tuning {
     pub(super) fn new(limits: &Limits) -> Self {
         Self {
-            connections_max: AtomicUsize::new(limits.connections),
+            connections_max: Arc::new(AtomicUsize::new(limits.connections)),
             idle_nanos: AtomicU64::new(limits.idle.map_or(0, Span::nanos)),
             tracked_max: AtomicUsize::new(0),
             changed: Mutex::default(),

@@ -60,6 +60,12 @@ impl Load {
         Self { length, ..Self::default() }
     }
 
+    /// Whether it has a script or a heavy command.
+    #[inline]
+    pub(crate) fn is_costly(&self) -> bool {
+        self.heavy_commands > 0 || self.effect == Effect::Scripted
+    }
+
     pub(crate) fn add(&mut self, other: Self) {
         self.length += other.length;
         self.heavy_commands += other.heavy_commands;

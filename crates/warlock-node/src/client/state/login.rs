@@ -384,6 +384,12 @@ impl Login {
     }
 }
 
+/// The name of the user whom a client is before it shows a password or a token.
+#[must_use]
+pub fn user_without_password(origin: Origin, store: &Reader, now: Instant) -> String {
+    Login::new(origin, store.access(), now).name().to_owned()
+}
+
 impl Bar {
     /// The error reply.
     pub(crate) const fn text(self) -> &'static str {

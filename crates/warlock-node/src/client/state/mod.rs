@@ -124,6 +124,7 @@ impl ConnectionState {
     pub(super) fn publish_login(&self) {
         let login = &self.login;
         let user = (!login.is_anonymous()).then(|| login.name().to_owned());
+        self.client.move_seat(login.user());
         self.client.rename(|names| (names.user, names.is_tls) = (user, login.origin().is_tls));
     }
 

@@ -10,6 +10,7 @@ use warlock_store::entry::{self, Head};
 use super::polling::Awaited;
 use super::reads::Reads;
 use super::shares::Shares;
+use crate::api::pacer::Clearance;
 use crate::api::worker::{Caller, Chunk, WorkerRequest};
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
@@ -27,6 +28,7 @@ pub(crate) struct Batcher {
     entries: Vec<u8>,
     calls: Vec<Caller>,
     remarks: Remarks,
+    clearances: Vec<Clearance>,
     /// The address of the caller of the next command, while there is a monitor.
     peer: Option<String>,
     /// How many commands of the chunk are not urgent.
@@ -57,6 +59,7 @@ impl Batcher {
             entries: Vec::new(),
             calls: Vec::new(),
             remarks: Remarks::default(),
+            clearances: Vec::new(),
             peer: None,
             unhurried: 0,
             long_command: limits.long_command,
@@ -101,6 +104,15 @@ impl Batcher {
             self.send_chunk(weight, now);
         }
         length
+    }
+
+    /// Has the chunk of the command that was just submitted carry its clearance.
+    pub(crate) fn attach(&mut self, clearance: Clearance) {
+        let clearances = match self.asks.last_mut() {
+            Some(WorkerRequest::Write(sent)) if self.calls.is_empty() => &mut sent.clearances,
+            Some(_) | None => &mut self.clearances,
+        };
+        clearances.push(clearance);
     }
 
     /// Gives the monitors the address of the caller of the next command that is submitted.
@@ -253,6 +265,7 @@ impl Batcher {
             weight,
             whole_bytes: mem::take(&mut self.whole_bytes),
             cancelled: Vec::new(),
+            clearances: mem::take(&mut self.clearances),
             remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };
         self.unanswered += chunk.calls.len();

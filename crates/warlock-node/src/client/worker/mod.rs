@@ -87,6 +87,8 @@ impl Turn {
     /// The state of the worker with index `worker`.
     #[must_use]
     pub fn new(worker: usize, front: Arc<Front>, shared: Arc<Shared>) -> Self {
+        let shown = &shared.counters.activity.users.connections_max;
+        shown.get_or_init(|| Arc::clone(&front.tuning.connections_max));
         Self {
             now: front.now(),
             stopping: false,

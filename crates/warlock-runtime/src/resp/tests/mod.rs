@@ -78,6 +78,7 @@ impl Core {
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
+            | WorkerRequest::ClearNext
             | WorkerRequest::Served { .. } => {}
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
                 self.forgotten += 1;
@@ -91,6 +92,7 @@ impl Core {
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
+            | WorkerRequest::ClearNext
             | WorkerRequest::Served { .. }
             | WorkerRequest::Forget { .. } => false,
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) => false,
@@ -119,6 +121,7 @@ impl Core {
             | WorkerRequest::Forget { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
+            | WorkerRequest::ClearNext
             | WorkerRequest::Served { .. }
             | WorkerRequest::Cancel(_)
             | WorkerRequest::Tell(_) => {}

@@ -234,6 +234,7 @@ impl World {
     /// The core answers the worker.
     pub(super) fn answer(&mut self, index: NodeIndex, answer: Answer) {
         let Some(process) = &mut self.nodes[index].process else { return };
+        self.counters.paced += u64::from(matches!(answer, Answer::Cleared(..)));
         process.front.answers.push(answer);
         self.turn_soon(index);
     }

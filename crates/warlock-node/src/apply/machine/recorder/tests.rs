@@ -122,10 +122,15 @@ const LONG: &str = "EVAL,redis.call(unpack(ARGV)) local i=0 while i<99999 do i=i
 fn short_commands_are_sampled_and_those_of_other_nodes_cost_no_reading() {
     let mut node = Node::new(false);
     let told = node.apply(2, &["SET,k,v", "GETDEL,k", LONG]);
-    assert!(told.tally.is_empty() && told.lines.is_empty() && READINGS.get() == 0);
+    assert!(told.tally.is_empty() && told.lines.is_empty());
+    assert_eq!(READINGS.take(), 2, "only the start and the end of their user's time");
     let told = node.apply(1, &["SET,k,v"; 160]);
     assert_eq!((told.timed("set"), told.count("set").nanos), (160, 160_000));
-    assert_eq!((READINGS.get(), told.count("set").calls), (20, 0), "the worker counts the calls");
+    assert_eq!(
+        (READINGS.get(), told.count("set").calls),
+        (2 + 20, 0),
+        "the worker counts the calls"
+    );
 }
 
 #[test]

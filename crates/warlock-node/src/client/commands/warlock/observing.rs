@@ -1,4 +1,4 @@
-//! `WARLOCK OVERVIEW`, `HISTORY` and `WATCH`: what the console and `warlock-admin top` show.
+//! `WARLOCK OVERVIEW`, `USAGE`, `HISTORY` and `WATCH`: what the console and the tools show.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,7 @@ use warlock_resp::decimal;
 use warlock_store::{Feature, Pattern};
 
 use super::json;
+use crate::api::shared::Shared;
 use crate::client::commands::call::{Call, Outcome};
 use crate::client::state::watch::Watch;
 use crate::health::remedies;
@@ -70,6 +71,7 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
         reason: notice.message,
         remedy: remedies::CERTIFICATE,
     }));
+    problems.extend(limit_problems(shared, &reports));
     let watches = reports.values().map(|it| it.etcd_watches).sum();
     let etcd = shared.etcd_status().map(|own| EtcdStatus { watches, ..own });
     if etcd.is_some_and(|it| it.importing) {
@@ -120,6 +122,19 @@ fn problems_of(node: &NodeStatus) -> impl Iterator<Item = Problem> {
     });
     let all = [trouble, disk, memory, clock].into_iter().flatten();
     all.map(|(reason, remedy)| Problem { node: Some(node.id), reason, remedy })
+}
+
+/// The limits of the cluster and of each member that are nine tenths used.
+fn limit_problems(shared: &Shared, reports: &BTreeMap<u16, Report>) -> Vec<Problem> {
+    let mut limits = shared.near_limits();
+    limits.retain(|it| it.node.is_none());
+    let of_nodes = reports.values().flat_map(|it| &it.usage).flat_map(|it| &it.limits);
+    let near = limits.iter().chain(of_nodes.filter(|it| it.is_near()));
+    near.map(|it| Problem { node: None, reason: it.to_string(), remedy: remedies::LIMIT }).collect()
+}
+
+pub(super) fn usage(call: &mut Call<'_>) -> Outcome {
+    json(&call.node.shared.usage(), call)
 }
 
 pub(super) fn history(call: &mut Call<'_>) -> Outcome {

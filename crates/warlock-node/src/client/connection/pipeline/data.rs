@@ -6,6 +6,7 @@ use warlock_store::{Class, CommandSpec, Compound, Property};
 
 use super::Pipeline;
 use super::order::Start;
+use crate::api::worker::WorkerRequest;
 use crate::client::commands::{Command, Needs};
 use crate::client::connection::queueing;
 use crate::client::connection::reader::Verdict;
@@ -31,7 +32,14 @@ impl Pipeline {
         if !self.may_start(start, turn) {
             return Step::Blocked;
         }
+        let clearance = match if load.is_costly() { self.clearance(turn) } else { Ok(None) } {
+            Ok(clearance) => clearance,
+            Err(step) => return step,
+        };
         self.sender().submit_command(spec, request, &entry, turn);
+        if let Some(clearance) = clearance {
+            turn.batcher.attach(clearance);
+        }
         Step::Done
     }
 
@@ -48,7 +56,8 @@ impl Pipeline {
             Verdict::Unanswered(step) => step,
             Verdict::NeedsLog => {
                 let step = self.write(spec, request, turn);
-                assert!(step == Step::Done || mutant!(RepliesOutOfOrder), "a read runs alone");
+                let has_started = step != Step::Blocked || self.is_paced();
+                assert!(has_started || mutant!(RepliesOutOfOrder), "a read runs alone");
                 step
             }
         }
@@ -62,7 +71,7 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> bool {
-        if !spec.runs_script() || !turn.compounds.admits(spec, request) {
+        if !spec.runs_script() || self.is_cleared() || !turn.compounds.admits(spec, request) {
             return false;
         }
         let follows = self.scripts_following > 0 && self.awaits_log();
@@ -116,6 +125,7 @@ impl Pipeline {
             |it| turn.shared.store.transaction_meets_offer(it) && self.waits_for_offers();
         // A serial is used in the log, also by a transaction of reads.
         let is_read = exec.spec.has(Property::ExecutesTransaction)
+            && !self.is_cleared()
             && transaction.as_read().is_some_and(|it| !meets_offer(it));
         let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
         let entry = load.map(|load| self.in_flight.entry(load, turn));
@@ -124,8 +134,24 @@ impl Pipeline {
         } else if is_read {
             self.read_transaction(exec, request, turn)
         } else {
-            self.run_here(exec, Needs::Transaction, request, turn)
+            self.write_transaction(exec, request, turn)
         }
+    }
+
+    fn write_transaction(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
+        let is_costly = !self.state.transaction.only_renews();
+        let clearance = match if is_costly { self.clearance(turn) } else { Ok(None) } {
+            Ok(clearance) => clearance,
+            Err(step) => return step,
+        };
+        let sent = self.in_flight.sent();
+        let step = self.run_here(exec, Needs::Transaction, request, turn);
+        match clearance {
+            Some(clearance) if self.in_flight.sent() > sent => turn.batcher.attach(clearance),
+            Some(_) => turn.batcher.ask(|_| WorkerRequest::ClearNext),
+            None => {}
+        }
+        step
     }
 
     /// Whether a read of an offered key goes to the log. One that may be stale need not.
@@ -154,7 +180,7 @@ impl Pipeline {
             }
             Verdict::Unanswered(Step::Done) => {}
             Verdict::Unanswered(step @ (Step::Blocked | Step::Last)) => return step,
-            Verdict::NeedsLog => return self.run_here(exec, Needs::Transaction, request, turn),
+            Verdict::NeedsLog => return self.write_transaction(exec, request, turn),
         }
         self.state.transaction.discard();
         Step::Done

@@ -61,6 +61,9 @@ impl Pipeline {
     }
 
     fn run_deferred(&mut self, turn: &mut Turn) {
+        if self.is_paced() {
+            return;
+        }
         let Some(mut deferred) = self.deferred.take() else { return };
         let all = deferred.len();
         let reads_max = reads_through_log_bytes(turn);

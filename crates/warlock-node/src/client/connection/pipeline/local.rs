@@ -29,7 +29,14 @@ impl Pipeline {
         if needs.is_listed() {
             self.state.note_command(command.spec, request);
         }
+        let start = self.output.buffer().len();
         let mut next = call(&mut self.state, &mut self.output, command, request, turn);
+        if self.state.is_spare
+            && matches!(next, Next::Continue)
+            && self.seat_after_login(start, turn) == Step::Last
+        {
+            return Step::Last;
+        }
         if let Next::Operate { operation, .. } = &mut next
             && self.state.login.origin().is_gateway
         {

@@ -73,7 +73,7 @@ impl Pipeline {
         }
         match self.subscriptions.conclude(reply, is_last) {
             Conclusion::Unchanged => {}
-            Conclusion::Blocked => self.wait.begin(Awaiting::Data(spec), &turn.front),
+            Conclusion::Blocked => self.wait.block(spec, self.state.login.user(), turn),
             Conclusion::Tracks(tracking) => self.state.track(Some(tracking), &mut turn.tracked),
             // The later commands of the same chunk are about to get the same reply.
             Conclusion::Uncertain { was_subscription } => {
@@ -135,8 +135,11 @@ impl Pipeline {
     #[inline]
     fn deliver(&mut self, spec: &CommandSpec, reply: &[u8], turn: &mut Turn) {
         turn.stats.replied(Some(spec.name), reply);
-        if reply.starts_with(b"-") && spec.has(Property::Watches) {
-            self.state.transaction.note_failed_watch();
+        if let [b'-', text @ ..] = reply {
+            turn.shared.counters.activity.users.note_error(self.state.login.user(), text);
+            if spec.has(Property::Watches) {
+                self.state.transaction.note_failed_watch();
+            }
         }
         if let Some(database) = self.state.transaction.selected_by(reply) {
             self.state.database = database;

@@ -37,7 +37,9 @@ impl Pipeline {
             );
             return self.drop_deferred_and_close();
         }
-        if self.state.is_spare && !commands::is_connection_command(request) {
+        if self.state.is_spare && !commands::is_connection_command(request) && !self.displace(turn)
+        {
+            self.count_refusal(turn);
             return self.fail(Fault::Told(TOO_MANY_CONNECTIONS.to_owned()));
         }
         if self.deferred_count() > 0 {
@@ -150,6 +152,7 @@ impl Pipeline {
         let is_exec = spec.is_some_and(|it| {
             it.has(Property::ExecutesTransaction) || commands::is_exec_once(it, request)
         });
+        turn.shared.counters.activity.users.note_error(self.state.login.user(), text.as_bytes());
         let text = self.state.transaction.note_refusal(is_exec, text);
         turn.stats.rejected(spec.map(|it| it.name_of(&request)), text.as_bytes());
         self.state.replies.begin();

@@ -1,0 +1,79 @@
+//! The rule of pacing, with a clock that a test sets.
+
+use warlock_store::entry::ConnectionId;
+
+use super::*;
+
+const SLOW: User = User(2);
+const OTHER: User = User(3);
+
+const fn at(milliseconds: u64) -> Instant {
+    Instant::from_nanos(milliseconds * 1_000_000)
+}
+
+/// A pacer of two users, one of whom has just had an entry of so many milliseconds.
+fn after_entry_of(milliseconds: u64) -> Pacer {
+    let pacer = Pacer::default();
+    pacer.neighbours.publish([SLOW, OTHER].into_iter());
+    pacer.note_times(at(0), [(SLOW, Span::from_millis(milliseconds))].into_iter());
+    pacer
+}
+
+fn ask(pacer: &Pacer, user: User, connection: u64) -> Result<Clearance, QueuePlace> {
+    pacer.ask(user, Addressee { worker: 0, connection: ConnectionId(connection) }, at(0))
+}
+
+/// The connections that get their turn. Their entries are applied at once.
+fn due(pacer: &Pacer, milliseconds: u64) -> Vec<u64> {
+    pacer.clear_due(at(milliseconds), false).iter().map(|(it, _)| it.connection.0).collect()
+}
+
+#[test]
+fn a_user_has_twenty_milliseconds_in_the_log_or_one_entry() {
+    for (milliseconds, entries) in [(1, 20), (10, 2), (11, 1), (100, 1)] {
+        let pacer = after_entry_of(milliseconds);
+        let cleared = Vec::from_iter((0..100).map_while(|it| ask(&pacer, SLOW, it).ok()));
+        assert_eq!(cleared.len(), entries, "{milliseconds} ms");
+        assert!(ask(&pacer, OTHER, 100).is_ok());
+    }
+}
+
+#[test]
+fn connections_take_turns_in_order_and_one_that_has_left_gets_none() {
+    let pacer = after_entry_of(50);
+    let first = ask(&pacer, SLOW, 1).unwrap();
+    let [_second, third, fourth] = [2, 3, 4].map(|it| ask(&pacer, SLOW, it).unwrap_err());
+    assert!(due(&pacer, 0).is_empty() && !third.is_long && fourth.is_long);
+    drop((first, third));
+    let _again = ask(&pacer, SLOW, 1).unwrap_err();
+    assert_eq!([(); 3].map(|()| due(&pacer, 0)), [[2], [4], [1]]);
+}
+
+#[test]
+fn a_slow_entry_is_followed_by_a_rest_of_its_length_within_a_limit() {
+    for (took, rest) in [(101, 101), (1000, 1000), (60_000, PACED_REST_MAX.millis())] {
+        let pacer = after_entry_of(took);
+        let _place = ask(&pacer, SLOW, 1).unwrap_err();
+        assert!(due(&pacer, rest - 1).is_empty());
+        assert_eq!(due(&pacer, rest), [1]);
+    }
+}
+
+#[test]
+fn a_few_short_entries_do_not_hide_slow_ones() {
+    let pacer = after_entry_of(100);
+    for (short, has_room) in [(20, false), (20, true)] {
+        pacer.note_times(at(0), std::iter::repeat_n((SLOW, Span::ZERO), short));
+        let _first = ask(&pacer, SLOW, 1).unwrap();
+        assert_eq!(ask(&pacer, SLOW, 2).is_ok(), has_room);
+    }
+}
+
+#[test]
+fn nobody_waits_once_the_neighbours_are_gone() {
+    let pacer = after_entry_of(1000);
+    let _places = [1, 2].map(|it| ask(&pacer, SLOW, it).unwrap_err());
+    pacer.neighbours.publish([SLOW, SLOW].into_iter());
+    assert_eq!(due(&pacer, 0), [1, 2]);
+    assert!(pacer.neighbours.exist_for(OTHER));
+}
