@@ -115,7 +115,7 @@ class Admin(Actor):
         words = ["--addr", it["addresses"], "--credentials", it["credentials"]]
         words += ["--timeout", it["timeout"], "lock", self.name, "--ttl", f"{it['ttl']}s"]
         for limit in filter(it.get, ["min_hold", "max_hold"]):
-            words += [f"--{limit.replace('_', '-')}", it[limit]]
+            words += [f"--{limit.replace('_', '-')}", f"{it[limit]}s"]
         self.stop()
         program = WARLOCKD.with_name("warlock-admin")
         self.child = Child(*self._wrapper, program, *words, "--", "sh", "-c", self.JOB)

@@ -35,7 +35,9 @@ class Stage:
         if not (file := settings.pop("credentials", self._folder / name)).exists():
             add_user(self.cluster, name)
             file.write_text(f"user = {name}\npassword = {name}\n")
-        usual = {"ttl": TTL, "timeout": PATIENCE, "max_hold": None, "discover": False}
+        # A guarded command in Rust waits half of this for a node that hangs.
+        timeout = PATIENCE // 3 if client == "rust" else PATIENCE
+        usual = {"ttl": TTL, "timeout": timeout, "max_hold": None, "discover": False}
         settings = (
             usual | settings | {"name": name, "addresses": addresses, "credentials": str(file)}
         )
@@ -68,12 +70,10 @@ class Stage:
     def await_rival(self, actor: Actor) -> None:
         eventually(lambda: self.rival(actor) != "QUEUED")
 
-    def await_renewal(self, actor: Actor) -> None:
-        def life_ms() -> int:
-            [holder] = self.cluster.holders(actor.name)
-            return int(holder["age"] + holder["ttl"])
-
-        eventually(lambda: life_ms() > (TTL + 1) * 1000)
+    def life_ms(self, actor: Actor) -> int:
+        """From the grant to the expiry, so each renewal adds to it."""
+        [holder] = self.cluster.holders(actor.name)
+        return int(holder["age"] + holder["ttl"])
 
     def line_up(self, node: int) -> list[tuple[Actor, Actor]]:
         """A holder and a waiter of each client, and a rival behind them."""
@@ -152,9 +152,10 @@ def test_own_node_frozen_and_event_loop_blocked(
     pairs = stage.line_up(node := own_node(cluster))
     for holder, _ in pairs:
         holder.do("block")
+    lives = {holder: stage.life_ms(holder) for holder, _ in pairs}
     with frozen(cluster.pid(node)):
-        for holder, _ in pairs:
-            stage.await_renewal(holder)
+        eventually(lambda: all(stage.life_ms(it) > ms + 1000 for it, ms in lives.items()))
+        for holder in lives:
             holder.do("idle")
         stage.hand_over(pairs)
 
