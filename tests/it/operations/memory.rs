@@ -83,10 +83,10 @@ fn an_idle_node_returns_the_memory_of_deleted_and_expired_keys() {
         assert!(node.metric("warlock_allocator_allocated_bytes").unwrap() > 56e6);
         assert!(node.metric("warlock_resident_bytes").unwrap() > 56e6);
         let script = format!(
-            "for i, key in ipairs(redis.call('KEYS', '*')) do \
+            "for i = 1, 128 do local key = ARGV[1] .. ':' .. i \
              if i % 20 > 0 then redis.call({removal}) end end"
         );
-        client.ok(&["EVAL", &script, "0"]);
+        (0..56).for_each(|part| drop(client.ok(&["EVAL", &script, "0", &part.to_string()])));
         await_at_most(node, sizes[0] / 2);
     }
 }
