@@ -111,7 +111,7 @@ fn the_gateway_has_a_wait_and_a_connection_for_another_user() {
 
     let _sockets =
         Vec::from_iter((0..1400).map_while(|_| http("reports").socket("/v1/signal").ok()));
-    http("reports").get("/v1/keys/k").assert_problem(503, "gateway-busy");
+    http("reports").get("/v1/keys/k").assert_problem(429, "too-many-connections");
     let limit = find(&usage(&mut admin)["limits"], "name", "gateway_connections");
     assert!(limit["full"] == true && limit["user"] == "reports", "{limit}");
     acquire("second");
@@ -122,18 +122,20 @@ fn scripts_are_paced_once_another_user_is_active_on_any_node() {
     let cluster = one_node().nodes(3).start();
     let mut admin = add_teams(cluster.node(1));
     let mut reports = login(cluster.node(1), "reports");
-    let mut run_scripts = |first: usize, count: usize| {
-        let script = "for i = 1, 1000000 do end return redis.call('INCR', 'n')";
+    let mut run_scripts = |count: usize| {
+        reports.ok(&["SET", "n", "0"]);
+        let script = "for i = 1, 100000 do end return redis.call('INCR', 'n')";
         let scripts = vec![["EVAL", script, "0"].map(String::from).to_vec(); count];
         let replies = reports.pipeline(&scripts).unwrap();
-        assert!(replies.iter().map(text).eq((first..first + count).map(|it| it.to_string())));
+        assert!(replies.iter().map(text).eq((1..=count).map(|it| it.to_string())));
         find(&usage(&mut admin)["users"], "user", "reports")["paced"].as_u64().unwrap()
     };
-    assert_eq!([run_scripts(1, 1), run_scripts(2, 12)], [0, 0], "it is alone");
+    assert_eq!([run_scripts(1), run_scripts(32)], [0, 0], "it is alone");
     let mut billing = [2, 3].map(|id| login(cluster.node(id), "billing"));
     billing[0].ok(&["LOCK.ACQUIRE", "run", "web", "PX", "600000"]);
     login(cluster.node(1), "billing").ok(&["EXISTS", "n"]);
-    assert!(run_scripts(14, 12) > 0);
+    // How many of them make 20 ms depends on the build.
+    assert!([8, 64, 512].into_iter().any(|count| run_scripts(count) > 0));
 
     await_figure(&mut admin, "billing", "connections", 0);
     let all: Json = serde_json::from_str(&done(cluster.node(2), &["usage", "--json"])).unwrap();

@@ -81,8 +81,12 @@ fn a_lock_waits_and_is_granted_while_another_user_has_all_watches() {
         client.with("token", login["token"].as_str().unwrap())
     });
     // Each counts as a thousand.
-    let long = json!({"key": "k".repeat(999 * 1024)});
-    let _leaked = Vec::from_iter((0..100).map(|_| reports.watch(long.clone())));
+    let mut leaked = reports.open("Watch");
+    let long = leaked.frame(json!({"create_request": {"key": "k".repeat(999 * 1024)}}));
+    for _ in 0..100 {
+        leaked.send_raw(long.clone(), false);
+        leaked.receive().unwrap();
+    }
     let (_, refusal) = reports.try_watch(&json!({"key": "k"}));
     assert!(refusal.to_string().contains("limit of watches"), "{refusal}");
 

@@ -232,7 +232,7 @@ impl Stream {
         }
     }
 
-    fn frame(&self, request: Json) -> Vec<u8> {
+    pub(super) fn frame(&self, request: Json) -> Vec<u8> {
         let message = (self.method.encode)(request);
         [&[0][..], &u32::try_from(message.len()).unwrap().to_be_bytes(), &message].concat()
     }
