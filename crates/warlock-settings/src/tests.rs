@@ -479,6 +479,7 @@ fn every_file_may_be_in_the_home_directory() {
     layers.environment = pairs(&[("HOME", "/users/me")]);
     let files = keys().iter().filter(|key| matches!(key.kind, Kind::File));
     layers.flags = files.map(|key| (key.path.to_owned(), format!("~/{}", key.path))).collect();
+    layers.flags.extend(pairs(&[("tls.etcd_ca_user", "app")]));
     let Settings { cluster, security, tls, audit, .. } = layers.settings().unwrap();
     let own = tls.own.unwrap();
     for (path, file) in [
@@ -487,6 +488,7 @@ fn every_file_may_be_in_the_home_directory() {
         ("tls.cert_file", Some(own.cert_file)),
         ("tls.key_file", Some(own.key_file)),
         ("tls.ca_file", tls.ca_file),
+        ("tls.etcd_ca_file", tls.etcd_ca_file),
         ("tls.peer_ca_file", tls.peer_ca_file),
         ("audit.file", audit.file),
     ] {

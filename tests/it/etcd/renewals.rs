@@ -84,7 +84,7 @@ fn a_lease_outlasts_a_longer_loss_of_the_majority() {
 
 #[test]
 fn a_token_is_extended_by_one_of_many_uses_and_outlasts_many_logins() {
-    let cluster = builder().nodes(1).set("durability.mode", "os").start();
+    let cluster = builder().nodes(1).set("durability.mode", "\"os\"").start();
     let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(1)));
     command(node, "ACL SETUSER app on >secret ~* +@etcd");
     let app = stranger.log_in("app");

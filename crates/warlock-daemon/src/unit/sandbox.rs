@@ -61,6 +61,7 @@ fn paths(settings: &Settings) -> Vec<(&'static str, &Path, Need)> {
         ("tls.cert_file", own.map(|it| &*it.cert_file)),
         ("tls.key_file", own.map(|it| &*it.key_file)),
         ("tls.ca_file", tls.ca_file.as_deref()),
+        ("tls.etcd_ca_file", tls.etcd_ca_file.as_deref()),
         ("tls.peer_ca_file", tls.peer_ca_file.as_deref()),
         ("backend.password_file", settings.backend.password_file.as_deref()),
     ];

@@ -1,4 +1,4 @@
-//! Finds the locks and elections of etcd's recipe, in which each contender has the key `NAME/LEASE`.
+//! Finds the locks and elections of etcd's recipe, where each contender has the key `NAME/LEASE`.
 
 use super::space::{Space, WHOLE};
 

@@ -57,7 +57,7 @@ pub(super) struct Head {
     pub(super) grace: Option<(i64, u64)>,
     /// The number of the import that has begun and not ended.
     pub(super) import: Option<i64>,
-    /// The history may exceed its budget until the grace ends. If so, its element has one more byte.
+    /// The history may exceed its budget until the grace ends. Its element then has one more byte.
     #[wincode(skip)]
     pub(super) is_held: bool,
 }
