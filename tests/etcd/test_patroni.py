@@ -5,6 +5,8 @@ import os
 import time
 from pathlib import Path
 
+import pytest
+
 from .servers import NEW, OLD, PROCESSES, Warlock, run, start, start_etcd, wait_for
 
 PATRONI, POSTGRES = Path(os.environ["PATRONI_BIN"]), Path(os.environ["POSTGRES_BIN"])
@@ -57,6 +59,14 @@ def stop_patroni() -> None:
         PROCESSES[name].wait()
 
 
+def fill_memory(warlock: Warlock) -> None:
+    """Has another user than Patroni's push jobs until they are refused."""
+    warlock.admin("exec CONFIG SET maxmemory 1mb")
+    with pytest.raises(AssertionError, match="OOM"):
+        for _ in range(200):
+            warlock.admin(f"exec RPUSH reports:jobs {'x' * 100_000}")
+
+
 def test_postgres_stays_primary_through_the_move_and_a_failover(warlock: Warlock) -> None:
     start_etcd()
     start_patroni(1, {"hosts": [OLD]})
@@ -90,6 +100,7 @@ def test_postgres_stays_primary_through_the_move_and_a_failover(warlock: Warlock
     assert wait_for(roles) == ["Leader", "Replica"]
     wait_for(lambda: sql(2, "select count(*) from orders") == str(orders))
 
+    fill_memory(warlock)
     PROCESSES["pg1"].terminate()
     wait_for(lambda: sql(2, "insert into orders default values"))
     stop_patroni()

@@ -89,10 +89,10 @@ fn a_full_quota_lets_consumers_renewals_and_other_prefixes_go_on() {
 #[test]
 fn a_script_that_begins_elsewhere_is_undone_far_beyond_the_limit() {
     let mut trio = full();
-    let script = "EVAL redis.call('incr','id');redis.call('setrange',KEYS[1],3e5,'x') 1 r:@";
-    assert_eq!(flood(&mut trio, REPORTS, script, "-OOM"), 4);
+    let script = "EVAL redis.call('incr','id');redis.call('setrange',KEYS[1],4e5,'x') 1 r:@";
+    assert_eq!(flood(&mut trio, REPORTS, script, "-OOM"), 3);
     assert_eq!(trio.transact(REPORTS, &[script]), "-OOM");
-    assert_eq!(trio.ask(REPORTS, "GET id"), "4");
+    assert_eq!(trio.ask(REPORTS, "GET id"), "3");
     let consumer = "EVAL redis.call('del','r:large');return(redis.call('incr','r:done')) 0";
     assert_taken(&mut trio, REPORTS, &[consumer]);
 }

@@ -73,7 +73,7 @@ fn a_leak_of_one_kind_leaves_room_for_the_kinds_above_it_and_for_other_users() {
     let leaks = [
         (format!("SET {}@ token NX PX 30000", text(10_000)), &LOCKS[..4]),
         (format!("ETCD.TXN PUT key@ {}", text(16_000)), &LOCKS[..3]),
-        (format!("LOCK.ACQUIRE {name}@ web PX 30000 ALSO a{name}@ ALSO b{name}@"), LOCKS),
+        (format!("LOCK.ACQUIRE {name}@ web PX 30000 ALSO a{name}@ b{name}@"), LOCKS),
     ];
     for (leak, others) in leaks {
         let mut trio = full();
