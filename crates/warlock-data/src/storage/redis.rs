@@ -124,6 +124,11 @@ impl BackingRedis {
         Some(self.inspections.load(Ordering::Relaxed)).filter(|count| count % 2 == 1)
     }
 
+    /// Whether any thread waits for the server now.
+    pub fn is_awaited(&self) -> bool {
+        self.line.is_locked()
+    }
+
     /// Checks that the server is as it was left, and records its usage.
     pub fn inspect(&self) {
         let mut exchange = Exchange::default();

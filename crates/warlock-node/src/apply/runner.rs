@@ -36,6 +36,8 @@ pub(crate) struct BatchRunner {
     busy_since: Option<Instant>,
     /// The pending inspection of the backing Redis, and when it was first seen.
     inspection: Option<(u64, Instant)>,
+    /// When the backing Redis was last seen without a request.
+    redis_idle_at: Option<Instant>,
     /// The first slot that is not applied.
     applied: Slot,
     /// What the batches that are not applied may change, once this node has wanted a read lease.
@@ -70,6 +72,7 @@ impl BatchRunner {
             machine: Some(Box::new(machine)),
             busy_since: None,
             inspection: None,
+            redis_idle_at: None,
             applied,
             forecast: None,
             supported,
@@ -198,7 +201,9 @@ impl BatchRunner {
     /// Whether a backing Redis is still being filled, or has stalled. Such a node should not lead:
     /// a master decides no more than it applies, and the backends of its peers may be healthy.
     pub(crate) fn is_stalled(&self, now: Instant, store: &Reader) -> bool {
-        let is_stuck = self.busy_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE);
+        // A script that computes for long does so on every node.
+        let awaited_since = self.busy_since.and(self.busy_since.max(self.redis_idle_at));
+        let is_stuck = awaited_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE);
         (is_stuck || self.replay_end.is_some()) && store.has_redis()
     }
 
@@ -219,6 +224,9 @@ impl BatchRunner {
     /// Since when commands would have to wait: for a batch, or for a backing Redis that has not
     /// answered its inspection. An idle node has only the latter to go by.
     pub(crate) fn watch_work(&mut self, now: Instant, store: &Reader) -> Option<Instant> {
+        if !store.awaits_redis() {
+            self.redis_idle_at = Some(now);
+        }
         let known = |pending: u64| self.inspection.filter(|(it, _)| *it == pending);
         self.inspection = store.pending_inspection().map(|it| known(it).unwrap_or((it, now)));
         self.busy_since.into_iter().chain(self.inspection.map(|(_, since)| since)).min()

@@ -681,6 +681,12 @@ impl Reader {
         memory
     }
 
+    /// Whether any thread waits for a backing Redis now.
+    #[must_use]
+    pub fn awaits_redis(&self) -> bool {
+        self.shared.redis.as_ref().is_some_and(|redis| redis.is_awaited())
+    }
+
     fn redis_bytes(&self) -> u64 {
         self.shared.redis.as_ref().map_or(0, |redis| redis.usage.lock().used_bytes)
     }
