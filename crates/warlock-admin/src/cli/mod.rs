@@ -296,8 +296,8 @@ pub(crate) enum Action {
     LocalReads(LocalReadsAction),
     /// Limit the size of the keys with a prefix, or list such limits.
     ///
-    /// At the limit, commands that may grow these keys get -OOM. Reads, deletions, renewals and
-    /// native locks continue. A quota covers all databases, and evicts nothing.
+    /// At the limit, commands that may grow these keys get -OOM. Reads, deletions, native locks and
+    /// renewals of SET NX locks continue. A quota covers all databases, and evicts nothing.
     #[command(after_help = quota::EXAMPLES)]
     Quota {
         #[command(subcommand)]

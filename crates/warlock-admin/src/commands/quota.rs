@@ -68,14 +68,24 @@ async fn set(prefix: &str, size: u64, operator: &Operator, output: &Output) -> R
     let (used, limit) = (bytes(quota.used_bytes), bytes(quota.max_bytes));
     let text =
         format!("the keys under '{}' take {used} of {limit} ({})\n", quota.prefix, quota.state());
-    output.show(&quota, &text);
+    output.show(&quota, &(text + &overcommitment(operator, output).await.unwrap_or_default()));
     Ok(())
+}
+
+/// A warning if the memory can fill although all quotas have room.
+async fn overcommitment(operator: &Operator, output: &Output) -> Option<String> {
+    let limit = operator.status().await.ok()?.memory?.max_bytes?;
+    let quotas = list(operator, output).await.ok()?.quotas;
+    let sum = quotas.iter().map(|quota| quota.max_bytes).fold(0, u64::saturating_add);
+    (sum >= limit).then(|| {
+        let (sum, limit) = (bytes(sum), bytes(limit));
+        format!("warning: the quotas add up to {sum}, so the memory limit of {limit} comes first\n")
+    })
 }
 
 fn show(listed: &Listed, output: &Output) {
     if listed.quotas.is_empty() {
-        return output
-            .show(listed, "no quotas: add one with `warlock-admin quota set PREFIX SIZE`\n");
+        return output.show(listed, "no quotas\n");
     }
     let mut table = output.table(&["PREFIX", "USED", "LIMIT", "STATE"]);
     for quota in &listed.quotas {
