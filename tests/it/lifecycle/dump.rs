@@ -64,7 +64,13 @@ impl Dump {
         let differences = commands.into_iter().filter_map(|key| {
             let (expected, actual) = (self.0.get(key), actual.0.get(key));
             let is_same = expected.zip(actual).is_some_and(|(one, two)| {
-                one.exact == two.exact && one.times_ms.iter().zip(&two.times_ms).all(is_close)
+                let is_lease =
+                    key.1[0] == b"SESSION.INFO" && text(&one.exact).contains("etcd lease");
+                // The second time of a lease is its TTL, which an outage raises (E6).
+                let mut times = one.times_ms.iter().zip(&two.times_ms).enumerate();
+                one.exact == two.exact
+                    && times
+                        .all(|(place, it)| is_close(it) || (is_lease && place == 1 && it.0 < it.1))
             });
             let (db, command) = key;
             (!is_same)

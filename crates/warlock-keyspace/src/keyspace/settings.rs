@@ -424,7 +424,7 @@ pub const MODULE_COMMANDS: &str = "module-commands";
 
 pub(crate) const BUDGET: &str = "batch-budget";
 pub(crate) const ETCD_HISTORY: &str = "etcd-history-bytes";
-const ETCD_RENEWAL: &str = "etcd-renew-by-address";
+pub(crate) const ETCD_RENEWAL: &str = "etcd-renew-by-address";
 const UNLIMITED: &str = "unlimited";
 const MIB: u64 = 1 << 20;
 const MEMORY_MAX_MOST: u64 = 64 << 40;

@@ -1,6 +1,8 @@
 //! What an export has written, and what an RDB file cannot hold.
 
-use crate::keyspace::settings::{BUDGET, ETCD_HISTORY, LOCK_BYTES, MODULE_COMMANDS, Settings};
+use crate::keyspace::settings::{
+    BUDGET, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
+};
 
 /// The counts of one export.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,7 +46,8 @@ impl Exported {
         let usual = Settings::default();
         let settings = usual.clone().changed(stored, |_| true).unwrap_or_default();
         let names = Settings::NAMES.into_iter().filter(|name| {
-            ![BUDGET, ETCD_HISTORY, LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE].contains(name)
+            ![BUDGET, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings::LEASE]
+                .contains(name)
                 && settings.get(name) != usual.get(name)
         });
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
