@@ -163,10 +163,10 @@ groups:
           description: A request has waited for more than 5 minutes.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlocklonglockwait
 
-      # The last line adds the label `user`.
+      # The last line adds the label `user`. Memory has alerts of its own.
       - alert: WarlockLimitNearlyReached
         expr: |
-          (warlock_limit_used / warlock_limit_max >= 0.9)
+          (warlock_limit_used{limit!="memory"} / warlock_limit_max >= 0.9)
           + ignoring (user) group_right () 0 * warlock_limit_largest_user
         for: 2m
         labels: {severity: warning}

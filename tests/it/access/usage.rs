@@ -165,3 +165,20 @@ fn a_full_quota_is_named_with_the_refusals_of_its_user() {
     let metrics = node.page("/metrics").unwrap().body;
     assert!(metrics.contains(r#"warlock_limit_max{limit="quota",prefix="\"q\":"} 2000"#));
 }
+
+#[test]
+fn status_names_full_patterns_and_nearly_full_memory() {
+    let cluster = one_node().start();
+    let (node, mut admin) = (cluster.node(1), add_teams(cluster.node(1)));
+    let mut reports = login(node, "reports");
+    let mut subscribe = |it: u32| reply(&mut reports, &format!("PSUBSCRIBE {it:016000}*"));
+    assert!((0..70).any(|it| subscribe(it).contains("all patterns")));
+    await_figure(&mut admin, "reports", "refusals", 1);
+    let used = find(&usage(&mut admin)["limits"], "name", "memory")["used"].as_u64().unwrap();
+    admin.ok(&["CONFIG", "SET", "maxmemory", &(used + used / 20).to_string()]);
+    eventually("status names both", || {
+        let status = done(node, &["status"]);
+        let parts = ["degraded", "pattern bytes is reached", "memory is nearly reached"];
+        parts.iter().all(|it| status.contains(it)).then_some(()).ok_or(status)
+    });
+}

@@ -78,7 +78,7 @@ async fn gather(client: &Client) -> Result<ClusterUsage, Failure> {
 
 fn row(limit: &LimitUse) -> [Cell; 5] {
     let node = limit.node.map_or_else(|| "cluster".to_owned(), |id| format!("n{id}"));
-    let amount = |it| number(if limit.prefix.is_some() { bytes(it) } else { it.to_string() });
+    let amount = |it| number(if limit.is_memory() { bytes(it) } else { it.to_string() });
     let largest = limit.user.as_ref().map(|it| format!("{} ({})", printable(it), limit.user_used));
     [
         Cell::new(printable(&limit.name)),

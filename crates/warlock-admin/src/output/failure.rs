@@ -2,6 +2,7 @@
 
 use warlock_client::{ConnectFailure, Error, Loss};
 use warlock_errors::{AdminExit, ErrorCode, split_reply};
+use warlock_node::client::limits::TOO_MANY_CONNECTIONS;
 
 /// A failed command.
 #[derive(Debug)]
@@ -69,6 +70,9 @@ impl From<Error> for Failure {
             }
             Error::Connect { failures } if failures.iter().any(ConnectFailure::is_tls) => {
                 with(ErrorCode::TlsUnavailable)
+            }
+            Error::Connect { .. } if error.to_string().contains(TOO_MANY_CONNECTIONS) => {
+                with(ErrorCode::CannotConnect).advise(ErrorCode::TooManyClients.remedy())
             }
             Error::Connect { .. } => with(ErrorCode::CannotConnect),
             Error::Refused(reply) => {

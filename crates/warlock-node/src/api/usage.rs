@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use warlock_store::Reader;
 use warlock_store::access::Access;
 use warlock_store::entry::User;
+use warlock_store::limits::CHANNEL_LENGTH_MAX;
 
 use super::shared::Shared;
 use crate::statistics::users::TableUse;
@@ -30,6 +31,7 @@ impl Shared {
     pub fn usage(&self) -> Usage {
         let mut draft = Draft::of_node(self);
         draft.add_state(&self.store);
+        draft.limits.extend(self.memory_use());
         draft.finish()
     }
 
@@ -37,6 +39,13 @@ impl Shared {
     #[must_use]
     pub fn near_limits(&self) -> Vec<LimitUse> {
         self.usage().limits.into_iter().filter(LimitUse::is_near).collect()
+    }
+
+    /// A cache has none, because it is meant to be full.
+    fn memory_use(&self) -> Option<LimitUse> {
+        let (name, used, max) = ("memory".to_owned(), self.store.used_bytes(), self.memory_max());
+        let refuses = max > 0 && self.store.settings().get("maxmemory-policy") == "noeviction";
+        refuses.then(|| LimitUse { name, used, max, full: used >= max, ..LimitUse::default() })
     }
 
     /// The usage without that of the state.
@@ -85,8 +94,8 @@ impl Draft {
         self.add(self.named(holdings.subscriptions.iter()), |it| &mut it.subscriptions);
         for table in holdings.tables() {
             let (name, used, max) = (table.name.to_owned(), table.used, table.limit);
-            // Requests are refused whole, so the last few places of a large table stay free.
-            let full = used >= max - max / 1000;
+            let longest_entry = if name == "pattern_bytes" { CHANNEL_LENGTH_MAX as u64 } else { 1 };
+            let full = used + longest_entry > max;
             let largest = largest_of(&self.named(table.by_user.largest()));
             self.limits.push(LimitUse { name, used, max, full, ..largest });
         }

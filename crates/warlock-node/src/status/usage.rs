@@ -129,6 +129,12 @@ impl LimitUse {
         self.full || self.used >= self.max - self.max / 10
     }
 
+    /// Whether it limits the bytes of data.
+    #[must_use]
+    pub fn is_memory(&self) -> bool {
+        self.prefix.is_some() || self.name == "memory"
+    }
+
     /// Such as `the limit on connections of n1`.
     #[must_use]
     pub fn title(&self) -> String {
@@ -145,7 +151,7 @@ impl fmt::Display for LimitUse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { used, max, user_used, .. } = self;
         let state = if self.full { "reached" } else { "nearly reached" };
-        let unit = if self.prefix.is_some() { " bytes" } else { "" };
+        let unit = if self.is_memory() { " bytes" } else { "" };
         write!(f, "{} is {state}: {used} of {max}{unit}", self.title())?;
         self.user.iter().try_for_each(|user| write!(f, ", and the user {user} has {user_used}"))
     }

@@ -291,8 +291,15 @@ fn the_classic_format_has_the_same_series_under_its_own_types() {
     let (_server, address, _) = serve();
     let classic = get_over(TcpStream::connect(address).unwrap(), "/metrics", "Accept: */*\r\n");
     let open = fetch(address, "/metrics");
-    let is_sample = |line: &&str| line.starts_with("warlock_");
-    assert!(classic.lines().filter(is_sample).eq(open.lines().filter(is_sample)), "{classic}");
+    let samples = |page: &str| {
+        let lines = page.lines().filter(|line| line.starts_with("warlock_"));
+        // The memory of the process changes between two requests.
+        let varies = |name: &str| name.contains("_resident_") || name.contains("_allocator_");
+        Vec::from_iter(
+            lines.map(|it| it.split(' ').next().filter(|it| varies(it)).unwrap_or(it).to_owned()),
+        )
+    };
+    assert_eq!(samples(&classic), samples(&open));
     for part in [
         "content-type: text/plain; version=0.0.4",
         "\n# HELP warlock_commands_total Client commands answered",

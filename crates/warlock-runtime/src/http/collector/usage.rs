@@ -32,7 +32,9 @@ const USER_COUNTERS: [Row<UserUsage>; 2] = [
 ];
 
 const LIMIT_GAUGES: [Row<LimitUse>; 2] = [
-    ("limit_used", "Use of a limit that all users share, or of a quota", |it| it.used),
+    ("limit_used", "Use of a shared limit, or of a quota, which also has the label prefix", |it| {
+        it.used
+    }),
     ("limit_max", "Size of that limit, without its headroom", |it| it.max),
 ];
 
