@@ -55,11 +55,9 @@ def poll(descriptor: int, seconds: float, *, write: bool = False) -> bool:
     return bool(poller.poll(seconds * 1000))
 
 
-def spawn(name: str, job: Callable[[], object]) -> None:
-    if patcher():
-        original(_thread, "start_new_thread")(job, ())
-    else:
-        threading.Thread(target=job, name=name, daemon=True).start()
+def spawn(job: Callable[[], object]) -> None:
+    # A `threading.Thread` that is older than a patch fails at its end.
+    original(_thread, "start_new_thread")(job, ())
 
 
 def caller() -> object:
@@ -75,8 +73,10 @@ def report(level: int, text: str) -> None:
     """Logs from a thread of `spawn`."""
     if patcher():
         UNLOGGED.append((level, text))
-    else:
-        log.log(level, text)
+    elif log.isEnabledFor(level):
+        # The module threading would list the calling thread for ever, and a handler may be slow.
+        with suppress(RuntimeError):
+            threading.Thread(target=log.log, args=(level, text), daemon=True).start()
 
 
 def log_reports() -> None:

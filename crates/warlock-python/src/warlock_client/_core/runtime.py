@@ -90,7 +90,7 @@ class Runtime(ABC):
                 results.append(error)
             done.notify()
 
-        native.spawn("warlock_resolve", work)
+        native.spawn(work)
         await self.until(done, lambda: results, math.inf)
         if isinstance(results[0], Exception):
             raise results[0]

@@ -124,7 +124,7 @@ class Session:
         return True
 
     def _spawn(self, job: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        spawn(f"warlock{job.__name__}", lambda: run(job()))
+        spawn(lambda: run(job()))
 
     async def _lasts(self, seconds: float) -> bool:
         """Waits so long, unless the session ends first."""
