@@ -314,7 +314,7 @@ impl Guard {
     /// # Errors
     /// [`Error::Lost`] if it is not; else as for [`Client::query`](crate::Client::query).
     pub async fn query<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
-        let guarded = self.command("LOCK.GUARD").args(command.words());
+        let guarded = self.guarded(command)?;
         self.request.session.core.application.query(&guarded).await.map_err(|it| self.judge(it))
     }
 
@@ -325,7 +325,7 @@ impl Guard {
     /// [`Error::Lost`] if the lock is not held; else as for
     /// [`Client::query_once`](crate::Client::query_once).
     pub async fn query_once<T: FromValue>(&self, command: &Command) -> Result<T, Error> {
-        let guarded = self.command("LOCK.GUARD").args(command.words());
+        let guarded = self.guarded(command)?;
         let client = &self.request.session.core.application;
         client.query_once(&guarded).await.map_err(|it| self.judge(it))
     }
@@ -337,6 +337,14 @@ impl Guard {
     pub async fn check(&self) -> Result<(), Error> {
         let checked = self.request.session.core.repeat(&self.command("LOCK.CHECK")).await;
         checked.result.map(drop).map_err(|error| self.judge(error))
+    }
+
+    /// After the longest hold the cluster would still execute it, until the release.
+    fn guarded(&self, command: &Command) -> Result<Command, Error> {
+        if clock::now() >= self.hold_end() {
+            return Err(Error::Lost(Loss::HeldTooLong));
+        }
+        Ok(self.command("LOCK.GUARD").args(command.words()))
     }
 
     fn hold_end(&self) -> Duration {

@@ -34,12 +34,13 @@ impl<'a> Hold<'a> {
         }
     }
 
-    /// Waits for the rest of the shortest hold.
-    pub(super) async fn linger(&mut self, signals: &mut Signals) {
+    /// Waits for the rest of the shortest hold, or until the lock is lost.
+    pub(super) async fn linger(&mut self, signals: &mut Signals) -> Option<Loss> {
         loop {
             tokio::select! {
-                () = reach(Some(self.earliest_end)) => return,
-                _ = self.guard.lost() => return,
+                biased;
+                () = reach(Some(self.earliest_end)) => return None,
+                loss = self.guard.lost() => return Some(loss),
                 signal = signals.next() => self.note(signal),
             }
         }

@@ -182,7 +182,10 @@ async fn supervise(
     let message = match (outcome.map_err(|error| not_started(&error))?, loss) {
         _ if !survivors.is_empty() => format!("the lock has ended, but {}", surviving(&survivors)),
         (Some(status), None) => {
-            hold.linger(signals).await;
+            if let Some(loss) = hold.linger(signals).await {
+                let text = format!("the program has ended, but --min-hold was cut short: {loss}");
+                output.remark(&text, &json!({ "lock": request.name, "min_hold_lost": true }));
+            }
             return Ok(status.into());
         }
         _ => return Err(stopped(guard, reason, usual).await),
