@@ -85,9 +85,11 @@ def test_a_block_that_ends_in_another_task_releases_its_own_grant(
     asyncio.run(main())
 
 
-def test_a_grant_belongs_to_the_task_that_has_called(cluster: Cluster, name: str) -> None:
+def test_a_grant_belongs_to_the_task_that_has_called(
+    cluster: Cluster, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
     warlock = Warlock(cluster.address, **STEADY)
-    lock = warlock.lock(name, wait=0, reentrant=True)
+    lock = warlock.lock(name, wait=0.01, reentrant=True)
 
     async def stranger() -> None:
         with pytest.raises(RuntimeError, match="does not hold"):
@@ -100,6 +102,7 @@ def test_a_grant_belongs_to_the_task_that_has_called(cluster: Cluster, name: str
             await asyncio.wait_for(lock.acquire(), PATIENCE)
             async with lock:
                 await asyncio.create_task(stranger())
+            assert "only the same task" in caplog.text
             assert await lock.locked()
             await asyncio.shield(lock.release())
             assert not await lock.locked()

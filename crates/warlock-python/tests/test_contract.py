@@ -286,8 +286,16 @@ def test_block_broken_off_and_child_forked(cluster: Cluster, stage: Stage) -> No
 def test_longest_hold(cluster: Cluster, stage: Stage) -> None:
     def one(actor: Actor) -> None:
         acquire([actor])
+
+        def is_told() -> bool:
+            has_passed_on = stage.rival(actor) != "QUEUED"
+            is_held = actor.ask("held") == "true"
+            assert not (has_passed_on and is_held)
+            return not is_held
+
+        eventually(is_told)
+        assert actor.counts("lost")
         stage.await_rival(actor)
-        assert actor.ask("held") == "false" and actor.counts("lost")
         assert actor.ask("release") == ("ok" if actor.client == "node" else "lost")
 
     for actor in (actors := stage.cast(cluster.master(), ttl=10, max_hold=1)):

@@ -100,6 +100,7 @@ def test_a_reentrant_lock_ends_with_its_last_entry(
         with pytest.raises(KeyError), lock, warlock.lock(name, reentrant=True) as inner:
             raise KeyError
         inner.release()
+        pytest.raises(ValueError, warlock.lock(name, reentrant=True, max_hold=1).acquire)
         assert inner.token == lock.acquire().token == outer.token and not outer.lost
     assert isinstance(threads.submit(lock.acquire).exception(PATIENCE), LockTimeout)
     lock.release()

@@ -130,6 +130,13 @@ class Lock(BaseLock[HeldLock]):
         finally:
             self._end_block(held or self._block_of(sys._getframe(1)))
 
+    if not TYPE_CHECKING:
+
+        def __aenter__(self, *_: object) -> None:
+            raise TypeError("`async with` needs a lock of warlock_client.asyncio")
+
+        __aexit__ = __aenter__
+
     def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
         """Decorates a function, so that each call holds the lock."""
         if inspect.iscoroutinefunction(function):

@@ -141,6 +141,13 @@ class Lock(BaseLock[HeldLock]):
         finally:
             self._end_block(held)
 
+    if not TYPE_CHECKING:
+
+        def __enter__(self, *_: object) -> None:
+            raise TypeError("a lock of warlock_client.asyncio needs `async with`")
+
+        __exit__ = __enter__
+
     def __call__(
         self, function: Callable[P, Coroutine[Any, Any, T]]
     ) -> Callable[P, Coroutine[Any, Any, T]]:

@@ -6,6 +6,9 @@ import redis
 class WarlockError(redis.RedisError):
     """The base of the errors below."""
 
+    def __repr__(self) -> str:
+        return Exception.__repr__(self)  # That of redis-py omits the message.
+
 
 class LockLost(WarlockError):
     """The lock must not be relied on. A guarded command that raises this was not executed."""

@@ -54,6 +54,9 @@ export class Lock {
     if (Array.isArray(name) || !Array.isArray(also)) {
       throw new TypeError("lock several names as in lock('a', { also: ['b', 'c'] })");
     }
+    if (shared && permits !== undefined) {
+      throw new WarlockError('ERR', 'give either shared or permits', 'not-executed', 400);
+    }
     const [path, deadline] = [`/v1/locks/${encodeURIComponent(name)}`, Date.now() + wait];
     const session = await sessions.open({ ttl, name: 'warlock-web' });
     const owner = candidate ? `${candidate}#${session.id}` : `web-${randomId()}`;
@@ -87,6 +90,8 @@ export class Lock {
 
   /** Executes a command only if this grant still holds the lock. Fails with `FENCED` otherwise. */
   guard(...words: Word[]): Promise<Reply> {
+    // After the longest hold the cluster would still execute it, until the release.
+    if (this.session.isOverdue) return Promise.reject(this.signal.reason as WarlockError);
     return this.execute('LOCK.GUARD', this.name, this.token, ...words).catch((error: unknown) => {
       const isFenced = error instanceof WarlockError && error.code === 'FENCED';
       // The command itself may have been refused for another token.

@@ -68,7 +68,8 @@ export class Waiter {
       const reply = await this.#ask();
       if (typeof reply === 'number') return reply;
       if (this.#leftMs === 0) {
-        throw new WarlockError('lock-held', `${this.claim.name} is held`, 'not-executed', 409);
+        const names = [this.claim.name, ...this.claim.also].join(' or ');
+        throw new WarlockError('lock-held', `${names} is held`, 'not-executed', 409);
       }
       this.events.open();
       const token = (await this.#awaitGrant()) ?? this.#granted;

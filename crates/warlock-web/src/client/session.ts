@@ -97,6 +97,11 @@ export class Session {
     return !loss;
   }
 
+  /** @internal */
+  get isOverdue(): boolean {
+    return !this.isAlive && this.lease.loss === LOSSES.overdue;
+  }
+
   /** @internal Ends the session when the lock at the path `check` does, or after `maxHold`. */
   hold(check: string, maxHold: number): void {
     this.lease.state.check = check;

@@ -192,6 +192,7 @@ export class Warlock {
 
   /** The election of this name. Nothing is sent yet. */
   election(name: string): Election {
+    if (arguments.length > 1) throw new TypeError('give the options to campaign()');
     return new Election(this.#locker, name);
   }
 
@@ -204,8 +205,9 @@ export class Warlock {
       if (/Generator]$/.test(Object.prototype.toString.call(result))) {
         throw new TypeError('a generator would run after the release: take the lock inside of it');
       }
-      if (!(await lock.verify())) throw new WarlockError('lost', `${name} was lost`, 'executed');
-      return result;
+      if (await lock.verify()) return result;
+      const cause = lock.isHeld ? '' : `: ${(lock.signal.reason as WarlockError).detail}`;
+      throw new WarlockError('lost', `${name} was lost${cause}`, 'executed');
     } finally {
       // If this fails, the lock expires.
       await lock.release().catch(() => undefined);

@@ -161,6 +161,8 @@ class Contender:
         if self._must_warn and not request.grant:
             self._must_warn = False
             advice = "release it first, or pass reentrant=True"
+            if self.terms.is_reentrant:
+                advice = "only the same task enters again, with the same names and mode"
             log.warning("this thread or task waits for its own lock %s: %s", self.terms, advice)
         await self.client.runtime.until(
             request.changed, lambda: request.grant or request.must_ask or lease.loss(), deadline

@@ -110,12 +110,17 @@ class BaseLock(Generic[Held]):
                 continue
             if terms.is_reentrant and not held._loss.lease.is_inherited:
                 held._contender.check()
+                if terms.max_hold < held._contender.terms.max_hold:
+                    raise ValueError(f"give max_hold to the outermost entry into lock {terms}")
                 return self._begin_block(kind(held._contender, self, holds), frame)
             if not held.remaining:
                 held._forget()  # A program need not release what it has lost.
         if frame and not terms.is_reentrant:
             self._check_entry(frame)
-        is_own_rival = terms.may_wait_for([it._contender.terms for it in holds if it.remaining])
+        # A task that a block has started, as by `gather`, may expect to enter again.
+        outer = [it() for it in ENTERED.get()] if terms.is_reentrant else []
+        own = {it._contender for it in [*holds, *outer] if it and it.remaining}
+        is_own_rival = terms.may_wait_for([it.terms for it in own])
         contender = Contender(self._client, terms, is_own_rival=is_own_rival)
         try:
             await contender.acquire()
