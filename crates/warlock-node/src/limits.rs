@@ -19,7 +19,7 @@ pub const HELD_UP: Span = Span::from_millis(100);
 /// The expected work that a user with neighbours may have in the log from one node (T6).
 pub(crate) const PACED_WORK_MAX: Span = Span::from_millis(20);
 
-/// The longest rest of a user after a slow entry, whose time may include a pause of the process.
+/// The most that a slow entry counts for a rest. Its time may include a pause of the process.
 pub(crate) const PACED_REST_MAX: Span = Span::from_millis(3000);
 
 /// For so long after its last write, a user is a neighbour of the others.

@@ -11,13 +11,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use warlock_paxos::{Instant, Span};
+use warlock_paxos::{Instant, NodeId, Span};
 use warlock_resp::Request;
 use warlock_store::entry::User;
 use warlock_store::{Addressee, CommandSpec, Property};
 
 use self::neighbours::Neighbours;
-use crate::limits::{HELD_UP, PACED_REST_MAX, PACED_WORK_MAX};
+use crate::limits::{HELD_UP, NEIGHBOUR_KEPT, PACED_REST_MAX, PACED_WORK_MAX};
 
 /// The weights of a new time in the mean, in thousandths. The mean rises faster than it falls, so
 /// that a few short entries do not let many slow ones in together.
@@ -53,6 +53,8 @@ struct Queues {
     by_user: BTreeMap<User, Queue>,
     /// The users who may have connections that wait.
     waiting: BTreeSet<User>,
+    /// When a slow batch last had a proposal of each node.
+    slow_senders: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -74,7 +76,7 @@ impl Pacer {
         client: Addressee,
         now: Instant,
     ) -> Result<Clearance, QueuePlace> {
-        let Queues { by_user, waiting } = &mut *self.queues.lock();
+        let Queues { by_user, waiting, .. } = &mut *self.queues.lock();
         let queue = by_user.entry(user).or_default();
         if queue.waiting.is_empty() && queue.has_room(now) {
             return Ok(queue.clearance());
@@ -86,24 +88,32 @@ impl Pacer {
         Err(QueuePlace { queues: Arc::clone(&self.queues), user, number: queue.delayed, is_long })
     }
 
+    /// Records the nodes that had proposals in a slow batch.
+    pub(crate) fn note_slow_batch(&self, now: Instant, senders: impl Iterator<Item = NodeId>) {
+        self.queues.lock().slow_senders.extend(senders.map(|node| (node, now)));
+    }
+
     /// Records how long costly entries have taken that were just applied.
     pub(crate) fn note_times(&self, now: Instant, times: impl Iterator<Item = (User, Span)>) {
         let mut queues = self.queues.lock();
+        queues.slow_senders.retain(|_, at| now.since(*at) < NEIGHBOUR_KEPT);
+        // A rest also covers an entry and a rest of each other sender, or the log is never free.
+        let rests = 2 * queues.slow_senders.len().max(1) as u64 - 1;
         for (user, took) in times {
             let queue = queues.by_user.entry(user).or_default();
             let mean = queue.mean.unwrap_or(took);
             let weight = if took > mean { RISE } else { FALL };
             queue.mean = Some(mean.per_mille(1000 - weight).plus(took.per_mille(weight)));
             if took > HELD_UP {
-                queue.rests_until =
-                    queue.rests_until.max(Some(now.after(took.min(PACED_REST_MAX))));
+                let rest = took.min(PACED_REST_MAX).per_mille(1000 * rests);
+                queue.rests_until = queue.rests_until.max(Some(now.after(rest)));
             }
         }
     }
 
     /// The connections whose turn has come, or `all` that wait.
     pub(crate) fn clear_due(&self, now: Instant, all: bool) -> Vec<(Addressee, Clearance)> {
-        let (Queues { by_user, waiting }, mut due) = (&mut *self.queues.lock(), Vec::new());
+        let (Queues { by_user, waiting, .. }, mut due) = (&mut *self.queues.lock(), Vec::new());
         waiting.retain(|user| {
             let Some(queue) = by_user.get_mut(user) else { return false };
             while (all || queue.has_room(now) || !self.neighbours.exist_for(*user))

@@ -14,6 +14,7 @@ use crate::apply::machine::{Decided, Work};
 use crate::apply::runner::SLOW_BATCH;
 use crate::cluster::queries::Queries;
 use crate::health::divergence::Divergence;
+use crate::limits::HELD_UP;
 use crate::snapshot::job::SnapshotJob;
 
 impl Host {
@@ -57,6 +58,9 @@ impl Host {
         }
         answer_all(answers.drain(..), out);
         machine.spare_answers = answers;
+        if self.runner.busy_since().is_some_and(|since| now.since(since) > HELD_UP) {
+            self.shared.pacer.note_slow_batch(now, decided.batch.entries().map(|it| it.0.node));
+        }
         if machine.is_repeating {
             machine.timesheet().totals.clear();
         }

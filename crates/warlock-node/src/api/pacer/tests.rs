@@ -77,3 +77,13 @@ fn nobody_waits_once_the_neighbours_are_gone() {
     assert_eq!(due(&pacer, 0), [1, 2]);
     assert!(pacer.neighbours.exist_for(OTHER));
 }
+
+#[test]
+fn three_nodes_together_leave_half_of_the_time_free() {
+    let pacer = after_entry_of(0);
+    pacer.note_slow_batch(at(0), (1..=3).map(NodeId::new));
+    pacer.note_times(at(0), [(SLOW, Span::from_millis(1000))].into_iter());
+    let _place = ask(&pacer, SLOW, 1).unwrap_err();
+    assert!(due(&pacer, 4999).is_empty());
+    assert_eq!(due(&pacer, 5000), [1]);
+}
