@@ -37,7 +37,7 @@ pub struct EtcdSettings {
     /// The address that its clients are told, as `HOST:PORT`, if that is not derived.
     pub advertise: Option<String>,
     /// Bytes of a request, in protobuf.
-    pub request_bytes_max: usize,
+    pub request_max: usize,
     /// The version of etcd that it reports, as `MAJOR.MINOR.PATCH`.
     pub version: String,
 }
@@ -96,7 +96,7 @@ impl EtcdSettings {
         Self {
             listen: values.listen("etcd.listen").first().map(|it| it.address),
             advertise: Some(values.text("etcd.advertise").to_owned()).filter(|it| !it.is_empty()),
-            request_bytes_max: values.size("etcd.request_bytes_max"),
+            request_max: values.size("etcd.request_max"),
             version: values.text("etcd.version").trim_start_matches('v').to_owned(),
         }
     }

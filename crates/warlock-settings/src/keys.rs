@@ -408,7 +408,7 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("\"\""),
     },
     Key {
-        path: "etcd.request_bytes_max",
+        path: "etcd.request_max",
         comment: "Maximum size of an etcd request in bytes, like --max-request-bytes of etcd.",
         kind: Kind::Size(KIB, 16 * KIB * KIB),
         standard: Standard::Default("1572864"),

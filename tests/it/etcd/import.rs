@@ -11,7 +11,7 @@ use super::{builder, revision};
 #[test]
 fn an_import_keeps_revisions_versions_and_leases() {
     needs!(RealEtcd::program());
-    let cluster = builder().nodes(1).set("etcd.request_bytes_max", "500000").start();
+    let cluster = builder().nodes(1).set("etcd.request_max", "500000").start();
     let (real, node) = (RealEtcd::start(&cluster), cluster.node(1));
     let (source, target, url) = (&real.client, Etcd::of(node), format!("etcd://{}", real.address));
     for batch in 0..12 {

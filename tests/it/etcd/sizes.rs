@@ -7,7 +7,7 @@ use super::{builder, list};
 
 #[test]
 fn the_limit_of_a_request_is_a_setting() {
-    let cluster = builder().nodes(1).set("etcd.request_bytes_max", "3000000").start();
+    let cluster = builder().nodes(1).set("etcd.request_max", "3000000").start();
     let client = Etcd::of(cluster.node(1));
     // The key and the two field headers take eight bytes.
     let put = |length: usize| json!({"key": "k", "value": "x".repeat(length - 8)});

@@ -211,7 +211,7 @@ impl Summary {
             for (key, length) in &self.oversized_keys {
                 text += &format!("  {key:.200} ({})\n", bytes(*length));
             }
-            text += "  next: Raise etcd.request_bytes_max on every node.\n";
+            text += "  next: Raise etcd.request_max on every node.\n";
         }
         if *changed_in_source > 0 {
             text += &format!(

@@ -42,7 +42,7 @@ pub(super) const PAGE_KEYS: &str = "500";
 /// Keys of a page from etcd. With values of 1.5 MiB, it stays below the 2 GiB that etcd can send.
 pub(super) const ETCD_PAGE_KEYS: i64 = 1000;
 
-/// The default of `etcd.request_bytes_max`.
+/// The default of `etcd.request_max`.
 pub(super) const ETCD_REQUEST_LENGTH: u64 = 1536 * 1024;
 
 /// Keys beyond that setting that an import names.

@@ -63,7 +63,7 @@ pub struct LockActivity {
 pub struct EtcdActivity {
     /// The address that clients are told, if the API is on.
     pub address: OnceLock<String>,
-    /// The setting `etcd.request_bytes_max`, if the API is on.
+    /// The setting `etcd.request_max`, if the API is on.
     pub request_bytes_max: OnceLock<usize>,
     /// Open watches.
     pub watches: AtomicU64,

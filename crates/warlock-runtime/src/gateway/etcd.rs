@@ -77,7 +77,7 @@ impl EtcdPort {
         let listener = adopt(self.listener, &runtime)?;
         let (node, relay) = (settings.node_id.number(), front.relay(address));
         let metrics = EtcdMetrics::new(Arc::clone(&shared), self.hints);
-        _ = shared.counters.activity.etcd.request_bytes_max.set(settings.etcd.request_bytes_max);
+        _ = shared.counters.activity.etcd.request_bytes_max.set(settings.etcd.request_max);
         let host = Arc::new(Host { node, shared, relay, metrics, settings: settings.etcd.clone() });
         let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
         let options = Options { connections, links, memory: settings.client.memory_max };
@@ -169,7 +169,7 @@ impl Cluster for Host {
     }
 
     fn request_bytes_max(&self) -> usize {
-        self.settings.request_bytes_max
+        self.settings.request_max
     }
 
     fn metrics(&self, visitor: &Peer, headers: &HeaderMap) -> Response<String> {

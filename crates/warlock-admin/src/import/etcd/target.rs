@@ -93,7 +93,7 @@ impl Target {
         })
     }
 
-    /// The setting `etcd.request_bytes_max`, if the node serves the API and the user may ask.
+    /// The setting `etcd.request_max`, if the node serves the API and the user may ask.
     pub(super) fn request_bytes_max(&mut self) -> Option<u64> {
         let reply = self.cluster.call(&["WARLOCK", "STATUS"].map(str::as_bytes)).ok()?;
         let status: serde_json::Value = serde_json::from_slice(bytes(&reply)).ok()?;
