@@ -5,7 +5,7 @@ mod version;
 const OPTIONS: &str = "src/jemalloc_options.c";
 
 fn main() {
-    version::main();
+    version::emit();
     println!("cargo::rerun-if-changed={OPTIONS}");
     // From an archive, the linker would not take it: jemalloc has a weak symbol of that name.
     for object in cc::Build::new().file(OPTIONS).compile_intermediates() {

@@ -9,7 +9,7 @@ use std::{env, fs};
 const ARCHIVED: &str = "$Format:%H$";
 const DIGITS_SHOWN: usize = 12;
 
-pub(crate) fn main() {
+pub(crate) fn emit() {
     println!("cargo::rerun-if-env-changed=SOURCE_COMMIT");
     let is_commit =
         |text: &String| text.len() >= 7 && text.bytes().all(|digit| digit.is_ascii_hexdigit());

@@ -1,0 +1,8 @@
+//! Sets the version of `warlock-admin`.
+
+#[path = "../warlock-server/version.rs"]
+mod version;
+
+fn main() {
+    version::emit();
+}
