@@ -35,6 +35,7 @@ test('an empty cluster has a text for each empty page', async () => {
     'No change yet',
     'Write latency',
     'Nothing was denied',
+    'Shared limits',
   ];
   for (const [place, view] of VIEWS.entries()) {
     await visit(page, view);
@@ -178,14 +179,14 @@ test('the rules of a user are edited and tried', async () => {
 });
 
 test('usage has the connections of a user on all nodes, and its name as text', async (t) => {
-  await cluster.ask('ACL SETUSER <b>team on >secret +@all');
+  await cluster.ask('ACL SETUSER a<b>team on >secret +@all');
   for (const node of [1, 2, 3]) {
     const client = await cluster.connect(node);
     t.after(() => client.destroy());
-    client.write('AUTH <b>team secret\r\n');
+    client.write('AUTH a<b>team secret\r\n');
   }
   await visit(page, 'usage');
-  const row = page.getByRole('row').filter({ hasText: /^<b>team/ });
+  const row = page.getByRole('row').filter({ hasText: /^a<b>team/ });
   await row.getByRole('cell', { name: '3', exact: true }).waitFor();
 });
 
