@@ -95,8 +95,14 @@ impl Holder {
                 self.node.replica.reader.has_redis() && matches!(&read[0][..], b"keys" | b"scan");
             let is_unsteady =
                 || is_reordered || UNSTEADY.iter().any(|name| name.as_bytes() == read[0]);
+            // It also reorders the elements of one value.
+            let has_same_elements = || {
+                self.node.replica.reader.has_redis()
+                    && matches!(&read[0][..], b"hscan" | b"sscan" | b"zscan")
+                    && sorted_lines(before) == sorted_lines(after)
+            };
             assert!(
-                before == after || (is_unsteady() && before[0] == after[0]),
+                before == after || has_same_elements() || (is_unsteady() && before[0] == after[0]),
                 "{} did not wait for {}, which changed {} to {}",
                 read.join(&b' ').escape_ascii(),
                 entry.escape_ascii(),
@@ -238,4 +244,10 @@ fn reads_wait_for_the_keys_that_a_module_changes_after_an_ordinary_write() {
     let mut holder = Holder::new(backing::with_trigger());
     check_write(&mut holder, &[Wrapper::Alone], |_| words("RPUSH list3 v"));
     assert_eq!(workload::run(&mut holder.node, "GET string1"), "$1\r\n6\r\n");
+}
+
+fn sorted_lines(reply: &[u8]) -> Vec<&[u8]> {
+    let mut lines = Vec::from_iter(reply.split(|byte| *byte == b'\n'));
+    lines.sort_unstable();
+    lines
 }
