@@ -14,6 +14,7 @@ mod refusals;
 mod renewals;
 mod requests;
 mod runbooks;
+mod sharing;
 mod sizes;
 mod watches;
 
@@ -26,6 +27,7 @@ fn builder() -> Builder {
         .with_etcd()
         .set("client.request_timeout_ms", "30000")
         .set("client.polling_us", "0")
+        .set("etcd.threads", "3")
 }
 
 /// Sends a Redis command until it succeeds.

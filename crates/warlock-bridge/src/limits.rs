@@ -16,7 +16,7 @@ pub(crate) const LARGE_READ_BYTES: usize = MIB;
 /// The headroom of the first two comes out of that rest.
 pub const LINKS_MAX: usize = 2048;
 
-/// Shared connections of one caller, for reads and again for writes.
+/// Shared connections of one caller and thread, for reads and again for writes.
 pub(crate) const LANES_MAX: usize = 4;
 
 /// A shared connection whose oldest request has waited this long gets no more, if another can.
@@ -27,6 +27,9 @@ pub(crate) const LANE_IDLE_MAX: Duration = Duration::from_secs(30);
 
 /// How long a new connection waits for an idle one to make room.
 pub(crate) const EVICTION_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// The same in an API with shared links. It has no waits, so a busy link soon makes room too.
+pub(crate) const LINK_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Bytes of a request on a shared connection. A longer one gets a connection of its own.
 pub(crate) const SHARED_REQUEST_BYTES_MAX: usize = 64 * KIB;

@@ -7,9 +7,9 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `server` | connections, routes, and the framing of gRPC and JSON |
+//! | `server` | threads, connections, routes, and the framing of gRPC and JSON |
 //! | `services` | the methods of the API |
-//! | `watches` | the readers of changes, and the positions of watches |
+//! | `watches` | the reader of changes, and the positions of watches |
 //! | `commands` | requests as commands, and replies as responses |
 //! | `seats` | the open connections, and the memory that each holds |
 //! | `host` | what the node knows of its cluster |
@@ -26,4 +26,4 @@ mod status;
 mod watches;
 
 pub use host::{Cluster, Facts, Host};
-pub use server::{Options, serve};
+pub use server::{Options, Threads, serve};

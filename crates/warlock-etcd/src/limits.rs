@@ -97,7 +97,7 @@ pub(crate) const RANGE_PAGE_BYTES: usize = MIB;
 /// Bytes after which a response to a watch begins no further revision.
 pub(crate) const EVENTS_BYTES: usize = MIB / 2;
 
-/// Bytes of recent events that the reader of one login keeps, besides its last page.
+/// Bytes of recent events that the reader keeps, besides its last page.
 pub(crate) const TAIL_BYTES: usize = 4 * MIB;
 
 /// Watches of a node that read pages of their own at a time.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 use warlock_bridge::budget::{Budget, Reservation};
 use warlock_bridge::listener::{Connection, Connections};
@@ -67,6 +68,7 @@ impl Seats {
         &self,
         address: IpAddr,
         has_users: bool,
+        runtime: &Handle,
         run: impl FnOnce(Seat) -> F,
     ) -> bool
     where
@@ -86,7 +88,7 @@ impl Seats {
         let (number, memory) = (table.connections.next_number(), table.budget.reservation());
         let seat = Seat { seats: self.clone(), number };
         let departure = Departure(seat.clone());
-        let task = tokio::spawn(run(seat).map(|()| drop(departure))).abort_handle();
+        let task = runtime.spawn(run(seat).map(|()| drop(departure))).abort_handle();
         let state = Use { calls: 0, memory, has_called: false, progressed: Instant::now() };
         table.connections.insert(number, Connection { address, task, state });
         true
@@ -255,7 +257,7 @@ mod tests {
     impl Client {
         fn of(seats: &Seats, address: IpAddr) -> Option<Self> {
             let ((tx, rx), mut client) = (oneshot::channel(), None);
-            seats.admit(address, true, |seat| {
+            seats.admit(address, true, &Handle::current(), |seat| {
                 client = Some(Self(seat, tx));
                 rx.map(drop)
             });

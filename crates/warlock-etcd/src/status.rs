@@ -96,7 +96,11 @@ impl Code {
 impl Status {
     /// Whether the client lacks a login or a right.
     pub(crate) fn is_about_user(&self) -> bool {
-        [NO_USER, INVALID_TOKEN, DENIED].contains(self)
+        self.lacks_login() || *self == DENIED
+    }
+
+    pub(crate) fn lacks_login(&self) -> bool {
+        [NO_USER, INVALID_TOKEN].contains(self)
     }
 
     /// Whether the same request may succeed in a moment.

@@ -8,6 +8,7 @@ use super::given::Given;
 use super::problem::Problem;
 use super::sites::listen;
 use super::value::Values;
+use super::{given_or_else, machine};
 
 /// Section `[gateway]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub struct EtcdSettings {
     pub advertise: Option<String>,
     /// Bytes of a request, in protobuf.
     pub request_max: usize,
+    /// The threads that serve its connections.
+    pub threads: usize,
     /// The version of etcd that it reports, as `MAJOR.MINOR.PATCH`.
     pub version: String,
 }
@@ -97,6 +100,7 @@ impl EtcdSettings {
             listen: values.listen("etcd.listen").first().map(|it| it.address),
             advertise: Some(values.text("etcd.advertise").to_owned()).filter(|it| !it.is_empty()),
             request_max: values.size("etcd.request_max"),
+            threads: given_or_else(values, "etcd.threads", machine::etcd_threads),
             version: values.text("etcd.version").trim_start_matches('v').to_owned(),
         }
     }

@@ -414,6 +414,12 @@ const DEFAULTS: &[Key] = &[
         standard: Standard::Default("1572864"),
     },
     Key {
+        path: "etcd.threads",
+        comment: "Number of threads for etcd clients, 1 to 64. 0 means half of the CPUs, up to 8.",
+        kind: Kind::Number(0, 64),
+        standard: Standard::Default("0"),
+    },
+    Key {
         path: "etcd.version",
         comment: "Version of etcd that this node reports. It changes no behaviour.",
         kind: Kind::Text,

@@ -9,8 +9,16 @@ use super::cgroup;
 
 /// How many I/O workers pay off: core and log need a processor too.
 pub(crate) fn workers() -> usize {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    (processors / 2).clamp(1, 4)
+    (processors() / 2).clamp(1, 4)
+}
+
+/// HTTP/2 takes more than half of the CPU time of an etcd request.
+pub(crate) fn etcd_threads() -> usize {
+    (processors() / 2).clamp(1, 8)
+}
+
+fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Half the memory of the machine or of the container; the other half is for clients, for the log

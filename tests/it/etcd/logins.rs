@@ -94,7 +94,7 @@ fn patterns_limit_each_request(app: &Etcd, foreign_lease: i64) {
 
 /// The reason for which a watch ends. It must get no more events.
 #[track_caller]
-fn end_of(watch: &mut Stream) -> String {
+pub(super) fn end_of(watch: &mut Stream) -> String {
     match watch.receive() {
         Ok(last) => {
             assert!(last["canceled"] == true && last["events"].is_null(), "{last}");

@@ -7,7 +7,7 @@ use super::gates::Gates;
 use super::tokens::Tokens;
 use crate::budget::Budget;
 use crate::limits::STREAMS_MAX;
-use crate::link::{Links, Node};
+use crate::link::{Links, Node, Sharing};
 use crate::places::Places;
 
 /// The state of the routers: the connections to the node, and the tokens that it has issued.
@@ -26,10 +26,11 @@ impl Gateway {
     /// A gateway of `node`, with at most `links` connections to it. It connects when a request
     /// needs it, on the runtime of that request.
     pub fn new(node: Arc<dyn Node>, links: usize, budget: Arc<Budget>) -> Self {
-        Self::of_protocol(node, links, budget, "warlock-token-")
+        Self::with(Links::new(node, links, budget, Sharing::ByIdentity), "warlock-token-")
     }
 
     /// The same for another protocol, whose tokens begin with `prefix` and are valid only there.
+    /// Its callers share links, so it must send no command that a client has chosen (G7).
     #[must_use]
     pub fn of_protocol(
         node: Arc<dyn Node>,
@@ -37,8 +38,12 @@ impl Gateway {
         budget: Arc<Budget>,
         prefix: &'static str,
     ) -> Self {
+        Self::with(Links::new(node, links, budget, Sharing::ByUser), prefix)
+    }
+
+    fn with(links: Links, prefix: &'static str) -> Self {
         Self(Arc::new(Shared {
-            links: Arc::new(Links::new(node, links, budget)),
+            links: Arc::new(links),
             gates: Gates::default(),
             tokens: Tokens::new(prefix),
             tickets: Tokens::new("warlock-ticket-"),

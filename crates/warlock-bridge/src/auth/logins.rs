@@ -1,5 +1,6 @@
 //! Logs clients in and out, for the gateway's routes and for other protocols.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,6 +98,23 @@ impl Caller {
         Self::granted(gateway, peer, Arc::new(login), None)
     }
 
+    /// Nobody, for what the API asks of its node by itself. No client's request delays it.
+    #[must_use]
+    pub fn of_node(gateway: &Gateway) -> Self {
+        // With TLS, so that the node does not take it for a plain client.
+        let address = (Ipv4Addr::LOCALHOST, 0).into();
+        let peer = Peer { address, is_tls: true, certificate: None, app: None };
+        Self::of_peer(gateway, &peer).accepting_stale().renewing()
+    }
+
+    /// Has the node judge the login by all acknowledged changes of users, if it has a master.
+    ///
+    /// # Errors
+    /// The login is refused, or the node cannot tell.
+    pub async fn confirm(&self) -> Result<(), Problem> {
+        self.noted(self.pool.confirm().await)
+    }
+
     /// The holder of a token.
     ///
     /// # Errors
@@ -121,7 +139,7 @@ impl Caller {
         let reply = gateway.0.links.ask_about_pass(&stranger, Access::Read, &option).await?;
         let bearer = reply.as_bytes().ok_or_else(|| Problem::unexpected("HELLO"))?;
         let login = Arc::new(Login { bearer: Some(bearer.to_vec().into()), ..Login::default() });
-        Ok((!bearer.is_empty()).then(|| Self::granted(gateway, peer, login, None)))
+        Ok((!bearer.is_empty()).then(|| Self::granted(gateway, peer, login, None).renewing()))
     }
 
     /// Notes a use of a token from [`Gateway::issue_token`], which extends it now and then. The
@@ -136,7 +154,7 @@ impl Caller {
     #[must_use]
     pub fn renewing(&self) -> Self {
         let mut caller = self.clone();
-        caller.pool = self.pool.varied(|identity| identity.only_renews = true);
+        caller.pool = self.pool.varied(|identity| identity.is_urgent = true);
         caller
     }
 

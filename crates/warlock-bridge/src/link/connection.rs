@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -37,12 +37,16 @@ pub(super) struct Connection {
     pushes: Option<Vec<Reply>>,
     /// The memory that one of them may take.
     push_room: usize,
+    /// On a shared link, the request that has named the present caller.
+    introduction: Option<Bytes>,
     _place: OwnedSemaphorePermit,
 }
 
 /// A request with the way back to its sender, who takes a dropped one as [`Loss::NotExecuted`].
 pub(super) struct Job {
     request: Request,
+    /// What names its caller on a shared link.
+    introduction: Option<Bytes>,
     since: Instant,
     tx: oneshot::Sender<(Outcome, Option<Reservation>)>,
     _memory: Option<OwnedSemaphorePermit>,
@@ -99,7 +103,12 @@ impl Pending {
 impl Job {
     pub(super) fn new(request: Request, memory: Option<OwnedSemaphorePermit>) -> (Self, Receipt) {
         let (tx, rx) = oneshot::channel();
-        (Self { request, since: Instant::now(), tx, _memory: memory }, Receipt(rx))
+        let since = Instant::now();
+        (Self { request, introduction: None, since, tx, _memory: memory }, Receipt(rx))
+    }
+
+    pub(super) fn on_behalf(self, introduction: Bytes) -> Self {
+        Self { introduction: Some(introduction), ..self }
     }
 
     pub(super) fn finish(self, outcome: Outcome) {
@@ -137,14 +146,19 @@ impl Connection {
             has_farewell: false,
             pushes: None,
             push_room: PUSH_BYTES_MAX,
+            introduction: None,
             _place: place,
         }
     }
 
     /// Adds a request to the next write, unless its client has left.
-    pub(super) fn push(&mut self, job: Job) {
+    pub(super) fn push(&mut self, mut job: Job) {
         if job.request.commands == 0 || job.tx.is_closed() {
             return job.finish(Ok(Vec::new()));
+        }
+        if job.introduction != self.introduction {
+            self.introduction = job.introduction.take();
+            self.output.extend_from_slice(self.introduction.as_deref().unwrap_or_default());
         }
         self.output.extend_from_slice(&job.request.bytes);
         let (end, replies) = (self.written + self.output.len(), Vec::with_capacity(1));

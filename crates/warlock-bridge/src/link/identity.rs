@@ -66,8 +66,8 @@ pub struct Identity {
     pub(super) database: u64,
     /// Its reads do not wait for the master.
     pub(crate) accepts_stale: bool,
-    /// It sends only renewals, which must not wait behind commands that a pause holds.
-    pub(crate) only_renews: bool,
+    /// Its requests must not wait behind others. Renewals would wait for the end of a pause.
+    pub(crate) is_urgent: bool,
 }
 
 /// What a client has shown. Without anything it is user 0.
@@ -116,7 +116,7 @@ impl Identity {
             login,
             database: 0,
             accepts_stale: false,
-            only_renews: false,
+            is_urgent: false,
         }
     }
 

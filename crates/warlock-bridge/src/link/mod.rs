@@ -10,6 +10,9 @@ mod pool;
 mod reply;
 #[cfg(test)]
 mod tests;
+mod trunk;
+#[cfg(test)]
+mod trunk_tests;
 mod weak_map;
 
 use std::io;
@@ -19,8 +22,8 @@ pub use command::{Access, Command, Script};
 pub use identity::{App, AppPort, CertificateNames, Identity, Peer};
 pub(crate) use identity::{Login, Password, User};
 pub use listener::{Interest, News};
-pub(crate) use pool::Links;
 pub use pool::{Exclusive, Pool};
+pub(crate) use pool::{Links, Sharing};
 pub use reply::Reply;
 pub use weak_map::WeakMap;
 
@@ -31,6 +34,14 @@ pub trait Node: Send + Sync + 'static {
     /// # Errors
     /// The node is stopping, or has no file or room for another client.
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream>;
+
+    /// The same for a link on which each request names its caller (G7).
+    ///
+    /// # Errors
+    /// The same, or the node gives this API no such links.
+    fn connect_shared(&self, _first: &Peer) -> io::Result<UnixStream> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Whether the command with this name runs no script and changes nothing.
     fn only_reads(&self, _name: &[u8]) -> bool {

@@ -1,5 +1,7 @@
 //! The connections of each caller, and the limits on all of them.
 
+use std::io;
+use std::os::unix::net;
 use std::sync::Arc;
 
 use tokio::net::UnixStream;
@@ -11,20 +13,30 @@ use super::Node;
 use super::command::{Access, Command, Request, Script};
 use super::connection::{Connection, Job, Loss, Outcome};
 use super::identity::{Identity, Peer, User};
-use super::lane::Lanes;
+use super::lane::{LaneKind, LaneOwner, LaneSet};
 use super::listener::{Interest, Listener};
 use super::reply::Reply;
+use super::trunk::{Route, Trunks};
 use super::weak_map::WeakMap;
 use crate::budget::{Budget, Purpose};
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, PUSH_BYTES_MAX, QUEUED_BYTES_MAX,
-    REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, LINK_WAIT_MAX, PUSH_BYTES_MAX,
+    QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
 use crate::places::{Place, Places};
 use crate::problem::Problem;
 
 /// What a queued request takes besides its commands, in bytes.
 const JOB_BYTES: usize = 512;
+
+/// Which callers share the lanes of an API.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sharing {
+    /// Those with equal identities. An API that passes its clients' commands on must choose this.
+    ByIdentity,
+    /// Those of one user, on [trunks](super::trunk).
+    ByUser,
+}
 
 /// All connections of a gateway.
 pub(crate) struct Links {
@@ -33,6 +45,7 @@ pub(crate) struct Links {
     pools: WeakMap<Identity, Pool>,
     /// By the [standing](Identity::standing) of their clients.
     listeners: WeakMap<Identity, Listener>,
+    trunks: Option<Trunks>,
     most: usize,
     places: Arc<Semaphore>,
     exclusive_places: Arc<Places>,
@@ -54,11 +67,9 @@ pub struct Pool {
     user_name: Arc<str>,
     /// That of the first client. It is only shown.
     port: u16,
-    reads: Lanes,
-    writes: Lanes,
-    /// The same for requests that may be paced, behind which no renewal must wait (T6).
-    paced_reads: Lanes,
-    paced_writes: Lanes,
+    /// Without it, short requests use `lanes`.
+    route: Option<Route>,
+    lanes: LaneSet,
 }
 
 /// A connection for one holder. To drop it closes it, which ends a wait.
@@ -69,11 +80,17 @@ pub struct Exclusive {
 }
 
 impl Links {
-    pub(crate) fn new(node: Arc<dyn Node>, most: usize, budget: Arc<Budget>) -> Self {
+    pub(crate) fn new(
+        node: Arc<dyn Node>,
+        most: usize,
+        budget: Arc<Budget>,
+        sharing: Sharing,
+    ) -> Self {
         Self {
             node,
             pools: WeakMap::default(),
             listeners: WeakMap::default(),
+            trunks: (sharing == Sharing::ByUser).then(|| Trunks::new(most)),
             most,
             places: Arc::new(Semaphore::new(most)),
             exclusive_places: Places::new("links", exclusive(most)),
@@ -90,13 +107,12 @@ impl Links {
     pub(crate) fn pool(self: &Arc<Self>, identity: Identity, peer: &Peer) -> Arc<Pool> {
         self.pools.find(&identity).unwrap_or_else(|| {
             let (links, port) = (Arc::clone(self), peer.address.port());
-            let (reads, writes, paced_reads, paced_writes) = Default::default();
             let of_origin = || self.node.user_of(&identity.peer(port)).into();
             let user_name = identity.login.user_name().unwrap_or_else(of_origin);
-            self.pools.insert(
-                identity.clone(),
-                Pool { links, identity, user_name, port, reads, writes, paced_reads, paced_writes },
-            )
+            let route = |it: &Trunks| it.route(&identity, &user_name, identity.peer(port));
+            let (route, lanes) = (self.trunks.as_ref().and_then(route), LaneSet::default());
+            self.pools
+                .insert(identity.clone(), Pool { links, identity, user_name, port, route, lanes })
         })
     }
 
@@ -164,16 +180,32 @@ impl Links {
         let is_refused = |it: &Problem| it.is(ErrorCode::NoAuth) || it.is(ErrorCode::WrongPass);
         let is_revoked = |expected| user.as_ref().map_or_else(is_refused, |user| user != expected);
         if identity.login.user.as_ref().is_some_and(is_revoked) {
-            let detail =
-                "the token has ended, or its user was turned off, deleted or has lost the password";
-            return Err(Problem::new(HttpError::InvalidToken, detail));
+            return Err(login_ended());
         }
         Ok((connection, user?))
     }
 
     async fn connect(&self, peer: &Peer) -> Result<Connection, Problem> {
         let place = self.place().await?;
-        let stream = self.node.connect(peer).and_then(|stream| {
+        self.adopt(self.node.connect(peer), place)
+    }
+
+    pub(super) async fn connect_shared(&self, first: &Peer) -> Result<Connection, Problem> {
+        let place = self.place().await?;
+        self.adopt(self.node.connect_shared(first), place)
+    }
+
+    /// Completes when an idle connection has to make room.
+    pub(super) async fn evicted(&self) {
+        self.eviction.notified().await;
+    }
+
+    fn adopt(
+        &self,
+        stream: io::Result<net::UnixStream>,
+        place: OwnedSemaphorePermit,
+    ) -> Result<Connection, Problem> {
+        let stream = stream.and_then(|stream| {
             stream.set_nonblocking(true)?;
             UnixStream::from_std(stream)
         });
@@ -188,7 +220,8 @@ impl Links {
         if self.places.available_permits() == 0 {
             self.eviction.notify_one();
         }
-        let place = timeout(EVICTION_WAIT_MAX, Arc::clone(&self.places).acquire_owned()).await;
+        let patience = if self.trunks.is_some() { LINK_WAIT_MAX } else { EVICTION_WAIT_MAX };
+        let place = timeout(patience, Arc::clone(&self.places).acquire_owned()).await;
         place
             .ok()
             .and_then(Result::ok)
@@ -206,12 +239,21 @@ impl Pool {
         if Request::length(commands) > SHARED_REQUEST_BYTES_MAX {
             return Box::pin(self.exclusive()?.send(access, commands)).await;
         }
-        // The log judges a write by its user, not by its password. A login waits until this node
-        // has all acknowledged changes of users, and so has closed the connections of a lost one.
+        // The log judges a write by its user, not by its password.
         if access == Access::Write && self.identity.login.can_end_alone() {
-            greeted(self.share(hello(&self.identity, true)).await?)?;
+            self.confirm().await?;
         }
         self.share(Request::new(access, commands)).await
+    }
+
+    /// Has the node judge the login, once it has all acknowledged changes of users. It has then
+    /// also closed the connections of a lost one.
+    pub(crate) async fn confirm(self: &Arc<Self>) -> Result<(), Problem> {
+        if self.route.is_none() {
+            return greeted(self.share(hello(&self.identity, true)).await?).map(drop);
+        }
+        let check = Request::new(Access::Read, &[Command::new("HELLO").args(["3", "CHECK"])]);
+        self.share(check).await?.pop().unwrap_or(Reply::Null).into_result().map(drop)
     }
 
     /// Sends commands that may wait, on a connection of their own.
@@ -225,23 +267,30 @@ impl Pool {
 
     async fn share(self: &Arc<Self>, request: Request) -> Result<Vec<Reply>, Problem> {
         let (access, most) = (request.access, queued_bytes(&self.links.budget));
-        let lanes = match (access, self.links.node.may_pace(&request.bytes)) {
-            (Access::Read, false) => &self.reads,
-            (Access::Write, false) => &self.writes,
-            (Access::Read, true) => &self.paced_reads,
-            (Access::Write, true) => &self.paced_writes,
-        };
+        let kind = LaneKind::new(access, self.links.node.may_pace(&request.bytes));
         let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
         let mut attempts = 0;
         loop {
             let memory = Arc::clone(&self.links.queued_bytes).try_acquire_many_owned(bytes);
             let memory = memory.map_err(|_| Problem::busy(most, "bytes of waiting commands"))?;
             let (job, receipt) = Job::new(request.clone(), Some(memory));
-            lanes.send(job, self);
-            if let Some(result) = conclude(receipt.outcome().await, access, &mut attempts) {
-                return result;
+            match self.links.trunks.as_ref().zip(self.route.as_ref()) {
+                Some((trunks, route)) => trunks.send(job, kind, route, &self.links),
+                None => _ = self.lanes.send(job, kind, || Some(LaneOwner::Pool(Arc::clone(self)))),
+            }
+            match conclude(receipt.outcome().await, access, &mut attempts) {
+                Some(Ok(replies)) if self.has_ended(&replies) => return Err(login_ended()),
+                Some(result) => return result,
+                None => {}
             }
         }
+    }
+
+    /// Whether the node has refused its token on a shared link. It would close any other.
+    fn has_ended(&self, replies: &[Reply]) -> bool {
+        let Some(Reply::Error(text)) = replies.first() else { return false };
+        let has_token = self.route.is_some() && self.identity.login.user.is_some();
+        has_token && Problem::from_reply(text).is(ErrorCode::WrongPass)
     }
 
     /// Sends one command. An error reply becomes its problem.
@@ -340,9 +389,8 @@ impl Pool {
         Ok(connection)
     }
 
-    /// Completes when an idle connection has to make room.
-    pub(super) async fn evicted(&self) {
-        self.links.eviction.notified().await;
+    pub(super) fn links(&self) -> &Links {
+        &self.links
     }
 }
 
@@ -458,6 +506,12 @@ fn explain(loss: Loss, access: Access) -> Problem {
             format!("the request was executed, but its reply has more than {}", limits()),
         ),
     }
+}
+
+fn login_ended() -> Problem {
+    let detail =
+        "the token has ended, or its user was turned off, deleted or has lost the password";
+    Problem::new(HttpError::InvalidToken, detail)
 }
 
 /// The login. The node does not throttle a password that `is_verified`.

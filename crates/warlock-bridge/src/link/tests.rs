@@ -17,7 +17,7 @@ use crate::problem::Problem;
 const FAREWELL: &str = ">1\r\n+farewell\r\n";
 const BUDGET: usize = 1 << 20;
 
-struct Door(UnboundedSender<std::os::unix::net::UnixStream>);
+pub(super) struct Door(pub(super) UnboundedSender<std::os::unix::net::UnixStream>);
 
 /// A pool, and the node's ends of its connections.
 struct Stage {
@@ -25,7 +25,7 @@ struct Stage {
     arrivals: UnboundedReceiver<std::os::unix::net::UnixStream>,
 }
 
-struct End(UnixStream);
+pub(super) struct End(pub(super) UnixStream);
 
 type Call = JoinHandle<Result<Vec<Reply>, Problem>>;
 
@@ -34,6 +34,10 @@ impl Node for Door {
         let (near, far) = std::os::unix::net::UnixStream::pair()?;
         self.0.send(far).map_err(io::Error::other)?;
         Ok(near)
+    }
+
+    fn connect_shared(&self, first: &Peer) -> io::Result<std::os::unix::net::UnixStream> {
+        self.connect(first)
     }
 
     fn may_pace(&self, commands: &[u8]) -> bool {
@@ -54,7 +58,12 @@ impl Stage {
             certificate: None,
             app: None,
         };
-        let links = Arc::new(Links::new(Arc::new(Door(tx)), most, Budget::new(BUDGET)));
+        let links = Arc::new(Links::new(
+            Arc::new(Door(tx)),
+            most,
+            Budget::new(BUDGET),
+            Sharing::ByIdentity,
+        ));
         Self { pool: links.pool(Identity::new(&peer, Arc::default()), &peer), arrivals }
     }
 
@@ -76,14 +85,14 @@ impl Stage {
 }
 
 impl End {
-    async fn expect(&mut self, line: &str) {
+    pub(super) async fn expect(&mut self, line: &str) {
         let expected = Request::new(Access::Read, &commands(line)).bytes;
         let mut found = vec![0; expected.len()];
         self.0.read_exact(&mut found).await.unwrap();
         assert_eq!(found.escape_ascii().to_string(), expected.escape_ascii().to_string());
     }
 
-    async fn say(&mut self, replies: &str) {
+    pub(super) async fn say(&mut self, replies: &str) {
         self.0.write_all(replies.as_bytes()).await.unwrap();
     }
 }

@@ -1,7 +1,7 @@
 //! One connection of a client: its TLS, and its version of HTTP.
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{self, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -11,6 +11,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 use tokio::time::timeout;
 use warlock_bridge::auth::Caller;
 use warlock_bridge::listener::{Encryption, open};
@@ -33,12 +34,13 @@ const CONNECTION_WINDOW: u32 = 16 * STREAM_WINDOW;
 const UNSENT_BYTES: usize = 32 * 1024;
 
 pub(super) async fn run(
-    (socket, address): (TcpStream, SocketAddr),
+    (socket, address): (net::TcpStream, SocketAddr),
     api: Arc<Api>,
     tls: Arc<dyn Encryption>,
     seat: Seat,
     conditions: Conditions,
 ) {
+    let Ok(socket) = TcpStream::from_std(socket) else { return };
     let probes = TcpKeepalive::new().with_time(PROBE_INTERVAL).with_interval(PROBE_INTERVAL / 6);
     let Ok(()) = SockRef::from(&socket).set_tcp_keepalive(&probes) else { return };
     let Ok(Some((socket, peer))) = timeout(HANDSHAKE_TIME_MAX, open(socket, address, &*tls)).await
@@ -46,8 +48,8 @@ pub(super) async fn run(
         return;
     };
     let caller = Caller::of_peer(&api.gateway, &peer);
-    let (client, stop) =
-        (Arc::new(Client { api, peer, seat, caller }), conditions.interruption(false));
+    let client = Arc::new(Client { api, peer, seat, caller, confirmation: OnceCell::new() });
+    let stop = conditions.interruption(false);
     let service = service_fn(move |request| {
         routes::answer(request, Arc::clone(&client), conditions.clone())
             .map(Ok::<_, Infallible>)

@@ -10,6 +10,7 @@ mod output;
 mod routes;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod wire;
 
 use std::convert::Infallible;
@@ -25,19 +26,20 @@ use warlock_bridge::budget::Budget;
 use warlock_bridge::listener::{Encryption, Stage};
 
 use self::condition::Conditions;
+pub use self::threads::Threads;
 use crate::host::Host;
 use crate::limits::{REPLY_BYTES_MAX, START_TIME_MAX};
 use crate::seats::Seats;
 use crate::services::Api;
 use crate::services::cluster::learn_members;
-use crate::watches::Readers;
+use crate::watches::Reader;
 
 /// How often a starting or stopping server looks again, and how long it waits after a failed
 /// accept.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// The resources of the API.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub struct Options {
     /// Connections of clients.
     pub connections: usize,
@@ -45,6 +47,8 @@ pub struct Options {
     pub links: usize,
     /// Bytes for large requests and replies.
     pub memory: usize,
+    /// They take turns with the thread that calls [`serve`].
+    pub threads: Threads,
 }
 
 /// Serves the API. From [`Stage::Stopping`] on it ends its streams, and returns when no request is
@@ -60,15 +64,12 @@ pub async fn serve<H: Host>(
     let budget = Budget::for_replies(options.memory, 2 * REPLY_BYTES_MAX);
     let gateway =
         Gateway::of_protocol(Arc::<H>::clone(&host), options.links, budget, "warlock-etcd-");
-    let api = Api {
-        gateway,
-        cluster: Arc::<H>::clone(&host),
-        readers: Readers::new(Arc::<H>::clone(&host)),
-    };
+    let reader = Reader::new(gateway.clone(), Arc::<H>::clone(&host));
+    let api = Api { gateway, cluster: Arc::<H>::clone(&host), reader };
     let seats = Seats::new(options.connections, options.memory);
     let [links, ..] = api.gateway.tables();
-    host.show(vec![seats.users(), links, Arc::clone(&api.readers.watches)]);
-    boxed_run(listener, Arc::new(api), tls, seats, stage).await;
+    host.show(vec![seats.users(), links, Arc::clone(&api.reader.watches)]);
+    boxed_run(listener, Arc::new(api), tls, seats, options.threads, stage).await;
 }
 
 /// A future is compiled in the crate that polls it. The box keeps the whole server in this crate.
@@ -78,9 +79,10 @@ fn boxed_run(
     api: Arc<Api>,
     tls: Arc<dyn Encryption>,
     seats: Seats,
+    threads: Threads,
     stage: watch::Receiver<Stage>,
 ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-    Box::pin(run(listener, api, tls, seats, stage))
+    Box::pin(run(listener, api, tls, seats, threads, stage))
 }
 
 async fn run(
@@ -88,11 +90,12 @@ async fn run(
     api: Arc<Api>,
     tls: Arc<dyn Encryption>,
     seats: Seats,
+    mut threads: Threads,
     mut stage: watch::Receiver<Stage>,
 ) {
     let conditions = Conditions::new();
     tokio::select! {
-        never = accept(listener, &api, &tls, &seats, &conditions) => match never {},
+        never = accept(listener, &api, &tls, &seats, &mut threads, &conditions) => match never {},
         never = conditions.follow(&*api.cluster) => match never {},
         never = learn_members(&*api.cluster) => match never {},
         never = metrics::sample_peers(&*api.cluster) => match never {},
@@ -111,6 +114,7 @@ async fn accept(
     api: &Arc<Api>,
     tls: &Arc<dyn Encryption>,
     seats: &Seats,
+    threads: &mut Threads,
     conditions: &Conditions,
 ) -> Infallible {
     // Clients spread their requests over all nodes that answer, and do not repeat a refused write.
@@ -121,7 +125,8 @@ async fn accept(
     };
     _ = timeout(START_TIME_MAX, readiness).await;
     loop {
-        let accepted = listener.accept().await;
+        // The thread of the connection registers the socket anew.
+        let accepted = listener.accept().await.and_then(|(it, from)| Ok((it.into_std()?, from)));
         let accepted =
             accepted.inspect_err(|error| tracing::debug!(%error, "cannot accept an etcd client"));
         let Ok(socket) = accepted else {
@@ -130,7 +135,7 @@ async fn accept(
         };
         let has_users = api.cluster.has_users();
         let (api, tls, address) = (Arc::clone(api), Arc::clone(tls), socket.1.ip());
-        if seats.admit(address, has_users, |seat| {
+        if seats.admit(address, has_users, &threads.next_runtime(), |seat| {
             connection::run(socket, api, tls, seat, conditions.clone())
         }) {
             tokio::task::yield_now().await;

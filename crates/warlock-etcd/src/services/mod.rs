@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use futures_util::stream::BoxStream;
 use hyper::header::HeaderValue;
+use tokio::sync::OnceCell;
 use warlock_bridge::auth::{Caller, Gateway};
 use warlock_bridge::link::Peer;
 use warlock_etcd_messages::{HeaderResponse, ResponseHeader};
@@ -25,7 +26,7 @@ use warlock_etcd_messages::{HeaderResponse, ResponseHeader};
 use crate::host::Cluster;
 use crate::seats::Seat;
 use crate::status::Result;
-use crate::watches::{Readers, Watcher};
+use crate::watches::{Reader, Watcher};
 
 /// The requests or the responses of a stream. An error is the last one that counts.
 pub(crate) type Messages<M> = BoxStream<'static, Result<M>>;
@@ -34,7 +35,7 @@ pub(crate) type Messages<M> = BoxStream<'static, Result<M>>;
 pub(crate) struct Api {
     pub(crate) gateway: Gateway,
     pub(crate) cluster: Arc<dyn Cluster>,
-    pub(crate) readers: Arc<Readers>,
+    pub(crate) reader: Arc<Reader>,
 }
 
 /// What all calls of one connection share.
@@ -44,6 +45,8 @@ pub(crate) struct Client {
     pub(crate) seat: Seat,
     /// Who it is without a token: the user of its certificate, or nobody.
     pub(crate) caller: Caller,
+    /// Set once the node has judged its certificate by current users (A2).
+    pub(crate) confirmation: OnceCell<()>,
 }
 
 /// One request or stream.
@@ -60,8 +63,12 @@ impl Call {
     }
 
     async fn identify(&self) -> Result<Cow<'_, Caller>> {
-        let Client { api, peer, caller, .. } = &*self.client;
+        let Client { api, peer, caller, confirmation, .. } = &*self.client;
         let Some(token) = self.token.as_ref().map(HeaderValue::as_bytes) else {
+            if peer.certificate.is_some() && !confirmation.initialized() {
+                // The request itself gets any refusal.
+                Box::pin(confirmation.get_or_init(async || _ = caller.confirm().await)).await;
+            }
             return Ok(Cow::Borrowed(caller));
         };
         let token = token.strip_prefix(b"Bearer ").unwrap_or(token);
@@ -71,7 +78,7 @@ impl Call {
     }
 
     async fn watcher(&self, caller: &Caller) -> Result<Watcher> {
-        Watcher::new(&self.client.api.readers, caller, &self.client.seat).await
+        Watcher::new(&self.client.api.reader, caller, &self.client.seat).await
     }
 
     fn cluster(&self) -> &dyn Cluster {

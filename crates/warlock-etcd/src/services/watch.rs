@@ -85,6 +85,8 @@ fn response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
 impl WatchStream {
     async fn next(&mut self) -> Result<WatchResponse> {
         loop {
+            // The reader may move on meanwhile, on another thread.
+            let reached = self.watcher.revision();
             if let Some(response) = self.responses.pop_front().or_else(|| self.answer_progress()) {
                 return Ok(response);
             }
@@ -96,7 +98,7 @@ impl WatchStream {
                     }
                 }
                 _ = self.ticks.tick(), if !self.notified.is_empty() => self.notify_progress(),
-                () = self.watcher.passed(self.watcher.revision()), if !self.awaited.is_empty() => {}
+                () = self.watcher.passed(reached), if !self.awaited.is_empty() => {}
             }
         }
     }

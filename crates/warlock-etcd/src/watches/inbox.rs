@@ -5,9 +5,11 @@ use std::ops::Range;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use warlock_bridge::auth::Caller;
 
-#[derive(Default)]
 pub(super) struct Inbox {
+    /// The client of the stream, for reads that do not ask the master.
+    pub(super) caller: Caller,
     dues: Mutex<BTreeMap<i64, Due>>,
     bell: Notify,
 }
@@ -22,6 +24,10 @@ pub(super) struct Due {
 }
 
 impl Inbox {
+    pub(super) fn new(caller: Caller) -> Self {
+        Self { caller, dues: Mutex::default(), bell: Notify::new() }
+    }
+
     pub(super) fn add(&self, watch: i64, new: Due) {
         let mut dues = self.dues.lock();
         if dues.is_empty() {

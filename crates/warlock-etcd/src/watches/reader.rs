@@ -1,9 +1,10 @@
-//! Reads the changes for all watches of one login.
+//! Reads the changes for all watches of the node.
 //!
-//! It reads the node's own state, without asking the master. The node judges each page by the users
-//! of that same state, so a page has no event from after a revocation (E10).
+//! It reads all keys from the node's own state, without asking the master. Each page names the
+//! version of the users in that state. A watch gets events of a page only if the node has allowed
+//! its range under that version, so it gets none from after a revocation (E10).
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashSet, VecDeque};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
-use warlock_bridge::auth::{Caller, LoginKey};
+use warlock_bridge::auth::{Caller, Gateway, LoginKey};
 use warlock_bridge::link::Command;
 use warlock_bridge::places::Places;
 use warlock_etcd_messages::{Event, Message};
@@ -26,21 +27,18 @@ use crate::status::{Result, Status};
 /// After a failed read or subscription.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
-/// While no key changes, a reader looks at this interval for a change of the users.
+/// While no key changes, the reader looks at this interval for a change of the users.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A reader outlives its last watch by so long, because its subscription costs two writes.
+/// The reader outlives its last watcher by so long, because its subscription costs two writes.
 const LINGER_TIME: Duration = Duration::from_secs(3);
 
-/// The readers of a node, and the limits that their watches share.
-pub(crate) struct Readers {
-    by_login: Mutex<HashMap<LoginKey, Arc<Reader>>>,
+/// The reader of a node, and the limits that its watches share.
+pub(crate) struct Reader {
+    gateway: Gateway,
     pub(super) cluster: Arc<dyn Cluster>,
     pub(crate) watches: Arc<Places>,
     pub(super) catching_up: Semaphore,
-}
-
-pub(super) struct Reader {
     pub(super) state: Mutex<State>,
     /// Every event up to this revision is noted in the inboxes of its watches.
     pub(super) revision: watch::Sender<i64>,
@@ -53,10 +51,10 @@ pub(super) struct State {
     /// The number of the first event of the tail.
     pub(super) tail_start: usize,
     tail_bytes: usize,
-    /// The version of the users by which the last page was judged.
+    /// The version of the users in the last page.
     pub(super) users: i64,
-    /// Why the reader has ended.
-    pub(super) failure: Option<Status>,
+    watchers: usize,
+    is_running: bool,
 }
 
 /// A page without events, for its numbers.
@@ -64,70 +62,79 @@ pub(crate) async fn probe(caller: &Caller) -> Result<Page> {
     Page::of(caller.read(Command::new("ETCD.CHANGES").arg("0")).await?)
 }
 
-impl Readers {
-    pub(crate) fn new(cluster: Arc<dyn Cluster>) -> Arc<Self> {
+impl Reader {
+    pub(crate) fn new(gateway: Gateway, cluster: Arc<dyn Cluster>) -> Arc<Self> {
+        let state = State {
+            index: Index::new(),
+            tail: VecDeque::new(),
+            tail_start: 0,
+            tail_bytes: 0,
+            users: 0,
+            watchers: 0,
+            is_running: false,
+        };
         Arc::new(Self {
-            by_login: Mutex::default(),
+            gateway,
             cluster,
             watches: Places::new("watches", WATCHES_MAX),
             catching_up: Semaphore::new(CATCHING_UP_MAX),
+            state: state.into(),
+            revision: watch::Sender::new(0),
         })
     }
 
-    /// The reader for the login of a caller. A new one begins behind `page`.
-    pub(super) fn join(self: &Arc<Self>, caller: &Caller, page: &Page) -> Arc<Reader> {
-        let start = || {
-            let (index, tail, users) = (Index::new(), VecDeque::new(), page.users);
-            let state = State { index, tail, tail_start: 0, tail_bytes: 0, users, failure: None };
-            let reader =
-                Arc::new(Reader { state: state.into(), revision: watch::Sender::new(page.newest) });
-            tokio::spawn(Arc::clone(self).run(Arc::clone(&reader), caller.clone()));
-            reader
-        };
-        Arc::clone(self.by_login.lock().entry(caller.login_key()).or_insert_with(start))
+    /// Counts a watcher. If the reader does not run, it begins behind `page`.
+    pub(super) fn join(self: &Arc<Self>, caller: &Caller, page: &Page) {
+        let mut state = self.state.lock();
+        state.watchers += 1;
+        if !std::mem::replace(&mut state.is_running, true) {
+            state.users = page.users;
+            self.revision.send_replace(page.newest);
+            tokio::spawn(Arc::clone(self).run(caller.clone()));
+        }
     }
 
-    async fn run(self: Arc<Self>, reader: Arc<Reader>, caller: Caller) {
+    pub(super) fn leave(&self) {
+        self.state.lock().watchers -= 1;
+    }
+
+    async fn run(self: Arc<Self>, first: Caller) {
         let bell = Notify::new();
-        let result = tokio::select! {
+        tokio::select! {
             biased;
-            never = listen(&caller, &bell) => match never {},
-            result = reader.follow(&caller, &bell) => result,
-        };
-        self.by_login.lock().remove(&caller.login_key());
-        let mut state = reader.state.lock();
-        state.failure = result.err();
-        state.tell_all(&Due::unread(0, 0));
+            never = self.listen(first, &bell) => match never {},
+            () = self.follow(&bell) => {}
+        }
     }
-}
 
-/// Rings the bell whenever the node may have new changes.
-async fn listen(caller: &Caller, bell: &Notify) -> Infallible {
-    loop {
-        if let Ok(mut subscription) = caller.subscribe(Command::new("ETCD.SUBSCRIBE")).await {
-            bell.notify_one();
-            while subscription.has_news().await {
+    /// Rings the bell whenever the node may have new changes. A subscription needs a user, and
+    /// reveals nothing, so that of any watcher serves for all.
+    async fn listen(&self, mut caller: Caller, bell: &Notify) -> Infallible {
+        let mut refused = HashSet::new();
+        loop {
+            if let Ok(mut subscription) = caller.subscribe(Command::new("ETCD.SUBSCRIBE")).await {
+                refused.clear();
                 bell.notify_one();
+                while subscription.has_news().await {
+                    bell.notify_one();
+                }
+            }
+            bell.notify_one();
+            sleep(RETRY_PAUSE).await;
+            refused.insert(caller.login_key());
+            match self.state.lock().caller_besides(&refused) {
+                Some(other) => caller = other,
+                None => refused.clear(),
             }
         }
-        bell.notify_one();
-        sleep(RETRY_PAUSE).await;
     }
-}
 
-impl Reader {
-    /// Reads until no watcher is left, or the login is refused.
-    async fn follow(self: &Arc<Self>, caller: &Caller, bell: &Notify) -> Result<()> {
-        let mut needed = Instant::now();
-        loop {
-            // The table of readers and this task hold the other two.
-            if Arc::strong_count(self) > 2 {
-                needed = Instant::now();
-            } else if needed.elapsed() >= LINGER_TIME {
-                return Ok(());
-            }
+    /// Reads until no watcher is left.
+    async fn follow(&self, bell: &Notify) {
+        let (node, mut needed) = (Caller::of_node(&self.gateway), Instant::now());
+        while self.state.lock().goes_on(&mut needed) {
             let start = *self.revision.borrow() + 1;
-            let reply = caller.read(Command::new("ETCD.CHANGES").integer(start).arg("PREV")).await;
+            let reply = node.read(Command::new("LINK.CHANGES").integer(start)).await;
             match reply.map_err(Status::from).and_then(Page::of) {
                 Ok(page) if page.covered < page.newest => self.distribute(start, page),
                 Ok(page) => {
@@ -136,16 +143,14 @@ impl Reader {
                         self.state.lock().shorten_tail(0);
                     }
                 }
-                Err(status) if status.is_temporary() => sleep(RETRY_PAUSE).await,
-                Err(status) => return Err(status),
+                Err(_) => sleep(RETRY_PAUSE).await,
             }
         }
     }
 
     fn distribute(&self, start: i64, page: Page) {
         let mut state = self.state.lock();
-        // A page omits what the user may not read. So each watch has to be judged again by new
-        // users.
+        // Under new users, each watch reads by itself, so that the node judges it again.
         let has_same_users = std::mem::replace(&mut state.users, page.users) == page.users;
         match page.events.filter(|_| has_same_users) {
             Some(events) => state.append(events),
@@ -158,6 +163,22 @@ impl Reader {
 }
 
 impl State {
+    /// Whether the reader has had a watcher lately. If not, the next one starts it again.
+    fn goes_on(&mut self, needed: &mut Instant) -> bool {
+        if self.watchers > 0 {
+            *needed = Instant::now();
+        } else if needed.elapsed() >= LINGER_TIME {
+            self.shorten_tail(0);
+            self.is_running = false;
+        }
+        self.is_running
+    }
+
+    fn caller_besides(&self, refused: &HashSet<LoginKey>) -> Option<Caller> {
+        let mut callers = self.index.all().map(|(inbox, _)| &inbox.caller);
+        callers.find(|caller| !refused.contains(&caller.login_key())).cloned()
+    }
+
     fn append(&mut self, events: Vec<Event>) {
         self.shorten_tail(TAIL_BYTES);
         for event in events {

@@ -12,19 +12,16 @@ use warlock_etcd_messages::{Event, Message, WatchCreateRequest};
 
 use super::inbox::{Due, Inbox};
 use super::index::Span;
-use super::reader::{RETRY_PAUSE, Reader, Readers, probe};
+use super::reader::{RETRY_PAUSE, Reader, probe};
 use crate::commands::{Page, Words, span};
 use crate::limits::EVENTS_BYTES;
 use crate::seats::Seat;
 use crate::status::{BUSY, Code, Result, Status};
 
 pub(crate) struct Watcher {
-    readers: Arc<Readers>,
     reader: Arc<Reader>,
     /// Its login outlasts its token, as a watch in etcd does.
     caller: Caller,
-    /// The same, for reads that do not ask the master.
-    local: Caller,
     seat: Seat,
     inbox: Arc<Inbox>,
     watches: BTreeMap<i64, Watch>,
@@ -53,13 +50,13 @@ struct Watch {
 }
 
 impl Watcher {
-    pub(crate) async fn new(readers: &Arc<Readers>, caller: &Caller, seat: &Seat) -> Result<Self> {
+    pub(crate) async fn new(reader: &Arc<Reader>, caller: &Caller, seat: &Seat) -> Result<Self> {
         let page = probe(&caller.accepting_stale()).await?;
         let caller = caller.beyond_token();
-        let local = caller.accepting_stale();
-        let (readers, reader) = (Arc::clone(readers), readers.join(&local, &page));
-        let (seat, inbox, watches) = (seat.clone(), Arc::default(), BTreeMap::new());
-        Ok(Self { readers, reader, caller, local, seat, inbox, watches, last_served: 0 })
+        let inbox = Arc::new(Inbox::new(caller.accepting_stale()));
+        reader.join(&inbox.caller, &page);
+        let (reader, seat, watches) = (Arc::clone(reader), seat.clone(), BTreeMap::new());
+        Ok(Self { reader, caller, seat, inbox, watches, last_served: 0 })
     }
 
     /// Begins a watch under a free id. Returns the newest revision, and the floor if the watch
@@ -73,16 +70,15 @@ impl Watcher {
         let [key, end] = [&request.key, &request.range_end].map(|it| Bytes::copy_from_slice(it));
         let weight = 1 + (key.len() + end.len()) / 1024;
         let _place =
-            self.readers.watches.take(self.caller.pool().user_name(), weight).ok_or(TOO_MANY)?;
+            self.reader.watches.take(self.caller.pool().user_name(), weight).ok_or(TOO_MANY)?;
         let span = Span { key, end };
-        let page = self.read_fresh(changes(0, &span)).await?;
+        let page = self.judge(&span, request.start_revision).await?;
         let next =
             if request.start_revision == 0 { page.newest + 1 } else { request.start_revision };
         if next < page.floor {
             return Ok((page.newest, Some(page.floor.max(1))));
         }
         let mut state = self.reader.state.lock();
-        state.failure.clone().map_or(Ok(()), Err)?;
         let past = page.newest.max(self.revision());
         if next <= past || state.users != page.users {
             self.inbox.add(id, Due::unread(next, past));
@@ -91,7 +87,7 @@ impl Watcher {
         let drops = [0, 1].map(|kind| request.filters.contains(&kind));
         self.watches
             .insert(id, Watch { span, next, has_previous: request.prev_kv, drops, number, _place });
-        self.readers.cluster.watches().fetch_add(1, Ordering::Relaxed);
+        self.reader.cluster.watches().fetch_add(1, Ordering::Relaxed);
         Ok((page.newest, None))
     }
 
@@ -100,7 +96,7 @@ impl Watcher {
         let Some(watch) = self.watches.remove(&id) else { return false };
         self.reader.state.lock().index.remove(&watch.span, watch.number);
         self.inbox.remove(id);
-        self.readers.cluster.watches().fetch_sub(1, Ordering::Relaxed);
+        self.reader.cluster.watches().fetch_sub(1, Ordering::Relaxed);
         true
     }
 
@@ -112,7 +108,6 @@ impl Watcher {
 
     /// Serves the watch whose turn it is. It must not be cancelled, and an error ends all watches.
     pub(crate) async fn take(&mut self) -> Result<Option<(i64, News)>> {
-        self.reader.state.lock().failure.clone().map_or(Ok(()), Err)?;
         let Some((id, due)) = self.inbox.take_after(self.last_served) else { return Ok(None) };
         self.last_served = id;
         let news = match self.take_from_tail(id, &due) {
@@ -154,7 +149,9 @@ impl Watcher {
 
     /// A revision up to which a watch has had all its events, and none beyond (E5).
     pub(crate) fn progress_of(&self, id: i64) -> Option<i64> {
-        let revision = self.inbox.first_due(id).map_or(i64::MAX, |it| it - 1).min(self.revision());
+        // In this order: the reader fills the inbox before it raises its revision.
+        let reached = self.revision();
+        let revision = self.inbox.first_due(id).map_or(reached, |it| reached.min(it - 1));
         (self.watches.get(&id)?.next <= revision + 1).then_some(revision)
     }
 
@@ -174,14 +171,27 @@ impl Watcher {
         self.watches.is_empty()
     }
 
+    /// Has the node check the right to a range. A watch that resumes need not ask the master,
+    /// unless this node lags behind it or refuses it.
+    async fn judge(&self, span: &Span, start: i64) -> Result<Page> {
+        if start > 0
+            && let Ok(reply) = self.inbox.caller.read(changes(0, span)).await
+            && let page = Page::of(reply)?
+            && start <= page.newest + 1
+        {
+            return Ok(page);
+        }
+        self.read_fresh(changes(0, span)).await
+    }
+
     /// As in etcd, a node without a master serves watches from what it has.
     async fn read_fresh(&self, command: Command) -> Result<Page> {
-        if self.readers.cluster.master().is_some()
+        if self.reader.cluster.master().is_some()
             && let Ok(reply) = self.caller.read(command.clone()).await
         {
             return Page::of(reply);
         }
-        Page::of(self.local.read(command).await?)
+        Page::of(self.inbox.caller.read(command).await?)
     }
 
     /// The next events, if the tail has all that are due.
@@ -217,9 +227,9 @@ impl Watcher {
         let watch = self.watches.get_mut(&id).expect("only a watch has something due");
         let command =
             changes(watch.next.max(due.first), &watch.span).flag("PREV", watch.has_previous);
-        let turn = self.readers.catching_up.acquire().await;
+        let turn = self.reader.catching_up.acquire().await;
         let reply = match self.seat.has_room() {
-            true => self.local.read(command).await.map_err(Status::from),
+            true => self.inbox.caller.read(command).await.map_err(Status::from),
             false => Err(BUSY),
         };
         drop(turn);
@@ -230,7 +240,7 @@ impl Watcher {
                 tokio::time::sleep(RETRY_PAUSE).await;
                 return Ok(News::Events(Vec::new()));
             }
-            Err(status) if status.is_temporary() => return Err(status),
+            Err(status) if status.is_temporary() || status.lacks_login() => return Err(status),
             Err(status) => return Ok(News::Refused(status)),
         };
         let Some(mut events) = page.events else { return Ok(News::Compacted(page.floor)) };
@@ -248,6 +258,7 @@ impl Drop for Watcher {
         while let Some(&id) = self.watches.keys().next() {
             self.cancel(id);
         }
+        self.reader.leave();
     }
 }
 

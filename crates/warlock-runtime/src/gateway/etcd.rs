@@ -1,4 +1,4 @@
-//! Runs `warlock-etcd` on a thread of its own, and tells it what the node knows of its cluster.
+//! Runs `warlock-etcd` on threads of its own, and tells it what the node knows of its cluster.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -10,11 +10,11 @@ use axum::http::{HeaderMap, Response};
 use warlock_bridge::limits::LINKS_MAX;
 use warlock_bridge::places::Places;
 use warlock_etcd::limits::CONNECTIONS_MAX;
-use warlock_etcd::{Cluster, Facts, Options};
+use warlock_etcd::{Cluster, Facts, Options, Threads};
 use warlock_etcd_messages::{Member, ResponseHeader};
 use warlock_gateway::{Node, Peer};
 use warlock_node::Shared;
-use warlock_node::client::may_be_paced;
+use warlock_node::client::{Origin, may_be_paced};
 use warlock_node::status::{Role, State};
 use warlock_settings::{EtcdSettings, Settings};
 use warlock_store::Feature;
@@ -28,11 +28,15 @@ use crate::process::{clock, files};
 use crate::resp::{FrontHandle, Relay};
 use crate::tls::{Certificates, PortTls};
 
+/// The files of the runtime of each further thread.
+const FILES_PER_THREAD: usize = 4;
+
 /// The port of the etcd API, before it is served.
 pub struct EtcdPort {
     listener: TcpListener,
     hints: SecurityHints,
     share: Share,
+    files_of_threads: usize,
 }
 
 /// The node as the etcd API sees it.
@@ -53,13 +57,16 @@ impl EtcdPort {
         room: usize,
     ) -> Self {
         let full = Share { connections: CONNECTIONS_MAX, links: LINKS_MAX };
-        let files = files::of_gateway(room, settings.client.connections_max, full.files());
-        Self { listener, hints, share: full.within(files) }
+        let files_of_threads = FILES_PER_THREAD * (settings.etcd.threads - 1);
+        let wanted = full.files() + files_of_threads;
+        let files = files::of_gateway(room, settings.client.connections_max, wanted);
+        let share = full.within(files.saturating_sub(files_of_threads));
+        Self { listener, hints, share, files_of_threads }
     }
 
     /// The most files that it opens.
     pub const fn files(&self) -> usize {
-        self.share.files()
+        self.share.files() + self.files_of_threads
     }
 
     pub fn serve(
@@ -80,7 +87,8 @@ impl EtcdPort {
         _ = shared.counters.activity.etcd.request_bytes_max.set(settings.etcd.request_max);
         let host = Arc::new(Host { node, shared, relay, metrics, settings: settings.etcd.clone() });
         let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
-        let options = Options { connections, links, memory: settings.client.memory_max };
+        let threads = Threads::start(settings.etcd.threads)?;
+        let options = Options { connections, links, memory: settings.client.memory_max, threads };
         ApiThread::start("etcd", runtime, |stages| {
             warlock_etcd::serve(listener, host, tls, options, stages)
         })
@@ -104,6 +112,10 @@ impl warlock_etcd::Host for Host {
 impl Node for Host {
     fn connect(&self, peer: &Peer) -> io::Result<UnixStream> {
         connect(&self.relay, peer)
+    }
+
+    fn connect_shared(&self, first: &Peer) -> io::Result<UnixStream> {
+        self.relay.connect(first.address, Origin { is_tls: first.is_tls, ..Origin::SHARED })
     }
 
     fn user_of(&self, peer: &Peer) -> String {

@@ -65,13 +65,15 @@ pub(super) fn adopt(
 
 /// A connection to the node on behalf of a client.
 pub(super) fn connect(relay: &Relay, peer: &Peer) -> io::Result<UnixStream> {
-    let app_user = peer.app.as_ref().map(|app| app.user.clone());
-    relay.connect(peer.address, peer.is_tls, certificate_of(peer), app_user)
+    relay.connect(peer.address, origin_of(peer))
 }
 
 /// The user of a client that shows no password or token.
 pub(super) fn user_of(shared: &Shared, peer: &Peer) -> String {
+    user_without_password(origin_of(peer), &shared.store, clock::now())
+}
+
+fn origin_of(peer: &Peer) -> Origin {
     let app_user = peer.app.as_ref().map(|app| app.user.clone());
-    let origin = Origin { certificate: certificate_of(peer), app_user, ..Origin::default() };
-    user_without_password(origin, &shared.store, clock::now())
+    Origin { is_tls: peer.is_tls, certificate: certificate_of(peer), app_user, ..Origin::default() }
 }

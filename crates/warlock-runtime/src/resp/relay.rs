@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use warlock_node::client::{CertificateNames, Endpoint, Origin};
+use warlock_node::client::{Endpoint, Origin};
 
 use super::Halt;
 use super::answers::{AnswerQueue, Arrival};
@@ -31,28 +31,15 @@ impl Relay {
         Self { queues, halt, local, next: AtomicUsize::new(0) }
     }
 
-    /// A connection that is judged like a TCP connection from `peer`.
-    pub(crate) fn connect(
-        &self,
-        peer: SocketAddr,
-        is_tls: bool,
-        certificate: Option<CertificateNames>,
-        app_user: Option<String>,
-    ) -> io::Result<UnixStream> {
+    /// A connection that is judged like a TCP connection from `peer` with this `origin`.
+    pub(crate) fn connect(&self, peer: SocketAddr, origin: Origin) -> io::Result<UnixStream> {
         if self.halt.stopping.load(Ordering::Acquire) {
             return Err(io::Error::other("the node is stopping"));
         }
         let (near, far) = UnixStream::pair()?;
         far.set_nonblocking(true)?;
         let peer = Endpoint::Tcp(peer);
-        let origin = Origin {
-            is_local: peer.is_local(),
-            is_unix: false,
-            is_tls,
-            is_gateway: true,
-            certificate,
-            app_user,
-        };
+        let origin = Origin { is_local: peer.is_local(), is_gateway: true, ..origin };
         let relayed = Box::new(Relayed { origin, local: self.local });
         let wire = Wire::Relayed(mio::net::UnixStream::from_std(far), relayed);
         let worker = self.next.fetch_add(1, Ordering::Relaxed) % self.queues.len();

@@ -5,15 +5,15 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::RwLockWriteGuard;
 use warlock_data::access::{Access, AuditRecord, Pass, PassKey, Placement};
-use warlock_data::base::limits::DATABASES;
+use warlock_data::base::limits::{DATABASES, ETCD_PAGE_CHANGES};
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::{Entries, Kind, User};
 use warlock_data::log::transaction::Transaction;
 use warlock_data::storage::redis::exchange::Exchange;
 use warlock_data::storage::uses::Ranking;
 use warlock_data::value::item::Item;
-use warlock_keyspace::features::etcd::Space;
 use warlock_keyspace::features::etcd::leases::Lessee;
+use warlock_keyspace::features::etcd::{ChangesQuery, Space, reply_changes};
 use warlock_keyspace::keyspace::clients::ClientCounts;
 use warlock_keyspace::keyspace::counts::{EtcdCounts, LockCounts, Lookups, Removals};
 use warlock_keyspace::keyspace::pending::Outlook;
@@ -25,6 +25,7 @@ use warlock_keyspace::keyspace::shared::Shared;
 use warlock_keyspace::keyspace::shared::memory_use::MemoryUse;
 use warlock_keyspace::keyspace::shared::usage::{self, Sampler};
 use warlock_keyspace::keyspace::state::Checkpoint;
+use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{Protocol, ReplyWriter, Request, RequestSpans};
 
 use crate::commands::executor::CommandSet;
@@ -35,6 +36,8 @@ use crate::commands::script_counts::ScriptCounts;
 use crate::commands::spec::{Class, CommandSpec, ScriptName, Stored, Work};
 use crate::commands::step::{Retry, look};
 use crate::commands::{self, proxy};
+
+const ETCD_INCOMPLETE: &str = "TRYAGAIN the etcd keys are not complete yet";
 
 /// The result of a read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -636,7 +639,21 @@ impl Reader {
     /// The error reply.
     pub fn etcd_hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String> {
         let hash = self.look_at_etcd(|space| space.hash(revision));
-        hash.ok_or("TRYAGAIN the etcd keys are not complete yet")?.map_err(|it| it.text(""))
+        hash.ok_or(ETCD_INCOMPLETE)?.map_err(|it| it.text(""))
+    }
+
+    /// Replies like `ETCD.CHANGES start PREV` to a user who may read all keys. It checks no right.
+    pub fn etcd_changes(&self, start: i64, reply: &mut ReplyWriter<'_>) {
+        let query =
+            ChangesQuery { start, span: None, has_previous: true, changes_max: ETCD_PAGE_CHANGES };
+        let page = self.look_at_etcd(|space| {
+            // The users are taken after the keys, and so are at least as new (E10).
+            let users = self.access().version;
+            reply_changes(space, &query, (&KeyVisibility::default(), users), reply);
+        });
+        if page.is_none() {
+            reply.error(ETCD_INCOMPLETE);
+        }
     }
 
     fn look_at_etcd<T>(&self, look: impl FnOnce(&Space) -> T) -> Option<T> {

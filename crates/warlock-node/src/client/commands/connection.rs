@@ -130,7 +130,7 @@ fn hello(call: &mut Call<'_>) -> Outcome {
     match call.connection.login.bar() {
         None => {}
         Some(Bar::NoLogin) => return Err(HELLO_WITHOUT_LOGIN.into()),
-        Some(bar @ (Bar::Protected | Bar::NoTls)) => return Err(bar.text().into()),
+        Some(bar @ (Bar::Protected | Bar::NoTls | Bar::Ended)) => return Err(bar.text().into()),
     }
     if let Some(name) = name {
         call.connection.client.rename(|names| names.name = name);

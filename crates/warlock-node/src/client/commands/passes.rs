@@ -9,6 +9,7 @@
 //! | `FIND key` | Returns user, stamp, bearer with and without its token, token, life and term. |
 //! | `EXTEND key milliseconds` | Gives a token a new life, and returns whether it was there. |
 //! | `END key` | Ends a pass, and returns whether it was there. |
+//! | `CHECK` | Returns `OK` if the present caller of a shared link is logged in. |
 //! | `LESSEE lease` | Returns a bearer that may renew an etcd lease; empty if that has ended. |
 
 use warlock_paxos::LogTime;
@@ -18,13 +19,14 @@ use warlock_store::{CommandError, Feature, Lessee, Reader};
 use super::call::{Call, DONE, Next, Outcome, SYNTAX, integer};
 use super::login::{UNLEARNED, lags};
 use crate::api::replies::NO_MASTER;
+use crate::client::state::login::Bar;
 use crate::limits::FIRST_MASTER_AWAITED;
 
-const ENDED: &str = "WRONGPASS the token or ticket has ended";
+const ENDED: &str = Bar::Ended.text();
 
 /// Whether a word of `HELLO` is one of these options. Their verdicts wait like a login (A2).
 pub(super) fn is_option(word: &[u8]) -> bool {
-    matches!(word, b"BEARER" | b"ISSUE" | b"FIND" | b"EXTEND" | b"END" | b"LESSEE")
+    matches!(word, b"BEARER" | b"ISSUE" | b"FIND" | b"EXTEND" | b"END" | b"CHECK" | b"LESSEE")
 }
 
 /// Logs in with the next argument.
@@ -43,6 +45,8 @@ pub(super) fn log_in(call: &mut Call<'_>) -> Result<(), CommandError> {
 pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
     if option == b"LESSEE" {
         return find_lessee(call);
+    } else if option == b"CHECK" {
+        return check(call);
     }
     let can_extend = call.node.shared.store.has(Feature::EtcdTokens);
     let key: PassKey = call.args.next()?.try_into().map_err(|_| SYNTAX)?;
@@ -53,7 +57,7 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
         b"EXTEND" => return Err("ERR the feature version in force extends no tokens".into()),
         _ => {
             let login = &call.connection.login;
-            let mut bearer = login.bearer().filter(|_| login.is_let_in()).ok_or(ENDED)?;
+            let mut bearer = login.bearer().filter(|_| login.bar().is_none()).ok_or(ENDED)?;
             let (kind, ttl_ms) = (call.args.next()?, milliseconds(call)?);
             if kind != b"TICKET" {
                 bearer.token = Some(key);
@@ -70,6 +74,14 @@ pub(super) fn run(option: &[u8], call: &mut Call<'_>) -> Outcome {
         return Err(NO_MASTER.into());
     }
     Ok(Next::Act(Box::new(Act::of_node("", vec![Change::Pass(change)]))))
+}
+
+fn check(call: &mut Call<'_>) -> Outcome {
+    match call.connection.login.bar() {
+        None => call.ok(),
+        Some(Bar::Ended) => Err(refusal(call)),
+        Some(bar @ (Bar::NoLogin | Bar::Protected | Bar::NoTls)) => Err(bar.text().into()),
+    }
 }
 
 fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Instant, Span};
-use warlock_resp::{Progress, ProtocolError, RequestParser, RequestSpans};
+use warlock_resp::{Progress, Protocol, ProtocolError, RequestParser, RequestSpans};
 use warlock_store::Fetch;
 use warlock_store::limits::LOOKED_AHEAD;
 
@@ -36,7 +36,7 @@ pub use self::pipeline::pacing::may_be_paced;
 use super::front::registry::{Client, Mark, Usage};
 use super::limits::{BUFFER_RETAINED, CONNECTIONS_SPARE, DISMISSAL_MAX, SPARE_IDLE_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
-use super::state::origin::Origin;
+use super::state::origin::{GATEWAY_LIBRARY, Origin};
 use super::worker::Turn;
 use crate::api::jobs::BackgroundJob;
 use crate::api::worker::ConnectionId;
@@ -92,6 +92,11 @@ impl Connection {
     pub fn set_origin(&mut self, origin: Origin, turn: &Turn) {
         if origin.is_gateway {
             self.client().set_seat(None);
+        }
+        // A shared link sends no `HELLO`, because it has no login of its own.
+        if origin.is_shared {
+            self.pipeline.state.protocol = Protocol::Resp3;
+            self.client().rename(|names| names.library = GATEWAY_LIBRARY.to_owned());
         }
         self.pipeline.state.login = Login::new(origin, turn.shared.store.access(), turn.now);
         self.pipeline.state.publish_login();

@@ -16,6 +16,7 @@ mod replies;
 mod request;
 mod rights;
 mod seating;
+mod shared_link;
 
 use std::sync::Arc;
 

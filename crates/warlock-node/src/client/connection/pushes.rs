@@ -57,7 +57,7 @@ impl Pushes<'_> {
             _ if state.watch.as_ref().is_some_and(|it| !it.suits(state.login.account())) => true,
             None => false,
             // The state machine ends the wait, with a reply.
-            Some(Bar::NoLogin) => listens,
+            Some(Bar::NoLogin | Bar::Ended) => listens,
             Some(Bar::Protected | Bar::NoTls) => listens || self.is_blocked,
         };
         if has_lost {

@@ -112,7 +112,7 @@ pub(super) fn note_refusal(state: &ConnectionState, refusal: Refusal, turn: &Tur
     match refusal {
         Refusal::Other(text) => text,
         Refusal::Barred(bar) => {
-            if bar != Bar::NoLogin {
+            if matches!(bar, Bar::Protected | Bar::NoTls) {
                 turn.front.denials.note_barred(&state.client, bar.text(), turn.now);
             }
             bar.text().to_owned()

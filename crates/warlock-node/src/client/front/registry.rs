@@ -25,7 +25,8 @@ const NEVER: u64 = u64::MAX;
 #[derive(Debug)]
 pub struct Client {
     id: u64,
-    peer: Endpoint,
+    /// On a shared link, that of its last caller.
+    peer: Mutex<Endpoint>,
     local: Endpoint,
     /// File descriptor of the socket.
     file: i32,
@@ -164,7 +165,7 @@ impl Client {
     pub(crate) fn new(id: u64, peer: Endpoint, local: Endpoint, file: i32, now: Instant) -> Self {
         Self {
             id,
-            peer,
+            peer: Mutex::new(peer),
             local,
             file,
             opened: now,
@@ -189,8 +190,12 @@ impl Client {
         self.id
     }
 
-    pub(crate) const fn peer(&self) -> Endpoint {
-        self.peer
+    pub(crate) fn peer(&self) -> Endpoint {
+        *self.peer.lock()
+    }
+
+    pub(crate) fn set_peer(&self, peer: Endpoint) {
+        *self.peer.lock() = peer;
     }
 
     pub(crate) const fn local(&self) -> Endpoint {
@@ -305,7 +310,7 @@ impl Client {
             ('t', summary.redirection >= 0),
             ('R', has(Mark::BrokenRedirect)),
             ('B', has(Mark::Broadcast)),
-            ('U', self.peer.is_unix()),
+            ('U', self.peer().is_unix()),
             ('r', has(Mark::ReadOnly)),
             ('e', has(Mark::NoEvict)),
             ('T', has(Mark::NoTouch)),
@@ -338,7 +343,7 @@ impl Client {
              tot-net-in={received} tot-net-out={sent} tot-cmds={} read-events={reads} \
              avg-pipeline-len-sum={commands} avg-pipeline-len-cnt={pipelines}",
             self.id,
-            self.peer,
+            self.peer(),
             self.local,
             self.file,
             names.name,

@@ -1,7 +1,7 @@
 //! Who a connection is, and what the users of the local state allow it.
 
-use std::fmt;
 use std::sync::Arc;
+use std::{fmt, mem};
 
 use sha2::{Digest as _, Sha256};
 use warlock_paxos::Instant;
@@ -62,6 +62,8 @@ pub(crate) enum Bar {
     NoLogin,
     Protected,
     NoTls,
+    /// The login of the present caller of a shared link has ended. The link stays open for others.
+    Ended,
 }
 
 enum Credential {
@@ -102,6 +104,23 @@ impl Login {
         };
         login.reset(now);
         login
+    }
+
+    /// The present caller of a shared link. Its API asks for a master's confirmation by itself.
+    pub(crate) fn of_caller(
+        origin: Origin,
+        bearer: Option<Bearer>,
+        store: &Reader,
+        now: Instant,
+    ) -> Self {
+        let mut login = Self::new(origin, store.access(), now);
+        if let Some(bearer) = bearer {
+            login.log_in_as(bearer, true, now);
+        }
+        if login.is_revoked() || login.has_lost_token(store) {
+            login.standing = Standing::Barred(Bar::Ended);
+        }
+        Self { is_confirmed: true, ..login }
     }
 
     /// Undoes a login by password.
@@ -158,12 +177,12 @@ impl Login {
 
     /// Judges the connection by the users that `store` has now.
     pub(crate) fn follow(&mut self, store: &Reader, now: Instant) {
-        // A logout removes the token before it publishes the next version.
+        if self.origin.is_shared {
+            *self = Self::of_caller(mem::take(&mut self.origin), self.shown_bearer(), store, now);
+            return;
+        }
         let access = store.access();
-        if let Some(Credential::Bearer(Bearer { token: Some(key), .. })) =
-            self.credential.as_deref()
-            && store.pass(key).is_none()
-        {
+        if self.has_lost_token(store) {
             self.revoke();
         }
         let was_off = |it: &Account| self.account.as_ref().is_some_and(|old| it.was_off_since(old));
@@ -299,7 +318,7 @@ impl Login {
 
     /// Whether it has the limits of a client that may use the node.
     pub(crate) const fn is_let_in(&self) -> bool {
-        self.bar().is_none()
+        self.bar().is_none() || self.origin.is_shared
     }
 
     /// Whether the cluster has no users, as far as this node knows.
@@ -365,12 +384,22 @@ impl Login {
             Some(account) if account.is_unrestricted() => Standing::Unrestricted,
             Some(_) => Standing::Restricted,
         };
-        self.barred_since = self.bar().map(|_| self.barred_since.unwrap_or(now));
+        self.barred_since = (!self.is_let_in()).then(|| self.barred_since.unwrap_or(now));
+    }
+
+    fn shown_bearer(&self) -> Option<Bearer> {
+        let Some(Credential::Bearer(bearer)) = self.credential.as_deref() else { return None };
+        Some(*bearer)
+    }
+
+    /// Call it after taking the users: a logout removes the token before it publishes the next
+    /// version.
+    fn has_lost_token(&self, store: &Reader) -> bool {
+        self.shown_bearer().and_then(|it| it.token).is_some_and(|key| store.pass(&key).is_none())
     }
 
     fn is_by_lease_address(&self) -> bool {
-        let credential = self.credential.as_deref();
-        matches!(credential, Some(Credential::Bearer(Bearer { basis: Basis::LeaseAddress, .. })))
+        self.shown_bearer().is_some_and(|it| matches!(it.basis, Basis::LeaseAddress))
     }
 
     /// The enabled user that the certificate names (A13).
@@ -395,6 +424,7 @@ impl Bar {
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::NoLogin => "NOAUTH Authentication required.",
+            Self::Ended => "WRONGPASS the token or ticket has ended",
             Self::Protected => {
                 "DENIED Warlock is running in protected mode: clients on other machines must log \
                  in as a user. To create one, run `warlock-admin secure init` on the machine of a \

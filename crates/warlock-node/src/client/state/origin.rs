@@ -2,6 +2,9 @@
 
 use warlock_store::access::{Access, Account, CertificateField};
 
+/// The library that `CLIENT LIST` shows for the links of the gateway and the etcd API.
+pub(crate) const GATEWAY_LIBRARY: &str = "warlock-gateway";
+
 /// What the owner of the socket knows of a client. The default is a plain connection on this
 /// machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +17,8 @@ pub struct Origin {
     pub is_tls: bool,
     /// It is a connection of the node's own gateway, and the other fields describe the HTTP client.
     pub is_gateway: bool,
+    /// It is a link of the etcd API that names its caller before each request (G7).
+    pub is_shared: bool,
     /// The names in its verified certificate, if it has shown one.
     pub certificate: Option<CertificateNames>,
     /// The user of the app whose page has made the request. Only the gateway names one.
@@ -21,6 +26,17 @@ pub struct Origin {
 }
 
 impl Origin {
+    /// A shared link, for a plain client on another machine.
+    pub const SHARED: Self = Self {
+        is_local: false,
+        is_unix: false,
+        is_tls: false,
+        is_gateway: true,
+        is_shared: true,
+        certificate: None,
+        app_user: None,
+    };
+
     /// Whether nobody on a network can read or forge its bytes.
     pub(crate) const fn is_private(&self) -> bool {
         self.is_tls || self.is_unix
@@ -62,6 +78,7 @@ impl Default for Origin {
             is_unix: false,
             is_tls: false,
             is_gateway: false,
+            is_shared: false,
             certificate: None,
             app_user: None,
         }

@@ -5,6 +5,7 @@ mod guessing;
 mod opening;
 mod origins;
 mod revocations;
+mod shared;
 mod tracking;
 
 use warlock_paxos::Slot;

@@ -12,6 +12,7 @@ use super::json;
 use crate::access::status::{SecurityStatus, Stragglers};
 use crate::client::commands::call::{Call, NodeView, Outcome, SYNTAX, shown};
 use crate::client::front::registry::Client;
+use crate::client::state::origin::GATEWAY_LIBRARY;
 
 /// How many clients a report names.
 const EXAMPLES: usize = 10;
@@ -70,7 +71,7 @@ fn status(node: NodeView<'_>, asking: Option<u64>) -> SecurityStatus {
 fn stragglers(mut clients: Vec<Arc<Client>>, asking: Option<u64>) -> Stragglers {
     clients.retain(|client| Some(client.id()) != asking);
     // The gateway has several connections for the HTTP clients at one address.
-    let is_http = |client: &Client| client.names().library == "warlock-gateway";
+    let is_http = |client: &Client| client.names().library == GATEWAY_LIBRARY;
     let mut addresses = BTreeSet::new();
     clients.retain(|client| !is_http(client) || addresses.insert(client.peer().ip()));
     let examples = clients.iter().take(EXAMPLES).map(|client| match client.names().name {

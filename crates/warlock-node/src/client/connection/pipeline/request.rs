@@ -63,6 +63,11 @@ impl Pipeline {
         if self.awaited() == Awaited::Completion {
             return Step::Blocked;
         }
+        if self.state.login.origin().is_shared
+            && let Some(step) = self.step_of_link(request, turn)
+        {
+            return step;
+        }
         if !self.follow_users(turn) {
             return Step::Last;
         }
