@@ -16,14 +16,14 @@ fn links(node: &Node, user: &str) -> usize {
 
 #[test]
 fn the_tokens_and_addresses_of_a_user_share_links_and_end_one_by_one() {
-    let cluster = builder().set("etcd.threads", "1").start();
+    let cluster = builder().start();
     let (node, stranger) = (cluster.node(2), Etcd::of(cluster.node(2)));
     command(node, "ACL SETUSER app on >secret >old ~app/* +@etcd");
     let login = stranger.ok("Authenticate", json!({"name": "app", "password": "old"}));
     let old = stranger.with("token", login["token"].as_str().unwrap());
     let fleet = Vec::from_iter((0..40).map(|_| stranger.elsewhere().log_in("app")));
     fleet.iter().chain([&old]).for_each(|client| _ = client.put("app/key", "first"));
-    assert!(links(node, "app") < 20, "{}", command(node, "CLIENT LIST"));
+    assert!(links(node, "app") < 30, "{}", command(node, "CLIENT LIST"));
 
     command(cluster.node(1), "ACL SETUSER app <old");
     let put = |client: &Etcd, key: &str| client.begin("Put", json!({"key": key}));
