@@ -16,6 +16,7 @@
 
 mod cache;
 mod gap;
+mod node_cache;
 mod record;
 mod write_back;
 
@@ -30,13 +31,14 @@ use smallvec::SmallVec;
 use self::cache::Recent;
 pub use self::cache::Wanted;
 use self::gap::Gap;
+use self::node_cache::NodeCache;
 pub use self::write_back::{Frozen, NodeWriter, Pressure, Written};
 use self::write_back::{ROOT, Root};
 use super::engine::{Change, Edition, Engine};
 use super::{Holder, Page, Storage, Table, Test};
 use crate::base::placement::{Hasher, Key};
 use crate::value::item::{Item, Stub};
-use crate::value::tree::Source;
+use crate::value::tree::{Part, Source};
 
 /// Where a backend on disk keeps its data, and how much of it in memory.
 #[derive(Clone, Debug)]
@@ -44,7 +46,8 @@ pub struct DiskOptions {
     /// What holds the data.
     pub engine: Arc<dyn Engine>,
     /// Bytes of changes at which they are to be written back. Half as much again may gather while
-    /// that lasts: up to three times so many are in memory, and half as many that were last read.
+    /// that lasts: up to three times so many are in memory. Half as many hold the records that were
+    /// last read, and another half what searches in trees have read.
     pub changed_bytes: u64,
 }
 
@@ -72,6 +75,7 @@ pub struct Disk {
     /// Bytes that were read to be changed, since the last freezing.
     read_bytes: Arc<AtomicU64>,
     recent: Recent,
+    node_cache: Arc<NodeCache>,
     gap: Gap,
     own: Weak<Self>,
 }
@@ -84,6 +88,8 @@ pub struct Space {
     is_written: AtomicBool,
     /// That of its [`Disk`].
     is_sweep_due: Arc<AtomicBool>,
+    /// That of its [`Disk`].
+    node_cache: Arc<NodeCache>,
 }
 
 impl Drop for Space {
@@ -130,6 +136,7 @@ impl Disk {
             root.iter().flat_map(|it| it.spaces()).fold(next_space, |a, b| a.max(b + 1));
         Arc::new_cyclic(|own| Self {
             recent: Recent::new(options.changed_bytes / 2),
+            node_cache: Arc::new(NodeCache::new(options.changed_bytes / 2)),
             gap: Gap::default(),
             options,
             writing: Mutex::new(()),
@@ -159,9 +166,12 @@ impl Disk {
     }
 
     fn register(&self, spaces: &mut Vec<Weak<Space>>, number: u64, is_written: bool) -> Arc<Space> {
-        let is_sweep_due = Arc::clone(&self.is_sweep_due);
-        let space =
-            Arc::new(Space { number, is_written: AtomicBool::new(is_written), is_sweep_due });
+        let space = Arc::new(Space {
+            number,
+            is_written: AtomicBool::new(is_written),
+            is_sweep_due: Arc::clone(&self.is_sweep_due),
+            node_cache: Arc::clone(&self.node_cache),
+        });
         if spaces.len().is_power_of_two() {
             spaces.retain(|space| space.strong_count() > 0);
         }
@@ -401,6 +411,14 @@ impl Nodes {
 impl Source for Nodes {
     fn read(&self, id: u64) -> Vec<u8> {
         self.edition.get(self.space.key(Kind::Nodes, id)).expect(record::KEPT)
+    }
+
+    fn cached(&self, id: u64, part: Part) -> Option<Arc<[u8]>> {
+        self.space.node_cache.of(part).get(self.space.key(Kind::Nodes, id))
+    }
+
+    fn cache(&self, id: u64, part: Part, bytes: &[u8]) {
+        self.space.node_cache.of(part).put(self.space.key(Kind::Nodes, id), bytes);
     }
 
     fn note_held(&self, bytes: usize) {

@@ -26,7 +26,7 @@ use self::keyed::KeyedEdit;
 use self::leaf::fits;
 use self::node::{Child, Edit, FANOUT, Node, Spot, summary_of};
 use self::search::Sought;
-pub use self::stored::{Saved, Saving, Source};
+pub use self::stored::{Part, Saved, Saving, Source};
 use self::summary::Difference;
 pub use self::summary::{Sequence, Summary};
 use super::packed::{self, append, element, elements, offset};
@@ -163,16 +163,21 @@ impl Tree {
 
     /// The first element that is not smaller than `key`, in a sorted tree.
     pub fn find(&self, key: &[u8]) -> Option<&[u8]> {
-        self.seek::<false>(key).1
+        self.seek::<false, true>(key).1
     }
 
     /// The same with its position, or that behind the last.
     pub fn lower_bound(&self, key: &[u8]) -> (u64, Option<&[u8]>) {
-        self.seek::<true>(key)
+        self.seek::<true, true>(key)
     }
 
-    /// The position is right only if it `COUNTS`.
-    fn seek<const COUNTS: bool>(&self, key: &[u8]) -> (u64, Option<&[u8]>) {
+    /// Only that position. A stored element need not be read for it.
+    pub fn position(&self, key: &[u8]) -> u64 {
+        self.seek::<true, false>(key).0
+    }
+
+    /// The position is right only if it `COUNTS`, and the element only if it `FINDS`.
+    fn seek<const COUNTS: bool, const FINDS: bool>(&self, key: &[u8]) -> (u64, Option<&[u8]>) {
         let sought = Sought::new(key, true);
         let (mut child, mut next, mut index) = (&self.root, None, 0);
         loop {
@@ -185,8 +190,11 @@ impl Tree {
                 Node::Inner(inner) => {
                     let chosen = inner.child_for(&sought);
                     index += if COUNTS { inner.count_before(chosen) } else { 0 };
-                    next = inner.children.get(chosen + 1).or(next);
+                    next = inner.children.get(chosen + 1).filter(|_| FINDS).or(next);
                     child = &inner.children[chosen];
+                }
+                Node::Stored(stored) if stored.is_known_before(key) => {
+                    return (index + 1, next.map(Child::first));
                 }
                 Node::Stored(stored) => child = stored.child(),
             }

@@ -4,7 +4,7 @@ use std::array::from_fn;
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use super::node::Child;
+use super::node::{Child, Node};
 use crate::base::prefetch;
 use crate::value::packed::element;
 
@@ -31,13 +31,22 @@ impl<'k> Sought<'k> {
         children.partition_point(|child| {
             match from_fn(|index| child.mark.0[index] & masks.0[index]).cmp(&own.0) {
                 Ordering::Less => true,
-                Ordering::Equal => {
-                    let first = child.first();
-                    first < self.key || self.is(first)
-                }
+                Ordering::Equal => self.reaches(child),
                 Ordering::Greater => false,
             }
         })
+    }
+
+    /// Whether a child begins with it, or with a smaller element.
+    fn reaches(&self, mut child: &Child) -> bool {
+        let is_reached = |first: &[u8]| first < self.key || self.is(first);
+        loop {
+            match &child.node {
+                Node::Leaf(leaf) => return is_reached(element(leaf).map_or(&[], |it| it.0)),
+                Node::Inner(inner) => child = &inner.children[0],
+                Node::Stored(stored) => return is_reached(&stored.separator(self.key)),
+            }
+        }
     }
 
     /// How many elements of a leaf are smaller, and the bytes behind these.
@@ -84,7 +93,7 @@ impl<'k> Sought<'k> {
 pub(super) struct Mark(pub(super) [u64; 3]);
 
 impl Mark {
-    fn of(element: &[u8]) -> Self {
+    pub(super) fn of(element: &[u8]) -> Self {
         Self(from_fn(|index| word(element.get(index * WORD..).unwrap_or_default())))
     }
 

@@ -26,8 +26,23 @@ use crate::value::packed::{elements, offset};
 pub trait Source: Debug + Send + Sync {
     fn read(&self, id: u64) -> Vec<u8>;
 
+    /// A part of a node, if it was given to [`cache`](Self::cache) and is still there.
+    fn cached(&self, id: u64, part: Part) -> Option<Arc<[u8]>>;
+
+    /// Offers a part of a node for other trees that have the same node.
+    fn cache(&self, id: u64, part: Part, bytes: &[u8]);
+
     /// So many bytes that were read stay in memory, for as long as their tree does.
     fn note_held(&self, bytes: usize);
+}
+
+/// What a [`Source`] caches of a node.
+#[derive(Clone, Copy, Debug)]
+pub enum Part {
+    /// All its bytes.
+    Node,
+    /// The start of the first element below it.
+    Separator,
 }
 
 /// Takes the bytes of a node, and gives its id.
@@ -51,6 +66,15 @@ struct Reference {
 
 const WORDS: usize = 10;
 const WORD: usize = size_of::<u64>();
+
+/// A separator has so many bytes more than the key that it was read for, to serve similar keys.
+const SEPARATOR_SLACK: usize = 16;
+/// Keys that share more bytes than this are compared with the elements themselves.
+const SEPARATOR_MAX: usize = 2048;
+
+/// A leaf of at most so many bytes is cached like an inner node. As a rule it is a whole tree,
+/// such as the head of a record, which every command reads.
+const CACHED_LEAF_MAX: u64 = 128;
 
 impl Reference {
     fn encode(self, out: &mut Vec<u8>) {
@@ -80,26 +104,78 @@ impl Reference {
 impl Stored {
     /// The node, which stays in memory.
     pub(super) fn child(&self) -> &Child {
+        self.hold(|| self.load(true))
+    }
+
+    fn hold(&self, load: impl FnOnce() -> (Child, usize)) -> &Child {
         self.loaded.get_or_init(|| {
-            let (child, bytes) = self.load();
+            let (child, bytes) = load();
             self.source.note_held(bytes);
             child
         })
     }
 
-    /// The node, for a moment.
-    fn peek(&self) -> Cow<'_, Child> {
-        self.loaded.get().map_or_else(|| Cow::Owned(self.load().0), Cow::Borrowed)
+    /// A start of the first element below that is long enough to compare with `key` as the element
+    /// does.
+    pub(super) fn separator(&self, key: &[u8]) -> Arc<[u8]> {
+        let Reference { id, is_leaf, summary, .. } = self.reference;
+        let known = match self.source.cached(id, Part::Separator) {
+            Some(known) if !key.starts_with(&known) => return known,
+            known => known.map_or(0, |it| it.len()),
+        };
+        let separator = if is_leaf && summary.count == 1 && self.loaded.get().is_none() {
+            // The element may be long, so it stays only if it is the one that is sought.
+            let leaf = self.load(true);
+            let separator = leaf.0.separator(key);
+            if separator.starts_with(key) {
+                self.hold(|| leaf);
+            }
+            separator
+        } else {
+            self.child().separator(key)
+        };
+        let kept = &separator[..separator.len().min(SEPARATOR_MAX)];
+        if kept.len() > known {
+            self.source.cache(id, Part::Separator, kept);
+        }
+        separator
     }
 
-    /// The node, and about how many bytes it takes.
-    fn load(&self) -> (Child, usize) {
-        let Reference { id, is_leaf, mark, summary } = self.reference;
-        let bytes = self.source.read(id);
-        if is_leaf {
-            return (Child { mark, summary, node: Node::Leaf(Leaf::new(&bytes)) }, bytes.len());
+    /// Whether it is known without a read that all its elements are smaller than `key`.
+    pub(super) fn is_known_before(&self, key: &[u8]) -> bool {
+        let Reference { id, mark, summary, .. } = self.reference;
+        let is_before = |start: Arc<[u8]>| *start < *key && !key.starts_with(&start);
+        summary.count == 1
+            && (mark.0 < Mark::of(key).0
+                || self.source.cached(id, Part::Separator).is_some_and(is_before))
+    }
+
+    /// The node, for a moment.
+    fn peek(&self) -> Cow<'_, Child> {
+        self.loaded.get().map_or_else(|| Cow::Owned(self.load(false).0), Cow::Borrowed)
+    }
+
+    /// The node, and about how many bytes it takes. A walk through a whole tree would displace
+    /// what searches need, so not every read `fills_cache`.
+    fn load(&self, fills_cache: bool) -> (Child, usize) {
+        let Reference { id, is_leaf, summary, .. } = self.reference;
+        let is_cacheable = !is_leaf || summary.bytes <= CACHED_LEAF_MAX;
+        if is_cacheable && let Some(bytes) = self.source.cached(id, Part::Node) {
+            return self.decode(&bytes);
         }
-        let children = Reference::decode_all(&bytes).map(|it| it.into_child(&self.source));
+        let bytes = self.source.read(id);
+        if is_cacheable && fills_cache {
+            self.source.cache(id, Part::Node, &bytes);
+        }
+        self.decode(&bytes)
+    }
+
+    fn decode(&self, bytes: &[u8]) -> (Child, usize) {
+        let Reference { is_leaf, mark, summary, .. } = self.reference;
+        if is_leaf {
+            return (Child { mark, summary, node: Node::Leaf(Leaf::new(bytes)) }, bytes.len());
+        }
+        let children = Reference::decode_all(bytes).map(|it| it.into_child(&self.source));
         let children: Vec<Child> = children.collect();
         let bytes = children.len() * (size_of::<Child>() + size_of::<Self>());
         (Child::inner(children), bytes)
@@ -138,6 +214,18 @@ impl Leaves {
 }
 
 impl Child {
+    /// See [`Stored::separator`].
+    fn separator(&self, key: &[u8]) -> Arc<[u8]> {
+        match &self.node {
+            Node::Leaf(_) => {
+                let first = self.first();
+                first[..first.len().min(key.len() + SEPARATOR_SLACK)].into()
+            }
+            Node::Inner(inner) => inner.children[0].separator(key),
+            Node::Stored(stored) => stored.separator(key),
+        }
+    }
+
     fn visit(&self, index: u64, see: &mut dyn FnMut(&[u8]) -> ControlFlow<()>) -> ControlFlow<()> {
         match &self.node {
             Node::Leaf(leaf) => {

@@ -173,7 +173,7 @@ impl Space {
 
     /// The changes from a revision on, and how many they are.
     pub(super) fn changes_from(&self, revision: i64) -> (impl Iterator<Item = Change<'_>>, u64) {
-        let (first, _) = self.changes.lower_bound(&revision.to_be_bytes());
+        let first = self.changes.position(&revision.to_be_bytes());
         (self.changes.iter_from(first).map(Change::decode), self.changes.summary().count - first)
     }
 
@@ -261,11 +261,11 @@ impl<'a> Change<'a> {
 
 /// The positions that the versions of a span have in one of the two trees of versions.
 pub(super) fn positions(tree: &Tree, span: Span<'_>) -> Range<u64> {
-    let start = tree.lower_bound(&sought(span.key)).0;
+    let start = tree.position(&sought(span.key));
     let end = match span.end {
-        None => tree.lower_bound(&sought_at(span.key, 0)).0,
+        None => tree.position(&sought_at(span.key, 0)),
         Some([0]) => tree.summary().count,
-        Some(end) => tree.lower_bound(&sought(end)).0,
+        Some(end) => tree.position(&sought(end)),
     };
     start..end.max(start)
 }
