@@ -1,14 +1,20 @@
 //! Reads the keys of a span as they were at a revision (E3).
 
+use std::collections::BinaryHeap;
+use std::ops::ControlFlow;
+
 use warlock_data::base::error::Outcome;
 use warlock_data::value::tree::Tree;
 use warlock_resp::mutant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::request::{Comparison, Field, Operand, Query};
-use super::space::{COMPACTED, FUTURE, Space, positions};
+use super::space::{COMPACTED, FUTURE, Space, WHOLE, positions};
 use super::span::Span;
 use super::version::{Version, sought, sought_at};
+
+/// A sorted query reads its versions twice, if it replies less than one in so many of them.
+const FEW_SHARE: u64 = 8;
 
 /// The answer to a [`Query`].
 #[derive(Debug)]
@@ -35,20 +41,28 @@ impl Space {
         let stops = query.is_in_key_order() && !query.has_filter();
         let most = if stops { query.limit.min(query.bytes / 64) as u64 } else { u64::MAX };
         let past = if is_old { count(&self.past, query.span) } else { 0 };
-        let counted = self.changes_from(revision + 1).1.min(keys + past);
+        let counted = if is_old { self.changes_from(revision + 1).1.min(keys + past) } else { 0 };
         Ok(counted + if query.only_counts { 0 } else { keys.min(most) + past })
     }
 
     pub(super) fn query<'a>(&'a self, query: &Query<'a>) -> Found<'a> {
         let (span, revision) = (query.span, query.revision.unwrap_or(self.head.revision));
         let is_reversed = query.order == Field::Key && query.is_descending;
-        if is_reversed && revision == self.head.revision {
+        if query.only_counts && span.end.is_some() {
+            return select(std::iter::empty(), self.count_at(span, revision), query);
+        } else if is_reversed && revision == self.head.revision {
             let places = positions(&self.current, span);
             let (count, elements) = (places.end - places.start, self.current.iter_back(places.end));
             let versions = places.zip(elements).map(|(_, element)| Version::decode(element));
             return select(versions, count, &Query { is_descending: false, ..*query });
         } else if span.end.is_some() {
-            return select(self.versions(span, revision), self.count_at(span, revision), query);
+            let count = self.count_at(span, revision);
+            let is_by_number = !matches!(query.order, Field::Key | Field::Value);
+            let has_few = (query.limit as u64) < count / FEW_SHARE;
+            if is_by_number && has_few && revision == self.head.revision {
+                return select(self.leading(query), count, query);
+            }
+            return select(self.versions(span, revision), count, query);
         }
         let found = self.version_at(span.key, revision).filter(|it| !it.is_deletion());
         let count = found.is_some().into();
@@ -86,6 +100,28 @@ impl Space {
         places.zip(elements).map(|(_, element)| Version::decode(element))
     }
 
+    /// The current versions that a query sorts first by a number, and one beyond its limit, in the
+    /// order of their keys. No other value stays in memory.
+    fn leading<'a>(&'a self, query: &Query<'_>) -> impl Iterator<Item = Version<'a>> + use<'a> {
+        let (mut places, mut best) = (positions(&self.current, query.span), BinaryHeap::new());
+        self.current.visit(places.start, |element| {
+            let Some(place) = places.next() else { return ControlFlow::Break(()) };
+            let version = Version::decode(element);
+            if let Operand::Number(number) = operand_of(&version, query.order)
+                && is_wanted(&version, query)
+            {
+                best.push((if query.is_descending { !number } else { number }, place));
+            }
+            if best.len() > query.limit + 1 {
+                best.pop();
+            }
+            ControlFlow::Continue(())
+        });
+        let mut places = Vec::from_iter(best.into_iter().map(|(_, place)| place));
+        places.sort_unstable();
+        places.into_iter().map(|place| Version::decode(self.current.get(place).expect(WHOLE)))
+    }
+
     /// Merges the current keys with the past ones. A key with many versions costs two searches.
     fn versions<'a>(&'a self, span: Span<'a>, revision: i64) -> impl Iterator<Item = Version<'a>> {
         let past_key = move |start: &[u8]| {
@@ -110,7 +146,11 @@ impl Space {
 
     /// Takes the later changes back from the present count, or walks the span if that is shorter.
     fn count_at(&self, span: Span<'_>, revision: i64) -> u64 {
-        let (now, (later, changes)) = (count(&self.current, span), self.changes_from(revision + 1));
+        let now = count(&self.current, span);
+        if revision == self.head.revision {
+            return now;
+        }
+        let (later, changes) = self.changes_from(revision + 1);
         if changes > now && changes > now + count(&self.past, span) {
             return self.versions(span, revision).count() as u64;
         }
@@ -127,9 +167,7 @@ pub(super) fn count(tree: &Tree, span: Span<'_>) -> u64 {
 
 /// Filters, sorts and limits the `count` keys of a span.
 fn select<'a>(all: impl Iterator<Item = Version<'a>>, count: u64, query: &Query<'_>) -> Found<'a> {
-    let is_within = |[least, most]: [i64; 2], revision| (least..=most).contains(&revision);
-    let wanted = all
-        .filter(|it| is_within(query.created, it.created) && is_within(query.changed, it.revision));
+    let wanted = all.filter(|it| is_wanted(it, query));
     let (versions, has_more) = if query.only_counts {
         (Vec::new(), false)
     } else if query.is_in_key_order() {
@@ -143,6 +181,11 @@ fn select<'a>(all: impl Iterator<Item = Version<'a>>, count: u64, query: &Query<
         limit(sorted.into_iter(), query)
     };
     Found { versions, count, has_more }
+}
+
+fn is_wanted(version: &Version<'_>, query: &Query<'_>) -> bool {
+    let is_within = |[least, most]: [i64; 2], revision| (least..=most).contains(&revision);
+    is_within(query.created, version.created) && is_within(query.changed, version.revision)
 }
 
 /// The first versions, and whether there are more.

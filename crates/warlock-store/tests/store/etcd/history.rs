@@ -47,6 +47,28 @@ fn a_revision_keeps_its_keys_until_it_is_compacted() {
     assert!(counts(&trio).history_bytes < 100, "nothing is left behind: {:?}", counts(&trio));
 }
 
+/// Only a read at the newest revision picks its keys without sorting them all.
+#[test]
+fn the_first_keys_by_a_number_are_the_same_at_the_next_revision() {
+    let (mut trio, mut draw) = (Trio::new(), Draw(2));
+    for _ in 0..100 {
+        let [one, other] = [draw.below(30), 30 + draw.below(30)];
+        txn(&mut trio, &format!("IF THEN PUT k{one} v PUT k{other} w ELSE END"));
+    }
+    for field in ["CREATE", "MOD", "VERSION", "LEASE"] {
+        for options in ["1", "3 DESC", "4 MINMOD 90", "2 DESC MAXCREATE 20", "2 MAXCREATE 2"] {
+            let revision = counts(&trio).revision;
+            let line = format!("GET k TO l REV {revision} SORT {field} LIMIT {options}");
+            let [newest, old] = [(); 2].map(|()| {
+                let reply = txn(&mut trio, &line);
+                txn(&mut trio, "PUT z v");
+                reply.rsplit_once(' ').unwrap().0.to_owned()
+            });
+            assert_eq!(newest, old, "{line}");
+        }
+    }
+}
+
 #[test]
 fn running_watches_get_a_moment_and_the_floor_keeps_its_events() {
     let mut trio = Trio::new();
