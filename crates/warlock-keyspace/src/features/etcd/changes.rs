@@ -3,8 +3,9 @@
 use warlock_data::base::limits::{ETCD_PAGE_BYTES, ETCD_SHARED_REVISION_BYTES};
 use warlock_resp::{ReplyWriter, mutant};
 
-use super::space::{Space, WHOLE};
+use super::space::{Change, Space, WHOLE};
 use super::span::Span;
+use super::span_search::{Located, SpanSearch};
 use super::version::Version;
 use crate::keyspace::visibility::KeyVisibility;
 
@@ -56,29 +57,99 @@ pub fn reply_changes(
     }
 }
 
+/// Scans the changes, until a search among the versions of the span has found the rest.
 fn page<'a>(
     space: &'a Space,
     query: &ChangesQuery<'_>,
     visibility: &KeyVisibility,
 ) -> (Option<Vec<Event<'a>>>, i64) {
-    let (mut events, mut bytes) = (Vec::new(), 0);
-    for (seen, change) in space.changes_from(query.start).0.enumerate() {
+    let mut page = Page { space, query, events: Vec::new(), bytes: 0, seen: 0 };
+    let (changes, count) = space.changes_from(query.start);
+    let mut search = SpanSearch::new(space, query, count);
+    for change in changes {
         let (key, revision) = (change.key, change.revision);
-        if change.position == 0 && (seen >= query.changes_max || bytes >= ETCD_PAGE_BYTES) {
-            return (Some(events), revision - i64::from(!mutant!(ProgressOvertakesEvents)));
+        if change.position == 0 && page.is_full() {
+            return page.end_before(revision);
         }
-        if !query.span.map_or_else(|| visibility.shows(key), |span| span.contains(key)) {
-            continue;
+        if let Some(found) = search.as_mut().and_then(|it| it.go_on(page.seen, page.events.len())) {
+            return page.complete(&found, revision);
         }
-        let has_previous =
-            query.has_previous && change.growth < 1 && revision > space.head.stripped;
-        let previous = if has_previous { space.past_at(key, revision - 1) } else { None };
-        let version = space.version_at(key, revision).expect(WHOLE);
-        bytes += version.length() + previous.as_ref().map_or(0, Version::length);
-        if query.span.is_none() && bytes > ETCD_SHARED_REVISION_BYTES {
-            return (None, revision);
+        page.seen += 1;
+        if query.span.map_or_else(|| visibility.shows(key), |span| span.contains(key)) {
+            page.add_change(change);
+            if query.span.is_none() && page.bytes > ETCD_SHARED_REVISION_BYTES {
+                return (None, revision);
+            }
         }
-        events.push((version, previous));
     }
-    (Some(events), space.head.revision)
+    (Some(page.events), space.head.revision)
+}
+
+/// The events of a query so far.
+struct Page<'a, 'q> {
+    space: &'a Space,
+    query: &'q ChangesQuery<'q>,
+    events: Vec<Event<'a>>,
+    bytes: usize,
+    /// How many changes have been looked at.
+    seen: usize,
+}
+
+impl<'a> Page<'a, '_> {
+    const fn is_full(&self) -> bool {
+        self.seen >= self.query.changes_max || self.bytes >= ETCD_PAGE_BYTES
+    }
+
+    fn end_before(self, revision: i64) -> (Option<Vec<Event<'a>>>, i64) {
+        (Some(self.events), revision - i64::from(!mutant!(ProgressOvertakesEvents)))
+    }
+
+    /// Goes on with the versions that were `found`, from within the revision that is `begun`.
+    fn complete(mut self, found: &[Located], begun: i64) -> (Option<Vec<Event<'a>>>, i64) {
+        let found = &found[found.partition_point(|it| it.revision < begun)..];
+        for versions in found.chunk_by(|one, other| one.revision == other.revision) {
+            let revision = versions[0].revision;
+            if revision > begun && self.is_full() {
+                return self.end_before(revision);
+            }
+            self.add_revision(versions);
+        }
+        (Some(self.events), self.space.head.revision)
+    }
+
+    /// Adds what the page lacks of the span's versions of one revision.
+    fn add_revision(&mut self, versions: &[Located]) {
+        let (space, span, revision) = (self.space, self.query.span, versions[0].revision);
+        let added = self.events.iter().rev().take_while(|it| it.0.revision == revision).count();
+        if added == versions.len() {
+            return;
+        } else if let [only] = versions {
+            let version = only.read(space);
+            let is_creation = version.number == 1;
+            self.seen += 1;
+            return self.add(version, is_creation);
+        }
+        // Only the changes have the order within a revision.
+        let changes = space.changes_from(revision).0.take_while(|it| it.revision == revision);
+        let own = changes.enumerate().filter(|(_, it)| span.is_some_and(|s| s.contains(it.key)));
+        let before = self.seen;
+        for (passed, change) in own.take(versions.len()).skip(added) {
+            self.seen = before + passed + 1;
+            self.add_change(change);
+        }
+    }
+
+    fn add_change(&mut self, change: Change<'_>) {
+        let version = self.space.version_at(change.key, change.revision).expect(WHOLE);
+        self.add(version, change.growth == 1);
+    }
+
+    fn add(&mut self, version: Version<'a>, is_creation: bool) {
+        let (space, revision) = (self.space, version.revision);
+        let has_previous =
+            self.query.has_previous && !is_creation && revision > space.head.stripped;
+        let previous = if has_previous { space.past_at(&version.key, revision - 1) } else { None };
+        self.bytes += version.length() + previous.as_ref().map_or(0, Version::length);
+        self.events.push((version, previous));
+    }
 }

@@ -13,6 +13,7 @@ mod range;
 pub mod request;
 mod space;
 pub mod span;
+mod span_search;
 pub mod transaction;
 mod version;
 
