@@ -4,6 +4,7 @@
 
 mod blocked;
 mod charges;
+mod counting;
 mod differential;
 mod dumps;
 mod etcd;

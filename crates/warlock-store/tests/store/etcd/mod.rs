@@ -1,6 +1,8 @@
 //! The key space of the etcd API, on three replicas with different back ends.
 
+mod costs;
 mod history;
+mod pages;
 mod rights;
 
 use warlock_store::EtcdCounts;
