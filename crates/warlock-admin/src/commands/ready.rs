@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tokio::time::sleep;
-use warlock_client::{Client, Error, Value};
+use warlock_client::{Client, Error, Options, Value};
 use warlock_errors::ErrorCode;
 
 use crate::cluster::distance::Distance;
@@ -25,6 +25,11 @@ const VOTERS_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(super) async fn wait_ready(client: &Client, output: &Output) -> Result<(), Failure> {
     let began = Instant::now();
     let (addresses, timeout) = (&client.options().addresses, client.options().call_timeout);
+    // This loop repeats the request. A repetition within the client would forget the node's
+    // refusal if the deadline cut it short, so the backoff is too long for one.
+    let (backoff_min, backoff_max) = (timeout.saturating_mul(2), timeout.saturating_mul(2));
+    let client =
+        &client.with_options(Options { backoff_min, backoff_max, ..client.options().clone() });
     let left = || timeout.saturating_sub(began.elapsed());
     let place = addresses.join(",");
     let (mut earlier, mut distance) = (None, Distance::of(client));

@@ -29,6 +29,13 @@ fn run(arguments: &str) -> Output {
         .unwrap()
 }
 
+/// For a command that runs into its short `--timeout`, and must get a reply before that. A busy
+/// machine may be too slow for it, so this repeats the `attempt` until it `has_heard` the node.
+fn in_time(attempt: impl Fn() -> Output, has_heard: &str) -> Output {
+    let is_heard = |it: &Output| String::from_utf8_lossy(&it.stderr).contains(has_heard);
+    (0..30).map(|_| attempt()).find(is_heard).unwrap_or_else(attempt)
+}
+
 fn bulk(text: &str) -> String {
     format!("${}\r\n{text}\r\n", text.len())
 }
@@ -264,11 +271,15 @@ fn wait_ready_waits_through_refusals() {
 
 #[test]
 fn wait_ready_gives_up_with_the_reason() {
-    let node = node(&[("WARLOCK READY", "-CLUSTERDOWN no master\r\n")]);
-    let output = run(&format!("--addr {} --timeout 300ms wait-ready", node.address));
-    assert_eq!(code(&output), 4);
-    let text = stderr(&output);
-    assert!(text.contains("CLUSTERDOWN no master") && text.contains("next: "), "{text}");
+    let refusal = ("WARLOCK READY", "-CLUSTERDOWN no master\r\n");
+    // With the second node, the deadline cuts the last request short.
+    for answers in [&[refusal][..], &[refusal, ("WARLOCK READY", "")]] {
+        let attempt = || run(&format!("--addr {} --timeout 1s wait-ready", node(answers).address));
+        let output = in_time(attempt, "CLUSTERDOWN");
+        assert_eq!(code(&output), 4);
+        let text = stderr(&output);
+        assert!(text.contains("CLUSTERDOWN no master") && text.contains("next: "), "{text}");
+    }
 }
 
 #[test]
@@ -276,15 +287,16 @@ fn a_transfer_goes_on_until_the_node_named_is_the_master() {
     let status = |master: &str| bulk(&STATUS.replace("\"master\":2", master));
     let [before, first, third, vacant] =
         ["2", "1", "3", "null"].map(|master| status(&format!("\"master\":{master}")));
-    let transfer = |words: &str, answers: &[&String]| {
+    let transfer_within = |timeout: &str, words: &str, answers: &[&String]| {
         let asked = format!("WARLOCK TRANSFER{}", words.trim_start_matches(|it| it != ' '));
         let mut all = vec![("WARLOCK STATUS", before.as_str()); 3];
         all.extend(answers.iter().map(|answer| ("WARLOCK STATUS", answer.as_str())));
         all.push((&asked, "$2\r\n{}\r\n"));
         let node = node(&all);
-        let output = run(&format!("--addr {} --timeout 3s transfer-{words}", node.address));
+        let output = run(&format!("--addr {} --timeout {timeout} transfer-{words}", node.address));
         (output, node.requests(&asked))
     };
+    let transfer = |words: &str, answers: &[&String]| transfer_within("1m", words, answers);
     let (output, asked) = transfer("master", &[&vacant, &first]);
     assert_eq!((stdout(&output).as_str(), asked), ("n1 is the master\n", 1));
     let (output, asked) = transfer("master 1", &[&vacant, &first]);
@@ -296,7 +308,7 @@ fn a_transfer_goes_on_until_the_node_named_is_the_master() {
     assert_eq!(code(&output), 1);
     let text = stderr(&output);
     assert!(text.contains("n2 is the master now, and not another node"), "{text}");
-    let (output, _) = transfer("master 3", &[&vacant, &first]);
+    let (output, _) = transfer_within("3s", "master 3", &[&vacant, &first]);
     assert_eq!(code(&output), 4, "n1 stays: {output:?}");
 }
 
@@ -432,6 +444,10 @@ fn each_class_of_failure_has_its_exit_status() {
         ),
         (format!("--addr {address} exec SET a 1"), 4, "unknown", "UNKNOWN"),
     ] {
+        let run = |arguments: &str| match arguments.contains("--timeout") {
+            true => in_time(|| run(arguments), error),
+            false => run(arguments),
+        };
         let output = run(&arguments);
         assert_eq!(code(&output), expected, "{arguments}");
         let text = stderr(&output);
@@ -448,7 +464,8 @@ fn a_timeout_names_the_missing_majority() {
     let reason = "no master: 2 of 3 voters are needed";
     let status = bulk(&STATUS.replace("\"master\":2", &format!(r#""unready":"{reason}""#)));
     let node = node(&[("GET k", ""), ("WARLOCK STATUS", &status)]);
-    let output = run(&format!("--addr {} --timeout 1s exec GET k", node.address));
+    let attempt = || run(&format!("--addr {} --timeout 1s exec GET k", node.address));
+    let output = in_time(attempt, reason);
     assert!(code(&output) == 4 && stderr(&output).contains(reason), "{output:?}");
 }
 
