@@ -153,7 +153,7 @@ impl BootBook {
     }
 
     /// Checks the boot of the node that answered at a member's address. [`Self::write`] must
-    /// succeed before the connection is used.
+    /// succeed before the first connection with that boot is used.
     pub(super) fn meet(
         &self,
         node: NodeId,
@@ -171,6 +171,17 @@ impl BootBook {
         if let Err(error) = self.write().await {
             tracing::error!(%error, "cannot record the boots of other nodes in the identity file");
         }
+    }
+
+    /// Records that a peer has accepted this boot again, without waiting for the disk.
+    pub(super) fn note_renewal(&self, by: NodeId) {
+        self.register.lock().note_rejection(clock::now(), by, None);
+    }
+
+    /// Lets all writes wait, as a hung disk does, until the result is dropped.
+    #[cfg(test)]
+    pub(super) async fn hang(&self) -> tokio::sync::OwnedMutexGuard<()> {
+        Arc::clone(&self.turn).lock_owned().await
     }
 
     /// Whether there are pending changes, and no write is in progress.

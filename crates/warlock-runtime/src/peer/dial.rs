@@ -252,6 +252,12 @@ impl Dialer {
                 expect_acknowledgements(stream.socket(), took).map_err(DialError::Connect)?;
                 let record = async {
                     check_member(&context.membership.lock(), peer, accept.incarnation)?;
+                    // A renewal is used only with the boot that the old connection has recorded.
+                    // It has little time, and the identity file may wait for a busy disk.
+                    if matches!(purpose(lane), Purpose::Renewal(_)) {
+                        boots.note_renewal(peer);
+                        return Ok(boots.meet(peer, &accept.boots, address, &before)?);
+                    }
                     boots.note_rejection(peer, None).await;
                     boots.meet(peer, &accept.boots, address, &before)?;
                     boots.write().await.map_err(DialError::Record)

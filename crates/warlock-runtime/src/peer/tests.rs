@@ -105,6 +105,7 @@ struct Node {
     events: mpsc::UnboundedReceiver<PeerEvent>,
     metrics: Arc<Metrics>,
     keyring: Arc<Keyring>,
+    boots: Arc<BootBook>,
     _directory: TempDir,
 }
 
@@ -129,10 +130,11 @@ impl Node {
                 .unwrap();
         let credentials = Credentials::new(Arc::clone(&keyring), move || chains.clone());
         let (key, store) = ((Some(key()), credentials), warlock_store::new(1).1);
+        let book = Arc::clone(&boots);
         let transport =
-            Transport::start(listener, local, key, inbox, boots, &metrics, streams, store);
+            Transport::start(listener, local, key, inbox, book, &metrics, streams, store);
         transport.enter(&membership(1, members), &BTreeMap::new());
-        Self { transport, events, metrics, keyring, _directory: directory }
+        Self { transport, events, metrics, keyring, boots, _directory: directory }
     }
 
     async fn event(&mut self) -> PeerEvent {

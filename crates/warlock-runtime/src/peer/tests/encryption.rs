@@ -4,7 +4,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::PrivatePkcs8KeyDer;
 use rustls::sign::CertifiedKey;
 use warlock_node::{Rejection, StartRejection};
-use warlock_paxos::Boot;
+use warlock_paxos::{Boot, LogTime};
 
 use super::super::request::{self, Relative};
 use super::super::secure::{Incoming, Outgoing, Stream};
@@ -102,6 +102,27 @@ async fn links_are_encrypted_and_change_their_secret_without_losing_a_message() 
     assert!(events.iter().any(|it| matches!(it, PeerEvent::Encrypted { .. })));
     assert!(!events.iter().any(|it| matches!(it, PeerEvent::Down { .. })), "{events:?}");
     assert_eq!(one.metrics.peer(node(2)).dropped_messages.get(), 0);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn a_renewal_does_not_wait_for_the_identity_file() {
+    let (mut one, _two) = two_nodes().await;
+    let made = one.metrics.peer(node(2)).connections.clone();
+    let connections = async |count| {
+        while made.get() < count {
+            tokio::task::yield_now().await;
+        }
+    };
+    soon("all lanes", connections(3)).await;
+    let (_hung, now) = (one.boots.hang().await, crate::process::clock::now());
+    one.boots.with_register(|register| {
+        register.note_clocks(now, LogTime::ZERO, 1_800_000_000_000_000);
+        assert!(register.has_news(now));
+    });
+    follow(&one.keyring, 0, 1, false);
+    soon("the renewal of all lanes", connections(6)).await;
+    let events: Vec<_> = std::iter::from_fn(|| one.events.try_recv().ok()).collect();
+    assert!(!events.iter().any(|it| matches!(it, PeerEvent::Down { .. })), "{events:?}");
 }
 
 #[tokio::test(flavor = "current_thread")]
