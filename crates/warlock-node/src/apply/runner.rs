@@ -201,10 +201,13 @@ impl BatchRunner {
     /// Whether a backing Redis is still being filled, or has stalled. Such a node should not lead:
     /// a master decides no more than it applies, and the backends of its peers may be healthy.
     pub(crate) fn is_stalled(&self, now: Instant, store: &Reader) -> bool {
+        (self.has_waited_too_long(now) || self.replay_end.is_some()) && store.has_redis()
+    }
+
+    fn has_waited_too_long(&self, now: Instant) -> bool {
         // A script that computes for long does so on every node.
         let awaited_since = self.busy_since.and(self.busy_since.max(self.redis_idle_at));
-        let is_stuck = awaited_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE);
-        (is_stuck || self.replay_end.is_some()) && store.has_redis()
+        awaited_since.is_some_and(|since| now.since(since) > REDIS_PATIENCE)
     }
 
     pub(crate) const fn has_leases(&self) -> bool {
@@ -285,5 +288,31 @@ mod tests {
         assert!(is_inline(5, 0));
         assert!(!is_inline(6, 59) && is_inline(6, 60));
         assert!(!is_inline(500, 999) && is_inline(500, 1000));
+    }
+
+    #[test]
+    fn only_the_wait_for_redis_stalls_a_batch_and_a_slow_script_does_not() {
+        let (zero, feature_version) = (Instant::from_nanos(0), FeatureVersion::FIRST);
+        let (applier, store) = warlock_store::new(4);
+        let machine = Machine::new(applier, LogTime::ZERO, 1);
+        let mut runner = BatchRunner::new(machine, Slot::FIRST, feature_version, 0);
+        runner.note_recovered(zero);
+        let batch = Batch::no_op(Stamp { log_time: LogTime::ZERO, seed: 1, feature_version });
+        let decided = Decided { slot: Slot::FIRST, batch, tickets: vec![], chunks: vec![] };
+        let work = runner.start(zero, decided, &store);
+
+        // The batch computes: no tick finds a request to Redis under way.
+        let mut now = zero;
+        for _ in 0..10 {
+            now = now.after(REDIS_PATIENCE);
+            assert_eq!(runner.watch_work(now, &store), Some(zero));
+            assert!(!runner.has_waited_too_long(now));
+        }
+        // From here on, Redis is not seen idle again.
+        let late = now.after(REDIS_PATIENCE).after(Span::from_millis(1));
+        assert!(!runner.has_waited_too_long(now.after(REDIS_PATIENCE)));
+        assert!(runner.has_waited_too_long(late));
+        runner.finish(work.machine, Slot::FIRST);
+        assert!(!runner.has_waited_too_long(late));
     }
 }
