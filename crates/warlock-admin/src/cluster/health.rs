@@ -124,7 +124,10 @@ impl Survey {
             };
         }
         if let Some(full) = self.write_obstacle(None) {
-            return format!("takes no writes: {full}");
+            // Full memory still admits renewals, deletions, and the locks that fit their reserve.
+            let writing = self.voters().filter(|node| node.is_healthy() && !node.disk_full).count();
+            let refused = if writing > self.voters().count() / 2 { "new data" } else { "writes" };
+            return format!("takes no {refused}: {full}");
         }
         let survives = failures(self.tolerance().into());
         let cuts = self.cuts();
@@ -298,6 +301,15 @@ mod tests {
         assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
         survey.status.nodes[1].state = State::Down;
         assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
+    }
+
+    #[test]
+    fn full_memory_refuses_only_new_data() {
+        let mut survey = with_full(&[2]);
+        survey.status.nodes[0].memory_full = true;
+        assert_eq!(survey.verdict(), "takes no new data: memory full on n1, disk full on n2");
+        survey.status.nodes[2].state = State::Down;
+        assert_eq!(survey.verdict(), "takes no writes: memory full on n1, disk full on n2");
     }
 
     #[test]
