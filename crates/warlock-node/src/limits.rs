@@ -22,6 +22,9 @@ pub(crate) const PACED_WORK_MAX: Span = Span::from_millis(20);
 /// The most that a slow entry counts for a rest. Its time may include a pause of the process.
 pub(crate) const PACED_REST_MAX: Span = Span::from_millis(3000);
 
+/// The longest that a costly entry counts for its user after its proposal has timed out.
+pub(crate) const PACED_OVERDUE_MAX: Span = Span::from_millis(10_000);
+
 /// For so long after its last write, a user is a neighbour of the others.
 pub(crate) const NEIGHBOUR_KEPT: Span = Span::from_millis(60_000);
 

@@ -4,6 +4,7 @@
 //! message between threads. A user without neighbours never takes that lock.
 
 mod neighbours;
+mod overdue;
 #[cfg(test)]
 mod tests;
 
@@ -17,6 +18,7 @@ use warlock_store::entry::User;
 use warlock_store::{Addressee, CommandSpec, Property};
 
 use self::neighbours::Neighbours;
+pub(crate) use self::overdue::Overdue;
 use crate::limits::{HELD_UP, NEIGHBOUR_KEPT, PACED_REST_MAX, PACED_WORK_MAX};
 
 /// The weights of a new time in the mean, in thousandths. The mean rises faster than it falls, so
@@ -35,6 +37,7 @@ pub struct Pacer {
 /// entry's chunk, and so outlasts a connection that closes.
 #[derive(Debug)]
 pub struct Clearance {
+    user: User,
     _count: Arc<()>,
 }
 
@@ -61,6 +64,7 @@ struct Queues {
 struct Queue {
     /// Each [`Clearance`] holds a reference.
     in_log: Arc<()>,
+    /// Until it is measured, the user has one entry at a time.
     mean: Option<Span>,
     rests_until: Option<Instant>,
     waiting: BTreeMap<u64, Addressee>,
@@ -79,7 +83,7 @@ impl Pacer {
         let Queues { by_user, waiting, .. } = &mut *self.queues.lock();
         let queue = by_user.entry(user).or_default();
         if queue.waiting.is_empty() && queue.has_room(now) {
-            return Ok(queue.clearance());
+            return Ok(queue.clearance(user));
         }
         let is_long = queue.is_resting(now) || queue.work_with(queue.waiting.len()) > HELD_UP;
         queue.delayed += 1;
@@ -111,6 +115,13 @@ impl Pacer {
         }
     }
 
+    /// Forgets a short mean, because the user's entries in the log may be far slower.
+    fn doubt_mean(&self, user: User) {
+        if let Some(queue) = self.queues.lock().by_user.get_mut(&user) {
+            queue.mean = queue.mean.filter(|mean| *mean > PACED_WORK_MAX);
+        }
+    }
+
     /// The connections whose turn has come, or `all` that wait.
     pub(crate) fn clear_due(&self, now: Instant, all: bool) -> Vec<(Addressee, Clearance)> {
         let (Queues { by_user, waiting, .. }, mut due) = (&mut *self.queues.lock(), Vec::new());
@@ -119,7 +130,7 @@ impl Pacer {
             while (all || queue.has_room(now) || !self.neighbours.exist_for(*user))
                 && let Some((_, client)) = queue.waiting.pop_first()
             {
-                due.push((client, queue.clearance()));
+                due.push((client, queue.clearance(*user)));
             }
             !queue.waiting.is_empty()
         });
@@ -138,12 +149,13 @@ impl Pacer {
 }
 
 impl Queue {
-    fn clearance(&self) -> Clearance {
-        Clearance { _count: Arc::clone(&self.in_log) }
+    fn clearance(&self, user: User) -> Clearance {
+        Clearance { user, _count: Arc::clone(&self.in_log) }
     }
 
     fn has_room(&self, now: Instant) -> bool {
-        !self.is_resting(now) && (self.entries() == 0 || self.work_with(1) <= PACED_WORK_MAX)
+        let fits = self.mean.is_some() && self.work_with(1) <= PACED_WORK_MAX;
+        !self.is_resting(now) && (self.entries() == 0 || fits)
     }
 
     fn is_resting(&self, now: Instant) -> bool {

@@ -205,7 +205,8 @@ impl Host {
         match notice {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
             Notice::Failed { ticket, fate } => {
-                self.proposing.handle_failed(now, ticket, fate, out);
+                let in_doubt = self.proposing.handle_failed(now, ticket, fate, out);
+                self.pacing.overdue.keep(now, in_doubt, &self.shared.pacer);
                 // Without a master, paced requests would time out one after the other.
                 self.pacing.clear_due(now, self.health.overview.master().is_none(), out);
                 self.propose(now, out);

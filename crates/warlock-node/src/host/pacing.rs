@@ -8,6 +8,7 @@ use warlock_paxos::{Instant, Span};
 use warlock_store::entry::User;
 
 use super::{Effect, answer_all};
+use crate::api::pacer::Overdue;
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, Chunk};
 use crate::apply::machine::timesheet::Timesheet;
@@ -21,11 +22,12 @@ pub(super) struct Pacing {
     /// A user who was active at the last review.
     known: Option<User>,
     reviewed: Instant,
+    pub(super) overdue: Overdue,
 }
 
 impl Pacing {
-    pub(super) const fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, known: None, reviewed: Instant::from_nanos(0) }
+    pub(super) fn new(shared: Arc<Shared>) -> Self {
+        Self { shared, known: None, reviewed: Instant::from_nanos(0), overdue: Overdue::default() }
     }
 
     /// Follows a batch that has applied these `chunks` of this node.
@@ -39,13 +41,17 @@ impl Pacing {
         if !timesheet.costly.is_empty() {
             self.shared.pacer.note_times(now, timesheet.costly.drain(..));
         }
+        let has_overdue = !self.overdue.is_empty();
+        if has_overdue {
+            self.overdue.note_batch(now, &timesheet.totals, &self.shared.pacer);
+        }
         let has_newcomer = !self.shared.pacer.neighbours.are_several()
             && timesheet.totals.keys().any(|user| Some(*user) != self.known);
-        if has_newcomer || self.is_review_due(now) {
+        if has_overdue || has_newcomer || self.is_review_due(now) {
             self.take_totals(now, timesheet);
             self.review(now);
         }
-        if chunks.iter().any(|chunk| !chunk.clearances.is_empty()) {
+        if has_overdue || chunks.iter().any(|chunk| !chunk.clearances.is_empty()) {
             chunks.iter_mut().for_each(|chunk| chunk.clearances.clear());
             self.clear_due(now, false, out);
         }
@@ -58,6 +64,7 @@ impl Pacing {
         timesheet: Option<&mut Timesheet>,
         out: &mut Vec<Effect>,
     ) {
+        self.overdue.release(now, timesheet.is_some());
         if let Some(timesheet) = timesheet {
             self.take_totals(now, timesheet);
             if self.is_review_due(now) {

@@ -7,6 +7,7 @@ use warlock_paxos::{Fate, Instant, NodeId, Span};
 use warlock_store::{Directive, Feature};
 
 use super::{Effect, HostOptions, answer_all, count};
+use crate::api::pacer::Clearance;
 use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
 use crate::api::shared::Shared;
 use crate::api::worker::{Chunk, ConnectionId};
@@ -53,14 +54,15 @@ impl Proposing {
         out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
     }
 
-    /// Answers the clients whose commands were not applied on this node.
+    /// Answers the clients whose commands were not applied on this node. Returns the clearances of
+    /// those that may still be.
     pub(super) fn handle_failed(
         &mut self,
         now: Instant,
         ticket: u64,
         fate: Fate,
         out: &mut Vec<Effect>,
-    ) {
+    ) -> Vec<Clearance> {
         let not_executed = self.not_executed();
         let error = match fate {
             Fate::NotExecuted => &not_executed,
@@ -74,6 +76,10 @@ impl Proposing {
         answer_all(refusal(&chunk, error), out);
         self.resumer.note_resolved(now, ticket, Span::ZERO);
         self.uploads.failed(ticket);
+        match fate {
+            Fate::NotExecuted => Vec::new(),
+            Fate::Unknown => chunk.clearances,
+        }
     }
 
     /// Continues with the postponed commands of this node. Without a master, their workers hear

@@ -3,6 +3,7 @@
 use warlock_store::entry::ConnectionId;
 
 use super::*;
+use crate::limits::PACED_OVERDUE_MAX;
 
 const SLOW: User = User(2);
 const OTHER: User = User(3);
@@ -86,4 +87,57 @@ fn three_nodes_together_leave_half_of_the_time_free() {
     let _place = ask(&pacer, SLOW, 1).unwrap_err();
     assert!(due(&pacer, 4999).is_empty());
     assert_eq!(due(&pacer, 5000), [1]);
+}
+
+#[test]
+fn a_user_whose_cost_is_unknown_has_one_entry_until_that_is_measured() {
+    for (took, next) in [(1, &[2, 3][..]), (50, &[2]), (1000, &[])] {
+        let pacer = after_entry_of(0);
+        let first = ask(&pacer, OTHER, 1).unwrap();
+        let places = [2, 3].map(|it| ask(&pacer, OTHER, it).unwrap_err());
+        assert!(due(&pacer, 0).is_empty());
+        assert!(places.iter().all(|it| !it.is_long), "a half-closed pipeline is completed");
+        pacer.note_times(at(0), [(OTHER, Span::from_millis(took))].into_iter());
+        drop(first);
+        assert_eq!(due(&pacer, 0), next, "{took} ms");
+    }
+}
+
+/// An entry of `OTHER` has timed out, and the connection 2 waits behind it, although the user's
+/// earlier entries were short.
+fn after_timeout() -> (Pacer, Overdue, QueuePlace) {
+    let (pacer, mut overdue) = (after_entry_of(0), Overdue::default());
+    pacer.note_times(at(0), [(OTHER, Span::ZERO)].into_iter());
+    overdue.keep(at(0), vec![ask(&pacer, OTHER, 1).unwrap()], &pacer);
+    let place = ask(&pacer, OTHER, 2).unwrap_err();
+    (pacer, overdue, place)
+}
+
+#[test]
+fn an_entry_that_has_timed_out_counts_while_the_applier_is_busy_within_a_limit() {
+    let end = PACED_OVERDUE_MAX.millis();
+    for (now, is_idle, next) in [(end - 1, false, &[][..]), (end, false, &[2]), (0, true, &[2])] {
+        let (pacer, mut overdue, _place) = after_timeout();
+        overdue.release(at(now), is_idle);
+        assert_eq!(due(&pacer, now), next, "{now} ms");
+    }
+}
+
+#[test]
+fn a_timeout_behind_the_entries_of_another_user_costs_no_rest() {
+    let (pacer, mut overdue, _place) = after_timeout();
+    overdue.note_batch(at(0), &[(SLOW, Span::from_millis(1000))].into(), &pacer);
+    assert_eq!(due(&pacer, 0), [2]);
+    assert!(ask(&pacer, SLOW, 3).is_ok(), "that user has no overdue entry");
+}
+
+#[test]
+fn an_entry_that_has_timed_out_is_followed_by_a_rest() {
+    let (pacer, mut overdue, _place) = after_timeout();
+    for took in [1000, 1] {
+        assert!(!overdue.is_empty());
+        overdue.note_batch(at(0), &[(OTHER, Span::from_millis(took))].into(), &pacer);
+    }
+    assert!(due(&pacer, 999).is_empty());
+    assert_eq!(due(&pacer, 1000), [2]);
 }
