@@ -131,25 +131,27 @@ impl Reservation {
         if bytes <= self.bytes.max(UNCOUNTED_BYTES) {
             return Ok(());
         }
-        let Budget { limit, reclaim, .. } = &*self.budget;
+        let Budget { limit, reserved, reclaim, .. } = &*self.budget;
         let is_large_read = purpose == Purpose::Read && bytes > LARGE_READ_BYTES;
         let limit = if is_large_read { limit - limit / 4 } else { *limit };
         if bytes > limit {
             return Err(Shortage::Permanent(limit));
         }
-        while self.budget.reserved() + (bytes - self.bytes) > limit {
+        let more = bytes - self.bytes;
+        let grown = |all: usize| Some(all + more).filter(|it| *it <= limit);
+        while reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
             if !reclaim.get().is_some_and(|reclaim| reclaim()) {
                 return Err(Shortage::Temporary(limit));
             }
         }
-        self.set(bytes);
+        self.bytes = bytes;
         Ok(())
     }
 
     /// Makes it `bytes`, with or without room, for memory that is allocated already.
     pub fn set(&mut self, bytes: usize) {
-        self.budget.reserved.fetch_add(bytes, Ordering::Relaxed);
-        self.budget.reserved.fetch_sub(self.bytes, Ordering::Relaxed);
+        // The addition wraps around if it shrinks.
+        self.budget.reserved.fetch_add(bytes.wrapping_sub(self.bytes), Ordering::Relaxed);
         self.bytes = bytes;
     }
 

@@ -38,6 +38,21 @@ fn the_tokens_and_addresses_of_a_user_share_links_and_end_one_by_one() {
 }
 
 #[test]
+fn watchers_on_all_threads_get_whole_revisions() {
+    let cluster = builder().nodes(1).start();
+    let (node, range) = (cluster.node(1), json!({"key": "big/", "range_end": "big0"}));
+    let mut watches = Vec::from_iter((0..6).map(|_| Etcd::of(node).watch(range.clone())));
+    let puts = (0..500).map(|it| json!({"request_put": {"key": format!("big/{it}")}}));
+    let (writer, txn) = (Etcd::of(node), json!({"success": Vec::from_iter(puts)}));
+    for (method, request) in [("Txn", &txn), ("DeleteRange", &range)].repeat(3) {
+        let last = revision(&writer.ok(method, request.clone()));
+        for watch in &mut watches {
+            assert_eq!(watch.events_until(last).len(), 500, "{method}");
+        }
+    }
+}
+
+#[test]
 fn watchers_of_many_users_get_only_their_keys_and_outlast_the_first_of_them() {
     let cluster = builder().start();
     let (node, writer) = (cluster.node(2), Etcd::of(cluster.node(1)));

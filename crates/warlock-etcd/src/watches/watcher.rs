@@ -108,7 +108,7 @@ impl Watcher {
 
     /// Serves the watch whose turn it is. It must not be cancelled, and an error ends all watches.
     pub(crate) async fn take(&mut self) -> Result<Option<(i64, News)>> {
-        let Some((id, due)) = self.inbox.take_after(self.last_served) else { return Ok(None) };
+        let Some((id, due)) = self.take_due() else { return Ok(None) };
         self.last_served = id;
         let news = match self.take_from_tail(id, &due) {
             Some(events) => News::Events(events),
@@ -192,6 +192,12 @@ impl Watcher {
             return Page::of(reply);
         }
         Page::of(self.inbox.caller.read(command).await?)
+    }
+
+    /// The reader notes a revision event by event, and holds its lock until it has noted all (E4).
+    fn take_due(&self) -> Option<(i64, Due)> {
+        let _whole_revisions = self.reader.state.lock();
+        self.inbox.take_after(self.last_served)
     }
 
     /// The next events, if the tail has all that are due.
