@@ -105,6 +105,8 @@ fn a_node_reports_its_version_health_quota_and_locks() {
     let listing: Json = serde_json::from_str(&done(node, &["locks", "--json"])).unwrap();
     assert_eq!(listing["etcd_locks"][0]["holder"]["lease"], format!("{lease:016x}"));
     assert!(done(node, &["locks"]).contains(&format!("/job  holds  etcd  lease {lease:016x}")));
+    let advice = done(node, &["force-unlock", "/job", "--reason", "test"]);
+    assert!(advice.contains(&format!("`etcdctl lease revoke {lease:016x}`")), "{advice}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use axum::http::{HeaderMap, Response};
 use warlock_bridge::limits::LINKS_MAX;
@@ -46,6 +46,8 @@ struct Host {
     relay: Relay,
     metrics: EtcdMetrics,
     settings: EtcdSettings,
+    /// The log has said that `tls.etcd_ca_user` cannot log in.
+    lacks_mapped_user: AtomicBool,
 }
 
 impl EtcdPort {
@@ -85,7 +87,14 @@ impl EtcdPort {
         let (node, relay) = (settings.node_id.number(), front.relay(address));
         let metrics = EtcdMetrics::new(Arc::clone(&shared), self.hints);
         _ = shared.counters.activity.etcd.request_bytes_max.set(settings.etcd.request_max);
-        let host = Arc::new(Host { node, shared, relay, metrics, settings: settings.etcd.clone() });
+        let host = Arc::new(Host {
+            node,
+            shared,
+            relay,
+            metrics,
+            settings: settings.etcd.clone(),
+            lacks_mapped_user: false.into(),
+        });
         let tls = Arc::new(PortTls(certificates, |current| &current.for_etcd));
         let threads = Threads::start(settings.etcd.threads)?;
         let options = Options { connections, links, memory: settings.client.memory_max, threads };
@@ -119,7 +128,18 @@ impl Node for Host {
     }
 
     fn user_of(&self, peer: &Peer) -> String {
-        user_of(&self.shared, peer)
+        let user = user_of(&self.shared, peer);
+        if let Some(mapped) = peer.certificate.as_ref().and_then(|it| it.mapped_user.as_ref()) {
+            let is_missing = *mapped != user;
+            if !self.lacks_mapped_user.swap(is_missing, Ordering::Relaxed) && is_missing {
+                tracing::warn!(
+                    user = mapped,
+                    "a certificate of tls.etcd_ca_file has not logged in: create the user of \
+                     tls.etcd_ca_user, or turn it on"
+                );
+            }
+        }
+        user
     }
 
     fn may_pace(&self, commands: &[u8]) -> bool {

@@ -47,13 +47,27 @@ pub(super) async fn run(
                 Some(token) => force_token(&client, name, reason, *token).await?,
             };
             let text = match forced {
-                0 => "the lock was not held: list the names with `warlock-admin locks`".to_owned(),
+                0 => explain_unheld(&client, name).await,
                 _ => format!("taken from {}", counted(forced as u64, "holder")),
             };
             output.show(&json!({ "forced": forced }), &format!("{text}\n"));
         }
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Why `force-unlock` has taken nothing. `locks` also lists those of etcd clients.
+async fn explain_unheld(client: &Client, name: &str) -> String {
+    let pattern = name.replace(['*', '[', '\\'], "?");
+    let similar = etcd::locks(client, &pattern).await.unwrap_or_default();
+    match similar.iter().find(|it| it.name == name) {
+        Some(lock) => format!(
+            "no native lock was held, but an etcd client holds a lock of this name: free it with \
+             `etcdctl lease revoke {}`",
+            lock.holder.lease
+        ),
+        None => "the lock was not held: list the names with `warlock-admin locks`".to_owned(),
+    }
 }
 
 async fn force_token(
