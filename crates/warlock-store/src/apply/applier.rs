@@ -364,7 +364,7 @@ impl Applier {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn serve_after_entry(&mut self, living: Living) {
         self.serve_blocked(living);
         self.free_memory_after_entry();

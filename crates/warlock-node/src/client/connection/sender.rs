@@ -26,7 +26,7 @@ pub(super) struct Sender<'a> {
 
 impl Sender<'_> {
     /// Submits a data command.
-    #[inline]
+    #[inline(always)]
     pub(super) fn submit_command(
         &mut self,
         spec: &'static CommandSpec,

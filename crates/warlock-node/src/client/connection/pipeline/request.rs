@@ -63,18 +63,12 @@ impl Pipeline {
         if self.awaited() == Awaited::Completion {
             return Step::Blocked;
         }
-        if self.state.login.origin().is_shared
-            && let Some(step) = self.step_of_link(request, turn)
-        {
-            return step;
-        }
         if !self.follow_users(turn) {
             return Step::Last;
         }
         let command = match commands::look_up(request, &turn.shared.store) {
             Ok(command) => command,
-            Err(_) if self.awaits_log() => return Step::Blocked,
-            Err(text) => return self.refuse(request, text, turn),
+            Err(text) => return self.step_unknown(request, text, turn),
         };
         let mut verdict = admit(command, request, &self.state, turn);
         if !matches!(verdict, Err(Refusal::Other(_)))
@@ -93,6 +87,17 @@ impl Pipeline {
             Err(_) if self.awaits_log() => Step::Blocked,
             Err(refusal) => self.refuse(request, note_refusal(&self.state, refusal, turn), turn),
         }
+    }
+
+    /// Handles a request that is in no command table. A shared link has some of its own.
+    #[cold]
+    fn step_unknown(&mut self, request: Request<'_>, error: String, turn: &mut Turn) -> Step {
+        if self.state.login.origin().is_shared
+            && let Some(step) = self.step_of_link(request, turn)
+        {
+            return step;
+        }
+        if self.awaits_log() { Step::Blocked } else { self.refuse(request, error, turn) }
     }
 
     /// Calls `run` for a request, and does the bookkeeping around it: statistics, the slow log,

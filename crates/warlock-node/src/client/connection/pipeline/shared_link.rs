@@ -37,7 +37,6 @@ struct Introduction {
 impl Pipeline {
     /// Runs a request if it is one of these. A malformed one ends the link, so that nothing runs in
     /// the name of the previous caller.
-    #[inline(never)]
     pub(super) fn step_of_link(&mut self, request: Request<'_>, turn: &Turn) -> Option<Step> {
         let step = match request.name() {
             b"LINK.AS" => Introduction::parse(request).map(|it| self.switch_caller(it, turn)),
