@@ -194,7 +194,7 @@ impl Exchange {
     fn new(parts: Parts, wire: Wire, client: Arc<Client>, conditions: Conditions) -> Self {
         let (mut token, mut needs_leader) = (None, false);
         for (name, value) in &parts.headers {
-            match name.as_str().trim_start_matches("grpc-metadata-") {
+            match name.as_str().strip_prefix("grpc-metadata-").unwrap_or(name.as_str()) {
                 _ if value.is_empty() => {}
                 "hasleader" => needs_leader = value == "true",
                 "token" => token = Some(value.clone()),
