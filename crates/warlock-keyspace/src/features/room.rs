@@ -74,16 +74,20 @@ fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
 }
 
 /// Accounts for what has changed since the last call. The applier calls it between entries.
-#[inline]
+#[inline(always)]
 pub fn settle(Keyspace { shared, state }: &mut Keyspace) {
-    let now = Sizes::of(&state.stats);
     if state.is_short() && shared.has(Feature::Tenants) {
-        let overfull_bytes = state.memory_max.map_or(u64::MAX, State::overfull_bytes);
-        state.reserve.settle(now, state.reserve.settled.total() >= overfull_bytes);
+        settle_reserve(state);
     } else {
-        state.reserve.refill(now);
+        state.reserve.refill(Sizes::of(&state.stats));
     }
     state.quotas.settle();
+}
+
+#[cold]
+fn settle_reserve(state: &mut State) {
+    let overfull_bytes = state.memory_max.map_or(u64::MAX, State::overfull_bytes);
+    state.reserve.settle(Sizes::of(&state.stats), state.reserve.settled.total() >= overfull_bytes);
 }
 
 /// Stores the account if it has changed.

@@ -117,6 +117,13 @@ impl Quotas {
     /// Has the next entry judged by the present sums.
     #[inline]
     pub(crate) fn settle(&mut self) {
+        if !self.unsettled.is_empty() {
+            self.settle_changed();
+        }
+    }
+
+    #[inline(never)]
+    fn settle_changed(&mut self) {
         while let Some(place) = self.unsettled.pop() {
             let quota = &mut self.all[place];
             self.full -= usize::from(quota.is_full());

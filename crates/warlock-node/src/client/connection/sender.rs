@@ -156,7 +156,7 @@ impl Sender<'_> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn submit<'w>(
         &mut self,
         spec: &'static CommandSpec,
@@ -172,7 +172,7 @@ impl Sender<'_> {
     }
 
     /// Passes the client's address on with its next command, if there is a monitor to show it to.
-    #[inline]
+    #[inline(always)]
     fn note_peer(&self, turn: &mut Turn) {
         if turn.shared.counters.statistics.is_monitored() {
             turn.batcher.note_peer(self.state.client.peer().monitored().to_string());

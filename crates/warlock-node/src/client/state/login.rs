@@ -318,7 +318,7 @@ impl Login {
 
     /// Whether it has the limits of a client that may use the node.
     pub(crate) const fn is_let_in(&self) -> bool {
-        self.bar().is_none() || self.origin.is_shared
+        !matches!(self.standing, Standing::Barred(_)) || self.origin.is_shared
     }
 
     /// Whether the cluster has no users, as far as this node knows.

@@ -76,6 +76,7 @@ impl Batcher {
 
     /// Adds a command to the chunk and returns its encoded length. A command with a
     /// [weight](Chunk::weight) gets a chunk of its own.
+    #[inline(always)]
     pub(crate) fn submit<'a>(
         &mut self,
         caller: Caller,
