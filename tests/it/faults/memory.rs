@@ -21,7 +21,15 @@ fn what_grows_is_refused_and_the_rest_goes_on() {
         assert!(stored < 1000, "nothing is refused");
     };
     let Fate::NotExecuted(text) = refused else { panic!("{refused:?}") };
-    assert!(text.starts_with("OOM memory (backend.memory_max) full on n"), "{text}");
+    assert!(text.starts_with("OOM memory (backend.memory_max) full"), "{text}");
+    // The log may refuse before this node has the others' reports. Only a node can name them.
+    let named = "OOM memory (backend.memory_max) full on n1, n2, n3: ";
+    eventually("the refusal names the nodes", || match client.fate(&["SET", "more", &value]) {
+        Fate::NotExecuted(text) if text.starts_with(named) => Ok(()),
+        other @ (Fate::Done(_) | Fate::NotExecuted(_) | Fate::Unknown(_)) => {
+            Err(format!("{other:?}"))
+        }
+    });
     // A long value takes up to a fifth more than its bytes.
     assert!(stored >= MEMORY_MAX / 60_000, "{stored} were stored");
     let status = cluster.node(1).status().unwrap();
