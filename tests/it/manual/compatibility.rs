@@ -18,7 +18,8 @@ const HEAD: &str = "\
 This page lists every command of Redis 8.8 and Valkey 9.1 as the same, different or absent in
 Warlock. A test sends the same random commands to Warlock and to Redis 7.0, Redis 8.8 and Valkey
 9.1. Commands listed as the same return the same replies, with all options, in RESP2 and RESP3.
-Programs can get the same information from `COMMAND DOCS`.
+[Warlock commands](commands.md) lists those that Warlock adds. `COMMAND DOCS` describes the commands
+that a node has, but not their differences.
 
 The page is generated from the command tables of these servers. Do not edit it; run
 `UPDATE=1 cargo test --workspace --test it manual::compatibility`.
@@ -41,11 +42,11 @@ of some errors, Warlock follows the server that had the command first.
 const LONGEST: &str = "Strings are limited to 128 MiB instead of 512 MiB.";
 const CLIENT: &str = "`LIST`, `KILL`, `UNBLOCK`, `PAUSE` and `UNPAUSE` take `SCOPE NODE` or \
                       `SCOPE CLUSTER`. `LIST` and `KILL` have the filters of Valkey 9, except \
-                      `CAPA`. A pause holds no connection command and no renewal of a lease. \
-                      `REDIRECT` must name a connection to the same node. `TRACKING` may send \
-                      extra invalidations: for a change that a read has already seen, for \
-                      `SWAPDB`, and for a change to a consumer group. `UNBLOCK` does not end a \
-                      `WAIT` or a pause.";
+                      `CAPA`. A pause holds no connection command, and no `SESSION.RENEW` or \
+                      `LOCK.EXTEND`. `REDIRECT` must name a connection to the same node. \
+                      `TRACKING` may send extra invalidations: for a change that a read has \
+                      already seen, for `SWAPDB`, and for a change to a consumer group. `UNBLOCK` \
+                      does not end a `WAIT` or a pause.";
 const PATTERN: &str = "A part of a pattern between two `*` is limited to 64 characters if it \
                        contains `?` or `[]`.";
 const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work, or at 32 to 128 \
@@ -55,13 +56,13 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       does the data that they add beyond their arguments. \
                       `INFO` and the like describe \
                       [the cluster](../operating/redis-dashboards.md#info-in-a-script), \
-                      not a node. Only the declared keys of a script are tracked. Lua \
-                      differs as follows: `pairs` iterates in insertion order; `table.sort` is \
-                      stable; `#` may stop at a different hole; tables are never weak; a zero byte \
-                      does not end a string in `%s` or in a status reply; a pattern has at most \
-                      200 items that can backtrack; `os`, `newproxy`, `string.dump`, `arg`, \
-                      `cjson.new` and the debugger are absent. The same applies to the other \
-                      `EVAL` commands.";
+                      not a node. A script tracks the keys that it declares and those that it \
+                      reads. Lua differs as follows: `pairs` iterates in insertion order; \
+                      `table.sort` is stable; `#` may stop at a different hole; tables are never \
+                      weak; a zero byte does not end a string in `%s` or in a status reply; a \
+                      pattern has at most 200 items that can backtrack; `os`, `newproxy`, \
+                      `string.dump`, `arg`, `cjson.new` and the debugger are absent. The same \
+                      applies to the other `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
 /// The commands and subcommands of Redis 8.8 and Valkey 9.1 that Redis 7.0 and Warlock lack, by
@@ -226,17 +227,13 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("setrange", LONGEST),
     ("shutdown", "Rejected. Stop the node through its service manager or with a signal."),
     ("slowlog", "Lists the commands of this node's clients. Times exclude the wait for the log."),
-    (
-        "smembers",
-        "A set of integers from before feature version 3 is not returned in sorted order. Nor \
-         is the result of `SUNION`.",
-    ),
     ("srandmember", REPEATED),
     (
         "subscribe",
         "Goes through the log like a write. Channel names are limited to 16 KiB. A subscriber that \
          would miss a message is disconnected. The same applies to the other subscribe commands.",
     ),
+    ("sunion", "A result of integers is not always returned in sorted order."),
     (
         "sync",
         "Sends an [RDB file](../operating/export.md#export-with-redis-cli) and closes the \
@@ -249,7 +246,6 @@ const DIFFERENT: &[(&str, &str)] = &[
          replicas, a follower waits for a heartbeat.",
     ),
     ("waitaof", "Writes are on the disks of a majority before they are acknowledged."),
-    ("warlock", "Inspects and administers the cluster. Not in Redis."),
     (
         "watch",
         "Takes as long as a write, and can fail like one. See \
@@ -350,11 +346,13 @@ fn pairs(value: &Value) -> Vec<(String, Vec<(String, Value)>)> {
 }
 
 fn render(known: &BTreeMap<String, Known>) -> String {
+    // Redis began with version 1, so an earlier one marks a command that Warlock adds.
+    let of_redis = || command_table().iter().filter(|spec| !spec.since.starts_with("0."));
     let mut groups: BTreeSet<&str> = known.values().map(|known| &known.group[..]).collect();
-    groups.extend(command_table().iter().map(|spec| spec.group.name()));
+    groups.extend(of_redis().map(|spec| spec.group.name()));
     let mut text = HEAD.to_owned();
     for group in groups {
-        let here = command_table().iter().filter(|spec| spec.group.name() == group);
+        let here = of_redis().filter(|spec| spec.group.name() == group);
         let (different, same): (Vec<&CommandSpec>, Vec<&CommandSpec>) =
             here.partition(|spec| difference(spec, known).is_some());
         let is_here = |name: &str| command_table().iter().any(|spec| spec.name == name);
@@ -404,8 +402,6 @@ fn list<'n>(what: &str, names: impl Iterator<Item = &'n str>, text: &mut String)
 /// How a command differs from that of Redis, if it does.
 fn difference(spec: &CommandSpec, known: &BTreeMap<String, Known>) -> Option<String> {
     let said = DIFFERENT.iter().find(|(name, _)| *name == spec.name).map(|(_, how)| *how);
-    // Redis began with version 1.
-    let said = said.or(spec.since.starts_with("0.").then_some("Not in Redis."));
     // Who refuses the whole family lacks none of it.
     let is_family = !spec.subcommands.is_empty();
     let subcommands = known.get(spec.name).filter(|_| is_family).map(|known| &known.subcommands);
