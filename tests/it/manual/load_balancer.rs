@@ -24,7 +24,7 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     let page = Page::read("docs/operating/load-balancer.md");
     let builder = Cluster::builder().nodes(5).founders(3).with_network().with_gateway();
     let mut cluster = builder.set("registry.enabled", "true").prepare();
-    let [names] = page.take("Prepare the nodes");
+    let [names] = page.take("Forward TCP to the gateway");
     let names = localize(&cluster, names);
     let name = names.strip_prefix("[tls]\nnames = ").expect("it sets tls.names");
     let flags = ["--tls.names", name.trim_matches(['[', '"', ']'])];
@@ -33,6 +33,8 @@ fn the_floating_address_serves_after_the_loss_of_a_balancer_or_a_node() {
     let mut proxies = BALANCERS.map(|id| Some(haproxy(&cluster, &page, id)));
     let keepers = BALANCERS.map(|id| keepalived(&cluster, &page, id));
     let [check] = page.take("Check the result");
+    // The tests of the HTTP proxies run this one.
+    let [_] = page.take("Put an HTTP proxy in front of the gateway");
     page.assert_all_taken();
     let check = localize(&cluster, check);
     await_service("the start", &check);
@@ -106,7 +108,8 @@ fn keepalived(cluster: &Cluster, page: &Page, id: u16) -> Process {
 /// Starts a program on a balancer, with the page's configuration for it.
 fn start(cluster: &Cluster, page: &Page, id: u16, program: &str, arguments: &[&str]) -> Process {
     let file = cluster.directory().join(format!("{program}{id}.conf"));
-    fs::write(&file, localize(cluster, page.listing(program)) + "\n").expect("it is ours");
+    let listing = page.listing(&format!("Configure {program}"), program);
+    fs::write(&file, localize(cluster, listing) + "\n").expect("it is ours");
     let mut command = cluster.network().command(id, Path::new(program));
     Process::start(command.args(arguments).arg("-f").arg(&file), &file.with_extension("log"))
 }

@@ -60,10 +60,11 @@ impl Page {
         })
     }
 
-    /// The first block in `language`, such as the configuration of another program.
+    /// The block in `language` under `heading`, such as the configuration of another program.
     #[track_caller]
-    pub(crate) fn listing(&self, language: &str) -> &str {
-        let block = self.blocks.iter().find(|block| block.language == language);
+    pub(crate) fn listing(&self, heading: &str, language: &str) -> &str {
+        let mut blocks = self.blocks.iter().filter(|it| it.heading.eq_ignore_ascii_case(heading));
+        let block = blocks.find(|block| block.language == language);
         &block.unwrap_or_else(|| panic!("{} has no block of {language}", self.path)).text
     }
 

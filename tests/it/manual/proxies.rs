@@ -95,9 +95,8 @@ fn check(mut proxied: Proxied) {
 impl Proxied {
     /// `complete` makes a whole file of the page's text, for a directory.
     fn start(program: &str, complete: fn(&str, &Path) -> String) -> Self {
-        let page = Page::read("docs/operating/proxies.md");
-        let [hosts] = page.take("Prepare the nodes");
-        page.assert_all_taken();
+        let page = Page::read("docs/operating/load-balancer.md");
+        let [hosts] = page.take("Put an HTTP proxy in front of the gateway");
         let (_, names) = hosts.split_once("hosts = ").expect("it names a host");
         let cluster = Cluster::builder().with_gateway().set("gateway.hosts", names.trim()).start();
         let secured = Secured::new(cluster);
@@ -112,7 +111,8 @@ impl Proxied {
         let (certificate, pem) = (public.cert.pem(), directory.join("public.pem"));
         fs::write(&pem, certificate.clone() + &public.signing_key.serialize_pem())
             .expect("the directory exists");
-        let mut text = (page.listing(program).replace("/etc/ssl/warlock-ca.pem", &secured.ca))
+        let listing = page.listing(program, program);
+        let mut text = (listing.replace("/etc/ssl/warlock-ca.pem", &secured.ca))
             .replace("/etc/ssl/private/warlock.pem", pem.to_str().expect("it is UTF-8"))
             .replace("listen 443", &format!("listen {address}"))
             .replace("bind :443", &format!("bind {address}"));
