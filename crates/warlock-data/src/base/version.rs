@@ -194,6 +194,9 @@ features! {
     /// Ending or extending the lock request of another user needs the right to all its names.
     /// Before, the name in the command suffices.
     WholeClaimRights since 4,
+    /// A lock with one claim has no queue, and the index of the deadlines of locks and sessions is
+    /// not stored.
+    CompactLocks since 4,
 }
 
 #[cfg(test)]

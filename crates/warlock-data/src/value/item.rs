@@ -192,6 +192,14 @@ impl Item {
         }
     }
 
+    /// The bytes of a small value, to be overwritten.
+    #[inline]
+    pub fn packed_value_mut(&mut self) -> Option<&mut [u8]> {
+        let Self::Small(bytes) = self else { return None };
+        let end = value_end(bytes);
+        Some(&mut bytes[..end])
+    }
+
     #[inline]
     pub fn deadline(&self) -> Option<Deadline> {
         let head = self.head();

@@ -157,33 +157,6 @@ pub enum LockChange {
     Forced,
 }
 
-/// What the applier counts of locks.
-#[derive(Debug, Default)]
-pub struct LockTally {
-    /// The names that have claims.
-    pub lines: u64,
-    /// Those of the current batch.
-    pub changes: Vec<LockChange>,
-}
-
-/// A [`LockTally`] at one moment of a batch.
-#[derive(Clone, Copy, Debug)]
-pub struct LockTallyMark {
-    lines: u64,
-    changes: usize,
-}
-
-impl LockTally {
-    pub const fn mark(&self) -> LockTallyMark {
-        LockTallyMark { lines: self.lines, changes: self.changes.len() }
-    }
-
-    pub fn take_back_to(&mut self, mark: LockTallyMark) {
-        self.lines = mark.lines;
-        self.changes.truncate(mark.changes);
-    }
-}
-
 /// The size of the key space of the etcd API. All are 0 if it was never used.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub struct EtcdCounts {

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use warlock_data::log::entry::User;
 
 use super::by_user::ByUser;
+use super::state::State;
 
 #[derive(Debug, Default, PartialEq)]
 pub struct LockHoldings {
@@ -82,5 +83,15 @@ impl LockHoldings {
     pub(crate) fn has_most(&self, user: User) -> bool {
         let Self { claims, sessions, .. } = self;
         2 * (claims.of(user) + sessions.of(user)) > claims.total() + sessions.total()
+    }
+}
+
+impl State {
+    #[inline(always)]
+    pub(crate) fn change_lock_holdings(&mut self, change: HoldingChange) {
+        let reverse = self.lock_holdings.apply(change);
+        if let Some(undo) = &mut self.undo {
+            undo.lock_holdings.push(reverse);
+        }
     }
 }

@@ -32,6 +32,7 @@ const KEYS_MAX: usize = 1024;
 const LOWER_CASE: u32 = 0x2020_2020;
 const EVAL: u32 = u32::from_le_bytes(*b"eval");
 const LOCK: u32 = u32::from_le_bytes(*b"lock");
+const SESSION: u32 = u32::from_le_bytes(*b"sess");
 /// A value of fewer elements has few nodes, or is in the cache.
 const ELEMENTS_MIN: u64 = 4096;
 
@@ -82,8 +83,8 @@ pub fn commands<'c>(
             _ if usize::from(db) >= DATABASES => continue,
             // The first key of a script stands behind its name and a count.
             Some(EVAL) => hasher.key(words.word(3)),
-            // The name of a lock is no key.
-            Some(LOCK) => continue,
+            // The name of a lock and the number of a session are no keys.
+            Some(LOCK | SESSION) => continue,
             _ => hasher.key(words.word(1)),
         };
         hashed.iter_mut().for_each(|hashed| hashed.push(key));

@@ -52,8 +52,8 @@ pub const RECORDS: &[(usize, Keys, &str)] = &[
     (CLIENTS, Keys::Tagged(b'S'), SUBSCRIPTION),
     (CLIENTS, Keys::Tagged(b'W'), "client: watching"),
     (LOCKS, Keys::Tagged(b'C'), "lock counters"),
-    (LOCKS, Keys::Tagged(b'D'), "lock deadlines"),
-    (LOCKS, Keys::Tagged(b'L'), "lock queue"),
+    (LOCKS, Keys::Tagged(b'D'), LOCK_DEADLINES),
+    (LOCKS, Keys::Tagged(b'L'), LOCK_QUEUE),
     (LOCKS, Keys::Tagged(b'N'), "postponed lock queues"),
     (LOCKS, Keys::Tagged(b'Q'), "index of waiting claims"),
     (LOCKS, Keys::Tagged(b'I'), "index of sessions"),
@@ -81,6 +81,8 @@ pub const OBJECT_CLIENTS: &str = "clients of a shared object";
 pub const OBJECT_HISTORY: &str = "history of a shared object";
 pub const LIBRARIES: &str = "function libraries";
 pub const LOCK_CLAIM: &str = "lock claim";
+pub const LOCK_DEADLINES: &str = "lock deadlines";
+pub const LOCK_QUEUE: &str = "lock queue";
 pub const SESSION: &str = "session";
 pub const WAITER: &str = "client: blocked";
 pub const SUBSCRIPTION: &str = "client: subscribed";

@@ -14,12 +14,14 @@ use warlock_resp::mutant;
 
 use super::clients::topics::Topic;
 use super::clients::{Client, Clients};
-use super::counts::{EtcdTally, LockTally, LockTallyMark};
+use super::counts::EtcdTally;
 use super::events::live::{LiveChange, Subject};
 use super::events::{Event, Events};
 use super::feeds::{Feed, FeedIndex, Feeds};
 use super::image::{Image, Past};
+use super::lock_deadlines::{DeadlineChange, LockDeadlines};
 use super::lock_holdings::{HoldingChange, LockHoldings};
+use super::lock_tally::{LockTally, LockTallyMark};
 use super::pass_position::PassPosition;
 use super::quotas::Quotas;
 use super::refusals::Context;
@@ -61,6 +63,7 @@ pub struct State {
     pub locking: Locking,
     pub lock_tally: LockTally,
     pub lock_holdings: LockHoldings,
+    pub(crate) lock_deadlines: LockDeadlines,
     pub etcd: EtcdTally,
     pub events: Events,
     pub feeds: Feeds,
@@ -111,6 +114,8 @@ pub struct Undo {
     pub lock_tally: LockTallyMark,
     /// What takes back each change of the holdings.
     pub(crate) lock_holdings: Vec<HoldingChange>,
+    /// The same for the deadlines of claims and sessions.
+    pub(crate) lock_deadlines: Vec<DeadlineChange>,
     /// Keys that were changed, before their database was emptied if it was.
     pub keys: Past,
     /// Each database once. A snapshot gets them when the transaction has ended: until then all
@@ -247,6 +252,7 @@ impl State {
             emptied: self.saving.emptied.len(),
             lock_tally: self.lock_tally.mark(),
             lock_holdings: Vec::new(),
+            lock_deadlines: Vec::new(),
             keys: std::mem::take(&mut self.spare),
             flushed: Vec::new(),
             subscriptions: Vec::new(),

@@ -26,7 +26,7 @@ use warlock_keyspace::features::clients::blocked::{self, BlockMode};
 use warlock_keyspace::features::clients::offers::{self, Living};
 use warlock_keyspace::features::clients::{self, queues, subscriptions, unsettled};
 use warlock_keyspace::features::eviction::chooser::Chooser;
-use warlock_keyspace::features::locks::{self, Delay, LockSummary};
+use warlock_keyspace::features::locks::{self, Delay, LockChecks, LockSummary};
 use warlock_keyspace::features::{
     audit, etcd, feeds, parts, pins, quotas, room, settings, watches,
 };
@@ -73,6 +73,7 @@ pub struct Applier {
     address: Vec<u8>,
     /// As of the end of the last batch.
     locks: LockSummary,
+    lock_checks: LockChecks,
     /// The data is too large, and later batches will evict keys.
     is_evicting: bool,
     /// The last batch has removed as many due keys as it may.
@@ -113,6 +114,7 @@ impl Applier {
             due: DueQueues::default(),
             address: Vec::new(),
             locks: LockSummary::default(),
+            lock_checks: LockChecks::default(),
             is_evicting: false,
             is_expiring: false,
             chooser: Chooser::default(),
@@ -500,6 +502,8 @@ impl Applier {
         if !self.keyspace.state.clients.watches.is_empty() {
             watches::end_batch(&mut self.keyspace.scope(CLIENTS));
         }
+        locks::store_counters(&mut self.keyspace);
+        self.lock_checks.end_batch(&self.keyspace);
         self.locks = LockSummary::of(&self.keyspace);
         self.executor.pipeline.end_batch(&mut self.keyspace);
         quotas::end_batch(&mut self.keyspace);
@@ -536,8 +540,8 @@ impl Applier {
     fn raise_version(&mut self, slot: u64) {
         let before = self.keyspace.shared.version();
         settings::raise_version(&mut self.keyspace, self.requested_version);
-        if !before.has(Feature::LockIndexes) && self.keyspace.shared.has(Feature::LockIndexes) {
-            locks::build_indexes(&mut self.keyspace);
+        if before != self.keyspace.shared.version() {
+            locks::upgrade(&mut self.keyspace, before);
         }
         if slot == FIRST_SLOT {
             let exists = self.setting_exists();

@@ -180,7 +180,7 @@ fn judge_wait(scope: &mut Scope<'_>, access: &Access, waiter: &Waiter) -> Result
 }
 
 fn stored_claim(scope: &mut Scope<'_>, number: u64) -> Option<Claim> {
-    Locks::with(scope, |locks| locks.claim(number)).expect(WHOLE)
+    Locks::with(scope, |locks| locks.claims().get(number)).expect(WHOLE)
 }
 
 fn judge_claim(access: &Access, user: User, claim: &Claim) -> Result<(), Denial> {

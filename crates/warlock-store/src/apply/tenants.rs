@@ -48,7 +48,6 @@ impl Applier {
     pub fn assert_counts(&self) {
         let keyspace = self.keyspace();
         assert!(quotas::equal_recount(keyspace), "T8: a quota differs from a recount of its keys");
-        let (kept, (_, found)) = (&keyspace.state.lock_holdings, locks::recount(keyspace));
-        assert!(*kept == found, "T4: the holdings of users differ from a recount");
+        locks::assert_invariants(keyspace);
     }
 }

@@ -191,7 +191,7 @@ fn show(step: &mut Step<'_, '_, '_>, shown: impl FnOnce(Clock, Deadline) -> u64)
 /// When the session ends that a key with this deadline belongs to, if there is one.
 pub(super) fn of_session(deadline: Deadline, scope: &mut Scope<'_>) -> Outcome<Option<Deadline>> {
     let Some(id) = deadline.session() else { return Ok(None) };
-    let session = Locks::with(scope, |locks| locks.session_record(id))?;
+    let session = Locks::with(scope, |locks| locks.sessions().record(id))?;
     Ok(session.map(|session| Deadline::new(session.deadline_ms, false)))
 }
 

@@ -7,7 +7,7 @@ use warlock_data::access::{Access, Account};
 use warlock_data::base::limits::{LOCK_PAGE_ROWS, LOCK_PAGE_WORK};
 use warlock_data::base::pattern::Pattern;
 use warlock_data::log::entry::User;
-use warlock_keyspace::features::locks::{Claim, Index, LINE, LinePart, Locks, SHARED, Session};
+use warlock_keyspace::features::locks::{Claim, LINE, LinePart, Locks, SHARED, Session};
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
@@ -127,12 +127,12 @@ impl Names<'_> {
     /// Gathers names in the order of their oldest waiters. A cursor is the number of a claim.
     fn by_wait(&mut self, locks: &mut Locks<'_, '_>) -> Outcome<u64> {
         let most = to_usize(LOCK_PAGE_WORK / DECODED) + 1;
-        for number in locks.indexed(Index::Waiting, self.options.cursor, most)? {
+        for number in locks.claims().waiting(self.options.cursor, most)? {
             if self.is_full() {
                 return Ok(number);
             }
             self.work += DECODED;
-            locks.names_led_by(number)?.iter().for_each(|name| self.consider(name));
+            locks.queues().names_led_by(number)?.iter().for_each(|name| self.consider(name));
             locks.scope.release()?;
         }
         Ok(CURSOR_END)
@@ -185,12 +185,12 @@ fn scan_sessions(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (visibility, mut rows) = (KeyVisibility::of_locks(asker.clone()), Vec::new());
     let next = Locks::with(step.scope, |locks| -> Outcome<u64> {
         let most = to_usize(LOCK_PAGE_WORK / DECODED);
-        let ids = locks.indexed(Index::Sessions, options.cursor, most + 1)?;
+        let ids = locks.sessions().listed(options.cursor, most + 1)?;
         for (looked_at, id) in ids.into_iter().enumerate() {
             if rows.len() >= options.count || looked_at >= most {
                 return Ok(id);
             }
-            let session = locks.session(id)?;
+            let session = locks.sessions().get(id)?;
             if let Some(session) =
                 session.filter(|it| !visibility.is_restricted() || it.user == asker.1)
             {
@@ -226,7 +226,7 @@ impl LockRow {
         (offset, most): (u64, usize),
         visibility: &KeyVisibility,
     ) -> Outcome<Self> {
-        let parts = locks.line_parts(&name, offset, most)?;
+        let parts = locks.queues().parts(&name, offset, most)?;
         let mut row = Self { name, totals: [0; 2], requests: Default::default() };
         for (side, LinePart { total, numbers }) in parts.into_iter().enumerate() {
             row.requests[side] = RequestRow::all(locks, &numbers, visibility)?;
@@ -267,7 +267,8 @@ impl SessionRow {
         most: usize,
         visibility: &KeyVisibility,
     ) -> Outcome<Self> {
-        let (total, numbers) = (locks.claim_count(id)?, locks.claims_of(id, most)?);
+        let (total, numbers) =
+            (locks.sessions().claim_count(id)?, locks.sessions().claims_of(id, most)?);
         let requests = RequestRow::all(locks, &numbers, visibility)?;
         Ok(Self { id, session, now_ms: locks.scope.moment.now_ms(), total, requests })
     }
@@ -307,8 +308,8 @@ impl RequestRow {
     ) -> Outcome<Vec<Self>> {
         let mut rows = Vec::new();
         for &number in numbers {
-            let Some(claim) = locks.claim(number)? else { continue };
-            if locks.lasts(number, &claim)?
+            let Some(claim) = locks.claims().get(number)? else { continue };
+            if locks.claims().lasts(number, &claim)?
                 && let Some(claim) = shown(&claim, visibility)
             {
                 let age_ms = locks.scope.moment.now_ms().saturating_sub(claim.since_ms);

@@ -8,13 +8,8 @@ use warlock_data::base::pattern::Pattern;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_keyspace::features::clients::blocked::{BlockMode, Wait, make_ready};
-use warlock_keyspace::features::locks::{
-    Claim, EXPIRED, Locks, NO_SESSION, RELEASED, SHARED, Word,
-};
-use warlock_keyspace::features::room::{self, Threshold};
-use warlock_keyspace::keyspace::clients::Client;
+use warlock_keyspace::features::locks::{Acquired, Claim, Locks, SHARED, Word};
 use warlock_keyspace::keyspace::events::Event;
-use warlock_keyspace::keyspace::reserve::Need;
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
@@ -100,13 +95,6 @@ enum Waiting {
     Queue(u64),
 }
 
-/// What came of a claim.
-enum Acquired {
-    Token(u64),
-    Waits(u64),
-    Nothing,
-}
-
 fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (mut claim, mut waiting) = parse_claim(step.args(1))?;
     step.scope.work(WORK_PER_NAME * claim.names.len() as u64)?;
@@ -118,7 +106,8 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
         (Waiting::Queue(_) | Waiting::None, _) => {}
     }
     let (session, may_wait) = (claim.session, !matches!(waiting, Waiting::None));
-    match (Locks::with(step.scope, |locks| make(locks, claim, may_wait))?, waiting) {
+    match (Locks::with(step.scope, |locks| locks.grants().acquire(&mut claim, may_wait))?, waiting)
+    {
         (Acquired::Token(token), _) => step.reply.integer(token.cast_signed()),
         (Acquired::Waits(number), Waiting::Block(ms)) => {
             return step.block(Wait::for_grant(number, session, ms));
@@ -129,77 +118,12 @@ fn acquire(step: &mut Step<'_, '_, '_>) -> Outcome {
     Ok(())
 }
 
-/// A holder renews its lock by [repeating](repeat) its request.
+/// A holder renews its lock by repeating its request.
 fn renewal_by_repeat(request: Request<'_>) -> Renewal {
     match parse_claim(Args::new(request, 1)) {
         Ok((_, Waiting::Block(_))) => Renewal::OrWait,
         Ok((_, Waiting::None | Waiting::Queue(_))) => Renewal::Possible,
         Err(_) => Renewal::Never,
-    }
-}
-
-fn make(locks: &mut Locks<'_, '_>, claim: Claim, may_wait: bool) -> Outcome<Acquired> {
-    if let Some(id) = claim.session {
-        locks.own_session(id)?.ok_or(NO_SESSION)?;
-    }
-    if let [name] = &claim.names[..]
-        && !locks.has_line(name)?
-        && room::admit(locks.scope, Need::NativeLock, Threshold::Limit).is_ok()
-    {
-        // Most locks are free, and then there is no earlier claim to look at.
-        locks.refuse_if_late(&claim)?;
-        return locks.grant(None, claim).map(Acquired::Token);
-    }
-    for name in &claim.names {
-        let Some((number, old)) = locks.claim_of(name, &claim.owner)? else { continue };
-        if locks.lasts(number, &old)? {
-            return repeat(locks, (number, old), claim, may_wait);
-        }
-        locks.end(number, &old, EXPIRED)?;
-    }
-    // The command lacks the flag `denyoom`, because a repeated claim needs no room.
-    room::admit(locks.scope, Need::NativeLock, Threshold::Limit)?;
-    locks.has_room(&claim)?;
-    let is_free = locks.is_free_for(&claim)?;
-    if !is_free && !may_wait {
-        return locks.note_ending(&claim.names[0], &claim.owner).map(|()| Acquired::Nothing);
-    }
-    locks.refuse_if_late(&claim)?;
-    match is_free {
-        true => locks.grant(None, claim).map(Acquired::Token),
-        false => locks.enqueue(claim).map(Acquired::Waits),
-    }
-}
-
-/// An owner that does not know what became of its claim asks again: it keeps its grant, or its
-/// place in line.
-fn repeat(
-    locks: &mut Locks<'_, '_>,
-    (number, old): (u64, Claim),
-    new: Claim,
-    may_wait: bool,
-) -> Outcome<Acquired> {
-    locks.require_own_claim(&old)?;
-    let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
-    if old.names != new.names || terms(&old) != terms(&new) {
-        return refuse(
-            "ERR this owner holds the lock, or waits for it, on other terms: end that first",
-        );
-    }
-    locks.refuse_if_late(&new)?;
-    let (client, missing, since_ms) = (old.client, old.missing, old.since_ms);
-    if missing.is_none() {
-        locks.extend(number, Claim { channel: new.channel, ..old }, new.ttl_ms.unwrap_or(0))?;
-        return Ok(Acquired::Token(number));
-    }
-    if missing != Some(0) && !may_wait {
-        return Ok(Acquired::Nothing);
-    }
-    locks.call(client.filter(|client: &Client| Some(*client) != new.client));
-    let claim = Claim { missing, since_ms, user: old.user, ..new };
-    match missing {
-        Some(0) => locks.grant(Some(number), claim).map(Acquired::Token),
-        _ => locks.put_claim(number, &claim).map(|()| Acquired::Waits(number)),
     }
 }
 
@@ -276,11 +200,11 @@ fn parse_claim(mut args: Args<'_>) -> Outcome<(Claim, Waiting)> {
 }
 
 fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (ms, (token, claim)) = (parse_ttl(step.arg(3))?, held(step)?);
+    let (ms, (token, mut claim)) = (parse_ttl(step.arg(3))?, held(step)?);
     Locks::with(step.scope, |locks| {
-        locks.require_own_claim(&claim)?;
+        locks.rights().require_own_claim(&claim)?;
         require_all_names(locks, "lock.extend", &claim)?;
-        locks.extend(token, claim, ms)
+        locks.grants().extend(token, &mut claim, ms)
     })?;
     step.ok()
 }
@@ -288,10 +212,9 @@ fn extend(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (token, claim) = held(step)?;
     Locks::with(step.scope, |locks| {
-        locks.require_own_claim(&claim)?;
+        locks.rights().require_own_claim(&claim)?;
         require_all_names(locks, "lock.release", &claim)?;
-        locks.note_ending(&claim.names[0], &claim.owner)?;
-        locks.end(token, &claim, RELEASED)
+        locks.grants().release(token, &claim)
     })?;
     step.ok()
 }
@@ -299,22 +222,22 @@ fn release(step: &mut Step<'_, '_, '_>) -> Outcome {
 fn cancel(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (name, owner) = (step.arg(1), step.arg(2));
     let token = Locks::with(step.scope, |locks| -> Outcome<Option<u64>> {
-        if let Some((number, claim)) = locks.claim_of(name, owner)? {
-            if claim.user != User::ANONYMOUS && locks.lasts(number, &claim)? {
-                locks.require_own_claim(&claim)?;
+        if let Some((number, claim)) = locks.queues().claim_of(name, owner)? {
+            if claim.user != User::ANONYMOUS && locks.claims().lasts(number, &claim)? {
+                locks.rights().require_own_claim(&claim)?;
             }
             if let Err(denial) = require_all_names(locks, "lock.cancel", &claim)
-                && locks.lasts(number, &claim)?
+                && locks.claims().lasts(number, &claim)?
             {
                 return Err(denial);
             }
-            if claim.missing.is_none() && locks.lasts(number, &claim)? {
+            if claim.missing.is_none() && locks.claims().lasts(number, &claim)? {
                 return Ok(Some(number));
             }
-            locks.end(number, &claim, EXPIRED)?;
+            locks.grants().withdraw(number, &claim)?;
         }
         // Also if there is no claim: the request may not have come yet.
-        locks.note_ending(name, owner)?;
+        locks.endings().note(name, owner)?;
         Ok(None)
     })?;
     reply_number(token, step.reply);
@@ -333,14 +256,14 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
         let claim = held_by(step, token)?;
         Locks::with(step.scope, |locks| {
             require_all_names(locks, "lock.force", &claim)?;
-            locks.force_one(token, &claim)
+            locks.grants().force(token, &claim)
         })?;
         (vec![(token, claim)], None)
     } else {
         let [holders, _] = Locks::with(step.scope, |locks| claims(locks, name))?;
         let sweep = sweeping(step, |locks| {
             holders.iter().try_for_each(|it| require_all_names(locks, "lock.force", &it.1))?;
-            locks.force(name, &holders)
+            locks.sweeps().force(name, &holders)
         })?;
         (holders, sweep)
     };
@@ -359,13 +282,13 @@ fn force(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// A command names one lock, but acts on the whole claim. Unless the claim is the user's own, the
 /// user must therefore be allowed to run `command` for each of its names (A6).
-fn require_all_names(locks: &Locks<'_, '_>, command: &str, claim: &Claim) -> Outcome {
+fn require_all_names(locks: &mut Locks<'_, '_>, command: &str, claim: &Claim) -> Outcome {
     const FOREIGN_NAMES: CommandError = CommandError::refused(
         "NOPERM this lock was requested together with one that this user has no right to: log in \
          as a user who has the right to all of them",
     );
     if claim.names.len() == 1
-        || locks.has_made(claim)
+        || locks.rights().has_made(claim)
         || !locks.scope.shared.has(Feature::WholeClaimRights)
     {
         return Ok(());
@@ -397,7 +320,7 @@ pub(super) fn count_after(
 ) -> Outcome {
     let Some((number, caller)) = sweep.zip(step.caller()) else { return step.count(count) };
     let client = make_ready(step.scope, caller);
-    Locks::with(step.scope, |locks| locks.await_sweep(number, client))?;
+    Locks::with(step.scope, |locks| locks.sweeps().add_waiter(number, client))?;
     step.block(Wait::for_sweep(number, i64::try_from(count).unwrap_or(i64::MAX)))
 }
 
@@ -451,7 +374,7 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
     let pattern = Pattern::parse(args.next().unwrap_or(b"*")).ok_or(SYNTAX)?;
     args.end()?;
     let visibility = KeyVisibility::of_locks(step.scope.asker());
-    let mut names = Locks::with(step.scope, |locks| locks.names())?;
+    let mut names = Locks::with(step.scope, |locks| locks.queues().names())?;
     names.retain(|name| visibility.shows(name));
     step.reply_matching(names, &pattern)
 }
@@ -468,16 +391,16 @@ fn held_by(step: &mut Step<'_, '_, '_>, token: u64) -> Outcome<Claim> {
     step.scope.work(WORK_PER_NAME)?;
     Locks::with(step.scope, |locks| {
         let holding = |locks: &mut Locks<'_, '_>, token| -> Outcome<Option<Claim>> {
-            let claim = locks.claim(token)?.filter(|it| it.missing.is_none());
+            let claim = locks.claims().get(token)?.filter(|it| it.missing.is_none());
             let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
             let Some(claim) = claim else { return Ok(None) };
-            Ok(locks.lasts(token, &claim)?.then_some(claim))
+            Ok(locks.claims().lasts(token, &claim)?.then_some(claim))
         };
         if let Some(claim) = holding(locks, token)? {
             return Ok(claim);
         }
         const LOOKED_AT: usize = 16;
-        for other in locks.numbers(name, LOOKED_AT)? {
+        for other in locks.queues().numbers(name, LOOKED_AT)? {
             if let Some(Claim { owner, .. }) = holding(locks, other)? {
                 let owner = owner.escape_ascii();
                 return Err(fenced(token, &format!("{owner} does, with token {other}")));
@@ -493,7 +416,7 @@ fn fenced(token: u64, holder: &str) -> CommandError {
 
 /// The holders and the waiters of a lock, each list sorted by claim number.
 fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome<[Vec<(u64, Claim)>; 2]> {
-    let mut numbers = locks.numbers(name, usize::MAX)?;
+    let mut numbers = locks.queues().numbers(name, usize::MAX)?;
     numbers.sort_unstable();
     let (holders, waiters) =
         lasting(locks, numbers)?.into_iter().partition(|it| it.1.missing.is_none());
@@ -504,8 +427,8 @@ fn claims(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome<[Vec<(u64, Claim)>;
 pub(super) fn lasting(locks: &mut Locks<'_, '_>, numbers: Vec<u64>) -> Outcome<Vec<(u64, Claim)>> {
     let mut claims = Vec::new();
     for number in numbers {
-        let Some(claim) = locks.claim(number)? else { continue };
-        if locks.lasts(number, &claim)? {
+        let Some(claim) = locks.claims().get(number)? else { continue };
+        if locks.claims().lasts(number, &claim)? {
             claims.push((number, claim));
         }
     }
@@ -559,7 +482,10 @@ pub(super) fn begin_claim(
 }
 
 pub(super) fn left_ms(locks: &mut Locks<'_, '_>, claim: &Claim) -> Outcome<Option<u64>> {
-    Ok(locks.end_ms(claim)?.map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
+    Ok(locks
+        .claims()
+        .end_ms(claim)?
+        .map(|end_ms| end_ms.saturating_sub(locks.scope.moment.now_ms())))
 }
 
 /// A token, or the number of a session.

@@ -154,8 +154,8 @@ impl Call<'_> {
             return Ok(());
         }
         // The call may have closed its own session.
-        Locks::with(scope, |locks| match locks.session(id)? {
-            Some(session) => locks.keep(id, session.user, &Kept { fingerprint, reply }),
+        Locks::with(scope, |locks| match locks.sessions().get(id)? {
+            Some(session) => locks.calls().keep(id, session.user, &Kept { fingerprint, reply }),
             None => Ok(()),
         })
     }
@@ -163,8 +163,8 @@ impl Call<'_> {
     /// The reply to repeat, or `None` if the serial is the next one.
     fn look_up(self, locks: &mut Locks<'_, '_>, fingerprint: u128) -> Outcome<Option<Vec<u8>>> {
         let (id, serial) = (self.serial.session(), self.serial.number());
-        locks.own_session(id)?.ok_or(SESSION_ENDED)?;
-        let last = locks.last_serial(id)?;
+        locks.rights().own_session(id)?.ok_or(SESSION_ENDED)?;
+        let last = locks.calls().last_serial(id)?;
         if serial == last + 1 || (serial == last && mutant!(OnceRunsAgain)) {
             return Ok(None);
         }
@@ -175,7 +175,7 @@ impl Call<'_> {
             ));
         }
         let before_last = if mutant!(OnceRepeatsLastReply) { 0 } else { last - serial };
-        let kept = locks.kept(id, before_last)?.ok_or(REPLY_DROPPED)?;
+        let kept = locks.calls().kept(id, before_last)?.ok_or(REPLY_DROPPED)?;
         if kept.fingerprint != fingerprint && !mutant!(OnceRepeatsLastReply) {
             return refuse(format!(
                 "MISMATCH serial {serial} was used with other arguments, or by another user or in \

@@ -1,9 +1,9 @@
 //! Commands on sessions.
 
-use warlock_data::base::limits::{DISSOLVED_AT_ONCE, OWNER_MAX};
+use warlock_data::base::limits::OWNER_MAX;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
-use warlock_keyspace::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, RELEASED, Session};
+use warlock_keyspace::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, Session};
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
@@ -52,25 +52,23 @@ fn open(step: &mut Step<'_, '_, '_>) -> Outcome {
     if name.len() > OWNER_MAX {
         return refuse(format!("ERR the name of a session has at most {OWNER_MAX} bytes"));
     }
-    let id = Locks::with(step.scope, |locks| locks.open(name, ttl_ms, locks.user()))?;
+    let user = step.scope.state().user;
+    let id = Locks::with(step.scope, |locks| locks.sessions().open(name, ttl_ms, user))?;
     step.reply_integer(id.cast_signed())
 }
 
 fn renew(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
-    Locks::with(step.scope, |locks| {
-        let session = locks.own_session(id)?.ok_or(NO_SESSION)?;
-        locks.renew(id, session)
-    })?;
-    step.ok()
+    let is_renewed = Locks::with(step.scope, |locks| locks.sessions().renew_own(id))?;
+    if is_renewed { step.ok() } else { refuse(NO_SESSION) }
 }
 
 /// What is left of a large session goes with the next batches.
 fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
     let (was_open, is_done) = sweeping(step, |locks| -> Outcome<(bool, bool)> {
-        let was_open = locks.own_session_to_end(id)?.is_some();
-        let is_done = !was_open || locks.dissolve(id, RELEASED, &mut { DISSOLVED_AT_ONCE })?;
+        let was_open = locks.rights().own_session_to_end(id)?.is_some();
+        let is_done = !was_open || locks.sweeps().close(id)?;
         Ok((was_open, is_done || !locks.has(Feature::LockSweeps)))
     })?;
     count_after(step, (!is_done).then_some(id), was_open.into())
@@ -78,15 +76,15 @@ fn close(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 fn info(step: &mut Step<'_, '_, '_>) -> Outcome {
     let id = parse_number(step.arg(1))?;
-    let session = Locks::with(step.scope, |locks| locks.session(id))?.ok_or(NO_SESSION)?;
+    let session = Locks::with(step.scope, |locks| locks.sessions().get(id))?.ok_or(NO_SESSION)?;
     // Whoever has the id of a session of user 0 may be taking it over.
     if session.user != User::ANONYMOUS && viewer(step).is_some_and(|user| user != session.user) {
         return Err(FOREIGN_SESSION);
     }
     let claims = Locks::with(step.scope, |locks| {
-        locks.claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
+        locks.sessions().claims_of(id, usize::MAX).and_then(|it| lasting(locks, it))
     })?;
-    let last_serial = Locks::with(step.scope, |locks| locks.last_serial(id))?;
+    let last_serial = Locks::with(step.scope, |locks| locks.calls().last_serial(id))?;
     begin_info((&session, last_serial), step.scope.moment.now_ms(), step.reply);
     describe(step, &claims)
 }
@@ -111,12 +109,13 @@ pub(super) fn begin_info(
 }
 
 fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
-    let (mut ids, viewer) = (Locks::with(step.scope, |locks| locks.sessions())?, viewer(step));
+    let (mut ids, viewer) =
+        (Locks::with(step.scope, |locks| locks.sessions().all())?, viewer(step));
     if let Some(user) = viewer {
         ids = Locks::with(step.scope, |locks| -> Outcome<_> {
             let mut own = Vec::new();
             for id in ids {
-                own.extend(locks.session_record(id)?.filter(|it| it.user == user).map(|_| id));
+                own.extend(locks.sessions().record(id)?.filter(|it| it.user == user).map(|_| id));
             }
             Ok(own)
         })?;
@@ -137,7 +136,7 @@ fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
 /// The session that a word of a write names, with its number, unless it is over or foreign.
 pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
     let id = parse_number(word)?;
-    let session = Locks::with(step.scope, |locks| locks.own_session(id))?;
+    let session = Locks::with(step.scope, |locks| locks.rights().own_session(id))?;
     Ok((id, session.ok_or(NO_SESSION)?))
 }
 

@@ -13,8 +13,8 @@ use warlock_keyspace::features::locks::{Claim, Session};
 use warlock_keyspace::keyspace::clients::blocked::{Waiter, Wanted};
 use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::records::{
-    FEEDS, LOCK_CLAIM, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA, QUOTA_PREFIXES, RECORDS,
-    REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, is_etcd, record,
+    FEEDS, LOCK_CLAIM, LOCK_DEADLINES, LOCK_QUEUE, OBJECT_CLIENTS, OBJECT_HISTORY, QUOTA,
+    QUOTA_PREFIXES, RECORDS, REDIS_REPLIES, SESSION, SUBSCRIPTION, WAITER, is_etcd, record,
 };
 use warlock_keyspace::snapshot::restore::Restore;
 use wincode::deserialize_exact;
@@ -26,6 +26,7 @@ const DATE: &str = "key with an expiry date";
 const FIELD_DATE: &str = "hash field with an expiry date";
 const SESSION_KEY: &str = "key of a session";
 const USER_CLAIM: &str = "lock claim of a user";
+const SOLE_HOLDER: &str = "sole holder of a lock";
 const USER_SESSION: &str = "session of a user";
 const PINNED: &str = "pinned key";
 const FEED: &str = "stream of a feed";
@@ -47,7 +48,7 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
         false => &without_redis,
     };
     let names = records
-        .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION])
+        .chain([TTL, DATE, SESSION_KEY, LONG_KEY, USER_CLAIM, USER_SESSION, SOLE_HOLDER])
         .chain(of_backend.iter().copied());
     let mut kinds: BTreeSet<String> = names.map(str::to_owned).collect();
     kinds.extend((!has_redis).then(|| FIELD_DATE.to_owned()));
@@ -63,6 +64,8 @@ pub fn state_kinds(has_redis: bool) -> BTreeSet<String> {
     }
     // Only feature versions before 3 make these.
     kinds.remove(&tree(Encoding::IntegerSet, 0));
+    // Only feature versions before 4 store this.
+    kinds.remove(LOCK_DEADLINES);
     kinds
 }
 
@@ -103,6 +106,7 @@ fn kinds_of_record(db: usize, item: &Item, hasher: Hasher) -> Vec<String> {
     let value = || Text::of(item.encoding(), item.value(), hasher).bytes().to_vec();
     let detail = match name {
         WAITER => Waiter::decode(&value()).map(|it| waiter(it.wanted)),
+        LOCK_QUEUE if item.kind() == Kind::String => return vec![SOLE_HOLDER.to_owned()],
         // The user follows the record.
         LOCK_CLAIM => deserialize_exact::<Claim>(&value()).err().map(|_| USER_CLAIM.to_owned()),
         SESSION => deserialize_exact::<Session>(&value()).err().map(|_| USER_SESSION.to_owned()),

@@ -10,7 +10,7 @@ use warlock_resp::{ReplyWriter, mutant};
 
 use super::blocked::{Wait, wake};
 use super::offers::{Living, may_grant};
-use crate::features::locks::{Claim, EXPIRED, Locks, NO_SESSION, WHOLE};
+use crate::features::locks::{Locks, NO_SESSION, WHOLE};
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
 use crate::keyspace::clients::blocked::Wanted;
@@ -35,7 +35,7 @@ pub(super) fn serve_called(keyspace: &mut Keyspace, living: Living, client: Clie
     let wanted = keyspace.state.clients.blocked.waiter(client).map(|waiter| waiter.wanted);
     if let Some(Wanted::Sweep { number, reply: count }) = wanted {
         let mut scope = keyspace.scope(LOCKS);
-        if !Locks::with(&mut scope, |locks| locks.is_sweeping(number)).expect(WHOLE) {
+        if !Locks::with(&mut scope, |locks| locks.sweeps().is_running(number)).expect(WHOLE) {
             wake(&mut scope, client, |reply: &mut ReplyWriter<'_>, _| reply.integer(count));
         }
         return;
@@ -61,18 +61,19 @@ fn outcome(
     session: Option<u64>,
 ) -> Outcome<Option<Result<u64, &'static str>>> {
     if let Some(id) = session
-        && locks.session(id)?.is_none()
+        && locks.sessions().get(id)?.is_none()
         && !mutant!(DeadWaiterGranted)
     {
         return Ok(Some(Err(NO_SESSION)));
     }
-    let Some(claim) = locks.claim(number)?.filter(|claim| claim.client == Some(client)) else {
+    let Some(mut claim) = locks.claims().get(number)?.filter(|claim| claim.client == Some(client))
+    else {
         return Ok(Some(Err("UNBLOCKED the owner has cancelled this request, or made it again")));
     };
     if claim.missing != Some(0) || !may_grant(locks.scope, living, client) {
         return Ok(None);
     }
-    Ok(Some(Ok(locks.grant(Some(number), claim)?)))
+    Ok(Some(Ok(locks.grants().hand_over(number, &mut claim)?)))
 }
 
 /// Notes that the request of a client ends because its time is up, if it waits for a lock. After a
@@ -81,26 +82,20 @@ pub(super) fn note_timeout(scope: &mut Scope<'_>, client: Client) {
     let wanted = scope.state().clients.blocked.waiter(client).map(|waiter| waiter.wanted);
     let Some(Wanted::Grant { number, .. }) = wanted else { return };
     Locks::with(scope, |locks| {
-        if let Some(claim) = locks.claim(number).expect(WHOLE) {
+        if let Some(claim) = locks.claims().get(number).expect(WHOLE) {
             let now_us = locks.scope.moment.log.log_time_us;
-            locks.note_ending_at(&claim.names[0], &claim.owner, now_us, Some(client)).expect(WHOLE);
+            locks
+                .endings()
+                .note_at(&claim.names[0], &claim.owner, now_us, Some(client))
+                .expect(WHOLE);
         }
     });
 }
 
 /// Ends the claim with this number if it is still that of a client that waits no more.
 pub(super) fn withdraw(scope: &mut Scope<'_>, client: Client, number: u64) {
-    let withdrawn = Locks::with(scope, |locks| match locks.claim(number)? {
-        Some(claim) if claim.client == Some(client) => {
-            // Thousands may go at once. Those for which there is no time are over, and expire.
-            locks.allow(0);
-            match locks.has_time(u64::MAX) {
-                true => locks.end(number, &claim, EXPIRED),
-                false => {
-                    locks.put_claim(number, &Claim { deadline_ms: Some(0), client: None, ..claim })
-                }
-            }
-        }
+    let withdrawn = Locks::with(scope, |locks| match locks.claims().get(number)? {
+        Some(claim) if claim.client == Some(client) => locks.grants().abandon(number, claim),
         Some(_) | None => Ok(()),
     });
     withdrawn.expect(WHOLE);

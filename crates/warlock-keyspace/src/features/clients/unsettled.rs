@@ -46,7 +46,7 @@ pub fn is_lock_offered(keyspace: &Keyspace, name: &[u8]) -> bool {
         let Subject::Claim(client) = subject else { return false };
         let wanted = clients.blocked.waiter(*client).map(|waiter| waiter.wanted);
         let Some(Wanted::Grant { number, .. }) = wanted else { return false };
-        let claim = Locks::with(&mut keyspace.view(LOCKS), |locks| locks.claim(number));
+        let claim = Locks::with(&mut keyspace.view(LOCKS), |locks| locks.claims().get(number));
         claim.expect(WHOLE).is_some_and(|claim| claim.names.iter().any(|it| it[..] == *name))
             && !clients.is_late(client.node, now_us)
     })

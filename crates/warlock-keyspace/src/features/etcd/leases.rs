@@ -7,14 +7,14 @@ use std::ops::Range;
 use warlock_data::access::Account;
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
-    DISSOLVED_AT_ONCE, ETCD_ADDRESS_LENGTH, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
+    ETCD_ADDRESS_LENGTH, ETCD_KEYS_AT_ONCE, ETCD_TTL_S_MIN, LOCK_TTL_MS_MAX,
 };
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
 use super::compaction::edit_deleting;
 use super::space::{Space, WHOLE};
-use crate::features::locks::{Locks, RELEASED, Session};
+use crate::features::locks::{Locks, Session};
 use crate::keyspace::scope::Scope;
 
 /// How the name of the session begins. The id follows in hexadecimal, as `etcdctl` shows it.
@@ -54,7 +54,8 @@ pub(super) fn open(
     address: &[u8],
 ) -> Outcome<[i64; 2]> {
     let ttl = ttl.clamp(ETCD_TTL_S_MIN, (LOCK_TTL_MS_MAX / 1000).cast_signed());
-    let number = Locks::with(scope, |locks| locks.open(b"", ttl.cast_unsigned() * 1000, user))?;
+    let number =
+        Locks::with(scope, |locks| locks.sessions().open(b"", ttl.cast_unsigned() * 1000, user))?;
     Space::edit(scope, |space| {
         // The numbers of sessions never repeat, not even after a restore.
         id = if id == 0 { number.cast_signed() } else { id };
@@ -68,8 +69,10 @@ pub(super) fn open(
         space.leases.add(&element);
     });
     Locks::with(scope, |locks| {
-        let session = locks.session_record(number)?.ok_or(NOT_FOUND)?;
-        locks.renew(number, Session { name: format!("{NAME}{id:016x}").into(), ..session })
+        let session = locks.sessions().record(number)?.ok_or(NOT_FOUND)?;
+        locks
+            .sessions()
+            .renew(number, Session { name: format!("{NAME}{id:016x}").into(), ..session })
     })?;
     Ok([id, ttl])
 }
@@ -78,7 +81,7 @@ pub(super) fn open(
 pub fn renew(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<i64> {
     let Some((number, session)) = owned(scope, space, id)? else { return Ok(0) };
     let ttl = (session.ttl_ms / 1000).cast_signed();
-    Locks::with(scope, |locks| locks.renew(number, session)).map(|()| ttl)
+    Locks::with(scope, |locks| locks.sessions().renew(number, session)).map(|()| ttl)
 }
 
 /// Gives its whole time to live to each lease that was not over at this log time.
@@ -86,8 +89,8 @@ pub(super) fn restart(scope: &mut Scope<'_>, over_ms: u64) -> Outcome {
     let space = Space::stored(scope)?.unwrap_or_default();
     Locks::with(scope, |locks| {
         for number in space.lease_ids().filter_map(|id| space.session_of(id)) {
-            let session = locks.session_record(number)?.filter(|it| it.deadline_ms > over_ms);
-            session.map_or(Ok(()), |session| locks.renew(number, session))?;
+            let session = locks.sessions().record(number)?.filter(|it| it.deadline_ms > over_ms);
+            session.map_or(Ok(()), |session| locks.sessions().renew(number, session))?;
         }
         Ok(())
     })
@@ -97,17 +100,20 @@ pub(super) fn restart(scope: &mut Scope<'_>, over_ms: u64) -> Outcome {
 pub fn revoke(scope: &mut Scope<'_>, id: i64, may_force: bool) -> Outcome {
     let number = Space::of(scope)?.session_of(id).ok_or(NOT_FOUND)?;
     Locks::with(scope, |locks| {
-        let session =
-            if may_force { locks.session(number) } else { locks.own_session_to_end(number) };
+        let session = if may_force {
+            locks.sessions().get(number)
+        } else {
+            locks.rights().own_session_to_end(number)
+        };
         session?.ok_or(NOT_FOUND)?;
-        locks.dissolve(number, RELEASED, &mut { DISSOLVED_AT_ONCE }).map(drop)
+        locks.sweeps().close(number).map(drop)
     })
 }
 
 /// The session of a lease that is not over.
 pub fn session(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<Session>> {
     let Some(number) = space.session_of(id) else { return Ok(None) };
-    Locks::with(scope, |locks| locks.session(number))
+    Locks::with(scope, |locks| locks.sessions().get(number))
 }
 
 /// Refuses to give `more` keys to a lease that is over, foreign or full.
@@ -152,7 +158,8 @@ fn of_session(scope: &mut Scope<'_>, number: u64, name: &[u8]) -> Outcome<Option
 /// The session of a lease that is not over, with its number. Refuses that of another user (A6).
 fn owned(scope: &mut Scope<'_>, space: &Space, id: i64) -> Outcome<Option<(u64, Session)>> {
     let Some(number) = space.session_of(id) else { return Ok(None) };
-    Ok(Locks::with(scope, |locks| locks.own_session(number))?.map(|session| (number, session)))
+    Ok(Locks::with(scope, |locks| locks.rights().own_session(number))?
+        .map(|session| (number, session)))
 }
 
 impl Space {

@@ -14,12 +14,12 @@ use warlock_data::value::list::{End, List};
 use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
-use super::records::{number_of, numbered};
+use super::records::{encoded, number_in, number_of, numbered};
 use crate::keyspace::lock_holdings::{HoldingChange, KeptReplies};
 
 /// What a session has used, and keeps.
 #[derive(Clone, Copy, Debug, Default, SchemaRead, SchemaWrite)]
-struct Calls {
+struct Usage {
     last_serial: u64,
     /// So many of the newest calls have a record.
     count: u64,
@@ -57,15 +57,26 @@ impl Kept {
     }
 }
 
-impl Locks<'_, '_> {
+pub struct Calls<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub const fn calls(&mut self) -> Calls<'_, 'a> {
+        Calls { locks: self.lend() }
+    }
+}
+
+impl Calls<'_, '_> {
     /// The serial of the last call of a session; 0 before the first.
     pub fn last_serial(&mut self, id: u64) -> Outcome<u64> {
-        Ok(self.calls(id)?.map_or(0, |calls| calls.last_serial))
+        Ok(self.usage(id)?.map_or(0, |usage| usage.last_serial))
     }
 
     /// The record of the call that is so many before the last one, unless it was dropped.
     pub fn kept(&mut self, id: u64, before_last: u64) -> Outcome<Option<Kept>> {
-        let records = self.scope.view::<List<'_>>(self.scope.key(&numbered(KEPT, id)))?;
+        let records =
+            self.locks.scope.view::<List<'_>>(self.locks.scope.key(&numbered(KEPT, id)))?;
         Ok(records.and_then(|records| {
             let index = records.len().checked_sub(before_last + 1)?;
             Kept::decode(records.get(index)?)
@@ -74,34 +85,39 @@ impl Locks<'_, '_> {
 
     /// Uses the next serial of a session of `user` for this call.
     pub fn keep(&mut self, id: u64, user: User, call: &Kept) -> Outcome {
-        let (mut calls, now_ms) = (self.calls(id)?.unwrap_or_default(), self.scope.moment.log_ms());
+        let (mut usage, now_ms) =
+            (self.usage(id)?.unwrap_or_default(), self.locks.scope.moment.log_ms());
         let record = call.encode(now_ms);
         let charge = Kept::charge(&record);
-        self.scope.edit(self.scope.key(&numbered(KEPT, id)), |records: &mut List<'_>| {
-            records.push(End::Right, &record);
-            Ok(())
-        })?;
-        if calls.count == 0 {
-            self.rank(&[OLDEST], &id.to_be_bytes(), Some(now_ms as f64))?;
+        self.locks.scope.edit(
+            self.locks.scope.key(&numbered(KEPT, id)),
+            |records: &mut List<'_>| {
+                records.push(End::Right, &record);
+                Ok(())
+            },
+        )?;
+        if usage.count == 0 {
+            self.locks.records().rank(&[OLDEST], &id.to_be_bytes(), Some(now_ms as f64))?;
         }
-        calls.last_serial += 1;
-        (calls.count, calls.bytes) = (calls.count + 1, calls.bytes + charge);
-        let oldest_ms = self.scope.state().lock_holdings.kept(id).map_or(now_ms, |it| it.oldest_ms);
-        let kept = KeptReplies { user, oldest_ms, bytes: calls.bytes };
-        self.count(HoldingChange::Kept(id, Some(kept)));
+        usage.last_serial += 1;
+        (usage.count, usage.bytes) = (usage.count + 1, usage.bytes + charge);
+        let oldest_ms =
+            self.locks.scope.state().lock_holdings.kept(id).map_or(now_ms, |it| it.oldest_ms);
+        let kept = KeptReplies { user, oldest_ms, bytes: usage.bytes };
+        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, Some(kept)));
         let mut total = self.kept_bytes()? + charge;
-        while calls.count > KEPT_PER_SESSION || calls.bytes > KEPT_BYTES_PER_SESSION {
-            total -= self.drop_oldest(id, &mut calls)?;
+        while usage.count > KEPT_PER_SESSION || usage.bytes > KEPT_BYTES_PER_SESSION {
+            total -= self.drop_oldest(id, &mut usage)?;
         }
-        self.put(&numbered(CALLS, id), &calls);
+        self.put_usage(id, &usage);
         // A limit that was lowered is reached over many calls, so that none of them takes long.
         let goal = self.kept_bytes_max().max(total.saturating_sub(2 * charge));
         while total > goal
             && let Some(id) = self.first_to_drop(id)?
         {
-            let mut calls = self.calls(id)?.expect("a session that keeps replies has calls");
-            total -= self.drop_oldest(id, &mut calls)?;
-            self.put(&numbered(CALLS, id), &calls);
+            let mut usage = self.usage(id)?.expect("a session that keeps replies has calls");
+            total -= self.drop_oldest(id, &mut usage)?;
+            self.put_usage(id, &usage);
         }
         self.put_kept_bytes(total);
         Ok(())
@@ -109,83 +125,87 @@ impl Locks<'_, '_> {
 
     /// The session that loses its oldest reply. The newest reply of the session `current` stays.
     fn first_to_drop(&mut self, current: u64) -> Outcome<Option<u64>> {
-        if self.has(Feature::Tenants)
-            && let Some(id) = self.scope.state().lock_holdings.first_to_drop()
-            && (id != current || self.calls(id)?.is_some_and(|calls| calls.count > 1))
+        if self.locks.has(Feature::Tenants)
+            && let Some(id) = self.locks.scope.state().lock_holdings.first_to_drop()
+            && (id != current || self.usage(id)?.is_some_and(|usage| usage.count > 1))
         {
             return Ok(Some(id));
         }
-        Ok(self.first_of(OLDEST)?.map(|(member, _)| session_in(&member)))
+        Ok(self.locks.records().first_of(OLDEST)?.map(|(member, _)| number_in(&member)))
     }
 
     /// The sessions that keep replies.
     pub(super) fn all_kept(&mut self) -> Outcome<Vec<(u64, KeptReplies)>> {
-        let ages = self.ranking(&[OLDEST], |all| {
-            Some(Vec::from_iter(all.iter_from(0).map(|(id, ms)| (session_in(id), number_of(ms)))))
+        let ages = self.locks.records().ranking(&[OLDEST], |all| {
+            Some(Vec::from_iter(all.iter_from(0).map(|(id, ms)| (number_in(id), number_of(ms)))))
         })?;
         let mut all = Vec::new();
         for (id, oldest_ms) in ages.unwrap_or_default() {
-            if let Some((session, calls)) = self.session_record(id)?.zip(self.calls(id)?) {
-                all.push((id, KeptReplies { user: session.user, oldest_ms, bytes: calls.bytes }));
+            if let Some((session, usage)) = self.locks.sessions().record(id)?.zip(self.usage(id)?) {
+                all.push((id, KeptReplies { user: session.user, oldest_ms, bytes: usage.bytes }));
             }
         }
         Ok(all)
     }
 
     /// Removes all that is known of the calls of a session.
-    pub(super) fn forget_calls(&mut self, id: u64) -> Outcome {
-        let Some(calls) = self.calls(id)? else { return Ok(()) };
+    pub(super) fn forget(&mut self, id: u64) -> Outcome {
+        let Some(usage) = self.usage(id)? else { return Ok(()) };
         for kind in [CALLS, KEPT] {
-            self.scope.remove(self.scope.key(&numbered(kind, id)));
+            self.locks.records().remove(&numbered(kind, id));
         }
-        self.count(HoldingChange::Kept(id, None));
-        self.work += calls.bytes / FREED_BYTES;
-        let total = self.kept_bytes()? - calls.bytes;
+        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, None));
+        self.locks.add_work(usage.bytes / FREED_BYTES);
+        let total = self.kept_bytes()? - usage.bytes;
         self.put_kept_bytes(total);
-        self.rank(&[OLDEST], &id.to_be_bytes(), None)
+        self.locks.records().rank(&[OLDEST], &id.to_be_bytes(), None).map(drop)
     }
 
     /// Returns what the record has counted as.
-    fn drop_oldest(&mut self, id: u64, calls: &mut Calls) -> Outcome<u64> {
+    fn drop_oldest(&mut self, id: u64, usage: &mut Usage) -> Outcome<u64> {
         let (key, mut charge) = (numbered(KEPT, id), 0);
-        let next_ms = self.scope.edit(self.scope.key(&key), |records: &mut List<'_>| {
-            records.pop(End::Left, |record| charge = Kept::charge(record));
-            Ok(records.iter_from(0).next().and_then(Kept::time_ms))
-        })?;
-        (calls.count, calls.bytes) = (calls.count - 1, calls.bytes - charge);
-        let kept = self.scope.state().lock_holdings.kept(id).zip(next_ms);
+        let next_ms =
+            self.locks.scope.edit(self.locks.scope.key(&key), |records: &mut List<'_>| {
+                records.pop(End::Left, |record| charge = Kept::charge(record));
+                Ok(records.iter_from(0).next().and_then(Kept::time_ms))
+            })?;
+        (usage.count, usage.bytes) = (usage.count - 1, usage.bytes - charge);
+        let kept = self.locks.scope.state().lock_holdings.kept(id).zip(next_ms);
         let kept =
-            kept.map(|(old, oldest_ms)| KeptReplies { oldest_ms, bytes: calls.bytes, ..old });
-        self.count(HoldingChange::Kept(id, kept));
-        self.rank(&[OLDEST], &id.to_be_bytes(), next_ms.map(|ms| ms as f64)).map(|()| charge)
+            kept.map(|(old, oldest_ms)| KeptReplies { oldest_ms, bytes: usage.bytes, ..old });
+        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Kept(id, kept));
+        self.locks
+            .records()
+            .rank(&[OLDEST], &id.to_be_bytes(), next_ms.map(|ms| ms as f64))
+            .map(|_| charge)
     }
 
     /// A session without calls is charged no work, as in feature version 1.
-    fn calls(&mut self, id: u64) -> Outcome<Option<Calls>> {
-        let text = self.scope.string(self.scope.key(&numbered(CALLS, id)))?;
+    fn usage(&mut self, id: u64) -> Outcome<Option<Usage>> {
+        let text = self.locks.scope.string(self.locks.scope.key(&numbered(CALLS, id)))?;
         Ok(text.and_then(|text| wincode::deserialize_exact(&text.bytes()).ok()))
     }
 
+    fn put_usage(&mut self, id: u64, usage: &Usage) {
+        self.locks.records().put(&numbered(CALLS, id), &encoded(usage));
+    }
+
     fn kept_bytes(&mut self) -> Outcome<u64> {
-        Ok(self.get(&[TOTAL])?.unwrap_or(0))
+        Ok(self.locks.records().get(&[TOTAL])?.unwrap_or(0))
     }
 
     fn put_kept_bytes(&mut self, total: u64) {
         match total {
-            0 => _ = self.scope.remove(self.scope.key(&[TOTAL])),
-            _ => self.put(&[TOTAL], &total),
+            0 => _ = self.locks.records().remove(&[TOTAL]),
+            _ => self.locks.records().put(&[TOTAL], &total.to_le_bytes()),
         }
     }
 
     fn kept_bytes_max(&self) -> u64 {
-        let share = self.scope.state().memory_max.map_or(u64::MAX, |it| it / KEPT_MEMORY_SHARE);
+        let share =
+            self.locks.scope.state().memory_max.map_or(u64::MAX, |it| it / KEPT_MEMORY_SHARE);
         share.clamp(KEPT_BYTES_LEAST, KEPT_BYTES_MAX)
     }
-}
-
-/// The session that a member of the set of ages names.
-fn session_in(member: &[u8]) -> u64 {
-    member.first_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 /// Kinds of items.

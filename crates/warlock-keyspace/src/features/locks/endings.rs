@@ -67,38 +67,49 @@ impl Bucket {
     }
 }
 
-impl Locks<'_, '_> {
+pub struct Endings<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub const fn endings(&mut self) -> Endings<'_, 'a> {
+        Endings { locks: self.lend() }
+    }
+}
+
+impl Endings<'_, '_> {
     /// Notes that the current command ends the request of an owner at one of its names.
-    pub fn note_ending(&mut self, name: &[u8], owner: &[u8]) -> Outcome {
+    pub fn note(&mut self, name: &[u8], owner: &[u8]) -> Outcome {
         let by = self.arrival().map(|(_, client)| client);
-        self.note_ending_at(name, owner, self.scope.moment.log.log_time_us, by)
+        self.note_at(name, owner, self.locks.scope.moment.log.log_time_us, by)
     }
 
-    pub(crate) fn note_ending_at(
+    pub(crate) fn note_at(
         &mut self,
         name: &[u8],
         owner: &[u8],
         time_us: u64,
         by: Option<Client>,
     ) -> Outcome {
-        if !self.has(Feature::LockEndings) {
+        if !self.locks.has(Feature::LockEndings) {
             return Ok(());
         }
         let (key, request) = self.place_of_ending(name, owner);
         let (mut bucket, by) = (self.bucket(key)?, by.map_or(0, hash_of));
-        bucket.insert(Ending { request, time_us, by }, self.scope.moment.log.log_time_us);
+        bucket.insert(Ending { request, time_us, by }, self.locks.scope.moment.log.log_time_us);
         let record = bucket.encoded();
-        let deadline = Deadline::new(self.scope.moment.log_ms() + ENDING_KEPT_MS + 1, false);
-        self.note_item(record.len());
-        self.scope
+        let deadline = Deadline::new(self.locks.scope.moment.log_ms() + ENDING_KEPT_MS + 1, false);
+        self.locks.records().charge(record.len());
+        self.locks
+            .scope
             .within(PARTS, |scope| scope.put_string(scope.key(&key), &record, Some(deadline)));
         Ok(())
     }
 
     /// Refuses a request that may be the duplicate of one that has ended.
-    pub fn refuse_if_late(&mut self, claim: &Claim) -> Outcome {
+    pub(super) fn refuse_if_late(&mut self, claim: &Claim) -> Outcome {
         let Some((arrival, client)) = self.arrival() else { return Ok(()) };
-        let age_us = self.scope.moment.log.log_time_us.saturating_sub(arrival.log_time_us);
+        let age_us = self.locks.scope.moment.log.log_time_us.saturating_sub(arrival.log_time_us);
         if age_us < LATE_MS_MIN * MICROSECONDS || mutant!(LateDuplicateGranted) {
             return Ok(());
         }
@@ -116,13 +127,13 @@ impl Locks<'_, '_> {
 
     /// How the current entry has arrived, if it says so, and from whom.
     fn arrival(&self) -> Option<(Arrival, Client)> {
-        let state = self.scope.state();
-        let arrival = state.locking.arrival.filter(|_| self.has(Feature::LockEndings))?;
+        let state = self.locks.scope.state();
+        let arrival = state.locking.arrival.filter(|_| self.locks.has(Feature::LockEndings))?;
         Some((arrival, state.clients.client(arrival.connection)))
     }
 
     fn bucket(&mut self, key: [u8; 3]) -> Outcome<Bucket> {
-        self.scope.within(PARTS, |scope| {
+        self.locks.scope.within(PARTS, |scope| {
             let text = scope.string(scope.key(&key))?;
             let bucket = text.and_then(|text| wincode::deserialize_exact(&text.bytes()).ok());
             Ok(bucket.unwrap_or_default())
@@ -131,7 +142,7 @@ impl Locks<'_, '_> {
 
     /// The key of the bucket for a request, and the hash by which that knows it.
     fn place_of_ending(&self, name: &[u8], owner: &[u8]) -> ([u8; 3], u64) {
-        let hash = xxh3_128_with_seed(owner, self.scope.hasher.hash(name)).to_le_bytes();
+        let hash = xxh3_128_with_seed(owner, self.locks.scope.hasher.hash(name)).to_le_bytes();
         let [first, second, _, _, _, _, _, _, request @ ..] = hash;
         let [high, low] = (u16::from_le_bytes([first, second]) % ENDING_BUCKETS).to_be_bytes();
         ([ENDINGS, high, low], u64::from_le_bytes(request))

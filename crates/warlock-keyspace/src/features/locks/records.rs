@@ -2,14 +2,25 @@
 
 use smallvec::{SmallVec, smallvec};
 use warlock_data::base::error::Outcome;
+use warlock_data::log::entry::User;
+use warlock_data::value::item::Item;
 use warlock_data::value::sorted::SortedSet;
 use wincode::config::DefaultConfig;
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::{DEADLINES, LINE, Locks};
-use crate::keyspace::pending::Name;
+use super::Locks;
 
-impl Locks<'_, '_> {
+pub(super) struct Records<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub(super) const fn records(&mut self) -> Records<'_, 'a> {
+        Records { locks: self.lend() }
+    }
+}
+
+impl Records<'_, '_> {
     /// The member of a sorted set that has the earliest time, with that.
     pub(super) fn first_of(&mut self, set: u8) -> Outcome<Option<(Vec<u8>, u64)>> {
         self.ranking(&[set], |all| {
@@ -17,25 +28,17 @@ impl Locks<'_, '_> {
         })
     }
 
-    /// Says when the claim or session with this key ends.
-    pub(super) fn schedule(&mut self, key: &[u8], deadline_ms: Option<u64>) -> Outcome {
-        self.rank(&[DEADLINES], key, deadline_ms.map(|ms| ms as f64))
-    }
-
-    /// Gives a member of a sorted set a score, or removes it.
-    pub(super) fn rank(&mut self, key: &[u8], member: &[u8], score: Option<f64>) -> Outcome {
-        self.rank_and_count(key, member, score).map(drop)
-    }
-
-    /// The same. Returns how many members the set has had, and how many it has now.
-    pub(super) fn rank_and_count(
+    /// Gives a member of a sorted set a score, or removes it. Returns how many members the set has
+    /// had, and how many it has now.
+    pub(super) fn rank(
         &mut self,
         key: &[u8],
         member: &[u8],
         score: Option<f64>,
     ) -> Outcome<[u64; 2]> {
-        self.note_item(key.len() + member.len());
-        self.scope.edit(self.scope.key(key), |set: &mut SortedSet<'_>| {
+        self.charge(key.len() + member.len());
+        let scope = &mut *self.locks.scope;
+        scope.edit(scope.key(key), |set: &mut SortedSet<'_>| {
             let before = set.len();
             match score {
                 Some(score) => _ = set.put(member, score),
@@ -45,42 +48,56 @@ impl Locks<'_, '_> {
         })
     }
 
-    pub(super) fn line<T>(
-        &mut self,
-        name: &[u8],
-        look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
-    ) -> Outcome<Option<T>> {
-        let Some(outlook) = self.scope.outlook else { return self.ranking(&line_of(name), look) };
-        outlook.depend_on(Name::Lock(self.scope.hasher.hash(name)));
-        self.ranking(&line_of(name), |line| {
-            // The reader may not look at each of these claims.
-            if line.len() > 1 {
-                outlook.depend_on_all();
-            }
-            look(line)
-        })
-    }
-
     pub(super) fn ranking<T>(
         &mut self,
         key: &[u8],
         look: impl FnOnce(&SortedSet<'_>) -> Option<T>,
     ) -> Outcome<Option<T>> {
-        self.note_item(key.len());
-        Ok(self.scope.view::<SortedSet<'_>>(self.scope.key(key))?.as_ref().and_then(look))
+        self.charge(key.len());
+        let scope = &mut *self.locks.scope;
+        Ok(scope.view::<SortedSet<'_>>(scope.key(key))?.as_ref().and_then(look))
+    }
+
+    /// Enters a number into a sorted set of numbers, or removes it.
+    pub(super) fn list(&mut self, key: &[u8], number: u64, is_listed: bool) -> Outcome {
+        self.rank(key, &number.to_be_bytes(), is_listed.then_some(number as f64)).map(drop)
+    }
+
+    /// The first numbers of such a set that are not below `from`.
+    pub(super) fn listed(&mut self, key: &[u8], from: u64, most: usize) -> Outcome<Vec<u64>> {
+        let numbers = self.ranking(key, |all| {
+            let first = if from == 0 { 0 } else { all.before_score(|it| number_of(it) < from) };
+            Some(all.iter_from(first).take(most).map(|(_, score)| number_of(score)).collect())
+        });
+        Ok(numbers?.unwrap_or_default())
+    }
+
+    /// How many members a sorted set has.
+    pub(super) fn count(&mut self, key: &[u8]) -> Outcome<u64> {
+        Ok(self.ranking(key, |all| Some(all.len()))?.unwrap_or(0))
+    }
+
+    /// Shows every item. All shards stay locked.
+    pub(super) fn visit(&mut self, mut look: impl FnMut(&Item)) -> Outcome {
+        self.locks.scope.lock_all()?;
+        self.locks.scope.locked().all().for_each(|item| look(&item));
+        Ok(())
     }
 
     /// What follows the first byte in the keys of one kind, in ascending order.
     pub(super) fn keys_of(&mut self, kind: u8) -> Outcome<Vec<Vec<u8>>> {
-        self.scope.lock_all()?;
-        let items = self.scope.locked().all();
-        let keys = items.filter_map(|item| item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec));
-        let mut keys: Vec<Vec<u8>> = keys.collect();
-        self.scope.budget.charge(self.scope.keys()?);
-        keys.iter().for_each(|key| self.note_item(key.len()));
-        self.scope.release()?;
+        let mut keys = Vec::new();
+        self.visit(|item| keys.extend(item.key().strip_prefix(&[kind]).map(<[u8]>::to_vec)))?;
+        self.locks.scope.budget.charge(self.locks.scope.keys()?);
+        keys.iter().for_each(|key| self.charge(key.len()));
+        self.locks.scope.release()?;
         keys.sort_unstable();
         Ok(keys)
+    }
+
+    /// The same for a kind whose keys are [`numbered`].
+    pub(super) fn numbers_of(&mut self, kind: u8) -> Outcome<Vec<u64>> {
+        Ok(self.keys_of(kind)?.iter().map(|key| number_in(key)).collect())
     }
 
     pub(super) fn get<T>(&mut self, key: &[u8]) -> Outcome<Option<T>>
@@ -90,36 +107,48 @@ impl Locks<'_, '_> {
         self.decode(key, |bytes| wincode::deserialize_exact(bytes).ok())
     }
 
+    #[inline]
     pub(super) fn decode<T>(
         &mut self,
         key: &[u8],
         read: impl FnOnce(&[u8]) -> Option<T>,
     ) -> Outcome<Option<T>> {
-        let text = self.scope.string(self.scope.key(key))?;
-        let decode = |bytes: &[u8]| (bytes.len(), read(bytes));
-        let (length, record) = text.map_or((0, None), |text| decode(&text.bytes()));
-        self.note_item(length);
+        let scope = &mut *self.locks.scope;
+        let Some(text) = scope.string(scope.key(key))? else {
+            self.charge(0);
+            return Ok(None);
+        };
+        let (length, record) = (text.len(), read(&text.bytes()));
+        self.charge(length);
         Ok(record)
     }
 
-    pub(super) fn put<T: SchemaWrite<DefaultConfig, Src = T>>(&mut self, key: &[u8], record: &T) {
-        self.put_bytes(key, &encoded(record));
+    pub(super) fn put(&mut self, key: &[u8], bytes: &[u8]) {
+        self.charge(bytes.len());
+        self.put_uncharged(key, bytes);
     }
 
-    pub(super) fn put_bytes(&mut self, key: &[u8], bytes: &[u8]) {
-        self.note_item(bytes.len());
-        self.scope.put_string(self.scope.key(key), bytes, None);
+    pub(super) fn put_uncharged(&mut self, key: &[u8], bytes: &[u8]) {
+        self.locks.scope.put_string(self.locks.scope.key(key), bytes, None);
+    }
+
+    /// Returns whether there was such an item.
+    pub(super) fn remove(&mut self, key: &[u8]) -> bool {
+        self.locks.scope.remove(self.locks.scope.key(key))
     }
 
     /// Counts the work on an item of so many bytes.
-    pub(super) fn note_item(&mut self, bytes: usize) {
+    pub(super) const fn charge(&mut self, bytes: usize) {
         let work = 3 + bytes as u64 / 16;
-        self.work += work;
-        self.scope.budget.charge(work);
+        self.locks.add_work(work);
+        self.locks.scope.budget.charge(work);
     }
 }
 
-pub(super) fn encoded<T: SchemaWrite<DefaultConfig, Src = T>>(record: &T) -> SmallVec<[u8; 256]> {
+pub(super) type Encoded = SmallVec<[u8; 256]>;
+
+#[inline]
+pub(super) fn encoded<T: SchemaWrite<DefaultConfig, Src = T>>(record: &T) -> Encoded {
     const SMALL: &str = "limits keep records small";
     let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
     let mut bytes = smallvec![0; length.expect(SMALL)];
@@ -127,16 +156,37 @@ pub(super) fn encoded<T: SchemaWrite<DefaultConfig, Src = T>>(record: &T) -> Sma
     bytes
 }
 
-pub(super) fn line_of(name: &[u8]) -> SmallVec<[u8; 64]> {
-    let mut key = smallvec![LINE];
-    key.extend_from_slice(name);
-    key
+/// The record of a claim or session is followed by the number of its user, unless that is user 0.
+/// Feature version 1 has no other users.
+#[inline]
+pub(super) fn encoded_with_user<T>(record: &T, user: User) -> Encoded
+where
+    T: SchemaWrite<DefaultConfig, Src = T>,
+{
+    let mut bytes = encoded(record);
+    if user != User::ANONYMOUS {
+        bytes.extend_from_slice(&(user.0 as u64).to_le_bytes());
+    }
+    bytes
+}
+
+/// The user in the bytes behind a record.
+pub(super) fn user_in(rest: &[u8]) -> Option<User> {
+    match rest {
+        [] => Some(User::ANONYMOUS),
+        number => u64::from_le_bytes(number.try_into().ok()?).try_into().ok().map(User),
+    }
 }
 
 pub(super) fn numbered(kind: u8, number: u64) -> [u8; 9] {
     let mut key = [kind; 9];
     key[1..].copy_from_slice(&number.to_be_bytes());
     key
+}
+
+/// The number with which a key or a member ends.
+pub(super) fn number_in(key: &[u8]) -> u64 {
+    key.last_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "scores here are integers of 53 bits")]

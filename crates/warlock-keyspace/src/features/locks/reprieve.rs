@@ -5,10 +5,8 @@
 //! commands have waited begins a *reprieve*: for a moment, a lease counts as over only if it was
 //! over when the oldest of them arrived. A TTL is a lower bound, so this is always safe.
 
-use warlock_data::base::deadline::{Deadline, MICROSECONDS};
-use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::deadline::MICROSECONDS;
 use warlock_data::base::limits::{LOCKS, OVERDUE_MS_MIN, REPRIEVE_MS_MAX, REPRIEVED_MS_MAX};
-use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
@@ -104,37 +102,5 @@ pub fn weigh_delay(
     let new = Reprieve::next(summary.reprieve, [last_us, now_us], delay);
     let new = new.filter(|new| summary.first_end_us.is_some_and(|us| us <= new.until_us));
     new != summary.reprieve
-        && Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.put_reprieve(new))
+        && Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.deadlines().put_reprieve(new))
 }
-
-impl Locks<'_, '_> {
-    /// Whether a lease that ends at this log time is not over.
-    pub fn lasts_until(&mut self, end_ms: u64) -> Outcome<bool> {
-        if self.scope.sees(Some(Deadline::new(end_ms, false)))? {
-            return Ok(true);
-        }
-        let is_kept = self.reprieve()?.is_some_and(|it| it.keeps(end_ms));
-        // A reprieve ends with a batch, and a reader does not know whether that is due.
-        if is_kept && self.scope.is_outside_log() {
-            Err(CommandError::Undecided)
-        } else {
-            Ok(is_kept)
-        }
-    }
-
-    pub(super) fn reprieve(&mut self) -> Outcome<Option<Reprieve>> {
-        if self.has(Feature::Reprieves) { self.get(&[REPRIEVE]) } else { Ok(None) }
-    }
-
-    /// Returns whether the feature version in force has reprieves.
-    fn put_reprieve(&mut self, reprieve: Option<Reprieve>) -> bool {
-        match reprieve {
-            _ if !self.has(Feature::Reprieves) => return false,
-            Some(reprieve) => self.put(&[REPRIEVE], &reprieve),
-            None => _ = self.scope.remove(self.scope.key(&[REPRIEVE])),
-        }
-        true
-    }
-}
-
-const REPRIEVE: u8 = b'T';

@@ -1,10 +1,11 @@
 //! Prepares the locks of a state from which a cluster is founded although the log went further.
 
-use warlock_data::base::error::Outcome;
 use warlock_data::base::limits::LOCKS;
 
-use super::{BELIEVED, CLAIM, COUNTERS, Locks, WHOLE};
+use super::counters::BELIEVED;
+use super::{Locks, WHOLE};
 use crate::keyspace::Keyspace;
+use crate::keyspace::lock_tally::LockCounters;
 
 /// How far numbers can be ahead of the time of their batch. They gain on the clock only while more
 /// than one is issued per microsecond, which no cluster sustains. The clock passes this margin
@@ -29,49 +30,33 @@ pub struct IssuedTokens {
     lead_us: u64,
 }
 
-pub fn issued(keyspace: &mut Keyspace) -> IssuedTokens {
-    let counters = Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.counters()).expect(WHOLE);
+pub fn issued(keyspace: &Keyspace) -> IssuedTokens {
+    let counters = keyspace.state.lock_tally.counters.unwrap_or_default();
     IssuedTokens { last_number: counters.last_number, lead_us: counters.lead_us }
 }
 
 pub fn skip_issued(keyspace: &mut Keyspace, issued: IssuedTokens) {
-    Locks::with(&mut keyspace.scope(LOCKS), |locks| {
-        let mut counters = locks.counters()?;
+    edit_counters(keyspace, |counters| {
         counters.last_number = counters.last_number.max(issued.last_number);
         counters.lead_us = counters.lead_us.max(issued.lead_us);
-        locks.put(&[COUNTERS], &counters);
-        Outcome::Ok(())
-    })
-    .expect(WHOLE);
+    });
 }
 
-pub fn claims(keyspace: &mut Keyspace) -> Vec<LockClaim> {
-    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.all_claims()).expect(WHOLE)
+pub fn claims(keyspace: &Keyspace) -> Vec<LockClaim> {
+    let all = Locks::with(&mut keyspace.view(LOCKS), |locks| locks.claims().all()).expect(WHOLE);
+    let described = all.into_iter().map(|(number, claim)| LockClaim {
+        names: claim.names.iter().map(|name| name.to_vec()).collect(),
+        owner: claim.owner.to_vec(),
+        token: claim.missing.is_none().then_some(number),
+    });
+    described.collect()
 }
 
-/// See `Applier::skip_tokens`.
+/// Advances the counter as if a batch with each of these stamps had issued a number. See
+/// `Applier::skip_tokens`.
 pub fn skip_numbers(keyspace: &mut Keyspace, stamps: &[(u64, u64)]) -> u64 {
-    Locks::with(&mut keyspace.scope(LOCKS), |locks| locks.skip_numbers(stamps)).expect(WHOLE)
-}
-
-impl Locks<'_, '_> {
-    fn all_claims(&mut self) -> Outcome<Vec<LockClaim>> {
-        let mut claims = Vec::new();
-        for key in self.keys_of(CLAIM)? {
-            let number = key.try_into().map_or(0, u64::from_be_bytes);
-            claims.extend(self.claim(number)?.map(|claim| LockClaim {
-                names: claim.names.iter().map(|name| name.to_vec()).collect(),
-                owner: claim.owner.to_vec(),
-                token: claim.missing.is_none().then_some(number),
-            }));
-        }
-        Ok(claims)
-    }
-
-    /// Advances the counter as [`Self::next_number`] would have if every batch had called it.
-    fn skip_numbers(&mut self, stamps: &[(u64, u64)]) -> Outcome<u64> {
-        let mut counters = self.counters()?;
-        let own_ahead_us = self.scope.moment.log.date_ahead_us;
+    let own_ahead_us = keyspace.state.clock.date_ahead_us;
+    edit_counters(keyspace, |counters| {
         let mut stepped_back_us = 0;
         for &(log_time_us, date_us) in stamps {
             if date_us < BELIEVED {
@@ -89,7 +74,16 @@ impl Locks<'_, '_> {
         // date was set back since, that log time lags behind the old cluster's.
         counters.lead_us = counters.lead_us.saturating_add(stepped_back_us);
         counters.last_number += AHEAD_OF_CLOCK_MAX;
-        self.put(&[COUNTERS], &counters);
-        Ok(counters.last_number)
-    }
+        counters.last_number
+    })
+}
+
+fn edit_counters<T>(keyspace: &mut Keyspace, edit: impl FnOnce(&mut LockCounters) -> T) -> T {
+    Locks::with(&mut keyspace.scope(LOCKS), |locks| {
+        let mut counters = locks.counters().get();
+        let result = edit(&mut counters);
+        locks.counters().set(counters);
+        locks.counters().store();
+        result
+    })
 }

@@ -4,22 +4,17 @@
 //! key therefore stays in the session or leaves it exactly as it would keep or lose a TTL, and the
 //! index of deadlines finds it wherever it is moved.
 
-use warlock_data::base::deadline::{Deadline, MICROSECONDS};
 use warlock_data::base::error::Outcome;
-use warlock_data::base::limits::{DATABASES, DISSOLVING_WORK_MAX, EXPIRED_PER_BATCH, LOCKS};
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
-use warlock_resp::mutant;
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::records::{number_of, numbered};
-use super::{Claim, Index, Locks, RELEASED};
+use super::Locks;
+use super::records::{Encoded, encoded_with_user, numbered, user_in};
 use crate::features::etcd::leases;
-use crate::features::shadows;
+use crate::keyspace::lock_deadlines::Lease;
 use crate::keyspace::lock_holdings::HoldingChange;
-use crate::keyspace::notification::Notification;
 use crate::keyspace::pending::{Area, Name};
-use crate::keyspace::stats::Deadlines;
 
 #[derive(Debug, SchemaRead, SchemaWrite)]
 pub struct Session {
@@ -27,149 +22,199 @@ pub struct Session {
     pub name: Vec<u8>,
     /// 0 once it is closed.
     pub ttl_ms: u64,
-    /// The log times at which it began, and at which it ends unless it is renewed.
+    /// The log time at which it began. Once it is being removed, that of its next turn.
     pub since_ms: u64,
+    /// The log time at which it ends unless it is renewed. 0 once it is being removed.
     pub deadline_ms: u64,
-    /// Who opened it. It is stored [behind the record](super::users).
+    /// Who opened it. It is stored behind the record.
     #[wincode(skip(default_val = User::ANONYMOUS))]
     pub user: User,
 }
 
-impl Locks<'_, '_> {
-    /// Begins a session; returns its number.
-    pub fn open(&mut self, name: &[u8], ttl_ms: u64, user: User) -> Outcome<u64> {
-        let (id, since_ms) = (self.next_number()?, self.scope.moment.log_ms());
-        self.count(HoldingChange::Sessions(user, 1));
-        let session = Session { name: name.to_vec(), ttl_ms, since_ms, deadline_ms: 0, user };
-        self.index(Index::Sessions, id, true)?;
-        self.renew(id, session).map(|()| id)
+impl Session {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut session: Self = wincode::deserialize_from(&mut bytes).ok()?;
+        session.user = user_in(bytes)?;
+        Some(session)
     }
 
-    /// Has a session last for its whole time to live from now.
-    pub fn renew(&mut self, id: u64, mut session: Session) -> Outcome {
-        session.deadline_ms = self.scope.moment.log_ms() + session.ttl_ms;
-        self.put_with_user(&numbered(SESSION, id), &session, session.user);
-        self.schedule(&numbered(SESSION, id), Some(session.deadline_ms))
+    /// The log time from which a batch removes it, or continues that.
+    pub(super) const fn due_ms(&self) -> u64 {
+        if self.deadline_ms == 0 { self.since_ms } else { self.deadline_ms }
     }
 
-    /// Takes a session apart, as far as `most` keys and claims and the time go. Its keys go first:
-    /// who gets one of its locks finds none of them. Returns whether nothing is left.
-    pub fn dissolve(&mut self, id: u64, mut word: &'static str, most: &mut usize) -> Outcome<bool> {
-        let (key, sweeps) = (numbered(SESSION, id), self.has(Feature::LockSweeps));
-        let session = self.session_record(id)?;
-        let user = session.as_ref().map(|session| session.user);
-        if let Some(mut session) = session {
-            if session.ttl_ms == 0 || (word == RELEASED && sweeps) {
-                (session.ttl_ms, word) = (0, RELEASED);
-            }
-            // None of its claims is granted from here on.
-            session.deadline_ms = 0;
-            self.put_with_user(&key, &session, session.user);
-            self.work += KEY_WORK * leases::end(self.scope, id, &session.name)?;
-        }
-        let key_work = if sweeps { KEY_WORK } else { 0 };
-        if self.scope.shared.redis.is_some() {
-            let mark = Deadline::of_session(id);
-            let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
-            if sweeps {
-                *most = EXPIRED_PER_BATCH.min(*most);
-            }
-            let removed = shadows::expire(self.scope, *most, next, |deadline| deadline == mark);
-            *most -= removed;
-            self.work += key_work * removed as u64;
-        }
-        while *most > 0 && self.has_time(DISSOLVING_WORK_MAX) {
-            if self.remove_key(id) {
-                self.work += key_work;
-            } else {
-                let Some(&number) = self.claims_of(id, 1)?.first() else {
-                    self.scope.remove(self.scope.key(&key));
-                    if let Some(user) = user {
-                        self.count(HoldingChange::Sessions(user, -1));
-                    }
-                    self.index(Index::Sessions, id, false)?;
-                    self.forget_calls(id)?;
-                    self.finish_sweep(id)?;
-                    return self.schedule(&key, None).map(|()| true);
-                };
-                match self.claim(number)?.filter(|_| !mutant!(LocksOutliveSession)) {
-                    Some(claim) => self.end(number, &claim, word)?,
-                    None => self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), None)?,
-                }
-            }
-            self.scope.budget.charge(1);
-            *most -= 1;
-        }
-        // It stays due, but behind all else that is: one large session is to hold up no other.
-        let now_ms = if mutant!(LargeSessionFirst) { 0 } else { self.scope.moment.log_ms() };
-        let over_ms = self.reprieve()?.map_or(u64::MAX, |it| it.at_us / MICROSECONDS);
-        self.schedule(&key, Some(now_ms.saturating_sub(1).min(over_ms))).map(|()| false)
+    fn encode(&self) -> Encoded {
+        encoded_with_user(self, self.user)
     }
 
+    /// The time to live, the bytes of the deadline and the user of an encoded session.
+    fn lease_in(record: &mut [u8]) -> Option<(u64, &mut [u8; 8], User)> {
+        let (name_length, rest) = record.split_first_chunk_mut()?;
+        let rest = rest.get_mut(usize::try_from(u64::from_le_bytes(*name_length)).ok()?..)?;
+        let ([ttl, _, deadline, user @ ..], []) = rest.as_chunks_mut() else { return None };
+        Some((u64::from_le_bytes(*ttl), deadline, user_in(user.as_flattened())?))
+    }
+}
+
+pub struct Sessions<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub const fn sessions(&mut self) -> Sessions<'_, 'a> {
+        Sessions { locks: self.lend() }
+    }
+}
+
+impl Sessions<'_, '_> {
     /// The session with this number, unless it is over.
-    pub fn session(&mut self, id: u64) -> Outcome<Option<Session>> {
-        let Some(session) = self.session_record(id)? else { return Ok(None) };
-        Ok(self.lasts_until(session.deadline_ms)?.then_some(session))
+    pub fn get(&mut self, id: u64) -> Outcome<Option<Session>> {
+        let Some(session) = self.record(id)? else { return Ok(None) };
+        Ok(self.locks.deadlines().lasts_until(session.deadline_ms)?.then_some(session))
     }
 
-    /// The numbers of all sessions, also of those that are over and not removed yet.
-    pub fn sessions(&mut self) -> Outcome<Vec<u64>> {
-        let keys = self.keys_of(SESSION)?.into_iter();
-        Ok(keys.filter_map(|key| key.try_into().ok()).map(u64::from_be_bytes).collect())
-    }
-
-    /// The numbers of the first claims of a session.
-    pub fn claims_of(&mut self, id: u64, most: usize) -> Outcome<Vec<u64>> {
-        let numbers = self.ranking(&numbered(BELONGINGS, id), |claims| {
-            Some(claims.iter_from(0).take(most).map(|(_, score)| number_of(score)).collect())
-        });
-        Ok(numbers?.unwrap_or_default())
-    }
-
-    /// How many claims a session has.
-    pub fn claim_count(&mut self, id: u64) -> Outcome<u64> {
-        Ok(self.ranking(&numbered(BELONGINGS, id), |claims| Some(claims.len()))?.unwrap_or(0))
-    }
-
-    pub fn session_record(&mut self, id: u64) -> Outcome<Option<Session>> {
-        if let Some(outlook) = self.scope.outlook {
-            outlook.depend_on(Name::Session(id));
-        }
-        let found = self.get_with_user::<Session>(&numbered(SESSION, id))?;
-        if let Some((outlook, (session, _))) = self.scope.outlook.zip(found.as_ref())
+    /// The same, also if it is over and not removed yet.
+    pub fn record(&mut self, id: u64) -> Outcome<Option<Session>> {
+        let outlook = self.locks.scope.outlook;
+        outlook.inspect(|outlook| outlook.depend_on(Name::Session(id)));
+        let found = self.locks.records().decode(&numbered(SESSION, id), Session::decode)?;
+        if let Some((outlook, session)) = outlook.zip(found.as_ref())
             && leases::id_in(&session.name).is_some()
         {
             outlook.depend_on_area(Area::Etcd);
         }
-        Ok(found.map(|(session, user)| Session { user, ..session }))
+        Ok(found)
     }
 
-    /// Has the session of a claim know of it under this number, or no more.
-    pub(super) fn belong(&mut self, claim: &Claim, number: u64, does: bool) -> Outcome {
-        let Some(id) = claim.session else { return Ok(()) };
-        self.rank(&numbered(BELONGINGS, id), &number.to_be_bytes(), does.then_some(number as f64))
+    /// The numbers of all sessions, also of those that are over and not removed yet.
+    pub fn all(&mut self) -> Outcome<Vec<u64>> {
+        self.locks.records().numbers_of(SESSION)
     }
 
-    /// Removes a key of a session; returns whether there was one.
-    fn remove_key(&mut self, id: u64) -> bool {
-        let (mark, stats) = (Deadline::of_session(id), &self.scope.state().stats.databases);
-        let found = (0..DATABASES).find_map(|it| Some((it, stats[it].deadlines.any_at(mark)?)));
-        let Some((table, hash)) = found else { return false };
-        self.scope.select_table(table);
-        let key = self.scope.editor().key_with_hash(hash, &|item| item.deadline() == Some(mark));
-        let key = key.expect("the index has the deadlines of the keys");
-        self.scope.remove_as(self.scope.key(&key), Notification::EXPIRED);
-        self.scope.select(LOCKS);
-        true
+    /// The first of those numbers from `from` on. Feature version 1 has no index of them.
+    pub fn listed(&mut self, from: u64, most: usize) -> Outcome<Vec<u64>> {
+        self.locks.records().listed(&[INDEX], from, most)
+    }
+
+    /// The numbers of the first claims of a session.
+    pub fn claims_of(&mut self, id: u64, most: usize) -> Outcome<Vec<u64>> {
+        self.locks.records().listed(&numbered(BELONGINGS, id), 0, most)
+    }
+
+    /// How many claims a session has.
+    pub fn claim_count(&mut self, id: u64) -> Outcome<u64> {
+        self.locks.records().count(&numbered(BELONGINGS, id))
+    }
+
+    /// Begins a session; returns its number.
+    pub fn open(&mut self, name: &[u8], ttl_ms: u64, user: User) -> Outcome<u64> {
+        let (id, since_ms) = (self.locks.counters().next_number(), self.now_ms());
+        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Sessions(user, 1));
+        self.index(id, true)?;
+        let (name, deadline_ms) = (name.to_vec(), since_ms + ttl_ms);
+        self.put(id, None, &Session { name, ttl_ms, since_ms, deadline_ms, user }).map(|()| id)
+    }
+
+    /// Has a stored session last for its whole time to live from now.
+    pub fn renew(&mut self, id: u64, mut session: Session) -> Outcome {
+        let old_ms = session.due_ms();
+        session.deadline_ms = self.now_ms() + session.ttl_ms;
+        self.put(id, Some(old_ms), &session)
+    }
+
+    /// The same for the user of the step. Returns `false` if the session is over.
+    pub fn renew_own(&mut self, id: u64) -> Outcome<bool> {
+        if self.renew_in_place(id)? {
+            return Ok(true);
+        }
+        let Some(session) = self.locks.rights().own_session(id)? else { return Ok(false) };
+        self.renew(id, session).map(|()| true)
+    }
+
+    pub(super) fn count(&mut self) -> Outcome<u64> {
+        self.locks.records().count(&[INDEX])
+    }
+
+    /// Has a session know of a claim, or no more.
+    pub(super) fn list_claim(&mut self, id: u64, number: u64, is_listed: bool) -> Outcome {
+        self.locks.records().list(&numbered(BELONGINGS, id), number, is_listed)
+    }
+
+    /// Begins the removal of a session. None of its claims is granted from here on.
+    pub(super) fn mark_over(&mut self, id: u64, session: &mut Session) {
+        let old_ms = session.due_ms();
+        session.deadline_ms = 0;
+        self.locks.records().put(&numbered(SESSION, id), &session.encode());
+        let state = self.locks.scope.state_mut();
+        state.move_lock_deadline(Lease::Session(id), Some(old_ms), Some(session.due_ms()));
+    }
+
+    /// Has the removal of a session continue behind all that is due before `turn_ms`.
+    pub(super) fn put_off(&mut self, id: u64, mut session: Session, turn_ms: u64) -> Outcome {
+        let old_ms = session.due_ms();
+        if !self.locks.has(Feature::CompactLocks) {
+            return self.locks.deadlines().store(Lease::Session(id), Some(turn_ms));
+        }
+        session.since_ms = turn_ms;
+        self.locks.records().put_uncharged(&numbered(SESSION, id), &session.encode());
+        self.locks.deadlines().change(Lease::Session(id), Some(old_ms), Some(turn_ms))
+    }
+
+    /// Removes a session that has no keys and claims.
+    pub(super) fn remove(&mut self, id: u64, session: &Session) -> Outcome {
+        self.locks.records().remove(&numbered(SESSION, id));
+        let change = HoldingChange::Sessions(session.user, -1);
+        self.locks.scope.state_mut().change_lock_holdings(change);
+        self.index(id, false)?;
+        self.locks.calls().forget(id)?;
+        self.locks.deadlines().change(Lease::Session(id), Some(session.due_ms()), None)
+    }
+
+    /// Enters the sessions that were opened under feature version 1.
+    pub(super) fn build_index(&mut self) -> Outcome {
+        self.all()?.into_iter().try_for_each(|id| self.index(id, true))
+    }
+
+    /// Overwrites only the deadline, if the user of the step has opened the session and its time is
+    /// not up. The result and the work are those of [`renew`](Self::renew).
+    fn renew_in_place(&mut self, id: u64) -> Outcome<bool> {
+        let (key, user, now_ms) = (numbered(SESSION, id), self.locks.user(), self.now_ms());
+        let scope = &mut *self.locks.scope;
+        let renewed = scope.patch_record(scope.key(&key), |record| {
+            let length = record.len();
+            let (ttl_ms, deadline, maker) = Session::lease_in(record)?;
+            let (old_ms, new_ms) = (u64::from_le_bytes(*deadline), now_ms + ttl_ms);
+            (maker == user && old_ms > now_ms).then(|| {
+                *deadline = new_ms.to_le_bytes();
+                (length, old_ms, new_ms)
+            })
+        });
+        let Some((length, old_ms, new_ms)) = renewed else { return Ok(false) };
+        // The record was read and written.
+        (0..2).for_each(|_| self.locks.records().charge(length));
+        self.locks.deadlines().change(Lease::Session(id), Some(old_ms), Some(new_ms))?;
+        Ok(true)
+    }
+
+    fn put(&mut self, id: u64, old_ms: Option<u64>, session: &Session) -> Outcome {
+        self.locks.records().put(&numbered(SESSION, id), &session.encode());
+        self.locks.deadlines().change(Lease::Session(id), old_ms, Some(session.deadline_ms))
+    }
+
+    fn index(&mut self, id: u64, is_listed: bool) -> Outcome {
+        let has_index = self.locks.has(Feature::LockIndexes);
+        if has_index { self.locks.records().list(&[INDEX], id, is_listed) } else { Ok(()) }
+    }
+
+    const fn now_ms(&self) -> u64 {
+        self.locks.scope.moment.log_ms()
     }
 }
 
 /// Kinds of items.
 pub const SESSION: u8 = b'S';
 const BELONGINGS: u8 = b'B';
-
-/// What it costs to remove a key.
-const KEY_WORK: u64 = 6;
+const INDEX: u8 = b'I';
 
 pub const NO_SESSION: &str =
     "NOSESSION the session is over, or never was: what it held is gone. Open a new one";

@@ -56,6 +56,23 @@ impl Scope<'_> {
         self.put_string(key, string, deadline);
     }
 
+    /// Overwrites bytes of a short hidden record that has no deadline, with one lookup. Returns
+    /// `None` if there is no such record.
+    #[inline]
+    pub(crate) fn patch_record<T>(
+        &mut self,
+        key: Key<'_>,
+        patch: impl FnOnce(&mut [u8]) -> Option<T>,
+    ) -> Option<T> {
+        debug_assert!(self.table >= DATABASES, "nobody is told of the change");
+        let mut result = None;
+        self.editor().change(key, |item| {
+            result = item.and_then(Item::packed_value_mut).and_then(patch);
+            None
+        });
+        result
+    }
+
     /// The rule for the values that are made or changed now.
     pub fn packing(&self) -> Packing {
         Packing::at(self.shared.version())
@@ -267,6 +284,9 @@ impl Scope<'_> {
         self.state_mut().lock_tally.take_back_to(undo.lock_tally);
         for change in undo.lock_holdings.into_iter().rev() {
             self.state_mut().lock_holdings.apply(change);
+        }
+        for change in undo.lock_deadlines.into_iter().rev() {
+            self.state_mut().lock_deadlines.apply(change);
         }
         self.state_mut().clients.watches.take_back_to(watched_changes);
         self.state_mut().restore_subscriptions(undo.subscriptions);

@@ -35,8 +35,8 @@ impl Applier {
 
     /// Every holder of a native lock and every waiter, oldest first.
     #[must_use]
-    pub fn lock_claims(&mut self) -> Vec<LockClaim> {
-        rewind::claims(&mut self.keyspace)
+    pub fn lock_claims(&self) -> Vec<LockClaim> {
+        rewind::claims(&self.keyspace)
     }
 
     /// Skips every fencing token and session id that batches after this state can have issued.
@@ -49,8 +49,8 @@ impl Applier {
 
     /// How far its fencing tokens and session ids have come.
     #[must_use]
-    pub fn issued_tokens(&mut self) -> IssuedTokens {
-        rewind::issued(&mut self.keyspace)
+    pub fn issued_tokens(&self) -> IssuedTokens {
+        rewind::issued(&self.keyspace)
     }
 
     /// Like [`skip_tokens`](Self::skip_tokens), for those that a later state has issued.

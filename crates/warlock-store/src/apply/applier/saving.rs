@@ -86,8 +86,7 @@ impl Applier {
         feeds::load(&mut self.keyspace);
         history::load(&mut self.keyspace);
         Clients::load(&mut self.keyspace);
-        (self.keyspace.state.lock_tally.lines, self.keyspace.state.lock_holdings) =
-            locks::recount(&self.keyspace);
+        locks::load(&mut self.keyspace);
         quotas::load(&mut self.keyspace);
         room::load(&mut self.keyspace);
         etcd::recount(&mut self.keyspace);

@@ -158,8 +158,8 @@ impl LockListing {
         let Some(&number) = numbers.last() else { return Ok(false) };
         let mut scope = reader(&self.shared, now_us);
         let found = Locks::with(&mut scope, |locks| -> Outcome<_> {
-            let Some(claim) = locks.claim(number)? else { return Ok(None) };
-            let (lasts, left_ms) = (locks.lasts(number, &claim), left_ms(locks, &claim)?);
+            let Some(claim) = locks.claims().get(number)? else { return Ok(None) };
+            let (lasts, left_ms) = (locks.claims().lasts(number, &claim), left_ms(locks, &claim)?);
             Ok(unless_ended(lasts)?.then_some((claim, left_ms)))
         })?;
         numbers.pop();
@@ -183,17 +183,18 @@ impl LockListing {
 /// The claims of a session, if it has many.
 fn claims_of(shared: &Shared, id: u64, now_us: u64) -> Option<Subject> {
     let mut numbers =
-        Locks::with(&mut reader(shared, now_us), |it| it.claims_of(id, usize::MAX)).ok()?;
+        Locks::with(&mut reader(shared, now_us), |it| it.sessions().claims_of(id, usize::MAX))
+            .ok()?;
     if numbers.len() <= LOCK_RECORDS_AT_ONCE {
         return None;
     }
     numbers.reverse();
     let mut scope = reader(shared, now_us);
     let session = Locks::with(&mut scope, |locks| {
-        let session = locks.session_record(id).ok()??;
-        unless_ended(locks.lasts_until(session.deadline_ms)).ok()?.then_some(session)
+        let session = locks.sessions().record(id).ok()??;
+        unless_ended(locks.deadlines().lasts_until(session.deadline_ms)).ok()?.then_some(session)
     })?;
-    let last_serial = Locks::with(&mut scope, |locks| locks.last_serial(id)).ok()?;
+    let last_serial = Locks::with(&mut scope, |locks| locks.calls().last_serial(id)).ok()?;
     Some(Subject::Claims { session, last_serial, now_ms: scope.moment.now_ms(), numbers })
 }
 

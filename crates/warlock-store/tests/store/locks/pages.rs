@@ -167,6 +167,25 @@ fn counts_follow_grants_undone_scripts_and_snapshots() {
 }
 
 #[test]
+fn an_undone_script_leaves_holders_and_deadlines_as_they_were() {
+    let mut trio = Trio::new();
+    let session = trio.ask(11, "SESSION.OPEN 1000");
+    let [released, extended] =
+        ["a", "b"].map(|name| trio.ask(11, &format!("LOCK.ACQUIRE {name} one PX 1000")));
+    trio.pass(500);
+    let script = format!(
+        "redis.call('SESSION.RENEW','{session}')redis.call('LOCK.RELEASE','a','{released}')\
+         redis.call('LOCK.ACQUIRE','b','two','PX',9000,'QUEUE',0)\
+         redis.call('LOCK.EXTEND','b','{extended}',9000)while\ttrue\tdo\tend"
+    );
+    assert!(trio.ask(11, &format!("EVAL {script} 0")).starts_with('-'));
+    trio.replicas.iter().for_each(|replica| replica.applier.assert_counts());
+    assert_eq!(counts(&trio), [2, 0, 1]);
+    trio.pass(600);
+    assert_eq!(counts(&trio), [0, 0, 0]);
+}
+
+#[test]
 fn a_watched_node_describes_each_change_in_order() {
     let mut trio = Trio::new();
     trio.replicas[1].applier.describe_changes(true);

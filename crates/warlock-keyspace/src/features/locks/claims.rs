@@ -1,0 +1,159 @@
+//! The records of claims, and the index of those that wait.
+
+use smallvec::SmallVec;
+use warlock_data::base::error::Outcome;
+use warlock_data::base::version::Feature;
+use warlock_data::log::entry::User;
+use warlock_resp::mutant;
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::Locks;
+use super::records::{encoded_with_user, numbered, user_in};
+use crate::keyspace::clients::Client;
+use crate::keyspace::lock_deadlines::Lease;
+use crate::keyspace::lock_holdings::HoldingChange;
+use crate::keyspace::pending::Name;
+
+/// An owner's request for some locks.
+#[derive(Clone, Debug, SchemaRead, SchemaWrite)]
+pub struct Claim {
+    pub owner: Word,
+    /// In ascending order.
+    pub names: SmallVec<[Word; 1]>,
+    /// How many may hold each name together: 1, some, or [`SHARED`]. Claims get along only if they
+    /// agree on that.
+    pub permits: u32,
+    /// For how long it is granted.
+    pub ttl_ms: Option<u64>,
+    pub session: Option<u64>,
+    /// Where its owner is told what becomes of it.
+    pub channel: Option<Vec<u8>>,
+    /// The log time at which it was made, or granted.
+    pub since_ms: u64,
+    /// The log time at which its wait ends, or its grant.
+    pub deadline_ms: Option<u64>,
+    /// Until it is granted: at how many names it is not admitted.
+    pub missing: Option<u8>,
+    /// Who is blocked until it is granted.
+    pub client: Option<Client>,
+    /// Who made it. It is stored behind the record.
+    #[wincode(skip(default_val = User::ANONYMOUS))]
+    pub user: User,
+}
+
+/// An owner or a name. Most need no allocation, which would be a third of what a lock costs.
+pub type Word = SmallVec<[u8; 40]>;
+
+/// The permits of a claim that gets along with any number of its kind.
+pub const SHARED: u32 = u32::MAX;
+
+impl Claim {
+    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
+        claim.user = user_in(bytes)?;
+        Some(claim)
+    }
+}
+
+pub struct Claims<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub const fn claims(&mut self) -> Claims<'_, 'a> {
+        Claims { locks: self.lend() }
+    }
+}
+
+impl Claims<'_, '_> {
+    /// The claim with this number, also if it is over.
+    pub fn get(&mut self, number: u64) -> Outcome<Option<Claim>> {
+        let found = self.locks.records().decode(&numbered(CLAIM, number), Claim::decode);
+        if let (Some(outlook), Ok(Some(claim))) = (self.locks.scope.outlook, &found) {
+            match (&claim.names[..], claim.missing) {
+                ([name], None) => outlook.depend_on(Name::Lock(self.locks.scope.hasher.hash(name))),
+                // What happens at other names, or to its client, may grant or end it.
+                _ => outlook.depend_on_all(),
+            }
+        }
+        found
+    }
+
+    /// The log time at which a claim ends unless something is done, in milliseconds.
+    pub fn end_ms(&mut self, claim: &Claim) -> Outcome<Option<u64>> {
+        let Some(id) = claim.session else { return Ok(claim.deadline_ms) };
+        let session_ms = self.locks.sessions().record(id)?.map_or(0, |it| it.deadline_ms);
+        Ok(Some(session_ms.min(claim.deadline_ms.unwrap_or(u64::MAX))))
+    }
+
+    /// Whether a claim is not over. Many may end at once, and not all are removed then.
+    pub fn lasts(&mut self, number: u64, claim: &Claim) -> Outcome<bool> {
+        if self.locks.sweeps().is_forced(number, claim)? && !mutant!(ForcedHolderLasts) {
+            return Ok(false);
+        }
+        self.end_ms(claim)?.map_or(Ok(true), |ms| self.locks.deadlines().lasts_until(ms))
+    }
+
+    /// The first numbers of the claims that are not granted, from `from` on.
+    pub fn waiting(&mut self, from: u64, most: usize) -> Outcome<Vec<u64>> {
+        self.locks.records().listed(&[WAITING], from, most)
+    }
+
+    pub(super) fn all(&mut self) -> Outcome<Vec<(u64, Claim)>> {
+        let mut all = Vec::new();
+        for number in self.locks.records().numbers_of(CLAIM)? {
+            all.extend(self.get(number)?.map(|claim| (number, claim)));
+        }
+        Ok(all)
+    }
+
+    pub(super) fn insert(&mut self, number: u64, claim: &Claim) -> Outcome {
+        self.enter(number, claim, true)?;
+        self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Claims(claim.user, 1));
+        self.replace(number, None, claim)
+    }
+
+    /// Stores a claim whose record has the deadline `old_ms`. It must wait if that one does.
+    pub(super) fn replace(&mut self, number: u64, old_ms: Option<u64>, claim: &Claim) -> Outcome {
+        let record = encoded_with_user(claim, claim.user);
+        self.locks.records().put(&numbered(CLAIM, number), &record);
+        self.locks.deadlines().change(Lease::Claim(number), old_ms, claim.deadline_ms)
+    }
+
+    pub(super) fn remove(&mut self, number: u64, claim: &Claim) -> Outcome {
+        let was_there = self.locks.records().remove(&numbered(CLAIM, number));
+        if was_there {
+            let change = HoldingChange::Claims(claim.user, -1);
+            self.locks.scope.state_mut().change_lock_holdings(change);
+        }
+        let old_ms = claim.deadline_ms.filter(|_| was_there);
+        self.locks.deadlines().change(Lease::Claim(number), old_ms, None)?;
+        self.enter(number, claim, false)
+    }
+
+    /// Enters the claims that were made under feature version 1, which has no index.
+    pub(super) fn build_index(&mut self) -> Outcome {
+        if self.locks.counters().get().waiting > 0 {
+            for (number, _) in self.all()?.iter().filter(|(_, claim)| claim.missing.is_some()) {
+                self.locks.records().list(&[WAITING], *number, true)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Enters a claim among those that wait and those of its session, or takes it out.
+    #[inline]
+    fn enter(&mut self, number: u64, claim: &Claim, is_entered: bool) -> Outcome {
+        if claim.missing.is_some() {
+            self.locks.counters().count_waiting(claim.names.len() as u64, is_entered);
+            if self.locks.has(Feature::LockIndexes) {
+                self.locks.records().list(&[WAITING], number, is_entered)?;
+            }
+        }
+        claim.session.map_or(Ok(()), |id| self.locks.sessions().list_claim(id, number, is_entered))
+    }
+}
+
+/// Kinds of items.
+pub(super) const CLAIM: u8 = b'R';
+const WAITING: u8 = b'Q';

@@ -1,0 +1,264 @@
+//! Takes a claim from its request to its end.
+
+use std::collections::BTreeSet;
+
+use warlock_data::base::deadline::MICROSECONDS;
+use warlock_data::base::error::{CommandError, Outcome};
+use warlock_data::base::limits::LOCKS;
+use warlock_data::log::entry::User;
+use warlock_resp::mutant;
+
+use super::queues::Place;
+use super::{Claim, EXPIRED, FORCED, Locks, NO_SESSION, RELEASED, WHOLE, Word};
+use crate::features::room::{self, Threshold};
+use crate::keyspace::Keyspace;
+use crate::keyspace::reserve::Need;
+
+/// What came of a request.
+#[derive(Clone, Copy, Debug)]
+pub enum Acquired {
+    Token(u64),
+    /// Its claim has this number.
+    Waits(u64),
+    Nothing,
+}
+
+/// Ends the claims that wait without a client and that are no longer `allowed` (A4). They are over
+/// at once, so that none of them is granted, and the next batches remove them.
+pub fn withdraw_queued(keyspace: &mut Keyspace, is_allowed: impl Fn(&Claim) -> bool) {
+    let done = Locks::with(&mut keyspace.scope(LOCKS), |locks| -> Outcome {
+        for number in locks.claims().waiting(0, usize::MAX)? {
+            let claim = locks.claims().get(number)?.filter(|it| it.user != User::ANONYMOUS);
+            let claim = claim.filter(|it| it.client.is_none() && !is_allowed(it));
+            if let Some(claim) = claim.filter(|_| !mutant!(RevokedClaimQueued)) {
+                locks.grants().mark_over(number, claim)?;
+            }
+        }
+        Ok(())
+    });
+    done.expect(WHOLE);
+}
+
+/// Its methods take a claim with a number as [it is stored](super::Claims::get).
+pub struct Grants<'s, 'a> {
+    locks: Locks<'s, 'a>,
+}
+
+impl<'a> Locks<'_, 'a> {
+    pub const fn grants(&mut self) -> Grants<'_, 'a> {
+        Grants { locks: self.lend() }
+    }
+}
+
+impl Grants<'_, '_> {
+    /// Grants a new claim, or has it wait if it may.
+    pub fn acquire(&mut self, claim: &mut Claim, may_wait: bool) -> Outcome<Acquired> {
+        if let Some(id) = claim.session {
+            self.locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
+        }
+        if let [name] = &claim.names[..]
+            && self.locks.queues().is_free(name)?
+            && self.require_memory().is_ok()
+        {
+            // Most locks are free, and then there is no earlier claim to look at.
+            self.locks.endings().refuse_if_late(claim)?;
+            let token = self.locks.counters().next_number();
+            self.locks.queues().occupy(&claim.names[0], &claim.owner, token)?;
+            return self.record_grant(token, claim, None).map(|()| Acquired::Token(token));
+        }
+        self.contend(claim, may_wait)
+    }
+
+    /// Grants a claim that is admitted at all its names; returns its token.
+    pub fn hand_over(&mut self, number: u64, claim: &mut Claim) -> Outcome<u64> {
+        let token = match mutant!(TokenOfRequest) {
+            true => number,
+            false => self.locks.counters().next_number(),
+        };
+        self.locks.claims().remove(number, claim)?;
+        let waited_ms = self.locks.scope.moment.log_ms().saturating_sub(claim.since_ms);
+        self.grant(token, claim, Some(waited_ms)).map(|()| token)
+    }
+
+    /// Has a grant last for at least so long from now.
+    pub fn extend(&mut self, token: u64, claim: &mut Claim, ms: u64) -> Outcome {
+        let old_ms = claim.deadline_ms;
+        claim.deadline_ms = old_ms.map(|old| old.max(self.locks.scope.moment.log_ms() + ms));
+        self.locks.claims().replace(token, old_ms, claim)
+    }
+
+    /// Ends a grant for its holder.
+    pub fn release(&mut self, token: u64, claim: &Claim) -> Outcome {
+        self.locks.endings().note(&claim.names[0], &claim.owner)?;
+        self.end(token, claim, RELEASED)
+    }
+
+    /// Takes its names from a holder.
+    pub fn force(&mut self, token: u64, claim: &Claim) -> Outcome {
+        self.end(token, claim, FORCED)?;
+        self.locks.endings().note(&claim.names[0], &claim.owner)
+    }
+
+    /// Ends a claim that waits, or that is over.
+    pub fn withdraw(&mut self, number: u64, claim: &Claim) -> Outcome {
+        self.end(number, claim, EXPIRED)
+    }
+
+    /// Ends a claim whose client waits no more. Thousands may go at once, so those for which the
+    /// batch has no time are only over, and expire.
+    pub fn abandon(&mut self, number: u64, claim: Claim) -> Outcome {
+        self.locks.allow(0);
+        match self.locks.has_time(u64::MAX) {
+            true => self.withdraw(number, &claim),
+            false => self.mark_over(number, claim),
+        }
+    }
+
+    /// Ends a claim, which subscribers are told by this word if it was granted, and admits the next.
+    pub(super) fn end(&mut self, number: u64, claim: &Claim, word: &'static str) -> Outcome {
+        let mut freed = BTreeSet::new();
+        self.leave(number, claim, word, &mut freed)?;
+        if freed.is_empty() { Ok(()) } else { self.locks.admission(freed).run() }
+    }
+
+    /// Ends a claim, and adds to `freed` its names at which somebody may be next.
+    pub(super) fn leave(
+        &mut self,
+        number: u64,
+        claim: &Claim,
+        word: &'static str,
+        freed: &mut BTreeSet<Word>,
+    ) -> Outcome {
+        let is_forced = self.locks.sweeps().is_forced(number, claim)?;
+        // The time is one after which its owner may have asked again on purpose.
+        let (now_ms, is_waiting) = (self.locks.scope.moment.log_ms(), claim.missing.is_some());
+        let ran_out_ms = claim.deadline_ms.filter(|ms| is_waiting && (1..=now_ms).contains(ms));
+        if let Some(ms) = ran_out_ms.or(is_forced.then_some(claim.since_ms)) {
+            self.locks.endings().note_at(&claim.names[0], &claim.owner, ms * MICROSECONDS, None)?;
+        }
+        self.locks.claims().remove(number, claim)?;
+        for name in &claim.names {
+            if self.locks.queues().leave(name, &claim.owner)? {
+                freed.insert(name.clone());
+            }
+        }
+        self.locks.notices().ended(number, claim, if is_forced { FORCED } else { word });
+        Ok(())
+    }
+
+    /// The same as [`acquire`](Self::acquire) for several names, or for one that has claims.
+    fn contend(&mut self, claim: &mut Claim, may_wait: bool) -> Outcome<Acquired> {
+        for name in &claim.names {
+            let Some((number, old)) = self.locks.queues().claim_of(name, &claim.owner)? else {
+                continue;
+            };
+            if self.locks.claims().lasts(number, &old)? {
+                return self.repeat((number, old), claim, may_wait);
+            }
+            self.withdraw(number, &old)?;
+        }
+        self.require_memory()?;
+        claim.names.iter().try_for_each(|name| self.locks.queues().require_room(name))?;
+        let is_free = self.is_free_for(claim)?;
+        if !is_free && !may_wait {
+            self.locks.endings().note(&claim.names[0], &claim.owner)?;
+            return Ok(Acquired::Nothing);
+        }
+        self.locks.endings().refuse_if_late(claim)?;
+        let number = self.locks.counters().next_number();
+        match is_free {
+            true => self.grant(number, claim, None).map(|()| Acquired::Token(number)),
+            false => self.enqueue(number, claim).map(|()| Acquired::Waits(number)),
+        }
+    }
+
+    /// An owner that does not know what became of its claim asks again: it keeps its grant, or its
+    /// queue position.
+    fn repeat(
+        &mut self,
+        (number, mut old): (u64, Claim),
+        new: &mut Claim,
+        may_wait: bool,
+    ) -> Outcome<Acquired> {
+        self.locks.rights().require_own_claim(&old)?;
+        let terms = |it: &Claim| (it.permits, it.session, it.ttl_ms.is_some());
+        if old.names != new.names || terms(&old) != terms(new) {
+            return Err(OTHER_TERMS);
+        }
+        self.locks.endings().refuse_if_late(new)?;
+        if old.missing.is_none() {
+            old.channel = new.channel.take();
+            self.extend(number, &mut old, new.ttl_ms.unwrap_or(0))?;
+            return Ok(Acquired::Token(number));
+        }
+        if old.missing != Some(0) && !may_wait {
+            return Ok(Acquired::Nothing);
+        }
+        self.locks.notices().call(old.client.filter(|client| Some(*client) != new.client));
+        (new.missing, new.since_ms, new.user) = (old.missing, old.since_ms, old.user);
+        if old.missing == Some(0) {
+            new.deadline_ms = old.deadline_ms;
+            return self.hand_over(number, new).map(Acquired::Token);
+        }
+        self.locks.claims().replace(number, old.deadline_ms, new).map(|()| Acquired::Waits(number))
+    }
+
+    /// The command lacks the flag `denyoom`, because a repeated claim needs no room.
+    fn require_memory(&mut self) -> Result<(), &'static str> {
+        room::admit(self.locks.scope, Need::NativeLock, Threshold::Limit)
+    }
+
+    /// Whether a new claim has to wait for nobody.
+    fn is_free_for(&mut self, claim: &Claim) -> Outcome<bool> {
+        let mut queues = self.locks.queues();
+        for name in &claim.names {
+            let is_queued = queues.first_waiting(name)?.is_some() && !mutant!(LineJumped);
+            if is_queued || !queues.is_compatible(name, claim.permits)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn enqueue(&mut self, number: u64, claim: &mut Claim) -> Outcome {
+        let (mut queues, mut missing) = (self.locks.queues(), 0);
+        for name in &claim.names {
+            let is_next = queues.first_waiting(name)?.is_none()
+                && queues.is_compatible(name, claim.permits)?;
+            missing += u8::from(!is_next);
+            let place = if is_next { Place::Admitted(number) } else { Place::Waiting(number) };
+            queues.stand(name, &claim.owner, place)?;
+        }
+        claim.missing = Some(missing);
+        self.locks.notices().queued(claim);
+        self.locks.claims().insert(number, claim)
+    }
+
+    fn grant(&mut self, token: u64, claim: &mut Claim, waited_ms: Option<u64>) -> Outcome {
+        for name in &claim.names {
+            self.locks.queues().stand(name, &claim.owner, Place::Admitted(token))?;
+        }
+        self.record_grant(token, claim, waited_ms)
+    }
+
+    /// Stores a claim that stands at its names with this token.
+    fn record_grant(&mut self, token: u64, claim: &mut Claim, waited_ms: Option<u64>) -> Outcome {
+        let now_ms = self.locks.scope.moment.log_ms();
+        (claim.since_ms, claim.missing, claim.client) = (now_ms, None, None);
+        claim.deadline_ms = claim.ttl_ms.map(|ttl_ms| now_ms + ttl_ms);
+        self.locks.claims().insert(token, claim)?;
+        self.locks.notices().granted(token, claim, waited_ms);
+        Ok(())
+    }
+
+    /// Has a claim that waits be over, and leaves its removal to expiry.
+    fn mark_over(&mut self, number: u64, claim: Claim) -> Outcome {
+        let old_ms = claim.deadline_ms;
+        let claim = Claim { deadline_ms: Some(0), client: None, ..claim };
+        self.locks.claims().replace(number, old_ms, &claim)
+    }
+}
+
+const OTHER_TERMS: CommandError = CommandError::refused(
+    "ERR this owner holds the lock, or waits for it, on other terms: end that first",
+);

@@ -1,0 +1,52 @@
+//! What the applier counts of locks. A step that is undone takes its changes back.
+
+use wincode::{SchemaRead, SchemaWrite};
+
+use super::counts::LockChange;
+
+#[derive(Debug, Default)]
+pub struct LockTally {
+    /// The names that have claims.
+    pub(crate) lines: u64,
+    /// The names whose forced holders are not all removed.
+    pub(crate) forced: u64,
+    /// `None` until the first claim or session.
+    pub(crate) counters: Option<LockCounters>,
+    /// The batch has changed the counters since their record was written.
+    pub(crate) has_unstored_counters: bool,
+    /// Those of the current batch.
+    pub changes: Vec<LockChange>,
+}
+
+#[derive(Clone, Copy, Default, Debug, PartialEq, Eq, SchemaRead, SchemaWrite)]
+pub(crate) struct LockCounters {
+    pub(crate) last_number: u64,
+    /// The most microseconds by which the date was ahead of log time when a number was given.
+    pub(crate) lead_us: u64,
+    /// Places in queues of claims that are not granted.
+    pub(crate) waiting: u64,
+}
+
+/// A [`LockTally`] at one moment of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct LockTallyMark {
+    counts: Counts,
+    changes: usize,
+}
+
+type Counts = (u64, u64, Option<LockCounters>, bool);
+
+impl LockTally {
+    pub(crate) const fn counts(&self) -> Counts {
+        (self.lines, self.forced, self.counters, self.has_unstored_counters)
+    }
+
+    pub(crate) const fn mark(&self) -> LockTallyMark {
+        LockTallyMark { counts: self.counts(), changes: self.changes.len() }
+    }
+
+    pub(crate) fn take_back_to(&mut self, mark: LockTallyMark) {
+        (self.lines, self.forced, self.counters, self.has_unstored_counters) = mark.counts;
+        self.changes.truncate(mark.changes);
+    }
+}
