@@ -4,6 +4,7 @@
 
 pub mod allocations;
 pub mod counters;
+mod locks;
 pub mod sweep;
 
 use std::fs;
@@ -27,15 +28,20 @@ const TOLERANCE: f64 = 1.05;
 const IDLE_BYTES: u64 = 256 * 1024;
 
 const KEYS: u64 = 20_000;
+const PIPELINE: usize = 400;
 
 /// The loads of one connection: name, words, pipeline depth and operations.
 const LOADS: [(&str, &str, usize, u64); 5] = [
     ("lone SET", "SET KEY VALUE", 1, 1_000),
-    ("pipelined SET", "SET KEY VALUE", 400, 40_000),
-    ("pipelined GET", "GET KEY", 400, 40_000),
-    ("pipelined HSET", "HSET hash KEY VALUE", 400, 20_000),
-    ("pipelined ZADD", "ZADD board SCORE KEY", 400, 20_000),
+    ("pipelined SET", "SET KEY VALUE", PIPELINE, 40_000),
+    ("pipelined GET", "GET KEY", PIPELINE, 40_000),
+    ("pipelined HSET", "HSET hash KEY VALUE", PIPELINE, 20_000),
+    ("pipelined ZADD", "ZADD board SCORE KEY", PIPELINE, 20_000),
 ];
+
+/// The loads that Valkey has no commands for.
+const LOCK_LOAD: &str = "pipelined lock and release";
+const RENEWAL_LOAD: &str = "pipelined SESSION.RENEW";
 
 /// Counts for each load, on the master, the busier follower and Valkey. The profiles of callgrind
 /// stay in `root`.
@@ -49,33 +55,28 @@ pub fn measure(root: &Path, program: &Path) -> Result<Vec<Bar>> {
         ("CONSENSUS_LEASE_MS", "10000"),
         ("CONSENSUS_HEARTBEAT_MS", "2000"),
         ("CLIENT_POLLING_US", "0"),
+        ("CLIENT_REQUEST_TIMEOUT_MS", "60000"),
     ];
     options.environment =
         settings.map(|(name, value)| (format!("WARLOCK_{name}"), value.to_owned())).to_vec();
     let mut warlock = Warlock::start(root, &options)?;
     let valkey = Redis::start_valkey_under(root, &callgrind.wrapper())?;
     let master = warlock.master()?;
+    let run = |load, operations| Run { callgrind: &callgrind, root, load, operations };
     let mut bars = Vec::new();
     for (load, words, pipeline, operations) in LOADS {
         let words = words.split(' ').map(str::to_owned).collect();
         let workload =
             Workload { connections: 1, pipeline, keys: KEYS, words, ..Workload::default() };
-        let run = Run { callgrind: &callgrind, root, load, workload, operations };
-        let syncs = |warlock: &Warlock| {
-            Result::<Vec<_>>::from_iter(warlock.nodes().iter().map(|it| it.syncs()))
-        };
-        run.fill(&warlock)?;
-        let before = syncs(&warlock)?;
-        let mut nodes = run.count(&warlock)?;
-        for ((node, after), before) in nodes.iter_mut().zip(syncs(&warlock)?).zip(before) {
-            node.push(("syncs per 1,000", 1000.0 * (after - before) / operations as f64));
-        }
-        bars.extend(run.bars("master", &nodes.remove(master)));
-        let follower = nodes.iter().max_by(|a, b| a[0].1.total_cmp(&b[0].1));
-        bars.extend(follower.map(|counts| run.bars("follower", counts)).unwrap_or_default());
-        run.fill(&valkey)?;
-        bars.extend(run.bars("Valkey", &run.count(&valkey)?[0]));
+        let run = run(load, operations);
+        bars.extend(run.count_cluster(&warlock, master, run.prepare(&warlock, &workload)?)?);
+        bars.extend(run.bars("Valkey", &run.count(&valkey, run.prepare(&valkey, &workload)?)?[0]));
     }
+    let (address, operations) = (warlock.nodes()[master].client, locks::OPERATIONS as u64);
+    let load = locks::take_and_release(address)?;
+    bars.extend(run(LOCK_LOAD, operations).count_cluster(&warlock, master, load)?);
+    let load = locks::renew(address)?;
+    bars.extend(run(RENEWAL_LOAD, operations).count_cluster(&warlock, master, load)?);
     if warlock.master()? != master {
         return Err(Error::new("the master changed while it was counted"));
     }
@@ -89,26 +90,49 @@ struct Run<'a> {
     callgrind: &'a Callgrind,
     root: &'a Path,
     load: &'static str,
-    workload: Workload,
     operations: u64,
 }
 
 impl Run<'_> {
-    /// Creates the keys or members, so that the load overwrites them.
-    fn fill(&self, system: &dyn System) -> Result<()> {
-        let words =
-            if self.workload.words[0] == "GET" { Vec::new() } else { self.workload.words.clone() };
+    /// Creates the keys or members, and returns the load that overwrites them.
+    fn prepare(
+        &self,
+        system: &dyn System,
+        workload: &Workload,
+    ) -> Result<impl FnOnce() -> Result<()> + use<>> {
+        let words = if workload.words[0] == "GET" { Vec::new() } else { workload.words.clone() };
         let filling =
-            Workload { words, connections: 1, pipeline: 400, ..Workload::preload(KEYS, 64) };
-        system.connect(&filling)?.run(Stop::Operations(KEYS)).map(drop)
+            Workload { words, connections: 1, pipeline: PIPELINE, ..Workload::preload(KEYS, 64) };
+        system.connect(&filling)?.run(Stop::Operations(KEYS))?;
+        let (mut load, stop) = (system.connect(workload)?, Stop::Operations(self.operations));
+        Ok(move || load.run(stop).map(drop))
+    }
+
+    /// Runs the load, and returns the rows of the master and of the busier follower.
+    fn count_cluster(
+        &self,
+        warlock: &Warlock,
+        master: usize,
+        load: impl FnOnce() -> Result<()>,
+    ) -> Result<Vec<Bar>> {
+        let syncs = || Result::<Vec<_>>::from_iter(warlock.nodes().iter().map(|it| it.syncs()));
+        let before = syncs()?;
+        let mut nodes = self.count(warlock, load)?;
+        for ((node, after), before) in nodes.iter_mut().zip(syncs()?).zip(before) {
+            node.push(("syncs per 1,000", 1000.0 * (after - before) / self.operations as f64));
+        }
+        let mut bars = self.bars("master", &nodes.remove(master));
+        let follower = nodes.iter().max_by(|a, b| a[0].1.total_cmp(&b[0].1));
+        bars.extend(follower.map(|counts| self.bars("follower", counts)).unwrap_or_default());
+        Ok(bars)
     }
 
     /// Runs the load, and returns the counts of each process.
-    fn count(&self, system: &dyn System) -> Result<Vec<Counts>> {
-        let (pids, mut load) = (system.pids(), system.connect(&self.workload)?);
+    fn count(&self, system: &dyn System, load: impl FnOnce() -> Result<()>) -> Result<Vec<Counts>> {
+        let pids = system.pids();
         let before = await_idle_disk(&pids)?;
         pids.iter().try_for_each(|pid| self.callgrind.begin(*pid))?;
-        load.run(Stop::Operations(self.operations))?;
+        load()?;
         let each = |count: u64| count as f64 / self.operations as f64;
         let count = |(index, (pid, before)): (usize, (&u32, u64))| {
             let written = written_bytes(*pid)? - before;
@@ -168,7 +192,8 @@ mod tests {
         for line in BUDGETS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (figure, _) = line.split_once(" = ").unwrap();
             assert!(budget(figure).is_some(), "{line}");
-            assert!(LOADS.iter().any(|(load, ..)| figure.starts_with(load)), "{line}");
+            let mut loads = LOADS.iter().map(|it| it.0).chain([LOCK_LOAD, RENEWAL_LOAD]);
+            assert!(loads.any(|load| figure.starts_with(load)), "{line}");
         }
     }
 }
