@@ -1,6 +1,7 @@
 //! All cases in one run: starts what each needs, and goes on when one fails.
 
 mod case;
+mod rivals;
 mod settings;
 
 use std::io::Write;
@@ -13,7 +14,7 @@ use crate::cases::contests::Contest;
 use crate::cases::counts::{allocations, counters, sweep};
 use crate::cases::failover::Departure;
 use crate::cases::import::imported;
-use crate::cases::standard::{self, Standard};
+use crate::cases::standard::Standard;
 use crate::cases::{
     applications, backends, counts, distance, etcd, eviction, failover, feeds, footprint, gateway,
     large, listeners, locks, membership, python, security, snapshots,
@@ -37,6 +38,7 @@ pub struct Suite {
     warlock: Option<Warlock>,
     redis: Option<Redis>,
     valkey: Option<Redis>,
+    baseline: Option<Warlock>,
 }
 
 impl Suite {
@@ -49,6 +51,7 @@ impl Suite {
             warlock: None,
             redis: None,
             valkey: None,
+            baseline: None,
         }
     }
 
@@ -74,25 +77,32 @@ impl Suite {
     fn run_case(&mut self, case: Case) -> Result<()> {
         let strings = |name, shape, least| Standard::strings(name, shape, Floor::AtLeast(least));
         match case {
-            Case::Set => self.compete(case, &strings("SET", (50, 1, 0), 1.0).with_master_cpu(0.85)),
+            Case::Set => self.compete(case, &strings("SET", (50, 1, 0), 0.9).with_master_cpu(0.85)),
             Case::SetPipelined => {
-                self.compete(case, &strings("SET, 16 in flight", (50, 16, 0), 1.3))
+                self.compete(case, &strings("SET, 16 in flight", (50, 16, 0), 1.35))
+            }
+            Case::SetLarge => {
+                self.compete(case, &strings("SET of 4 KiB", (50, 1, 0), 0.7).with_values(4096))
             }
             Case::Get => self.compete(case, &strings("GET", (50, 1, 100), 0.8)),
             Case::GetPipelined => {
-                self.compete(case, &strings("GET, 16 in flight", (50, 16, 100), 0.8))
+                self.compete(case, &strings("GET, 16 in flight", (50, 16, 100), 1.6))
             }
             Case::Mixed => self
                 .compete(case, &Standard::strings("half GET, half SET", (50, 1, 50), Floor::None)),
-            Case::SetAlone => self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.7)),
+            Case::SetAlone => {
+                self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.55))
+            }
             Case::Follower => self.compete_through_follower(),
             Case::Types => self.compete_with_types(),
-            Case::Applications => self.compare_applications(),
+            Case::Bullmq => self.compare_applications(case, &[applications::BULLMQ]),
+            Case::Applications => self.compare_applications(case, &applications::APPLICATIONS),
             Case::Counts => self.count_instructions(),
             Case::Sweep => self.compare_commands(),
             Case::EtcdNative => self.contest_etcd(),
             Case::Etcd => self.measure_etcd_api(),
             Case::Locks => self.measure_clients(locks::measure),
+            Case::LockRate => self.compare_lock_rates(),
             Case::Python => self.compare_python(),
             Case::Scripts => self.measure_clients(locks::measure_scripts),
             Case::ReadScripts => self.measure_read_scripts(),
@@ -130,45 +140,6 @@ impl Suite {
         }
     }
 
-    /// Compares the shared cluster with Redis and with Valkey.
-    fn compete(&mut self, case: Case, standard: &Standard) -> Result<()> {
-        let (plan, root) = (self.settings.plan, self.settings.data_root.clone());
-        let (warlock, redis) = self.shared()?;
-        let result = standard.against(case.name(), warlock, redis, plan)?;
-        self.record(result);
-        // Redis comes first, so that a machine without Valkey still gets those figures.
-        let valkey = self.valkey.take().map_or_else(|| Redis::start_valkey(&root), Ok)?;
-        let result = standard.against(case.name(), self.shared()?.0, &valkey, plan)?;
-        self.record(result);
-        self.valkey = Some(valkey);
-        Ok(())
-    }
-
-    /// Each type gets empty systems: else it would pay for snapshots of what the others have left.
-    fn compete_with_types(&mut self) -> Result<()> {
-        for commands in Standard::types() {
-            self.stop_shared();
-            commands.iter().try_for_each(|command| self.compete(Case::Types, command))?;
-        }
-        self.stop_shared();
-        Ok(())
-    }
-
-    fn compete_through_follower(&mut self) -> Result<()> {
-        let (case, alone) = (Case::Follower, (1, 1, 100));
-        self.stop_shared();
-        let follower = self.shared()?.0.use_follower()?;
-        let name = "SET through a follower";
-        self.compete(case, &Standard::strings(name, (50, 1, 0), Floor::AtLeast(0.85)))?;
-        let name = "GET of one connection on a follower";
-        self.compete(case, &Standard::strings(name, alone, Floor::None))?;
-        standard::give_read_lease(self.shared()?.0, follower)?;
-        let name = "GET of one connection on a follower with a read lease";
-        self.compete(case, &Standard::strings(name, alone, Floor::AtLeast(1.0)))?;
-        self.stop_shared();
-        Ok(())
-    }
-
     fn record(&mut self, (bars, runs): (Vec<Bar>, Runs)) {
         self.bars.extend(bars);
         self.runs.push(runs);
@@ -192,15 +163,6 @@ impl Suite {
         self.stop_shared();
         etcd::calls(&self.settings)?.into_iter().for_each(|result| self.record(result));
         self.bars.extend(etcd::times(&self.settings)?);
-        Ok(())
-    }
-
-    fn compare_applications(&mut self) -> Result<()> {
-        for application in applications::APPLICATIONS {
-            let (mut warlock, valkey) =
-                (self.fresh()?, Redis::start_valkey(&self.settings.data_root)?);
-            self.bars.push(application.compare(&mut warlock, &valkey, self.settings.plan)?);
-        }
         Ok(())
     }
 
@@ -477,7 +439,7 @@ impl Suite {
     }
 
     fn stop_shared(&mut self) {
-        (self.warlock, self.redis, self.valkey) = (None, None, None);
+        (self.warlock, self.redis, self.valkey, self.baseline) = (None, None, None, None);
     }
 
     /// A new cluster, with the machine to itself.

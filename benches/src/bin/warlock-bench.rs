@@ -42,6 +42,9 @@ struct Arguments {
     /// The server to measure [default: the one built next to this program].
     #[arg(long)]
     warlockd: Option<PathBuf>,
+    /// Another warlockd to compare it with, in the standard commands, lock-rate and applications.
+    #[arg(long, value_name = "WARLOCKD", conflicts_with = "page")]
+    baseline: Option<PathBuf>,
     /// Directory for all data, on the disk to measure [default: next to this program].
     #[arg(long)]
     data_dir: Option<PathBuf>,
@@ -71,7 +74,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     let program = std::env::current_exe().context("own path")?;
     let warlockd = arguments.warlockd.unwrap_or_else(|| program.with_file_name("warlockd"));
     let data_root = arguments.data_dir.unwrap_or_else(|| program.with_file_name("bench-data"));
-    let mut settings = Settings::full(warlockd, data_root);
+    let mut settings =
+        Settings { baseline: arguments.baseline, ..Settings::full(warlockd, data_root) };
     if arguments.quick {
         settings = settings.quick();
     }

@@ -7,7 +7,7 @@ use std::process::Command;
 use crate::pairs::Plan;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
-use crate::system::redis::Redis;
+use crate::system::rival::Rival;
 use crate::system::warlock::Warlock;
 use crate::{Context as _, Error, Result};
 
@@ -19,9 +19,11 @@ pub struct Application {
     title: &'static str,
 }
 
-/// All workloads.
-pub const APPLICATIONS: [Application; 5] = [
-    Application { name: "bullmq", title: "BullMQ jobs" },
+/// The workload for Node.
+pub const BULLMQ: Application = Application { name: "bullmq", title: "BullMQ jobs" };
+
+/// The workloads for Python.
+pub const APPLICATIONS: [Application; 4] = [
     Application { name: "streams", title: "stream consumers behind 100 MB" },
     Application { name: "limiter", title: "sliding-window rate limiter in MULTI" },
     Application { name: "sessions", title: "Django sessions" },
@@ -30,9 +32,15 @@ pub const APPLICATIONS: [Application; 5] = [
 
 impl Application {
     /// Compares the throughput on two empty systems.
-    pub fn compare(self, warlock: &mut Warlock, valkey: &Redis, plan: Plan) -> Result<Bar> {
+    pub fn compare(
+        self,
+        case: &str,
+        warlock: &mut Warlock,
+        rival: Rival<'_>,
+        plan: Plan,
+    ) -> Result<Bar> {
         let master = warlock.master()?;
-        let addresses = [warlock.nodes()[master].client, valkey.address()];
+        let addresses = [warlock.nodes()[master].client, rival.address()?];
         for address in addresses {
             self.run(address, "prepare")?;
         }
@@ -48,9 +56,9 @@ impl Application {
         }
         let ratios = Spread::of(pairs.iter().map(|[ours, theirs]| ours / theirs))?;
         let median = |side: usize| Spread::of(pairs.iter().map(|it| it[side])).map(|it| it.median);
-        let name = format!("{} vs Valkey: throughput", self.title);
-        Ok(Bar::measured("applications", name, Unit::Times, Floor::AtLeast(0.8), ratios)
-            .on(format!("{} / {}", warlock.description(), valkey.description()))
+        let name = format!("{} vs {}: throughput", self.title, rival.name());
+        Ok(Bar::measured(case, name, Unit::Times, rival.target(Floor::AtLeast(0.8)), ratios)
+            .on(format!("{} / {}", warlock.description(), rival.system().description()))
             .remark(format!("{:.0} and {:.0} per second", median(0)?, median(1)?)))
     }
 

@@ -16,6 +16,7 @@ use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System as _;
 use crate::system::etcd::Etcd;
 use crate::system::redis::Redis;
+use crate::system::rival::Rival;
 use crate::system::warlock::Warlock;
 use crate::workload::Workload;
 use crate::{Error, Result, etcd_load};
@@ -75,6 +76,24 @@ pub fn measure_scripts(warlock: &mut Warlock, redis: &Redis, plan: Plan) -> Resu
         bars.extend(contest.run(warlock, redis, plan)?.0);
     }
     Ok(bars)
+}
+
+/// Native locks a second, against `SET NX` and the release script, or against a baseline's own.
+pub fn compare_rates(warlock: &mut Warlock, rival: Rival<'_>, plan: Plan) -> Result<Bar> {
+    let (own, way, how) = match rival {
+        Rival::Redis(redis) => (prepare(warlock, redis)?, Way::Script, " by script"),
+        Rival::Baseline(_) => (master_of(warlock)?, Way::Native, ""),
+    };
+    let rate = |address, way| {
+        move || {
+            cycle(address, way, CLIENTS, plan.warm_up)?;
+            Ok(cycle(address, way, CLIENTS, plan.run)?.0)
+        }
+    };
+    let spreads = in_turns(plan, rate(own, Way::Native), rate(rival.address()?, way))?;
+    let figure = format!("native lock and release, 50 clients, vs {}{how}", rival.name());
+    let both = format!("{} / {}", warlock.description(), rival.system().description());
+    Ok(ratio("lock-rate", &figure, rival.target(Floor::AtLeast(1.0)), spreads, "a second").on(both))
 }
 
 /// Locks a second, against those of etcd.

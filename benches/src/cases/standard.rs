@@ -12,7 +12,7 @@ use crate::client::Client;
 use crate::pairs::Plan;
 use crate::report::{Bar, Floor, Runs, Unit};
 use crate::system::System as _;
-use crate::system::redis::Redis;
+use crate::system::rival::Rival;
 use crate::system::warlock::Warlock;
 use crate::workload::Workload;
 
@@ -68,22 +68,28 @@ impl Standard {
         TYPES.iter().map(move |rows| rows.iter().map(standard).collect())
     }
 
+    /// The same with values of so many bytes, on 10,000 keys.
+    #[must_use]
+    pub fn with_values(self, value_length: usize) -> Self {
+        Self { workload: Workload { value_length, keys: 10_000, ..self.workload }, ..self }
+    }
+
     /// The same with a limit for the ratio of the master's processor time.
     #[must_use]
     pub fn with_master_cpu(self, most: f64) -> Self {
         Self { master_cpu: Floor::AtMost(most), ..self }
     }
 
-    /// Runs the load on the cluster and on `other` in turns.
+    /// Runs the load on the cluster and on `rival` in turns.
     pub fn against(
         &self,
         case: &'static str,
         warlock: &mut Warlock,
-        other: &Redis,
+        rival: Rival<'_>,
         plan: Plan,
     ) -> Result<(Vec<Bar>, Runs)> {
-        let target = |floor| if other.is_valkey() { floor } else { Floor::None };
-        let name = &format!("{} vs {}", self.name, other.name());
+        let (other, target) = (rival.system(), |floor| rival.target(floor));
+        let name = &format!("{} vs {}", self.name, rival.name());
         let (workload, floor) = (self.workload.clone(), target(self.throughput));
         let (mut bars, runs) = Contest { case, name, workload, floor }.run(warlock, other, plan)?;
         let figure = format!("{name}: CPU of the master per operation");

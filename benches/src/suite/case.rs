@@ -9,6 +9,8 @@ pub enum Case {
     Set,
     /// SET against Valkey and Redis, 16 in flight on each connection.
     SetPipelined,
+    /// SET of 4 KiB against Valkey and Redis, one operation in flight on each of 50 connections.
+    SetLarge,
     /// GET on the master against Valkey and Redis.
     Get,
     /// GET on the master against Valkey and Redis, 16 in flight on each connection.
@@ -21,10 +23,14 @@ pub enum Case {
     Follower,
     /// Commands of the other types against Valkey and Redis, 16 in flight on each connection.
     Types,
-    /// BullMQ, stream consumers, a rate limiter, Django sessions and cached pages against Valkey.
+    /// BullMQ jobs against Valkey.
+    Bullmq,
+    /// Stream consumers, a rate limiter, Django sessions and cached pages against Valkey.
     Applications,
     /// Locks of one client against Redis, and their hand-over to the next of a hundred.
     Locks,
+    /// Native locks of 50 clients against SET NX and a release script on Valkey.
+    LockRate,
     /// The locks of the Python package against redis-py's own on Valkey.
     Python,
     /// The script that releases a lock, against Redis.
@@ -109,16 +115,19 @@ impl Case {
         match self {
             Self::Set => "set",
             Self::SetPipelined => "set-pipelined",
+            Self::SetLarge => "set-large",
             Self::Get => "get",
             Self::GetPipelined => "get-pipelined",
             Self::Mixed => "mixed",
             Self::SetAlone => "set-alone",
             Self::Follower => "follower",
             Self::Types => "types",
+            Self::Bullmq => "bullmq",
             Self::Applications => "applications",
             Self::Counts => "counts",
             Self::Sweep => "sweep",
             Self::Locks => "locks",
+            Self::LockRate => "lock-rate",
             Self::Python => "python",
             Self::Scripts => "scripts",
             Self::ReadScripts => "read-scripts",

@@ -10,6 +10,8 @@ use crate::pairs::Plan;
 pub struct Settings {
     /// The `warlockd` to measure.
     pub warlockd: PathBuf,
+    /// Another `warlockd` to compare it with.
+    pub baseline: Option<PathBuf>,
     /// Where all systems keep their data.
     pub data_root: PathBuf,
     /// Pairs and lengths of the contests.
@@ -43,6 +45,7 @@ impl Settings {
     pub fn full(warlockd: PathBuf, data_root: PathBuf) -> Self {
         Self {
             warlockd,
+            baseline: None,
             data_root,
             plan: Plan {
                 pairs: 5,

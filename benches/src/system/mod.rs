@@ -3,6 +3,7 @@
 
 pub mod etcd;
 pub mod redis;
+pub mod rival;
 pub mod warlock;
 
 use std::path::Path;

@@ -224,7 +224,7 @@ impl Warlock {
     }
 
     /// The master that the first node to answer names. Any node may be down.
-    fn named_master(&self) -> Result<&Node> {
+    pub(super) fn named_master(&self) -> Result<&Node> {
         let statuses = self.nodes.iter().filter_map(|node| ClusterStatus::ask(node.client).ok());
         let master = statuses.filter_map(|status| status.master).next();
         let master = master.ok_or_else(|| Error::new("the cluster has no master"))?;
