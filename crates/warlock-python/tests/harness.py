@@ -174,6 +174,10 @@ class Cluster:
     def follower(self) -> int:
         return min(set(self.nodes) - {self.master()})
 
+    def applied_slot(self, node: int) -> int:
+        report = self.call("INFO", "replication", node=node)
+        return int(re.findall(r"master_repl_offset:(\d+)", report)[0])
+
     def pid(self, node: int) -> int:
         return int(re.findall(r"process_id:(\d+)", self.call("INFO", "server", node=node))[0])
 

@@ -243,6 +243,35 @@ def test_waiter_is_told_and_closing_withdraws_it(stage: Stage, alone: Cluster) -
         alone.await_waiters(actor.name, 0)
 
 
+def test_hand_over_to_a_waiter_on_a_follower_takes_one_slot(cluster: Cluster, stage: Stage) -> None:
+    """Renewals and disconnects take slots too, so the cheapest hand-over counts."""
+    master, follower = cluster.master(), cluster.follower()
+
+    def slots(name: str, request: Callable[[], object], await_grant: Callable[[], object]) -> int:
+        cluster.await_free(name)
+        token = cluster.call("LOCK.ACQUIRE", name, "rival", "PX", 600_000, node=master)
+        request()
+        cluster.await_waiters(name, 1)
+        before = cluster.applied_slot(master)
+        # A release through the waiter's own node would spare even a blocked client the offer.
+        cluster.call("LOCK.RELEASE", name, token, node=master)
+        await_grant()
+        return cluster.applied_slot(master) - before
+
+    def takes_one_slot(actor: Actor) -> bool:
+        count = slots(actor.name, partial(actor.do, "request"), actor.token)
+        actor.do("release")
+        return count == 1
+
+    for actor in stage.cast(follower, **STEADY):
+        assert any(takes_one_slot(actor) for _ in range(20)), actor
+
+    # The same count finds the offer to a client that blocks.
+    with socket.create_connection(("127.0.0.1", follower), PATIENCE) as blocked:
+        request = partial(blocked.sendall, b"LOCK.ACQUIRE blocked me PX 1 BLOCK 0\r\n")
+        assert slots("blocked", request, partial(blocked.recv, 64)) > 1
+
+
 def test_lock_forced(cluster: Cluster, stage: Stage) -> None:
     acquire(actors := stage.cast(cluster.master(), ttl=TTL // 2))
     for actor in actors:
