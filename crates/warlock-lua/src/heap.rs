@@ -25,6 +25,8 @@ pub struct Heap {
     /// When the next collection is due.
     threshold: usize,
     bytes_max: usize,
+    /// Empty, and kept for its memory.
+    joined: Vec<u8>,
 }
 
 impl Heap {
@@ -59,6 +61,7 @@ impl Heap {
     }
 
     /// Fails if the run could not afford a string of this length. Call it before building one.
+    #[inline]
     pub fn expect(&self, bytes: usize) -> Result<(), Exhausted> {
         match () {
             () if bytes > self.room() => Err(Exhausted::Memory),
@@ -68,6 +71,7 @@ impl Heap {
     }
 
     /// Charges memory for `bytes`, and fuel for writing them.
+    #[inline]
     pub fn allocate(&mut self, bytes: usize) -> Result<(), Exhausted> {
         self.expect(bytes)?;
         self.bytes += bytes;
@@ -81,6 +85,37 @@ impl Heap {
         let id = self.strings.texts.add(Text::default());
         self.strings.texts[id].fill(bytes);
         Ok(Value::String(id))
+    }
+
+    /// Allocates the concatenation of strings and numbers.
+    pub(crate) fn join(&mut self, parts: &[Value]) -> Result<Value, Exhausted> {
+        let (mut joined, mut length) = (std::mem::take(&mut self.joined), 0);
+        for part in parts {
+            let digits;
+            let bytes = if let Value::String(id) = *part {
+                self.string(id)
+            } else {
+                digits = self.coerced(*part).unwrap_or_default();
+                &digits
+            };
+            length += bytes.len();
+            // What the run cannot afford is only measured.
+            if self.can_afford(length) {
+                joined.extend_from_slice(bytes);
+            }
+        }
+        self.expect(length)?;
+        let string = self.new_string(&joined);
+        if joined.capacity() <= JOINED_RETAINED {
+            joined.clear();
+            self.joined = joined;
+        }
+        string
+    }
+
+    #[inline]
+    fn can_afford(&self, bytes: usize) -> bool {
+        bytes <= self.room() && (bytes / BYTES_PER_FUEL) as u64 <= self.fuel()
     }
 
     /// Adds strings whose ids follow each other; gives the place of the first.
@@ -154,6 +189,7 @@ impl Heap {
     }
 
     /// The fuel that is left.
+    #[inline]
     pub fn fuel(&self) -> u64 {
         u64::try_from(self.strings.fuel.get()).unwrap_or(0)
     }
@@ -204,6 +240,7 @@ impl Heap {
     }
 
     /// The bytes of a string.
+    #[inline]
     pub fn string(&self, string: Id) -> &[u8] {
         &self.strings[string].bytes
     }
@@ -225,7 +262,7 @@ impl Heap {
     pub fn coerced(&self, value: Value) -> Option<Bytes> {
         if let Value::Number(number) = value {
             self.strings.charge(if number::exact(number).is_some() { 16 } else { DIGITS_FUEL });
-            return Some(number::show(number)[..].into());
+            return Some(number::show(number));
         }
         let Value::String(id) = value else { return None };
         Some(self.strings[id].bytes.clone())
@@ -318,6 +355,7 @@ impl Strings {
 impl Index<Id> for Strings {
     type Output = Text;
 
+    #[inline]
     fn index(&self, id: Id) -> &Text {
         &self.texts[id]
     }
@@ -395,3 +433,32 @@ const THRESHOLD_MIN: usize = 4 * 1024 * 1024;
 const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
 
 const SLOTS_RETAINED: usize = 4096;
+const JOINED_RETAINED: usize = 4096;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The charges are replicated: a concatenation costs its numbers and then one string.
+    #[test]
+    fn a_concatenation_costs_the_same_as_its_parts_under_every_budget() {
+        let budgets = (0..400).map(|it| (it, 1 << 20)).chain((0..300).map(|it| (1 << 20, it)));
+        for (fuel, memory) in budgets {
+            let [joined, plain] = [true, false].map(|joins| {
+                let mut heap = Heap::default();
+                heap.begin(Allowance { fuel: 1000, memory: 1000 });
+                let text = heap.new_string(&[b'x'; 200]).unwrap();
+                let parts = [text, Value::Number(7.0), text, Value::Number(0.5)];
+                heap.begin(Allowance { fuel, memory });
+                let string = if joins {
+                    heap.join(&parts)
+                } else {
+                    let bytes = parts.map(|it| heap.coerced(it).unwrap()).concat();
+                    heap.expect(bytes.len()).and_then(|()| heap.new_string(&bytes))
+                };
+                (string.map(|it| heap.coerced(it)), heap.fuel(), heap.room())
+            });
+            assert_eq!(joined, plain, "fuel {fuel}, memory {memory}");
+        }
+    }
+}

@@ -1,8 +1,15 @@
 //! Numbers as C reads, prints and converts them on x86-64, whatever the processor.
 
+use super::value::Bytes;
+
 /// Reads a number as `strtod` does, with nothing but white space around it. As in C, a zero byte
 /// ends the text.
 pub fn parse(text: &[u8]) -> Option<f64> {
+    /// An integer with so many digits is exact.
+    const DIGITS_MAX: usize = 15;
+    if (1..=DIGITS_MAX).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
+        return Some(text.iter().fold(0.0, |sum, digit| sum * 10.0 + f64::from(digit - b'0')));
+    }
     let text = std::str::from_utf8(text.split(|byte| *byte == 0).next()?).ok()?;
     let text = text.trim_matches(|it| u8::try_from(it).is_ok_and(is_space));
     let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
@@ -31,6 +38,7 @@ pub(crate) const fn is_space(byte: u8) -> bool {
 }
 
 /// The whole part; the lowest integer for what has none that fits.
+#[inline]
 pub fn truncate(number: f64) -> i64 {
     #[expect(clippy::cast_possible_truncation, reason = "that is what is asked for")]
     if number.abs() < i64::MAX as f64 { number as i64 } else { i64::MIN }
@@ -43,17 +51,18 @@ pub(crate) fn truncate_unsigned(number: f64) -> u64 {
 }
 
 /// The number as an integer, if it is one.
+#[inline]
 pub fn exact(number: f64) -> Option<i64> {
     Some(truncate(number)).filter(|integer| *integer as f64 == number)
 }
 
 /// As Lua shows a number.
-pub(crate) fn show(number: f64) -> Vec<u8> {
+pub(crate) fn show(number: f64) -> Bytes {
     const DIGITS: usize = 14;
     let is_short = number.abs() < 1e14 && (number != 0.0 || number.is_sign_positive());
     match exact(number).filter(|_| is_short) {
-        Some(integer) => itoa::Buffer::new().format(integer).into(),
-        None => general(number, DIGITS, false).into_bytes(),
+        Some(integer) => itoa::Buffer::new().format(integer).as_bytes().into(),
+        None => general(number, DIGITS, false).as_bytes().into(),
     }
 }
 

@@ -33,6 +33,11 @@ impl Table {
         Self { array, ..Self::default() }
     }
 
+    /// Makes room for so many keys outside the array, if they are few. No script can tell.
+    pub(crate) fn reserve(&mut self, entries: usize) {
+        self.entries.reserve_exact(entries.min(FEW));
+    }
+
     /// Gives `key`, which is neither nil nor NaN, a value or none.
     pub(crate) fn set(&mut self, key: Value, value: Value, strings: &Strings) {
         match index_of(key) {
@@ -83,6 +88,9 @@ impl Table {
 
     /// The value of the key that is this string.
     pub(crate) fn field(&self, name: &[u8], strings: &Strings) -> Value {
+        if self.entries.is_empty() {
+            return Value::Nil;
+        }
         let is_it = |key| matches!(key, Value::String(id) if *strings[id].bytes == *name);
         self.search(xxh3_64(name), is_it, strings).map_or(Value::Nil, |place| self.at(place))
     }

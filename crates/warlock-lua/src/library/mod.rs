@@ -166,6 +166,7 @@ impl Arguments {
     }
 
     /// The argument at `index`, or `nil`.
+    #[inline]
     pub fn get(self, vm: &Vm<'_>, index: usize) -> Value {
         if index < self.count { vm.thread.stack[self.start + index] } else { Value::Nil }
     }
@@ -234,6 +235,7 @@ impl Vm<'_> {
     }
 
     /// Returns one value from a library function.
+    #[inline]
     pub fn give(&mut self, value: Value) -> Result<(), Fault> {
         self.push(value);
         Ok(self.heap.spend(1)?)
@@ -250,6 +252,7 @@ impl Vm<'_> {
     }
 
     /// Appends to a string under construction, and charges for it.
+    #[inline]
     pub fn extend(&self, out: &mut Vec<u8>, bytes: &[u8]) -> Result<(), Fault> {
         self.heap.expect(out.len() + bytes.len())?;
         out.extend_from_slice(bytes);

@@ -122,6 +122,8 @@ fn unpack(vm: &mut Vm<'_>, arguments: Arguments, limit: i64, offset: i64) -> Res
 }
 
 fn read(vm: &mut Vm<'_>, rest: &mut &[u8], depth: usize) -> Result<Value, Fault> {
+    /// Elements for which an array gets room before they are read and paid for.
+    const RESERVED_MAX: usize = 16;
     let tag = take(vm, rest, 1)?[0];
     let mut behind = |first: u8, least: usize| take(vm, rest, least << (tag - first));
     let size = |bytes: &[u8]| bytes.iter().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
@@ -146,8 +148,10 @@ fn read(vm: &mut Vm<'_>, rest: &mut &[u8], depth: usize) -> Result<Value, Fault>
     if depth == DEPTH_MAX {
         return Err(vm.error("stack overflow (too many nested tables)"));
     }
-    let (table, is_map) =
-        (vm.heap.new_table(Vec::new())?, matches!(tag, 0x80..=0x8f | 0xde | 0xdf));
+    let is_map = matches!(tag, 0x80..=0x8f | 0xde | 0xdf);
+    let (elements, entries) = if is_map { (0, length) } else { (length, 0) };
+    let table = vm.heap.new_table(Vec::with_capacity(elements.min(RESERVED_MAX)))?;
+    vm.heap.tables[table].reserve(entries);
     for index in 0..length {
         let key = if is_map { read(vm, rest, depth + 1)? } else { Value::count(index + 1) };
         let value = read(vm, rest, depth + 1)?;
@@ -159,6 +163,7 @@ fn read(vm: &mut Vm<'_>, rest: &mut &[u8], depth: usize) -> Result<Value, Fault>
     Ok(Value::Table(table))
 }
 
+#[inline]
 fn take<'p>(vm: &mut Vm<'_>, rest: &mut &'p [u8], length: usize) -> Result<&'p [u8], Fault> {
     vm.heap.spend(4)?;
     rest.split_off(..length).ok_or_else(|| vm.error("Missing bytes in input."))

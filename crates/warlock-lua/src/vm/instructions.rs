@@ -29,8 +29,9 @@ impl Vm<'_> {
         let string = |place: usize| Value::String(Id::at(strings + place));
         loop {
             self.heap.spend(1)?;
+            let op = &code[self.thread.frame.next];
             self.thread.frame.next += 1;
-            match code[self.thread.frame.next - 1] {
+            match *op {
                 Op::Nil => self.push(Value::Nil),
                 Op::Boolean(boolean) => self.push(Value::boolean(boolean)),
                 Op::Number(number) => self.push(Value::Number(number)),
@@ -103,8 +104,10 @@ impl Vm<'_> {
     fn push_closure(&mut self, prototype: usize) -> Result<(), Fault> {
         let frame = self.thread.frame;
         let Body::Lua(chunk, _) = frame.body else { unreachable!("instructions are of Lua") };
-        let mut upvalues = Vec::new();
-        for capture in &self.chunks[chunk].0.prototypes[prototype].captures {
+        let captures = &self.chunks[chunk].0.prototypes[prototype].captures;
+        // Spare capacity would cost a reallocation below.
+        let mut upvalues = Vec::with_capacity(captures.len());
+        for capture in captures {
             upvalues.push(match *capture {
                 Capture::Upvalue(place) => self.heap.functions[frame.function].upvalues[place],
                 Capture::Local(slot) => {

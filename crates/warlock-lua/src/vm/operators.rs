@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::{Fault, Vm};
 use crate::code::{Arithmetic, Comparison};
 use crate::heap::BYTES_PER_FUEL;
-use crate::value::{Bytes, Id, Value};
+use crate::value::{Id, Value};
 
 impl Vm<'_> {
     /// `object[key]`
@@ -181,9 +181,7 @@ impl Vm<'_> {
             let texts = operands.iter().rev().take_while(|it| is_text(it)).count();
             let place = operands.len() - texts.max(2);
             let joined = if texts >= 2 {
-                let parts: Vec<_> =
-                    operands[place..].iter().filter_map(|it| self.heap.coerced(*it)).collect();
-                self.join(&parts)?
+                self.heap.join(&operands[place..])?
             } else if let Some(result) = self.ask_either("__concat", [first, second])? {
                 result
             } else {
@@ -207,11 +205,6 @@ impl Vm<'_> {
         };
         self.push(Value::count(length));
         Ok(())
-    }
-
-    fn join(&mut self, parts: &[Bytes]) -> Result<Value, Fault> {
-        self.heap.expect(parts.iter().map(|part| part.len()).sum())?;
-        Ok(self.heap.new_string(&parts.concat())?)
     }
 
     #[inline]

@@ -141,16 +141,26 @@ mod tests {
 
     use super::*;
 
-    struct Null;
+    /// Replies nil to `get`. Otherwise it returns the arguments, each behind an empty array.
+    struct Stub;
 
-    impl Dispatcher for Null {
+    impl Dispatcher for Stub {
         fn call(
             &mut self,
-            _: Request<'_>,
+            request: Request<'_>,
             reply: &mut ReplyWriter<'_>,
             _: u64,
         ) -> Result<u64, Exhausted> {
-            reply.null();
+            if request.name() == b"get" {
+                reply.null();
+                return Ok(0);
+            }
+            reply.array(request.len() - 1);
+            for word in request.args().skip(1) {
+                reply.array(2);
+                reply.array(0);
+                reply.bulk(word);
+            }
             Ok(0)
         }
 
@@ -173,6 +183,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn nested_replies_and_numbers_keep_their_form() {
+        let source = "return redis.call('x', -0, -7, 2^52, 2^53, 1.5, -1e300)";
+        let chunk = Arc::new(compile("script", source.as_bytes()).unwrap());
+        let invocation = Invocation { chunk: &chunk, function: None, keys: &[], arguments: &[] };
+        let dialect = Dialect { redis_version: "", redis_version_number: 0, has_server: true };
+        let (mut allowance, mut out) = (Allowance { fuel: 10_000, memory: 1 << 20 }, Vec::new());
+        let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
+        Interpreter::new(dialect).run(invocation, &mut allowance, &mut Stub, &mut reply).unwrap();
+        let words = ["0", "-7", "4503599627370496", "9007199254740992", "1.5", "-1e+300"];
+        let each = words.map(|it| format!("*2\r\n*0\r\n${}\r\n{it}\r\n", it.len()));
+        assert_eq!(String::from_utf8(out).unwrap(), format!("*6\r\n{}", each.concat()));
+    }
+
     /// One replica has just compiled a script that another has run many times.
     #[test]
     fn a_script_gives_and_costs_the_same_the_first_time_and_later() {
@@ -191,7 +215,7 @@ mod tests {
             let (mut allowance, mut out) =
                 (Allowance { fuel: 10_000, memory: 1 << 20 }, Vec::new());
             let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
-            interpreter.run(invocation, &mut allowance, &mut Null, &mut reply).unwrap();
+            interpreter.run(invocation, &mut allowance, &mut Stub, &mut reply).unwrap();
             (String::from_utf8(out).unwrap(), allowance.fuel)
         });
         assert_eq!(runs[0], runs[1]);

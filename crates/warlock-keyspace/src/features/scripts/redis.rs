@@ -230,9 +230,14 @@ fn gather(
         match (index, arguments.get(vm, index)) {
             (_, Value::String(string)) => vm.extend(words, vm.heap.string(string))?,
             (_, Value::Number(number)) => {
-                vm.heap.spend(if number::exact(number).is_some() { 16 } else { DIGITS_FUEL })?;
-                // The sum is never -0, which no command takes for an integer.
-                ReplyWriter::new(digits, Protocol::Resp3).double(number + 0.0);
+                let integer = number::exact(number);
+                vm.heap.spend(if integer.is_some() { 16 } else { DIGITS_FUEL })?;
+                let mut writer = ReplyWriter::new(digits, Protocol::Resp3);
+                match integer.filter(|it| it.unsigned_abs() <= PLAIN_INTEGER_MAX) {
+                    // This includes -0, which no command would take for an integer.
+                    Some(integer) => writer.integer(integer),
+                    None => writer.double(number),
+                }
                 vm.extend(words, &digits[1..digits.len() - 2])?;
                 digits.clear();
             }
@@ -426,5 +431,8 @@ fn read_flags(vm: &Vm<'_>, flags: Value) -> Result<Option<Flags>, Fault> {
 fn refuse(vm: &mut Vm<'_>, text: &str) -> Fault {
     vm.new_record("err", format!("ERR {text}").as_bytes()).map_or_else(|fault| fault, Fault::Error)
 }
+
+/// Up to here, an integer has the same digits as its double, and they are found sooner.
+const PLAIN_INTEGER_MAX: u64 = 1 << 52;
 
 const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";

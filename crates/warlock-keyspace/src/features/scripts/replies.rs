@@ -6,21 +6,29 @@ use warlock_resp::{Protocol, ReplyWriter, decimal};
 /// Consumes one reply, written by a command of this store or by a backing Redis. A module may nest
 /// its reply to any depth, so this does not recurse.
 pub(super) fn read(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Value, Fault> {
-    let mut open: Vec<(Aggregate, usize)> = Vec::new();
+    let (mut aggregate, mut missing) = match read_token(vm, rest)? {
+        Token::Value(value) => return Ok(value),
+        Token::Header(aggregate, elements) => (aggregate, elements),
+    };
+    let mut outer = Vec::new();
     loop {
-        let value = match open.pop_if(|(_, missing)| *missing == 0) {
-            Some((aggregate, _)) => aggregate.finish(vm)?,
-            None => match read_token(vm, rest)? {
+        let value = if missing == 0 {
+            let value = aggregate.finish(vm)?;
+            let Some(parent) = outer.pop() else { return Ok(value) };
+            (aggregate, missing) = parent;
+            value
+        } else {
+            match read_token(vm, rest)? {
                 Token::Value(value) => value,
-                Token::Header(aggregate, elements) => {
-                    open.push((aggregate, elements));
+                Token::Header(inner, elements) => {
+                    outer.push((aggregate, missing));
+                    (aggregate, missing) = (inner, elements);
                     continue;
                 }
-            },
+            }
         };
-        let Some((aggregate, missing)) = open.last_mut() else { return Ok(value) };
         aggregate.add(vm, value)?;
-        *missing -= 1;
+        missing -= 1;
     }
 }
 
@@ -61,6 +69,8 @@ impl Aggregate {
 }
 
 fn read_token(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Token, Fault> {
+    /// Elements for which an array gets room before they are read and paid for.
+    const RESERVED_MAX: usize = 64;
     vm.heap.spend(8)?;
     let end = rest.windows(2).position(|pair| pair == b"\r\n");
     let line = take(rest, end.expect("a reply is whole"));
@@ -89,7 +99,10 @@ fn read_token(vm: &mut Vm<'_>, rest: &mut &[u8]) -> Result<Token, Fault> {
         (b'~', Some(length)) => {
             return Ok(Token::Header(Aggregate::Set(vm.heap.new_table(Vec::new())?), length));
         }
-        (_, Some(length)) => return Ok(Token::Header(Aggregate::Array(Vec::new()), length)),
+        (_, Some(length)) => {
+            let elements = Vec::with_capacity(length.min(RESERVED_MAX));
+            return Ok(Token::Header(Aggregate::Array(elements), length));
+        }
     };
     Ok(Token::Value(value))
 }
