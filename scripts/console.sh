@@ -43,7 +43,7 @@ case "${1:-}:$#" in
         build_warlockd deep --workspace --bins --profile deep
         node $TESTS/shots.js "$2"
         ;;
-    --bench:1) build_warlockd dist --profile dist && node $TESTS/bench.js ;;
+    --bench:1) build_warlockd dist && node $TESTS/bench.js ;;
     *)
         echo "usage: scripts/console.sh [--lint | --test | --fix | --shots DIR | --bench]" >&2
         exit 2

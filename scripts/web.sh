@@ -96,12 +96,12 @@ case "${1:-}:$#" in
     --record:2) record "$2" ;;
     --bench-rooms:[12])
         build chat
-        build_warlockd dist --profile dist
+        build_warlockd dist
         isolated node $PACKAGE/tests/bench-rooms.js "${@:2}"
         ;;
     --bench:[12])
         build
-        build_warlockd dist --profile dist
+        build_warlockd dist
         isolated node $PACKAGE/tests/bench.js "${@:2}"
         ;;
     *)

@@ -12,7 +12,7 @@ jobs:
           - { architecture: amd64, runner: ubuntu-24.04 }
           - { architecture: arm64, runner: ubuntu-24.04-arm }
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 150
     container:
       image: rust:1.95-bookworm
       options: --init
@@ -21,7 +21,10 @@ jobs:
       - uses: ./.github/actions/toolchain
       - name: Check that the tag names the version
         run: grep --fixed-strings --line-regexp "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: rustup component add llvm-tools
       - run: scripts/package
+        env:
+          DIST_PGO: required
       - run: scripts/stages/wheel-check
       - name: Collect the files
         run: |

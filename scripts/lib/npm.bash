@@ -16,7 +16,7 @@ npm_install() { # directory
 # Sets WARLOCKD to a program that it builds, unless it is set.
 build_warlockd() { # the directory of the profile, options of cargo...
     if [[ -z ${WARLOCKD:-} ]]; then
-        cargo build --locked "${@:2}"
+        if [[ $1 == dist ]]; then scripts/dist; else cargo build --locked "${@:2}"; fi
         WARLOCKD=${CARGO_TARGET_DIR:-target}/$1/warlockd
     fi
     WARLOCKD=$(realpath "$WARLOCKD")

@@ -13,7 +13,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 target="${CARGO_TARGET_DIR:-target}"
 # The daemon as it ships. The runner must unwind to clean up, which release builds do not.
 build() {
-    cargo build --quiet --locked --profile dist &&
+    scripts/dist &&
         cargo build --quiet --locked --workspace --profile deep --bin warlock-chaos
 }
 if ! build; then
