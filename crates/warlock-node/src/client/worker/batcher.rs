@@ -1,5 +1,8 @@
 //! Batches the commands of a worker into chunks for the log, and queues its requests to the host.
 
+#[cfg(test)]
+mod tests;
+
 use std::mem;
 
 use warlock_paxos::limits::BATCH_BYTES;
