@@ -276,7 +276,8 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.workers",
-        comment: "Number of I/O threads, 1 to 64. 0 means half of the CPUs, from 1 to 4.",
+        comment: "Number of I/O threads, 1 to 64. 0 means up to 16, by CPUs, memory and open \
+                  files.",
         kind: Kind::Number(0, 64),
         standard: Standard::Default("0"),
     },
@@ -295,8 +296,7 @@ const DEFAULTS: &[Key] = &[
     },
     Key {
         path: "client.memory_max",
-        comment: "Maximum bytes for all connections, at least 64 MiB. 0 means 1/8 of memory, up to \
-                  1 GiB.",
+        comment: "Maximum bytes for all connections, at least 64 MiB. 0 means up to 1/8 of memory.",
         kind: Kind::Size(0, 1024 * GIB),
         standard: Standard::Default("0"),
     },

@@ -419,6 +419,8 @@ impl Settings {
 
 fn client_settings(values: &Values) -> ClientSettings {
     let listen = values.socket("client.listen");
+    let memory = Some(values.size("client.memory_max")).filter(|given| *given != 0);
+    let workers = given_or_else(values, "client.workers", || machine::workers(memory));
     ClientSettings {
         listen,
         listen_further: values.listen("client.listen")[1..].to_vec(),
@@ -432,10 +434,11 @@ fn client_settings(values: &Values) -> ClientSettings {
             _ => Pose::Own,
         },
         connections_max: values.size("client.connections_max"),
-        workers: given_or_else(values, "client.workers", machine::workers),
+        workers,
         request_bytes_max: values.size("client.request_bytes_max"),
         output_bytes_max: values.size("client.output_bytes_max"),
-        memory_max: given_or_else(values, "client.memory_max", machine::memory_for_clients)
+        memory_max: memory
+            .unwrap_or_else(|| machine::memory_for_clients(workers))
             .max(CLIENT_MEMORY_MIN),
         pipeline_max: values.size("client.pipeline_max"),
         request_timeout: Duration::from_millis(values.number("client.request_timeout_ms")),
@@ -471,7 +474,11 @@ fn given_or(given: &str, otherwise: String) -> String {
 }
 
 /// Zero asks for the share of the machine that pays off.
-fn given_or_else<T: TryFrom<u64>>(values: &Values, path: &'static str, share: fn() -> T) -> T {
+fn given_or_else<T: TryFrom<u64>>(
+    values: &Values,
+    path: &'static str,
+    share: impl FnOnce() -> T,
+) -> T {
     let given = Some(values.number(path)).filter(|given| *given != 0);
     given.and_then(|given| T::try_from(given).ok()).unwrap_or_else(share)
 }

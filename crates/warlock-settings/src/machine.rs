@@ -7,9 +7,27 @@ use rustix::process::{Resource, getrlimit};
 
 use super::cgroup;
 
-/// How many I/O workers pay off: core and log need a processor too.
-pub(crate) fn workers() -> usize {
-    (processors() / 2).clamp(1, 4)
+/// A worker's share of the memory for clients that holds the longest reply. Workers do not lend
+/// each other memory, so more of them must not mean smaller shares.
+const WORKER_MEMORY: usize = 256 << 20;
+
+/// Open files for each worker. With fewer, they would take those that clients need.
+const WORKER_FILES: u64 = 1024;
+
+/// More workers would bring more writes than one log can apply.
+const WORKERS_MAX: usize = 16;
+
+/// How many I/O workers pay off, if `client.memory_max` is `given`.
+pub(crate) fn workers(given: Option<usize>) -> usize {
+    let memory = given.unwrap_or_else(|| memory_for_clients(WORKERS_MAX));
+    workers_for(processors(), memory, getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX))
+}
+
+/// Core, log and applier each keep a processor, and on a small machine half of them.
+fn workers_for(processors: usize, memory: usize, files: u64) -> usize {
+    let by_files = usize::try_from(files / WORKER_FILES).unwrap_or(usize::MAX);
+    let many = processors.saturating_sub(3).min(memory / WORKER_MEMORY).min(by_files);
+    many.min(WORKERS_MAX).max((processors / 2).clamp(1, 4))
 }
 
 /// HTTP/2 takes more than half of the CPU time of an etcd request.
@@ -17,6 +35,7 @@ pub(crate) fn etcd_threads() -> usize {
     (processors() / 2).clamp(1, 8)
 }
 
+/// Those that the affinity mask and the quota of the control group leave.
 fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
@@ -27,10 +46,11 @@ pub(crate) fn memory_for_data() -> u64 {
     memory().map_or(u64::MAX, |bytes| bytes / 2)
 }
 
-/// An eighth of that memory, up to 1 GiB: a buffer that grows is there twice.
-pub(crate) fn memory_for_clients() -> usize {
+/// An eighth of that memory, up to 1 GiB or the shares of the `workers`: a buffer that grows is
+/// there twice.
+pub(crate) fn memory_for_clients(workers: usize) -> usize {
     let share = memory().and_then(|bytes| usize::try_from(bytes / 8).ok());
-    share.unwrap_or(usize::MAX).min(1 << 30)
+    share.unwrap_or(usize::MAX).min(WORKER_MEMORY.saturating_mul(workers.max(4)))
 }
 
 /// Bytes that this process may take, by the strictest of all who have a say.
@@ -50,4 +70,22 @@ fn of_machine() -> Option<u64> {
     let facts = fs::read_to_string("/proc/meminfo").ok()?;
     let kibibytes = facts.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     kibibytes.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn workers_take_all_processors_but_three() {
+        let workers = |processors| workers_for(processors, usize::MAX, u64::MAX);
+        assert_eq!([1, 2, 4, 6, 8, 15, 16, 128].map(workers), [1, 1, 2, 3, 5, 12, 13, 16]);
+    }
+
+    #[test]
+    fn more_than_four_workers_need_memory_and_files() {
+        let by_memory = [64, 1024, 2048].map(|mib| workers_for(32, mib << 20, u64::MAX));
+        assert_eq!(by_memory, [4, 4, 8]);
+        assert_eq!([1024, 4096, 8192].map(|files| workers_for(32, usize::MAX, files)), [4, 4, 8]);
+    }
 }

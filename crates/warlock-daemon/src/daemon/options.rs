@@ -110,6 +110,9 @@ pub(super) fn front_limits(settings: &Settings, room: usize) -> Limits {
     limits.polling = span(client.polling);
     limits.data = settings.backend.memory_max;
     limits.memory = client.memory_max;
+    // Beyond four workers, each keeps its share as far as the memory for clients allows.
+    let shares = (limits.in_flight_total / 4).saturating_mul(client.workers);
+    limits.in_flight_total = limits.in_flight_total.max(shares.min(client.memory_max / 2));
     limits.output_hard = client.output_bytes_max;
     limits.output_soft = limits.output_soft.min(client.output_bytes_max);
     limits.request.request_length = client.request_bytes_max;

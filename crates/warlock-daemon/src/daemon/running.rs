@@ -202,6 +202,7 @@ fn serve(
 ) -> std::io::Result<(FrontHandle, Vec<ApiThread>)> {
     let room = files::of_clients(shared.store.has_engine())?;
     let room = room.saturating_sub(gateway.as_ref().map_or(0, GatewayServer::files));
+    let room = room - files::of_workers(room, settings.client.workers);
     let etcd = etcd.map(|(listener, hints)| EtcdPort::new(listener, hints, settings, room));
     let room = room.saturating_sub(etcd.as_ref().map_or(0, EtcdPort::files));
     let (workers, limits) = (settings.client.workers, front_limits(settings, room));

@@ -58,6 +58,13 @@ pub fn of_clients(has_engine: bool) -> io::Result<usize> {
     Ok(usize::try_from(room).unwrap_or(usize::MAX))
 }
 
+/// The part of that `room` for the `workers` beyond the four that the reserve covers, but never
+/// more than half. Each has an event queue, a waker, and perhaps a link to a backing Redis.
+#[must_use]
+pub fn of_workers(room: usize, workers: usize) -> usize {
+    (3 * workers.saturating_sub(4)).min(room / 2)
+}
+
 /// The part of that `room` for a gateway that wants `wanted` files: what the `clients` leave, but
 /// enough to be of use, which is never more than half.
 pub(crate) fn of_gateway(room: usize, clients: usize, wanted: usize) -> usize {
@@ -100,6 +107,11 @@ fn limit() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn further_workers_take_files_from_clients() {
+        assert_eq!([1, 4, 16, 64].map(|workers| of_workers(170, workers)), [0, 0, 36, 85]);
+    }
 
     #[test]
     fn the_gateway_takes_files_from_clients_only_to_be_of_use() {

@@ -17,7 +17,7 @@ use std::{mem, thread};
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::api::worker::{Answer, WorkerRequest};
-use warlock_node::client::{Admission, Connection, Polling, Reads, Turn};
+use warlock_node::client::{Admission, Awaited, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 use warlock_wal::AnchoredPath;
@@ -148,15 +148,23 @@ impl Worker {
         let patience = self.patience();
         let awaited = self.turn.awaited().filter(|_| patience != Some(Duration::ZERO));
         let until = awaited.and_then(|awaited| self.polling.until(clock::now(), awaited));
-        let Some(((awaited, _), until)) = awaited.zip(until) else {
-            return self.poll(events, patience);
-        };
+        match awaited.zip(until) {
+            Some((awaited, until)) if !self.turn.front.has_poller.swap(true, Ordering::Relaxed) => {
+                self.spin(events, awaited, until);
+                self.turn.front.has_poller.store(false, Ordering::Relaxed);
+            }
+            Some(_) | None => self.poll(events, patience),
+        }
+    }
+
+    /// Looks for events again and again, at most `until` then.
+    fn spin(&mut self, events: &mut Events, awaited: (Awaited, Instant), until: Instant) {
         loop {
             thread::yield_now();
             self.poll(events, Some(Duration::ZERO));
             let now = clock::now();
             if !events.is_empty() || now >= until {
-                return self.polling.note_end(now, awaited, until);
+                return self.polling.note_end(now, awaited.0, until);
             }
         }
     }

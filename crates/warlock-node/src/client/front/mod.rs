@@ -13,7 +13,7 @@ pub(super) mod tuning;
 use std::fmt::Debug;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use warlock_paxos::{Instant, LogTime};
 
@@ -45,6 +45,8 @@ pub struct Front {
     pub workers: usize,
     /// Connections refused because of the connection limit.
     pub refused: AtomicU64,
+    /// A worker [polls](super::Polling). One may at a time, or a few clients would busy all.
+    pub has_poller: AtomicBool,
     pub(super) surroundings: Box<dyn Surroundings>,
     pub(super) registry: Registry,
     pub(super) orders: Orders,
@@ -80,6 +82,7 @@ impl Front {
             unix_socket: None,
             workers: workers.max(1),
             refused: AtomicU64::new(0),
+            has_poller: AtomicBool::new(false),
             surroundings,
             registry: Registry::default(),
             orders: Orders::default(),
