@@ -13,6 +13,7 @@ mod gathering;
 mod jobs;
 mod limits;
 mod listeners;
+mod nap;
 mod passer;
 mod process;
 mod refusals;

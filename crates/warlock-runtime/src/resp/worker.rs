@@ -28,7 +28,7 @@ use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_
 use super::socket::{Deferred, Served, Socket};
 use super::sockets::{Sockets, Work};
 use super::stream::Stream;
-use super::{Halt, passer};
+use super::{Halt, nap, passer};
 use crate::process::clock;
 use crate::tls::Certificates;
 
@@ -159,10 +159,20 @@ impl Worker {
 
     /// Looks for events again and again, at most `until` then.
     fn spin(&mut self, events: &mut Events, awaited: (Awaited, Instant), until: Instant) {
+        let nap = self.polling.nap(clock::now(), awaited);
+        let mut was_woken = nap.is_some_and(|span| nap::take(&self.poll, span));
         loop {
-            thread::yield_now();
+            let was_asleep = mem::take(&mut was_woken);
+            if !was_asleep {
+                thread::yield_now();
+            }
             self.poll(events, Some(Duration::ZERO));
             let now = clock::now();
+            if let (Awaited::Answer, since) = awaited
+                && events.iter().any(|event| event.token() == WAKE)
+            {
+                self.polling.note_answer(now.since(since), was_asleep);
+            }
             if !events.is_empty() || now >= until {
                 return self.polling.note_end(now, awaited.0, until);
             }
