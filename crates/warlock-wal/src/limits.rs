@@ -27,6 +27,10 @@ pub const PREPARE_BYTES: u64 = 256 * 1024;
 /// No zeros are written ahead of frames that average this many bytes.
 pub const LONG_FRAME_BYTES: u64 = 32 * 1024;
 
+/// The longest write to the log that bypasses the page cache, in bytes. It needs an aligned copy,
+/// whose memory is kept. In parts, a longer write would wait for the disk once for each.
+pub const DIRECT_BYTES_MAX: usize = 1024 * 1024;
+
 /// How many frames are left out where the end of the log was lost: more than can have been there,
 /// so that what comes back later is never taken for what was written since.
 pub const LOST_FRAMES: u64 = 1 << 32;

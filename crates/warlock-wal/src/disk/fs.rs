@@ -13,6 +13,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use crate::disk::anchored::AnchoredPath;
 use crate::disk::direct::{Part, is_misaligned, is_past_cache, use_cache};
+use crate::disk::page_writer::PageWriter;
 use crate::disk::reclaim::Reclaimer;
 use crate::disk::{Disk, DiskFile, removed};
 
@@ -47,6 +48,7 @@ pub struct FsFile {
     file: File,
     /// Only of a file that is written past the cache.
     part: Option<Mutex<Part>>,
+    pages: Mutex<PageWriter>,
     bytes_read: Arc<AtomicU64>,
     freeing: Arc<Mutex<Reclaimer>>,
     syncs: bool,
@@ -154,6 +156,7 @@ impl FsDisk {
         FsFile {
             file,
             part: None,
+            pages: Mutex::default(),
             bytes_read: Arc::clone(&self.bytes_read),
             freeing: Arc::clone(&self.freeing),
             syncs: self.syncs,
@@ -255,13 +258,24 @@ impl DiskFile for FsFile {
     }
 
     fn write_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        locked(&self.pages).pause(&self.file)?;
         match &self.part {
             Some(part) => locked(part).take(parts, offset, |part, at| self.write_part(part, at)),
             None => self.write_all(parts, offset),
         }
     }
 
+    fn write_pages_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        // Without syncs, a direct write would be the only wait for the disk.
+        let tries_direct = self.syncs && self.part.is_none();
+        if tries_direct && locked(&self.pages).write(&self.file, parts, offset)? {
+            return Ok(());
+        }
+        self.write_at(parts, offset)
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        locked(&self.pages).pause(&self.file)?;
         let mut filled = 0;
         while filled < buffer.len() {
             match self.file.read_at(&mut buffer[filled..], offset + filled as u64) {
@@ -291,7 +305,8 @@ impl DiskFile for FsFile {
 
 impl From<File> for FsFile {
     fn from(file: File) -> Self {
-        Self { file, part: None, bytes_read: Arc::default(), freeing: Arc::default(), syncs: true }
+        let (pages, bytes_read, freeing) = Default::default();
+        Self { file, part: None, pages, bytes_read, freeing, syncs: true }
     }
 }
 
@@ -404,5 +419,19 @@ mod tests {
         let mut read = vec![0; content.len()];
         assert_eq!(file.read_at(&mut read, 0).unwrap(), content.len() - 1);
         assert_eq!(read[..content.len() - 1], content[1..]);
+    }
+
+    #[test]
+    fn pages_that_the_file_system_refuses_are_written_through_the_cache() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = FsDisk::open(directory.path()).unwrap().create("file").unwrap();
+        let content: Vec<u8> = (0..=250).cycle().take(3 * 4096).collect();
+        // The second and third are misaligned, as pages are on a disk with larger blocks.
+        for range in [0..4096, 4096..4196, 4196..8192, 8192..content.len()] {
+            let offset = range.start as u64;
+            file.write_pages_at(&mut [IoSlice::new(&content[range])], offset).unwrap();
+            file.sync_data().unwrap();
+        }
+        assert!(fs::read(directory.path().join("file")).unwrap() == content);
     }
 }

@@ -6,6 +6,7 @@ mod direct;
 #[cfg(feature = "faulty-disk")]
 pub(crate) mod faulty;
 pub(crate) mod fs;
+mod page_writer;
 mod reclaim;
 pub(crate) mod unreadable;
 pub(crate) mod zeros;
@@ -69,6 +70,10 @@ pub trait DiskFile: Debug + Send + 'static {
 
     /// Writes all `parts` from `offset` on, and consumes them. After an error, any may be written.
     fn write_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
+
+    /// Like [`write_at`](Self::write_at), for whole [pages](crate::limits::PAGE_BYTES) that are
+    /// synced next and seldom read. They may bypass the cache, which saves processor time.
+    fn write_pages_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
 
     /// Reads from `offset` on until `buffer` is full or the file ends; returns how many bytes.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;

@@ -366,8 +366,10 @@ impl<D: Disk> Wal<D> {
         let zeros = self.prepared.zeros_behind(mark.length, end, self.active.length);
         let Active { file, name, salt, position, .. } = &self.active;
         let (header, footer) = mark.encode_ends(*salt, *position);
+        // A seal after each direct write would have to read its page from the disk.
+        let write = if self.seals_late { DiskFile::write_pages_at } else { DiskFile::write_at };
         self.gathered
-            .write(&header, &footer, zeros, |parts| file.write_at(parts, *position))
+            .write(&header, &footer, zeros, |parts| write(file, parts, *position))
             .doing("write", name)?;
         let synced = match mutant!(LogNotSynced) {
             false => file.sync_data(),

@@ -7,6 +7,7 @@
 
 mod crash;
 mod damage;
+mod direct;
 mod failure;
 mod format;
 mod identity;

@@ -193,6 +193,7 @@ fn disk_contract<D: Disk>(disk: &D) {
     assert_eq!(&part, b"netw");
     assert_eq!(file.read_at(&mut buffer, 9000).unwrap(), 0);
     past_cache_contract(disk);
+    pages_contract(disk);
     disk.create("c").unwrap();
     disk.rename("a", "b").unwrap();
     disk.sync_directory().unwrap();
@@ -222,5 +223,19 @@ fn past_cache_contract<D: Disk>(disk: &D) {
         assert_eq!(file.read_at(&mut read, 0).unwrap(), content.len(), "in steps of {step}");
         assert!(read[..content.len()] == content, "in steps of {step}");
     }
+    disk.remove("p").unwrap();
+}
+
+/// Whole pages mix with reads and writes of any alignment, and the last write counts.
+fn pages_contract<D: Disk>(disk: &D) {
+    let (file, mut read) = (disk.create("p").unwrap(), [9; 4]);
+    file.write_at(&mut [IoSlice::new(b"old")], 4095).unwrap();
+    file.write_pages_at(&mut [IoSlice::new(&[1]), IoSlice::new(&[2; 4095])], 4096).unwrap();
+    assert_eq!((file.read_at(&mut read, 4095).unwrap(), read), (4, [b'o', 1, 2, 2]));
+    file.write_pages_at(&mut [IoSlice::new(&[3; 4096])], 4096).unwrap();
+    file.write_at(&mut [IoSlice::new(&[4])], 4097).unwrap();
+    file.sync_data().unwrap();
+    file.drop_cache().unwrap();
+    assert_eq!((file.read_at(&mut read, 4095).unwrap(), read), (4, [b'o', 3, 4, 3]));
     disk.remove("p").unwrap();
 }

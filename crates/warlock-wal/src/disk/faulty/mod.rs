@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use warlock_paxos::SplitMix64;
 
 use crate::disk::{Disk, DiskFile};
+use crate::limits::PAGE_BYTES;
 
 pub use faults::{Failure, Outcome};
 
@@ -260,6 +261,14 @@ impl DiskFile for FaultyFile {
 
     fn write_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         self.disk.running()?.write(self.file, parts, offset)
+    }
+
+    /// Until its sync, a direct write can be lost, torn or reordered like any other.
+    fn write_pages_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+        let length: u64 = parts.iter().map(|part| part.len() as u64).sum();
+        let is_whole = offset.is_multiple_of(PAGE_BYTES) && length.is_multiple_of(PAGE_BYTES);
+        assert!(is_whole, "{length} bytes at {offset} are not whole pages");
+        self.write_at(parts, offset)
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
