@@ -56,6 +56,47 @@ fn the_clients_of_a_dead_master_give_their_places_up_and_all_others_keep_theirs(
 }
 
 #[test]
+fn a_pipeline_of_free_locks_or_of_pops_that_find_elements_takes_few_slots() {
+    let mut cluster = Cluster::start();
+    let master = cluster.master();
+    let (node, mut client) = (cluster.node(master), cluster.node(master).connect());
+    client.ok(&[&["RPUSH", "q"][..], &["e"; 500]].concat());
+    let decided = || node.metric("warlock_slots_decided_total").expect("the node has metrics");
+    for line in ["LOCK.ACQUIRE l# me PX 60000 BLOCK 60000\r\n", "BLPOP q 0\r\n"] {
+        let before = decided();
+        let input = String::from_iter((0..500).map(|it| line.replace('#', &it.to_string())));
+        client.send_raw(input.as_bytes()).unwrap();
+        for reply in (0..500).map(|_| next(&mut client)) {
+            assert!(reply == "[q e]" || reply.parse::<u64>().is_ok(), "{reply}");
+        }
+        let slots = decided() - before;
+        assert!(slots <= 10.0, "{slots} slots for {line}");
+    }
+}
+
+#[test]
+fn a_block_in_a_pipeline_holds_the_rest_up_across_a_failover() {
+    let mut cluster = Cluster::start();
+    let master = cluster.master();
+    let [one, two] = cluster.others(master)[..] else { panic!("three nodes") };
+    let (mut worker, mut other) = (cluster.node(one).connect(), cluster.node(two).connect());
+    other.ok(&["RPUSH", "q", "a", "b", "c"]);
+    let token = other.text(&["LOCK.ACQUIRE", "held", "other", "PX", "600000"]);
+    let [held, free] = ["held", "free"].map(|it| format!("LOCK.ACQUIRE {it} me PX 600000 BLOCK 0"));
+    let lines = ["BLPOP q 0", &held, &free, "BLPOP q 0", "BLPOP none 0.01", "BLPOP q 0", "LLEN q"];
+    worker.send_raw((lines.join("\r\n") + "\r\n").as_bytes()).unwrap();
+    assert_eq!(next(&mut worker), "[q a]");
+    await_queue(cluster.node(two), 1);
+    cluster.node_mut(master).kill();
+    assert_eq!(other.text(&["RPUSH", "q", "d"]), "3");
+    assert_eq!(other.text(&["LOCK.INFO", "free"]), "[holders [] waiters []]");
+    other.ok(&["LOCK.RELEASE", "held", &token]);
+    let tokens = [token, next(&mut worker), next(&mut worker)].map(|it| it.parse::<u64>().unwrap());
+    assert!(tokens.is_sorted(), "{tokens:?}");
+    assert_eq!([(); 4].map(|()| next(&mut worker)), ["[q b]", "nil", "[q c]", "1"]);
+}
+
+#[test]
 fn a_client_that_goes_away_and_a_follower_that_dies_give_their_places_up() {
     let mut cluster = Cluster::start();
     let (master, follower) = (cluster.master(), cluster.follower());

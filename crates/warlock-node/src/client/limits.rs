@@ -185,6 +185,9 @@ pub(crate) const HEAVY_COMMAND_BYTES: usize = 1024;
 /// Bytes of replies that wait behind those of the log, from which further requests wait instead.
 pub(crate) const QUEUED_REPLIES_MAX: usize = 256 * 1024;
 
+/// How many tentative commands a new connection may have in flight.
+pub(crate) const TENTATIVE_FIRST: usize = 63;
+
 /// Bytes of a worker's commands that keep a disk backend's log busy: per microsecond of the fastest
 /// round, and at least. More would only delay other clients.
 pub(crate) const ADMITTED_BYTES_PER_MICRO: u64 = 24;

@@ -19,6 +19,7 @@ mod pacing;
 mod placement;
 mod server;
 mod slots;
+mod tentative;
 mod transactions;
 
 use std::mem;

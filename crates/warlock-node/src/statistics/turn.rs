@@ -146,6 +146,11 @@ impl Stats {
         self.add_to_lap(spec.name, is_timed_in_log(spec));
     }
 
+    /// A command that was not counted when it was submitted has had its turn in the log.
+    pub(crate) fn ran_in_log(&mut self, name: &'static str) {
+        self.tally.count(name).calls += 1;
+    }
+
     /// A command was refused before it ran; `None` if there is no such command.
     pub(crate) fn rejected(&mut self, name: Option<&'static str>, reply: &[u8]) {
         self.tally.note_rejection(name);

@@ -21,7 +21,7 @@ use warlock_data::base::placement::ODD;
 use warlock_data::base::version::{FEATURE_VERSION, Feature};
 use warlock_data::log::FIRST_SLOT;
 use warlock_data::log::directive::Directive;
-use warlock_data::log::entry::{EntryGroup, Head, Kind, User};
+use warlock_data::log::entry::{Caller, EntryGroup, Head, Kind, User};
 use warlock_keyspace::features::clients::blocked::{self, BlockMode};
 use warlock_keyspace::features::clients::offers::{self, Living};
 use warlock_keyspace::features::clients::{self, queues, subscriptions, unsettled};
@@ -69,6 +69,8 @@ pub struct Applier {
     batch: Option<Batch>,
     budget: BatchBudget,
     due: DueQueues,
+    /// The client that the last command of this proposal has blocked.
+    just_blocked: Option<Caller>,
     /// Of the client of the next entry, if a directive has told it.
     address: Vec<u8>,
     /// As of the end of the last batch.
@@ -112,6 +114,7 @@ impl Applier {
             batch: None,
             budget: BatchBudget::default(),
             due: DueQueues::default(),
+            just_blocked: None,
             address: Vec::new(),
             locks: LockSummary::default(),
             lock_checks: LockChecks::default(),
@@ -169,7 +172,7 @@ impl Applier {
         );
         let used_bytes = self.keyspace.state.stats.used_bytes;
         self.batch = Some(Batch { slot, seed, commands: 0, used_bytes });
-        self.executor.seed = seed;
+        (self.executor.seed, self.just_blocked) = (seed, None);
         if slot == FIRST_SLOT {
             self.keyspace.shared.set_seed(self.hash_seed(seed));
         }
@@ -230,6 +233,7 @@ impl Applier {
     /// Sets the process whose entries come next, and whether it is the process of this replica.
     pub const fn begin_proposal(&mut self, origin: Process, is_own: bool) {
         self.keyspace.state.clients.begin_proposal(origin, is_own);
+        self.just_blocked = None;
     }
 
     /// Sets the client of this node that gets the reply to the next entry, if there is one. Only
@@ -362,7 +366,9 @@ impl Applier {
             self.executor.step(keyspace, spec, db.into(), request, block_mode, reply)
         {
             let Batch { slot, commands, .. } = self.batch.expect(IN_BATCH);
-            blocked::block(keyspace, (head, db), (slot, commands), request, *wait, reply);
+            if blocked::block(keyspace, (head, db), (slot, commands), request, *wait, reply) {
+                self.just_blocked = head.caller.filter(|_| self.executor.meter.is_on);
+            }
         }
     }
 

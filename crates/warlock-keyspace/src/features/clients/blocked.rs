@@ -73,7 +73,7 @@ impl<'a> Turn<'a> {
 }
 
 /// Blocks the client of a command that found nothing, or replies with an error. The command is at
-/// `index` in the batch of `slot`.
+/// `index` in the batch of `slot`. Returns whether the client is blocked.
 pub fn block(
     keyspace: &mut Keyspace,
     (head, db): (Head, u8),
@@ -81,7 +81,7 @@ pub fn block(
     request: &Request<'_>,
     wait: Wait,
     reply: &mut ReplyWriter<'_>,
-) {
+) -> bool {
     let Wait { wanted, keys, timeout_ms, group, seen, recheck_ms, words } = wait;
     // Its arrival has had its effect, and must not count against its length.
     let (head, mut entry) = (Head { arrival: None, ..head }, Vec::new());
@@ -90,13 +90,15 @@ pub fn block(
         None => entry::encode(head, request.args(), &mut entry),
     }
     if entry.len() > BLOCKED_LENGTH_MAX || keys.len() > BLOCKED_KEYS_MAX {
-        return reply.error(&format!(
+        reply.error(&format!(
             "ERR a command that waits has at most {BLOCKED_KEYS_MAX} keys and \
              {BLOCKED_LENGTH_MAX} bytes"
         ));
+        return false;
     }
     if entry.len() > BLOCKED_LENGTH_OVERFULL && keyspace.state.is_overfull() {
-        return reply.error(OVERFULL);
+        reply.error(OVERFULL);
+        return false;
     }
     let place = (if mutant!(LastComeFirstServed) { !slot } else { slot }, index);
     let timeout_us = timeout_ms.saturating_mul(MICROSECONDS) >> u8::from(mutant!(WaitCutShort));
@@ -110,6 +112,7 @@ pub fn block(
     let mut scope = keyspace.scope(CLIENTS);
     let client = make_ready(&mut scope, head.caller.expect("only who is named may wait"));
     seat(&mut scope, client, waiter);
+    true
 }
 
 /// Keeps the place of a client whose recheck has found nothing, until the next one in `ms`.

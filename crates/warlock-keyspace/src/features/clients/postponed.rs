@@ -65,7 +65,8 @@ pub(super) fn cancel(scope: &mut Scope<'_>, client: Client, reason: &'static str
     }
 }
 
-pub(super) fn drop_all(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
+/// Removes all entries of a client, and tells its node that they were not executed.
+pub fn drop_all(scope: &mut Scope<'_>, client: Client, reason: &'static str) {
     while let Some(entry) = pop(scope, client) {
         tell(scope, client, Event::Dropped { connection: client.connection, entry, reason });
     }

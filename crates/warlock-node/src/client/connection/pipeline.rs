@@ -33,6 +33,7 @@ use super::queues::deferred::Deferred;
 use super::queues::in_flight::InFlight;
 use super::queues::output::Output;
 use super::queues::postponed::Postponed;
+use super::queues::tentative::Tentative;
 use super::read_grant::ReadGrant;
 use super::reader::LocalReader;
 use super::sender::Sender;
@@ -56,6 +57,7 @@ pub(crate) struct Pipeline {
     pub(super) arrivals: Arrivals,
     in_flight: InFlight,
     postponed: Postponed,
+    tentative: Tentative,
     pace: Pace,
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
@@ -82,6 +84,7 @@ impl Pipeline {
             arrivals: Arrivals::new(now),
             in_flight: InFlight::new(now),
             postponed: Postponed::default(),
+            tentative: Tentative::new(),
             pace: Pace::Unasked,
             deferred: None,
             read_grant: ReadGrant::new(connected),
@@ -96,8 +99,8 @@ impl Pipeline {
 
     #[inline]
     fn sender(&mut self) -> Sender<'_> {
-        let Self { state, in_flight, arrivals, read_grant, subscriptions, .. } = self;
-        Sender { state, in_flight, arrivals, read_grant, subscriptions }
+        let Self { state, in_flight, tentative, arrivals, read_grant, subscriptions, .. } = self;
+        Sender { state, in_flight, tentative, arrivals, read_grant, subscriptions }
     }
 
     #[inline]
@@ -136,6 +139,7 @@ impl Pipeline {
         if let Some(deferred) = &mut self.deferred {
             deferred.clear();
         }
+        self.tentative.drop_requests();
         self.pace = Pace::Unasked;
         self.ongoing.end_listing();
         self.read_grant.revoke();
@@ -247,9 +251,10 @@ impl Pipeline {
         self.deferred.as_ref().map_or(0, |deferred| deferred.len())
     }
 
-    /// Bytes of deferred requests, queued replies, and an unfinished transaction or migration.
+    /// Bytes of kept requests, queued replies, and an unfinished transaction or migration.
     pub(super) fn buffered_bytes(&self) -> usize {
         self.deferred.as_ref().map_or(0, |deferred| deferred.bytes())
+            + self.tentative.bytes()
             + self.state.transaction.queued_bytes()
             + self.in_flight.queued_bytes()
             + self.output.held()

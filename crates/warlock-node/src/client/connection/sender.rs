@@ -7,6 +7,7 @@ use warlock_store::{Bond, CommandSpec, Directive, Feature, Property, Transaction
 
 use super::arrivals::Arrivals;
 use super::queues::in_flight::{Entry, InFlight};
+use super::queues::tentative::Tentative;
 use super::read_grant::ReadGrant;
 use super::subscriptions::{Pending, Subscriptions};
 use crate::client::state::load::{Effect, Load};
@@ -19,6 +20,7 @@ use crate::client::worker::Turn;
 pub(super) struct Sender<'a> {
     pub(super) state: &'a mut ConnectionState,
     pub(super) in_flight: &'a mut InFlight,
+    pub(super) tentative: &'a mut Tentative,
     pub(super) arrivals: &'a Arrivals,
     pub(super) read_grant: &'a mut ReadGrant,
     pub(super) subscriptions: &'a mut Subscriptions,
@@ -35,7 +37,13 @@ impl Sender<'_> {
         turn: &mut Turn,
     ) {
         let bond = spec.bond(&request);
-        self.state.note_command(spec, request);
+        let named = spec.specific(&request).unwrap_or(spec);
+        if bond.is_some() && self.subscriptions.may_block() {
+            self.tentative.push(request);
+        } else {
+            self.state.note_named(named);
+            turn.stats.submitted(named);
+        }
         let mut head = self.head(Kind::Command(self.state.database), bond.is_some(), turn);
         if spec.concerns_locks() || spec.is_flush() || turn.batcher.opens_chunk_behind_backlog() {
             head.arrival = self.arrival(turn);
@@ -52,10 +60,8 @@ impl Sender<'_> {
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }
         turn.batcher.note_urgency(spec.is_unhurried);
-        let named = spec.specific(&request).unwrap_or(spec);
         self.note_peer(turn);
         self.submit(named, head, request.args(), entry, turn);
-        turn.stats.submitted(named);
     }
 
     pub(super) fn submit_transaction(

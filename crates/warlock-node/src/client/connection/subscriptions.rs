@@ -24,6 +24,7 @@ pub(super) struct Subscriptions {
 /// A change that a command in the log may make to its connection.
 #[derive(Debug)]
 pub(super) enum Pending {
+    /// The commands behind the first of these are tentative.
     Block,
     /// Several of these may be in flight together.
     Subscription,
@@ -80,14 +81,16 @@ impl Subscriptions {
         self.pending.as_ref()
     }
 
-    /// Whether the next reply, which is to `spec`, is that of a command that blocks or subscribes.
+    /// Whether the last command in flight may block.
     #[inline]
-    pub(super) fn is_awaited(&self, spec: &CommandSpec, is_last: bool) -> bool {
-        match &self.pending {
-            Some(Pending::Block) => is_last,
-            Some(Pending::Subscription) => spec.is_subscription(),
-            Some(Pending::Tracking(_)) | None => false,
-        }
+    pub(super) const fn may_block(&self) -> bool {
+        matches!(self.pending, Some(Pending::Block))
+    }
+
+    /// Whether the next reply, which is to `spec`, is that of a command that subscribes.
+    #[inline]
+    pub(super) fn is_awaited(&self, spec: &CommandSpec) -> bool {
+        matches!(self.pending, Some(Pending::Subscription)) && spec.is_subscription()
     }
 
     /// Whether events about its subscriptions still apply to the connection.

@@ -93,6 +93,11 @@ impl ConnectionState {
         self.command = spec.specific(&request).unwrap_or(spec).name;
     }
 
+    /// The same for a command whose subcommand is known.
+    pub(super) const fn note_named(&mut self, spec: &CommandSpec) {
+        self.command = spec.name;
+    }
+
     /// Replaces the tracking options; `None` turns tracking off.
     pub(super) fn track(&mut self, tracking: Option<Box<Tracking>>, tracked: &mut TrackedKeys) {
         let id = self.id;

@@ -11,7 +11,6 @@ const DEPTH: usize = 32;
 
 /// The commands that wait for the reply to the one before, and why.
 const EXCEPTIONS: &[(&str, &str)] = &[
-    ("it may block", "blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin"),
     ("it frees whole databases", "flushall flushdb"),
     ("it compiles or frees any amount of code", "function script"),
     ("it ends any number of locks, keys or entries", "feed.drop lock.force session.close"),
@@ -104,6 +103,7 @@ fn what_applications_send_shares_its_slot() {
         ("MULTI; INCR n; SESSION.ONCE 1 1 EXEC", 1),
         ("LOCK.GUARD lock 1 LTRIM l 0 9", 1),
         ("INCR n; GET n; PING; MULTI; INCR n; EXEC", 3),
+        ("LOCK.ACQUIRE l me PX 1000 BLOCK 100; BLPOP q 0", 2),
     ] {
         let input = format!("{}\r\n", lines.replace("; ", "\r\n")).repeat(DEPTH);
         assert_eq!(entries_at_once(&mut master(), &input), entries * DEPTH, "{lines}");

@@ -2,7 +2,7 @@
 
 mod once;
 
-use warlock_store::{Flag, Process};
+use warlock_store::{Applied, Flag, Process};
 
 use super::*;
 use crate::api::worker::{Events, Replies, Undelivered};
@@ -27,7 +27,8 @@ pub(super) fn apply(desk: &mut Desk, entries: &[u8], calls: &[Caller]) {
         let protocol = call.map_or(Protocol::Resp2, |call| call.protocol);
         // As in the host, a reply stands ahead of the events of its step.
         let events = desk.applier.events();
-        desk.applier.apply(head, &request, &mut ReplyWriter::new(&mut bytes, protocol));
+        let reply = &mut ReplyWriter::new(&mut bytes, protocol);
+        assert_eq!(desk.applier.apply_or_postpone(head, &request, reply, None), Applied::Done);
         if let Some(call) = call {
             marks.push((ends.len(), events));
             ends.push((call.connection, u32::try_from(bytes.len()).unwrap()));

@@ -15,7 +15,7 @@ use super::polling::Awaited;
 use super::reads::Reads;
 use super::shares::Shares;
 use crate::api::pacer::Clearance;
-use crate::api::worker::{Caller, Chunk, WorkerRequest};
+use crate::api::worker::{Caller, Chunk, ConnectionId, WorkerRequest};
 use crate::client::limits::{
     ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
     CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
@@ -258,6 +258,12 @@ impl Batcher {
     /// then shows the log how long the renewals behind it have to wait.
     pub(crate) const fn opens_chunk_behind_backlog(&self) -> bool {
         self.calls.is_empty() && self.bytes_in_flight >= BATCH_BYTES
+    }
+
+    /// Whether a command without a weight would stand directly behind the last one of this
+    /// connection, in the same proposal. B4 relies on that, so a chunk is never split.
+    pub(crate) fn ends_with(&self, connection: ConnectionId) -> bool {
+        self.calls.last().is_some_and(|call| call.connection == connection)
     }
 
     /// The index of this worker.

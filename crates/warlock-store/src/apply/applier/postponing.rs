@@ -2,7 +2,8 @@
 //!
 //! An entry is postponed if its result depends on an offer, if the [budget](crate::apply::budget)
 //! of its batch is used up, or if an earlier entry of its connection is postponed. The state keeps
-//! it until a later batch [resumes](super::resuming) it.
+//! it until a later batch [resumes](super::resuming) it. An entry behind one that has blocked its
+//! client is not kept: its node sends it again (B4).
 
 use std::mem;
 
@@ -18,6 +19,9 @@ use warlock_resp::{ReplyWriter, Request, mutant};
 use super::{Applier, IN_BATCH};
 use crate::apply::budget::EntryCost;
 use crate::apply::contents::EntryContents;
+
+/// The reply to a tentative command. Its node expects that, and does not pass it on.
+const BEHIND_BLOCKED: &str = "ERR an earlier command has blocked; the command was not executed";
 
 /// What has become of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +47,12 @@ impl Applier {
         reply: &mut ReplyWriter<'_>,
         fuel: Option<&mut u64>,
     ) -> Applied {
+        if self.just_blocked.is_some() && self.is_behind_blocked(head, request) {
+            self.address.clear();
+            (self.executor.meter.bytes, self.executor.scripts.spent) = (0, 0);
+            reply.error(BEHIND_BLOCKED);
+            return Applied::Done;
+        }
         let caller = head.caller.filter(|_| self.executor.meter.is_on);
         let living = Living::Proposer(self.keyspace.state.clients.origin());
         if let Some(caller) = caller
@@ -85,6 +95,20 @@ impl Applier {
             Ok(false) => Applied::OutOfFuel,
             Err(cause) => self.postpone(caller, Some(cause), head, request),
         }
+    }
+
+    /// Whether an entry is one of the commands that may block, directly behind one of their
+    /// connection that did. It does not matter whether that one was woken in its own step.
+    #[cold]
+    fn is_behind_blocked(&mut self, head: Head, request: &Request<'_>) -> bool {
+        let is_behind =
+            head.caller == self.just_blocked && self.contents(head, request).may_block();
+        // A directive may tell the address of the next one. A script ends the sequence on every
+        // replica, also on one that goes on with this proposal on another thread.
+        if !is_behind && head.kind != Kind::Directive {
+            self.just_blocked = None;
+        }
+        is_behind
     }
 
     /// What the last entry has used of its batch.

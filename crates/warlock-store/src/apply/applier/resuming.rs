@@ -19,6 +19,7 @@ use super::postponing::Applied;
 use crate::apply::budget::BatchBudget;
 
 const WHOLE: &str = "the state has encoded the entry";
+const BEHIND_BLOCKED: &str = "an earlier command has blocked";
 
 /// The queues that the current batch continues.
 #[derive(Debug, Default)]
@@ -116,6 +117,10 @@ impl Applier {
         }
         self.charge(due.client, head, &request);
         postponed::pop(&mut self.keyspace.scope(CLIENTS), due.client);
+        // B4: its node sends the commands behind it again.
+        if self.just_blocked.take().is_some() {
+            postponed::drop_all(&mut self.keyspace.scope(CLIENTS), due.client, BEHIND_BLOCKED);
+        }
         if let Some(next) = self.keyspace.state.clients.postponed.first(due.client) {
             self.due.ranked.insert((next, due.client), due.resumed_slot);
         }

@@ -188,6 +188,33 @@ fn a_postponed_pop_takes_nothing_for_a_client_that_is_gone() {
 }
 
 #[test]
+fn nothing_is_taken_behind_a_command_that_blocks() {
+    let mut cluster = Cluster::new();
+    cluster.send(&[(11, "RPUSH q a b c"), (11, "LOCK.ACQUIRE held one PX 9000")]);
+    let [held, free] = ["held", "free"].map(|it| format!("LOCK.ACQUIRE {it} two PX 9000 BLOCK 0"));
+    let tentative = [(21, "BLPOP q 0"), (21, &held), (21, &free), (21, "BLPOP q 0")];
+    cluster.send(&[&tentative[..], &[(22, "BLPOP q 0"), (22, "LOCK.INFO free")]].concat());
+    assert_eq!(cluster.replies(21), ["[q a]", "-ERR", "-ERR"]);
+    assert_eq!(cluster.replies(22), ["[q b]", "[holders [] waiters []]"]);
+}
+
+#[test]
+fn a_postponed_command_that_blocks_drops_those_behind_it() {
+    let mut cluster = with_offer("a");
+    cluster.send(&[(11, "RPUSH full x y")]);
+    let tentative = ["LLEN q", "BLPOP full 0", "BLPOP empty 0", "BLPOP full 0"];
+    cluster.send(&tentative.map(|line| (31, line)));
+    cluster.restore(2);
+    cluster.replicas.iter_mut().for_each(|it| it.applier.note_new_master());
+    cluster.silent.clear();
+    cluster.pass(0);
+    cluster.settle();
+    assert_eq!(cluster.replies(31), ["0", "[full x]", "dropped"]);
+    cluster.send(&[(31, "BLPOP full 0")]);
+    assert_eq!(cluster.replies(31), ["[full y]"]);
+}
+
+#[test]
 fn feature_version_3_postpones_nothing() {
     let mut cluster = Cluster::new();
     cluster.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(3));

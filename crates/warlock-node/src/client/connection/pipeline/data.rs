@@ -29,7 +29,7 @@ impl Pipeline {
         let entry = self.in_flight.entry(load, turn);
         let start =
             if spec.is_subscription() { Start::Subscription(&entry) } else { Start::Log(&entry) };
-        if !self.may_start(start, turn) {
+        if !self.may_start(start, turn) && !self.may_try((spec, request), &entry, turn) {
             return Step::Blocked;
         }
         let clearance = match if load.is_costly() { self.clearance(turn) } else { Ok(None) } {

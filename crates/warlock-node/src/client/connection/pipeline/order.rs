@@ -4,6 +4,8 @@
 //! One that may not start is deferred, and so are all behind it.
 
 use warlock_paxos::mutant;
+use warlock_resp::Request;
+use warlock_store::{Bond, CommandSpec, Feature};
 
 use super::Pipeline;
 use crate::client::connection::queues::in_flight::Entry;
@@ -22,7 +24,7 @@ pub(super) enum Awaited {
     /// Replies of the backing Redis to reads.
     BackingRedis,
     /// A reply of the log that decides how later requests run: the command may block, start
-    /// tracking, or select a database.
+    /// tracking, or select a database. Only [tentative](Pipeline::may_try) commands follow it.
     Outcome,
     /// The end of a command that has the connection to itself: it is blocked, waits for the host,
     /// changes users, or is a transaction with connection commands. Later requests are not even
@@ -82,6 +84,27 @@ impl Pipeline {
             )
             | (Awaited::Outcome | Awaited::Completion, _) => false,
         }
+    }
+
+    /// Whether a command that may not start may be sent as a tentative one (B4). It is sent again
+    /// if one ahead of it blocks, so it must leave no trace on the connection.
+    #[inline(never)]
+    pub(super) fn may_try(
+        &self,
+        (spec, request): (&CommandSpec, Request<'_>),
+        entry: &Entry,
+        turn: &Turn,
+    ) -> bool {
+        self.subscriptions.may_block()
+            && self.tentative.has_room()
+            && spec.bond(&request) == Some(Bond::Waits)
+            && turn.shared.store.has(Feature::Postponement)
+            && entry.weight == 0
+            && turn.batcher.ends_with(self.state.id)
+            && self.in_flight.admits(entry, turn)
+            && self.may_queue_reply(turn)
+            // Its user may be another one by then.
+            && !self.state.login.origin().is_shared
     }
 
     /// `CLIENT REPLY SKIP` counts replies as they are made, and a monitor would see the command

@@ -54,11 +54,16 @@ impl Pipeline {
             return migration.note_reply(reply);
         }
         let spec = due.spec;
-        let is_last = !self.awaits_log();
+        let may_block =
+            self.subscriptions.may_block() && self.in_flight.unanswered() <= self.tentative.len();
         // Such a client reconnects after a close, but may end for good at an error.
-        let closes_instead = self.subscriptions.is_awaited(spec, is_last)
+        let closes_instead = (may_block || self.subscriptions.is_awaited(spec))
             && !self.state.wants_close_reason
             && reply.strip_prefix(b"-").is_some_and(|text| text.starts_with(UNKNOWN.as_bytes()));
+        if may_block {
+            self.settle_tentative(spec, reply.is_empty() || closes_instead, turn);
+        }
+        let is_last = !self.awaits_log();
         if reply.is_empty() || closes_instead {
             assert!(due.followers.count == 0, "a reply has passed a command that may block");
         } else {
@@ -89,6 +94,23 @@ impl Pipeline {
             // Before the next event, which may concern what the transaction has begun to track.
             self.complete_execution(turn);
         }
+    }
+
+    /// Follows the outcome of a command that may block. If it `is_unanswered`, the client must not
+    /// get the replies to the tentative commands behind it either.
+    fn settle_tentative(&mut self, spec: &CommandSpec, is_unanswered: bool, turn: &mut Turn) {
+        if self.tentative.is_promoted() {
+            self.state.note_named(spec);
+            turn.stats.ran_in_log(spec.name);
+        }
+        if !is_unanswered {
+            return self.tentative.promote();
+        }
+        for _ in 0..self.tentative.take_back(&mut self.deferred) {
+            self.in_flight.give_up().expect("a tentative command is in flight");
+        }
+        // It has counted the deferred requests that it covers.
+        self.read_grant.revoke();
     }
 
     /// Takes the reply to the blocked command.

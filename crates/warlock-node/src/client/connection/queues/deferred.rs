@@ -94,6 +94,14 @@ impl Deferred {
         self.writes += usize::from(kind == DeferredKind::Write);
     }
 
+    /// Puts the requests of `earlier` ahead of these.
+    pub(crate) fn prepend(&mut self, earlier: &Self) {
+        self.bytes.splice(..self.start, earlier.encoded().iter().copied());
+        self.start = 0;
+        earlier.items.iter().rev().for_each(|item| self.items.push_front(*item));
+        self.writes += earlier.writes;
+    }
+
     pub(crate) fn first<'a>(&'a self, spans: &'a mut RequestSpans) -> Option<Request<'a>> {
         let item = self.items.front()?;
         let bytes = &self.bytes[self.start..][..item.length];

@@ -35,7 +35,8 @@ pub(crate) struct InFlight {
     /// The replies that stand behind them.
     queued: VecDeque<u8>,
     queued_count: usize,
-    /// So many of the oldest were answered with `-UNKNOWN`. Their real replies are dropped.
+    /// So many of the oldest were answered with `-UNKNOWN`, or are deferred again. Their real
+    /// replies are dropped.
     given_up: usize,
     /// How many the log has answered since the connection began.
     answered: u64,
