@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use warlock_paxos::{Awake, Instant, Span};
 use warlock_resp::RequestSpans;
 use warlock_store::Directive;
-use warlock_store::entry::{self, Entries};
+use warlock_store::entry::{self, Entries, Kind};
 
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::uploads::NAME_LENGTH;
@@ -67,15 +67,48 @@ impl HeldBack {
             return;
         }
         let (mut entries, mut left) = (Entries::new(&chunk.entries), Vec::new());
-        let mut spans = RequestSpans::default();
-        for call in &chunk.calls {
-            let entry = entries.next(&mut spans).expect("every call has an entry");
+        let (mut spans, mut calls) = (RequestSpans::default(), chunk.calls.iter());
+        while let Some(entry) = entries.next(&mut spans) {
             let (head, request) = entry.expect("commands were encoded by a front end");
-            match is_gone(call.connection) {
+            let has_call = head.kind != Kind::Directive || Directive::parse(&request).is_answered();
+            match has_call && is_gone(calls.next().expect("it has a call").connection) {
                 true => Directive::Run(&NO_PART).encode(&mut left),
                 false => entry::encode(head, request.args(), &mut left),
             }
         }
         chunk.entries = left;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use warlock_resp::Protocol;
+    use warlock_store::entry::{Caller, Head};
+
+    use super::*;
+
+    #[test]
+    fn only_the_commands_of_a_client_that_hung_up_are_struck() {
+        let command = |name: &[u8], out: &mut Vec<u8>| {
+            entry::encode(Head::command(0), [name].into_iter(), out);
+        };
+        let entries = |is_struck: bool| {
+            let mut entries = Vec::new();
+            Directive::Address(b"10.0.0.1:1").encode(&mut entries);
+            command(b"FLUSHDB", &mut entries);
+            match is_struck {
+                true => Directive::Run(&NO_PART).encode(&mut entries),
+                false => command(b"GONE", &mut entries),
+            }
+            command(b"LAST", &mut entries);
+            entries
+        };
+        let call = |id| Caller { connection: ConnectionId(id), protocol: Protocol::Resp2 };
+        let (mut held, now) = (HeldBack::default(), Instant::from_nanos(0));
+        let calls = [1, 2, 3].map(call).to_vec();
+        held.push(now, Chunk { entries: entries(false), calls, ..Chunk::default() });
+        held.note_hung_up(0, ConnectionId(2));
+        let (_, chunk) = held.pop(now, true, Span::ZERO).unwrap();
+        assert_eq!(chunk.entries, entries(true));
     }
 }
