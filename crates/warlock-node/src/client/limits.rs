@@ -210,10 +210,6 @@ pub const CHUNK_HELD_MAX: Span = Span::from_millis(2);
 /// The same for a chunk that has nothing but renewals of sessions.
 pub(crate) const UNHURRIED_HELD_MAX: Span = Span::from_millis(10);
 
-/// Commands from which half of a worker's clients get their own slot. To serve fewer takes less
-/// time than a slot costs.
-pub(crate) const HALF_COMMANDS_MIN: usize = 16;
-
 /// A worker polls for the answers to at most this many commands. More share the cost of a wake-up.
 pub(crate) const POLLED_COMMANDS_MAX: usize = 4;
 

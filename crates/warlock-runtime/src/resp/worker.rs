@@ -353,9 +353,6 @@ impl Worker {
         }
         self.sockets.list(Work::Flush, place);
         self.count(place);
-        if self.turn.send_half() {
-            self.plan_sweep();
-        }
         // A full chunk need not wait for the other connections.
         self.send_asks();
     }

@@ -10,7 +10,6 @@ use warlock_paxos::{Instant, Span};
 use warlock_store::Directive;
 use warlock_store::entry::{self, Head};
 
-use super::halves::Halves;
 use super::polling::Awaited;
 use super::reads::Reads;
 use super::shares::Shares;
@@ -47,7 +46,6 @@ pub(crate) struct Batcher {
     bytes_in_flight: usize,
     /// Commands that were sent and have no answer yet.
     unanswered: usize,
-    halves: Halves,
     /// When the last chunk left.
     sent: Instant,
     /// What the worker waits for if a single client is writing, and since when.
@@ -57,7 +55,7 @@ pub(crate) struct Batcher {
 }
 
 impl Batcher {
-    pub(super) fn new(worker: usize, workers: usize, limits: &Limits) -> Self {
+    pub(super) fn new(worker: usize, limits: &Limits) -> Self {
         Self {
             worker,
             asks: Vec::new(),
@@ -73,7 +71,6 @@ impl Batcher {
             proxied_batch: 0,
             bytes_in_flight: 0,
             unanswered: 0,
-            halves: Halves::new(workers),
             sent: Instant::from_nanos(0),
             awaited: None,
             shares: Shares::new(limits.pipeline_bytes),
@@ -163,18 +160,6 @@ impl Batcher {
         }
     }
 
-    /// Sends the chunk if it has a whole [group](Halves), and returns whether it did.
-    #[inline]
-    pub(super) fn send_half(&mut self, now: Instant) -> bool {
-        let urgent = self.calls.len().saturating_sub(self.unhurried);
-        let is_whole =
-            urgent > 0 && self.halves.size(self.unanswered).is_some_and(|it| urgent >= it);
-        if is_whole {
-            self.send_chunk(0, now);
-        }
-        is_whole
-    }
-
     /// Queues a request for the host; `ask` gets the index of this worker.
     pub(crate) fn ask(&mut self, ask: impl FnOnce(usize) -> WorkerRequest) {
         self.asks.push(ask(self.worker));
@@ -224,7 +209,7 @@ impl Batcher {
     /// answers send their next commands together. Commands that left in between would form a
     /// second group of clients that never merges with the first, and each group would pay for its
     /// own slots. The wait is bounded in bytes and in time, so that pipelines and slow disks still
-    /// overlap. Most of a [group](Halves) does not wait for the other group.
+    /// overlap.
     ///
     /// Session renewals wait longer, and even if nothing is in flight: thousands a second that
     /// arrive one by one would otherwise keep the log busy all the time.
@@ -235,13 +220,8 @@ impl Batcher {
             && (self.unanswered > 0 || is_unhurried)
             && self.entries.len() < CHUNK_HELD_LENGTH
             && self.calls.len() < CHUNK_COMMANDS / 2
-            && now < until
-            && (is_unhurried || !self.has_most_of_half());
+            && now < until;
         holds.then_some(until)
-    }
-
-    fn has_most_of_half(&self) -> bool {
-        self.halves.size(self.unanswered).is_some_and(|half| 4 * self.calls.len() >= 3 * half)
     }
 
     pub(super) fn bytes_to_keep_log_busy(&self) -> usize {
@@ -299,7 +279,6 @@ impl Batcher {
             remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };
         self.unanswered += chunk.calls.len();
-        self.halves.note_chunk(chunk.calls.len(), self.unanswered);
         let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
         self.awaited = is_lone.then_some((Awaited::Answer, now));
         (self.sent, self.unhurried) = (now, 0);

@@ -4,7 +4,6 @@ pub(super) mod admission;
 pub(super) mod batcher;
 mod compounds;
 pub(super) mod conditions;
-mod halves;
 mod held_lines;
 mod lag;
 mod memory_budget;
@@ -93,7 +92,7 @@ impl Turn {
         Self {
             now: front.now(),
             stopping: false,
-            batcher: Batcher::new(worker, front.workers, &front.limits),
+            batcher: Batcher::new(worker, &front.limits),
             read_indexes: ReadIndexes::default(),
             compounds: Compounds::new(&shared.store, &front),
             memory: MemoryBudget::new(&front.limits, front.workers),
@@ -234,13 +233,6 @@ impl Turn {
     #[must_use]
     pub fn held_until(&self) -> Option<Instant> {
         self.batcher.held_until(self.now)
-    }
-
-    /// Sends the chunk if half of the clients have a command in it, and returns whether it did.
-    /// Call it between two connections, so that it divides no pipeline.
-    #[inline]
-    pub fn send_half(&mut self) -> bool {
-        self.batcher.send_half(self.now)
     }
 
     /// How many scripts and transactions were answered beside the log since the last call.

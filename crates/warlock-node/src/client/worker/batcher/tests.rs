@@ -43,7 +43,6 @@ impl Worker {
             let caller = Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 };
             let words: [&[u8]; 3] = [b"SET", b"key:000000000000", b"value"];
             self.batcher.submit(caller, Head::command(0), words.into_iter(), 0, now);
-            self.batcher.send_half(now);
             self.busy_until = time + READ;
         } else if self.replies > 0 {
             self.busy_until = time;
@@ -90,7 +89,7 @@ impl Log {
 /// The log after 100 ms of writes.
 fn run(clients: u64, workers: usize) -> Log {
     let worker = |index| Worker {
-        batcher: Batcher::new(index, workers, &Limits::DEFAULT),
+        batcher: Batcher::new(index, &Limits::DEFAULT),
         arrivals: (0..clients).skip(index).step_by(workers).map(|it| Reverse(4 * it)).collect(),
         answers: 0,
         replies: 0,
@@ -108,20 +107,6 @@ fn run(clients: u64, workers: usize) -> Log {
         log.step(time, &mut workers);
     }
     log
-}
-
-#[test]
-fn fifty_clients_take_turns_in_two_groups() {
-    let log = run(50, 1);
-    assert!((38..=45).contains(&log.slots_per_1000_writes()), "{}", log.slots_per_1000_writes());
-    let as_one_group = 50 * 100_000 / (50 * (READ + WRITE + APPLY) + SYNC + SLOT);
-    assert!(log.writes > as_one_group * 5 / 4, "{} writes, not {as_one_group}", log.writes);
-}
-
-#[test]
-fn few_clients_stay_in_one_group() {
-    let log = run(24, 1);
-    assert!(log.writes / log.slots >= 22, "{} writes in {} slots", log.writes, log.slots);
 }
 
 #[test]
