@@ -380,38 +380,42 @@ fn list(step: &mut Step<'_, '_, '_>) -> Outcome {
 }
 
 /// The token that a command names behind a lock, with its claim, if it holds that lock.
+#[inline]
 fn held(step: &mut Step<'_, '_, '_>) -> Outcome<(u64, Claim)> {
     let token = parse_number(step.arg(2))?;
     held_by(step, token).map(|claim| (token, claim))
 }
 
 /// The claim of a token, if it holds the lock that the command names.
+#[inline]
 fn held_by(step: &mut Step<'_, '_, '_>, token: u64) -> Outcome<Claim> {
     let name = step.arg(1);
     step.scope.work(WORK_PER_NAME)?;
-    Locks::with(step.scope, |locks| {
-        let holding = |locks: &mut Locks<'_, '_>, token| -> Outcome<Option<Claim>> {
-            let claim = locks.claims().get(token)?.filter(|it| it.missing.is_none());
-            let claim = claim.filter(|it| it.names.iter().any(|it| **it == *name));
-            let Some(claim) = claim else { return Ok(None) };
-            Ok(locks.claims().lasts(token, &claim)?.then_some(claim))
-        };
-        if let Some(claim) = holding(locks, token)? {
-            return Ok(claim);
+    Locks::with(step.scope, |locks| match locks.claims().get(token)? {
+        Some(claim) if holds(locks, (token, &claim), name)? => Ok(claim),
+        Some(_) | None => {
+            let holder = describe_holder(locks, name)?;
+            refuse(format!("FENCED token {token} does not hold the lock; {holder}"))
         }
-        const LOOKED_AT: usize = 16;
-        for other in locks.queues().numbers(name, LOOKED_AT)? {
-            if let Some(Claim { owner, .. }) = holding(locks, other)? {
-                let owner = owner.escape_ascii();
-                return Err(fenced(token, &format!("{owner} does, with token {other}")));
-            }
-        }
-        Err(fenced(token, "nobody does"))
     })
 }
 
-fn fenced(token: u64, holder: &str) -> CommandError {
-    CommandError::Refused(format!("FENCED token {token} does not hold the lock; {holder}").into())
+fn holds(locks: &mut Locks<'_, '_>, (token, claim): (u64, &Claim), name: &[u8]) -> Outcome<bool> {
+    let is_granted = claim.missing.is_none() && claim.names.iter().any(|it| **it == *name);
+    Ok(is_granted && locks.claims().lasts(token, claim)?)
+}
+
+#[cold]
+fn describe_holder(locks: &mut Locks<'_, '_>, name: &[u8]) -> Outcome<String> {
+    const LOOKED_AT: usize = 16;
+    for token in locks.queues().numbers(name, LOOKED_AT)? {
+        if let Some(claim) = locks.claims().get(token)?
+            && holds(locks, (token, &claim), name)?
+        {
+            return Ok(format!("{} does, with token {token}", claim.owner.escape_ascii()));
+        }
+    }
+    Ok("nobody does".to_owned())
 }
 
 /// The holders and the waiters of a lock, each list sorted by claim number.

@@ -48,6 +48,7 @@ pub type Word = SmallVec<[u8; 40]>;
 pub const SHARED: u32 = u32::MAX;
 
 impl Claim {
+    #[inline]
     pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut claim: Self = wincode::deserialize_from(&mut bytes).ok()?;
         claim.user = user_in(bytes)?;
@@ -107,6 +108,7 @@ impl Claims<'_, '_> {
         Ok(all)
     }
 
+    #[inline]
     pub(super) fn insert(&mut self, number: u64, claim: &Claim) -> Outcome {
         self.enter(number, claim, true)?;
         self.locks.scope.state_mut().change_lock_holdings(HoldingChange::Claims(claim.user, 1));

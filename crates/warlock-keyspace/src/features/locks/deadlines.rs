@@ -64,6 +64,7 @@ impl Deadlines<'_, '_> {
     }
 
     /// The record of a lease was due at `old_ms`, and is now due at `new_ms`.
+    #[inline]
     pub(super) fn change(
         &mut self,
         lease: Lease,
@@ -75,15 +76,16 @@ impl Deadlines<'_, '_> {
     }
 
     /// Changes only the stored index. Without one, the work is counted all the same.
+    #[inline]
     pub(super) fn store(&mut self, lease: Lease, new_ms: Option<u64>) -> Outcome {
+        if self.locks.has(Feature::CompactLocks) {
+            self.locks.records().charge(0);
+            return Ok(());
+        }
         let key = match lease {
             Lease::Claim(number) => numbered(CLAIM, number),
             Lease::Session(id) => numbered(SESSION, id),
         };
-        if self.locks.has(Feature::CompactLocks) {
-            self.locks.records().charge(1 + key.len());
-            return Ok(());
-        }
         self.locks.records().rank(&[STORED], &key, new_ms.map(|ms| ms as f64)).map(drop)
     }
 

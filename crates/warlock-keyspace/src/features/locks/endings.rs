@@ -8,32 +8,41 @@
 //! then refuses every request that is older than that. Buckets expire by themselves, so they are
 //! kept with the parts of long commands, under `e` and their number.
 
-use smallvec::SmallVec;
+use std::borrow::Cow;
+
 use warlock_data::base::deadline::{Deadline, MICROSECONDS};
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::{
     ENDING_BUCKETS, ENDING_KEPT_MS, ENDINGS_PER_BUCKET, LATE_MS_MIN, PARTS,
 };
+use warlock_data::base::placement::Key;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::Arrival;
+use warlock_data::value::Value;
+use warlock_data::value::item::Item;
 use warlock_resp::mutant;
-use wincode::{SchemaRead, SchemaWrite};
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_seed};
 
-use super::{Claim, Locks};
+use super::{Claim, Locks, WHOLE};
 use crate::keyspace::clients::Client;
+use crate::keyspace::scope::Scope;
 
 const KEPT_US: u64 = ENDING_KEPT_MS * MICROSECONDS;
 
-/// All its times are microseconds of log time.
-#[derive(Debug, Default, SchemaRead, SchemaWrite)]
-struct Bucket {
-    /// The newest ending for which there was no room.
+/// A record is a row of little-endian numbers: the time of the newest ending for which there was no
+/// room, the count of endings, and three numbers for each. All times are microseconds of log time.
+type Number = [u8; 8];
+const HEAD: usize = 2;
+const NUMBERS_MAX: usize = HEAD + 3 * ENDINGS_PER_BUCKET;
+
+/// A view of a record. Every release of a lock changes one, so it is not decoded as a whole.
+#[derive(Clone, Copy, Debug, Default)]
+struct Bucket<'r> {
     forgotten_us: u64,
-    endings: SmallVec<[Ending; ENDINGS_PER_BUCKET]>,
+    endings: &'r [[Number; 3]],
 }
 
-#[derive(Clone, Copy, Debug, SchemaRead, SchemaWrite)]
+#[derive(Clone, Copy, Debug)]
 struct Ending {
     /// A hash of name and owner.
     request: u64,
@@ -42,29 +51,54 @@ struct Ending {
     by: u64,
 }
 
-impl Bucket {
-    fn insert(&mut self, new: Ending, now_us: u64) {
-        if self.endings.iter().any(|it| it.request == new.request && it.time_us > new.time_us) {
-            return;
-        }
-        self.endings.retain(|it| it.request != new.request && it.time_us + KEPT_US > now_us);
-        if self.endings.len() == ENDINGS_PER_BUCKET {
-            let oldest = self.endings.remove(0);
-            self.forgotten_us = self.forgotten_us.max(oldest.time_us);
-        }
-        self.endings.push(new);
+impl<'r> Bucket<'r> {
+    fn of(record: &'r [u8]) -> Self {
+        let [forgotten, _, rest @ ..] = record.as_chunks().0 else { return Self::default() };
+        Self { forgotten_us: u64::from_le_bytes(*forgotten), endings: rest.as_chunks().0 }
     }
 
-    fn encoded(&self) -> Vec<u8> {
-        wincode::serialize(self).expect("a bucket is small")
+    fn endings(self) -> impl Iterator<Item = Ending> {
+        self.endings.iter().map(|[request, time, by]| Ending {
+            request: u64::from_le_bytes(*request),
+            time_us: u64::from_le_bytes(*time),
+            by: u64::from_le_bytes(*by),
+        })
+    }
+
+    /// Writes the record that has `new` as well, unless it knows a later end of that request.
+    fn with(self, new: Ending, now_us: u64, out: &mut [Number; NUMBERS_MAX]) -> &[u8] {
+        let is_new =
+            !self.endings().any(|it| it.request == new.request && it.time_us > new.time_us);
+        let stays =
+            |it: &Ending| !is_new || (it.request != new.request && it.time_us + KEPT_US > now_us);
+        let (mut kept, mut forgotten_us) = (self.endings().filter(stays), self.forgotten_us);
+        let is_full = is_new && self.endings().filter(stays).count() == ENDINGS_PER_BUCKET;
+        if is_full && let Some(oldest) = kept.next() {
+            forgotten_us = forgotten_us.max(oldest.time_us);
+        }
+        let (places, mut count) = (out[HEAD..].as_chunks_mut().0, 0);
+        kept.chain(is_new.then_some(new)).for_each(|Ending { request, time_us, by }| {
+            places[count] = [request.to_le_bytes(), time_us.to_le_bytes(), by.to_le_bytes()];
+            count += 1;
+        });
+        (out[0], out[1]) = (forgotten_us.to_le_bytes(), (count as u64).to_le_bytes());
+        out[..HEAD + 3 * count].as_flattened()
     }
 
     /// Whether another connection may have ended a request since it arrived.
-    fn has_ended(&self, request: u64, arrived_us: u64, from: u64) -> bool {
+    fn has_ended(self, request: u64, arrived_us: u64, from: u64) -> bool {
         let is_later = |it: &Ending| it.request == request && it.time_us > arrived_us;
-        self.forgotten_us > arrived_us
-            || self.endings.iter().any(|it| is_later(it) && it.by != from)
+        self.forgotten_us > arrived_us || self.endings().any(|it| is_later(&it) && it.by != from)
     }
+}
+
+/// The bucket under a key of the scope's database.
+fn bucket<'s>(scope: &'s mut Scope<'_>, key: Key<'_>) -> Outcome<Bucket<'s>> {
+    Ok(match scope.get(key)?.map(Item::value) {
+        Some(Value::Packed(Cow::Borrowed(record))) => Bucket::of(record),
+        Some(Value::Packed(Cow::Owned(_)) | Value::Trees(_)) => unreachable!("{WHOLE}"),
+        None => Bucket::default(),
+    })
 }
 
 pub struct Endings<'s, 'a> {
@@ -95,14 +129,16 @@ impl Endings<'_, '_> {
             return Ok(());
         }
         let (key, request) = self.place_of_ending(name, owner);
-        let (mut bucket, by) = (self.bucket(key)?, by.map_or(0, hash_of));
-        bucket.insert(Ending { request, time_us, by }, self.locks.scope.moment.log.log_time_us);
-        let record = bucket.encoded();
-        let deadline = Deadline::new(self.locks.scope.moment.log_ms() + ENDING_KEPT_MS + 1, false);
-        self.locks.records().charge(record.len());
-        self.locks
-            .scope
-            .within(PARTS, |scope| scope.put_string(scope.key(&key), &record, Some(deadline)));
+        let (new, moment) =
+            (Ending { request, time_us, by: by.map_or(0, hash_of) }, self.locks.scope.moment);
+        let deadline = Deadline::new(moment.log_ms() + ENDING_KEPT_MS + 1, false);
+        let length = self.locks.scope.within(PARTS, |scope| -> Outcome<usize> {
+            let (key, mut room) = (scope.key(&key), [[0; 8]; NUMBERS_MAX]);
+            let record = bucket(scope, key)?.with(new, moment.log.log_time_us, &mut room);
+            scope.put_string(key, record, Some(deadline));
+            Ok(record.len())
+        })?;
+        self.locks.records().charge(length);
         Ok(())
     }
 
@@ -116,9 +152,11 @@ impl Endings<'_, '_> {
         if age_us >= KEPT_US && !arrival.is_guess && !mutant!(EndingsOutlived) {
             return Err(TOO_OLD);
         }
+        let from = hash_of(client);
         for name in &claim.names {
             let (key, request) = self.place_of_ending(name, &claim.owner);
-            if self.bucket(key)?.has_ended(request, arrival.log_time_us, hash_of(client)) {
+            let has_ended = |it: Bucket<'_>| it.has_ended(request, arrival.log_time_us, from);
+            if self.locks.scope.within(PARTS, |it| bucket(it, it.key(&key)).map(has_ended))? {
                 return Err(LATE);
             }
         }
@@ -130,14 +168,6 @@ impl Endings<'_, '_> {
         let state = self.locks.scope.state();
         let arrival = state.locking.arrival.filter(|_| self.locks.has(Feature::LockEndings))?;
         Some((arrival, state.clients.client(arrival.connection)))
-    }
-
-    fn bucket(&mut self, key: [u8; 3]) -> Outcome<Bucket> {
-        self.locks.scope.within(PARTS, |scope| {
-            let text = scope.string(scope.key(&key))?;
-            let bucket = text.and_then(|text| wincode::deserialize_exact(&text.bytes()).ok());
-            Ok(bucket.unwrap_or_default())
-        })
     }
 
     /// The key of the bucket for a request, and the hash by which that knows it.
@@ -170,13 +200,24 @@ mod tests {
 
     #[test]
     fn full_bucket_refuses_what_is_older_than_the_ending_that_it_forgot() {
-        let mut bucket = Bucket::default();
-        for request in 1..=ENDINGS_PER_BUCKET as u64 {
-            bucket.insert(Ending { request, time_us: 100 + request, by: 0 }, 200);
-        }
-        assert!(bucket.has_ended(1, 100, 7) && !bucket.has_ended(99, 100, 7));
-        bucket.insert(Ending { request: 50, time_us: 200, by: 0 }, 200);
+        let with = |record: &[u8], request, time_us| {
+            let (new, mut room) = (Ending { request, time_us, by: 0 }, [[0; 8]; NUMBERS_MAX]);
+            Bucket::of(record).with(new, 200, &mut room).to_vec()
+        };
+        let requests = 1..=ENDINGS_PER_BUCKET as u64;
+        let full = requests.fold(Vec::new(), |record, it| with(&record, it, 100 + it));
+        assert!(Bucket::of(&full).has_ended(1, 100, 7) && !Bucket::of(&full).has_ended(99, 100, 7));
+        assert_eq!(with(&full, 2, 101), full, "an earlier end of the same request");
+        let record = with(&full, 50, 200);
+        let bucket = Bucket::of(&record);
         assert_eq!(bucket.endings.len(), ENDINGS_PER_BUCKET);
         assert!(bucket.has_ended(1, 100, 7) && !bucket.has_ended(1, 101, 7));
+    }
+
+    #[test]
+    fn a_record_has_the_released_layout() {
+        let (new, mut room) = (Ending { request: 5, time_us: 6, by: 7 }, [[0; 8]; NUMBERS_MAX]);
+        let record = Bucket { forgotten_us: 4, endings: &[] }.with(new, 0, &mut room);
+        assert_eq!(record, wincode::serialize(&(4_u64, vec![(5_u64, 6_u64, 7_u64)])).unwrap());
     }
 }

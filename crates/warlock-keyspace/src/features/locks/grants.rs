@@ -57,13 +57,13 @@ impl Grants<'_, '_> {
             self.locks.rights().own_session(id)?.ok_or(NO_SESSION)?;
         }
         if let [name] = &claim.names[..]
-            && self.locks.queues().is_free(name)?
+            && let Some(name) = self.locks.queues().free(name)?
             && self.require_memory().is_ok()
         {
             // Most locks are free, and then there is no earlier claim to look at.
             self.locks.endings().refuse_if_late(claim)?;
             let token = self.locks.counters().next_number();
-            self.locks.queues().occupy(&claim.names[0], &claim.owner, token)?;
+            self.locks.queues().occupy(name, &claim.owner, token)?;
             return self.record_grant(token, claim, None).map(|()| Acquired::Token(token));
         }
         self.contend(claim, may_wait)

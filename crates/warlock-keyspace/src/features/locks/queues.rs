@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use smallvec::SmallVec;
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::CLAIMS_PER_NAME;
-use warlock_data::base::placement::Hasher;
+use warlock_data::base::placement::{Hasher, Key};
 use warlock_data::base::version::Feature;
 use warlock_data::value::item::Item;
 use warlock_data::value::sorted::SortedSet;
@@ -27,6 +27,13 @@ pub struct LinePart {
     pub total: u64,
     /// The numbers of some of them, the oldest first.
     pub numbers: Vec<u64>,
+}
+
+/// A name without claims, and the hash of the key that its item will have.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FreeName<'n> {
+    name: &'n [u8],
+    hash: u64,
 }
 
 /// Where a claim stands in a queue.
@@ -115,11 +122,13 @@ impl Queues<'_, '_> {
         Ok(led)
     }
 
-    /// Whether nobody holds a name, or waits for it.
-    pub(super) fn is_free(&mut self, name: &[u8]) -> Outcome<bool> {
+    /// The name, if nobody holds it or waits for it.
+    #[inline]
+    pub(super) fn free<'n>(&mut self, name: &'n [u8]) -> Outcome<Option<FreeName<'n>>> {
         let key = key_of(name);
         self.locks.records().charge(key.len());
-        Ok(self.locks.scope.get(self.locks.scope.key(&key))?.is_none())
+        let key = self.locks.scope.key(&key);
+        Ok(self.locks.scope.get(key)?.is_none().then_some(FreeName { name, hash: key.hash }))
     }
 
     /// Refuses a claim for a name that has as many as it may.
@@ -163,14 +172,15 @@ impl Queues<'_, '_> {
         Ok(self.view(name, places)?.unwrap_or_default())
     }
 
-    /// Gives a name that [is free](Self::is_free) to a claim that has no other name.
-    pub(super) fn occupy(&mut self, name: &[u8], owner: &[u8], token: u64) -> Outcome {
+    /// Gives a free name to a claim that has no other name.
+    pub(super) fn occupy(&mut self, free: FreeName<'_>, owner: &[u8], token: u64) -> Outcome {
+        let FreeName { name, hash } = free;
         if !self.locks.has(Feature::CompactLocks) {
             return self.stand(name, owner, Place::Admitted(token));
         }
-        let (key, record) = (key_of(name), joined(&token.to_le_bytes(), owner));
+        let (key, record) = (key_of(name), joined(token.to_le_bytes(), owner));
         self.locks.records().charge(key.len() + owner.len());
-        self.locks.records().put_uncharged(&key, &record);
+        self.locks.scope.put_string(Key { bytes: &key, hash }, &record, None);
         self.locks.scope.state_mut().lock_tally.lines += 1;
         Ok(())
     }
@@ -254,17 +264,22 @@ fn admitted_in(line: &SortedSet<'_>) -> u64 {
     line.before_score(|score| score < 0.0)
 }
 
-#[inline]
-fn key_of(name: &[u8]) -> SmallVec<[u8; 64]> {
-    joined(&[LINE], name)
+#[inline(always)]
+fn key_of(name: &[u8]) -> SmallVec<[u8; INLINE]> {
+    joined([LINE], name)
 }
 
-#[inline]
-fn joined(first: &[u8], second: &[u8]) -> SmallVec<[u8; 64]> {
-    let mut both = SmallVec::from_slice(first);
-    both.extend_from_slice(second);
-    both
+#[inline(always)]
+fn joined<const N: usize>(first: [u8; N], second: &[u8]) -> SmallVec<[u8; INLINE]> {
+    let (mut both, length) = ([0; INLINE], N + second.len());
+    let Some(rest) = both.get_mut(N..length) else { return [&first, second].concat().into() };
+    rest.copy_from_slice(second);
+    both[..N].copy_from_slice(&first);
+    SmallVec::from_buf_and_len(both, length)
 }
+
+/// Bytes of a key or a record that need no allocation.
+const INLINE: usize = 64;
 
 /// The kind of its items.
 pub const LINE: u8 = b'L';

@@ -145,20 +145,26 @@ impl Records<'_, '_> {
     }
 }
 
-pub(super) type Encoded = SmallVec<[u8; 256]>;
+pub(super) type Encoded = SmallVec<[u8; INLINE]>;
 
-#[inline]
+/// Bytes of a record that need no allocation.
+const INLINE: usize = 256;
+
+#[inline(always)]
 pub(super) fn encoded<T: SchemaWrite<DefaultConfig, Src = T>>(record: &T) -> Encoded {
     const SMALL: &str = "limits keep records small";
     let length = wincode::serialized_size(record).ok().and_then(|it| it.try_into().ok());
-    let mut bytes = smallvec![0; length.expect(SMALL)];
+    let mut bytes = match length.expect(SMALL) {
+        length @ ..=INLINE => SmallVec::from_buf_and_len([0; INLINE], length),
+        length => smallvec![0; length],
+    };
     wincode::serialize_into(&mut bytes[..], record).expect(SMALL);
     bytes
 }
 
 /// The record of a claim or session is followed by the number of its user, unless that is user 0.
 /// Feature version 1 has no other users.
-#[inline]
+#[inline(always)]
 pub(super) fn encoded_with_user<T>(record: &T, user: User) -> Encoded
 where
     T: SchemaWrite<DefaultConfig, Src = T>,
