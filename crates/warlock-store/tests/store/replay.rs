@@ -6,6 +6,7 @@
 
 mod batches;
 mod clients;
+mod locks;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

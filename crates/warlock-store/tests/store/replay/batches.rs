@@ -131,7 +131,7 @@ fn offers() -> String {
 }
 
 /// Applies a batch, or an empty one after `PASS` milliseconds, and describes its outcome.
-fn execute(replica: &mut Replica, batch: &str) -> String {
+pub(super) fn execute(replica: &mut Replica, batch: &str) -> String {
     let pause_ms = batch.strip_prefix("PASS ").map(|it| it.parse::<u64>().unwrap());
     replica.log_time_us += pause_ms.unwrap_or(2) * 1000;
     let entries = batch.split(" | ").filter(|_| pause_ms.is_none()).flat_map(repeated);
