@@ -126,9 +126,9 @@ impl Moment {
         self.log.date_us() / MICROSECONDS
     }
 
-    /// What log time would be now, in milliseconds that are rounded up.
+    /// The [latest log time that is known](Self::known_time_us), in milliseconds rounded up.
     pub const fn now_ms(self) -> u64 {
-        self.now.log_time_us.div_ceil(MICROSECONDS)
+        self.known_time_us().div_ceil(MICROSECONDS)
     }
 
     /// Whether a key with this deadline is there.

@@ -186,6 +186,18 @@ fn an_undone_script_leaves_holders_and_deadlines_as_they_were() {
 }
 
 #[test]
+fn a_reader_without_an_estimate_of_log_time_gives_ages_as_of_the_last_batch() {
+    let mut trio = Trio::new();
+    trio.ask(11, "LOCK.ACQUIRE a one PX 9000");
+    trio.ask(11, "LOCK.ACQUIRE a two PX 9000 QUEUE 0 ALSO b");
+    trio.pass(50);
+    for command in ["LOCK.INFO", "LOCK.QUEUE"] {
+        let read = |now_us| trio.replicas[0].read(&[command.as_bytes(), b"b"], now_us).unwrap();
+        assert_eq!(read(u64::MAX), read(trio.now_us()), "{command}");
+    }
+}
+
+#[test]
 fn a_watched_node_describes_each_change_in_order() {
     let mut trio = Trio::new();
     trio.replicas[1].applier.describe_changes(true);
