@@ -51,7 +51,7 @@ impl Dropped {
     pub(super) fn of<D: Disk>(
         history: &History<D>,
         first: Slot,
-        applier: &mut Applier,
+        applier: &Applier,
         after_gap: Option<AfterGap>,
         kept_date_micros: u64,
         token_floor: u64,

@@ -15,7 +15,7 @@ use warlock_data::base::limits::{
 use warlock_data::base::version::Feature;
 use warlock_resp::mutant;
 
-use super::records::{number_of, numbered};
+use super::records::{encoded, number_of, numbered};
 use super::{Claim, EXPIRED, Locks, RELEASED, WHOLE};
 use crate::features::etcd::leases;
 use crate::features::shadows;
@@ -72,7 +72,7 @@ impl Sweeps<'_, '_> {
 
     /// Has a client called at the end of a sweep.
     pub fn add_waiter(&mut self, number: u64, client: Client) -> Outcome {
-        let member = wincode::serialize(&client).expect("it has a few bytes");
+        let member = encoded(&client);
         self.locks.records().rank(&numbered(AWAITED, number), &member, Some(0.0)).map(drop)
     }
 
