@@ -1,7 +1,7 @@
 //! Numbers claims and sessions. A claim gets a new number when it is granted, which is its fencing
 //! token.
 //!
-//! Every claim changes the counters, so the applier keeps them, and stores them once for each batch.
+//! Every claim changes the counters, so the applier keeps them, and stores them once per batch.
 
 use warlock_data::base::limits::LOCKS;
 use warlock_data::base::version::Feature;

@@ -114,7 +114,7 @@ impl Grants<'_, '_> {
         }
     }
 
-    /// Ends a claim, which subscribers are told by this word if it was granted, and admits the next.
+    /// Ends a claim and admits the next. Subscribers are told this word if it was granted.
     pub(super) fn end(&mut self, number: u64, claim: &Claim, word: &'static str) -> Outcome {
         let mut freed = BTreeSet::new();
         self.leave(number, claim, word, &mut freed)?;

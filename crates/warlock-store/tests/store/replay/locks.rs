@@ -43,7 +43,7 @@ fn crowds_at_locks_of_released_feature_versions_replay_unchanged() {
     }
 }
 
-/// One replica is upgraded amid the crowds. Another one is too, and then restarts every few batches.
+/// One replica is upgraded amid the crowds. Another one is too, and then restarts often.
 #[test]
 fn locks_and_sessions_carry_over_to_the_newest_version() {
     for (version, recording) in recordings("locks", 1, record) {
