@@ -53,11 +53,15 @@ test('O8: clients on different nodes converge through kills, and so does a newco
       place < 2 && url(place + 1, '/v1/yjs'),
       place > 0 && url(place + 1, '/v1/signal'),
     ];
-    await tab.evaluate(([server, signal]) => {
+    await tab.evaluate(async ([server, signal]) => {
       window.doc = new window.Y.Doc();
       if (server) window.provider = new window.WebsocketProvider(server, 'o8', doc);
       const options = { signaling: [signal], peerOpts: { config: { iceServers: [] } } };
-      if (signal) window.webrtc = new window.WebrtcProvider('o8-room', doc, options);
+      if (!signal) return;
+      window.webrtc = new window.WebrtcProvider('o8-room', doc, options);
+      // If two tabs hear each other's announcement, both make an offer, and y-webrtc may never link
+      // them. So the next tab joins after this one has heard its own.
+      await new Promise((heard) => window.webrtc.signalingConns[0].once('message', heard));
     }, urls);
   }
   // y-webrtc does not repeat a signal that is lost with its node, so the kills wait for the link.
