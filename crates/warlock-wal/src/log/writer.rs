@@ -8,7 +8,7 @@ use warlock_paxos::{Ballot, Durable, Record, Slot, mutant};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
 use crate::identity::membership::StoredMembership;
-use crate::layout::segment_name;
+use crate::layout::{MEMBERSHIP_FILE, segment_name};
 use crate::limits::{PAGE_BYTES, SECTOR, SEGMENT_BYTES};
 use crate::log::end::{End, EndFile, NotedHeader};
 use crate::log::frame::PendingFrame;
@@ -347,6 +347,10 @@ impl<D: Disk> Wal<D> {
         if self.views_are_dirty {
             self.views.edition += 1;
             self.views.store(&self.disk)?;
+            if !self.options.syncs {
+                // A power failure could leave the file empty, and the node could not start again.
+                self.disk.sync_all().doing("sync", MEMBERSHIP_FILE)?;
+            }
             self.summary.edition = self.views.edition;
             self.views_are_dirty = false;
         }

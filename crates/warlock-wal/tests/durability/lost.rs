@@ -6,7 +6,8 @@ use warlock_paxos::{Memory, Record, Slot, SlotRange};
 use warlock_wal::{Disk, DiskFile, DiskImage, FaultyDisk, Outcome, Recovered, Wal, WalOptions};
 
 use crate::model::{
-    OPTIONS, Op, Run, accept, ballot, decided, open, promise, start, write_snapshot,
+    OPTIONS, Op, Run, accept, ballot, decided, in_force, membership_record, open, promise, start,
+    write_snapshot,
 };
 
 /// Several segments, of which the last promise is in the newest.
@@ -289,4 +290,17 @@ fn a_log_that_was_closed_outlives_a_planned_restart() {
     let disk = disk.restart(Outcome::Lost);
     let (_, recovered) = Wal::open(disk, WalOptions { boot: 3, ..weak }).unwrap();
     assert!(recovered.state_lost, "it was closed, and then written again");
+}
+
+#[test]
+fn a_membership_survives_a_power_failure_without_syncs() {
+    let weak = WalOptions { syncs: false, ..OPTIONS };
+    let disk = FaultyDisk::new(1);
+    disk.set_lying(true);
+    let (mut wal, _) = Wal::open(disk.clone(), weak).unwrap();
+    wal.append(&in_force(2));
+    wal.sync().unwrap();
+    let disk = disk.restart(Outcome::Lost);
+    let (_, recovered) = Wal::open(disk, WalOptions { boot: 2, ..weak }).unwrap();
+    assert_eq!(recovered.membership, Some(membership_record(2)));
 }
