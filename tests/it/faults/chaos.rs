@@ -28,13 +28,13 @@ fn a_minute_of_chaos_finds_nothing() {
 }
 
 #[test]
-fn chaos_finds_what_nodes_lose_that_do_not_sync() {
+fn chaos_finds_what_disks_lose_that_ignore_syncs() {
     needs!(Root, "ip", "mkfs.ext4", WallClock::library());
     let options = Options {
         duration: Duration::from_secs(20),
         rate: 2000,
         kinds: vec![Kind::PowerCutAll],
-        settings: vec![("durability.mode".to_owned(), "\"os\"".to_owned())],
+        disks_ignore_syncs: true,
         ..Options::new(1, folder("forgetful"))
     };
     let verdict = chaos::run(&options, &AtomicBool::new(false));

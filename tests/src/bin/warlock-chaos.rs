@@ -1,6 +1,7 @@
 //! Real processes under chaos: see `scripts/stages/chaos.sh`.
 
 use std::env;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -9,13 +10,15 @@ use std::thread;
 use std::time::Duration;
 
 use tokio::signal::unix::{SignalKind, signal};
-use warlock_tests::chaos::{self, Kind, Options, Verdict};
+use warlock_tests::chaos::{self, Certificates, Kind, Options, Verdict};
 use warlock_tests::{Programs, use_programs};
 
 const USAGE: &str = "\
 usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--clients N]
                      [--rate OPS] [--only KIND,...] [--set KEY=VALUE]... [--programs DIR]
                      [--old-programs DIR] [--folder DIR] [--local-reads]
+       warlock-chaos --witness ADDRESS,... --ca FILE --identity FILE [--clients N] [--rate OPS]
+                     [--seed N] [--folder DIR]
 
   --minutes M, --seconds S   how long faults are let happen (default: 1 minute)
   --seed N                   from which faults and load are drawn (default: 1)
@@ -29,6 +32,9 @@ usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--c
   --old-programs DIR         mix versions: node 1 runs the release in DIR, node 2 the programs
                              above, and every other node changes its version at each start
   --folder DIR               where everything is kept if something is found
+  --witness ADDRESS,...      cause no faults: load a running cluster over TLS and check its
+                             replies until SIGTERM, when all its nodes must be up
+  --ca FILE, --identity FILE its authority, and a client certificate with its key, as PEM
 
 exit: 0 nothing found, 1 something found, 2 usage, 3 could not run";
 
@@ -36,6 +42,9 @@ exit: 0 nothing found, 1 something found, 2 usage, 3 could not run";
 struct Arguments {
     options: Options,
     programs: PathBuf,
+    /// The nodes of a running cluster. Without any, chaos starts its own.
+    witnessed: Vec<SocketAddr>,
+    certificates: Certificates,
 }
 
 fn main() -> ExitCode {
@@ -43,19 +52,22 @@ fn main() -> ExitCode {
         Ok(arguments) => arguments,
         Err(why) => return end(2, &format!("{why}\n{USAGE}")),
     };
-    if let Err(why) = use_programs(&arguments.programs) {
-        return end(3, &why);
-    }
     let interrupted = match watch_signals() {
         Ok(interrupted) => interrupted,
         Err(why) => return end(3, &format!("cannot wait for signals: {why}")),
     };
-    let options = &arguments.options;
-    match chaos::run(options, &interrupted) {
+    let Arguments { options, programs, witnessed, certificates } = arguments;
+    let verdict = if witnessed.is_empty() {
+        let run = |()| chaos::run(&options, &interrupted);
+        use_programs(&programs).map_or_else(Verdict::NotRun, run)
+    } else {
+        chaos::witness(witnessed, certificates, &options, &interrupted)
+    };
+    match verdict {
         Verdict::Held(figures) => end(0, &format!("\n{figures}\n\nOK: nothing found")),
         Verdict::Broken(what, figures) => {
             let folder = options.folder.display();
-            end(1, &format!("\n{figures}\n\nFOUND: {what}\n\nlook at {folder}/README.txt first"))
+            end(1, &format!("\n{figures}\n\nFOUND: {what}\n\nthe evidence is in {folder}"))
         }
         Verdict::NotRun(why) => end(3, &format!("could not run: {why}")),
     }
@@ -72,6 +84,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let beside = beside.parent().ok_or("this program is in no directory")?.to_owned();
     let mut options = Options::new(1, PathBuf::new());
     let mut programs = beside.clone();
+    let (mut witnessed, mut certificates) = (Vec::new(), Certificates::default());
     while let Some(word) = words.next() {
         if word == "--local-reads" {
             options.local_reads = true;
@@ -109,6 +122,12 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
                 options.old_programs = Some(Programs::in_directory(value.as_ref())?);
             }
             "--folder" => options.folder = value.into(),
+            "--witness" => {
+                let addresses: Result<_, _> = value.split(',').map(str::parse).collect();
+                witnessed = addresses.map_err(|_| format!("{word} {value}: IP:PORT,..."))?;
+            }
+            "--ca" => certificates.ca = value.into(),
+            "--identity" => certificates.identity = value.into(),
             _ => return Err(format!("there is no option {word}")),
         }
     }
@@ -119,7 +138,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         let name = format!("seed-{}-nodes-{}", options.seed, options.nodes);
         options.folder = beside.join("chaos").join(name);
     }
-    Ok(Arguments { options, programs })
+    Ok(Arguments { options, programs, witnessed, certificates })
 }
 
 /// A flag that is raised when somebody or something asks this program to end.

@@ -120,6 +120,9 @@ impl Arena {
             arena.cluster.await_ready();
         }
         arena.take_ballast().expect("a cluster without faults takes a write");
+        if options.disks_ignore_syncs {
+            arena.disks.iter().for_each(|disk| disk.ignore_syncs());
+        }
         arena
     }
 

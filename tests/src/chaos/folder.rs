@@ -28,12 +28,7 @@ pub(super) fn keep(
     let folder = &options.folder;
     // The last run of this seed may have left one.
     let _ = fs::remove_dir_all(folder);
-    let histories = folder.join("histories");
-    fs::create_dir_all(&histories).expect("the folder can be made");
-    for generation in evidence {
-        let file = histories.join(format!("generation-{}.jsonl", generation.number));
-        write_history(&file, generation).expect("a history can be written");
-    }
+    keep_histories(folder, evidence);
     let story = meter.story().join("\n") + "\n";
     fs::write(folder.join("story.txt"), story).expect("the story can be written");
     fs::write(folder.join("journal.txt"), audience.story()).expect("the journal can be written");
@@ -42,6 +37,16 @@ pub(super) fn keep(
     fs::write(folder.join("README.txt"), read_me).expect("the explanation can be written");
     arena.end();
     arena.copy_to(folder);
+}
+
+/// Writes these histories below `folder`.
+pub(super) fn keep_histories(folder: &Path, evidence: &[Arc<Generation>]) {
+    let histories = folder.join("histories");
+    fs::create_dir_all(&histories).expect("the folder can be made");
+    for generation in evidence {
+        let file = histories.join(format!("generation-{}.jsonl", generation.number));
+        write_history(&file, generation).expect("a history can be written");
+    }
 }
 
 fn write_history(file: &Path, generation: &Generation) -> io::Result<()> {

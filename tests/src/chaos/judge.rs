@@ -4,13 +4,13 @@
 //! was lost shows, and its history is handed to the checkers. Most generations are deleted then;
 //! some are kept to the end of the run and read again through every node.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::Duration;
 
 use super::checks::check;
+use super::endpoints::Endpoints;
 use super::keys::{Generation, KEYS, Keys, look_at};
 use super::meter::Meter;
 use super::record::Ask;
@@ -27,7 +27,7 @@ const READER: u32 = 10_000;
 /// The thread that judges.
 #[derive(Debug)]
 pub(super) struct Judge {
-    nodes: Vec<SocketAddr>,
+    nodes: Endpoints,
     meter: Arc<Meter>,
     keys: Arc<Keys>,
     caller: Caller,
@@ -38,8 +38,8 @@ pub(super) struct Judge {
 }
 
 impl Judge {
-    /// A judge for the nodes with these addresses.
-    pub(super) fn new(nodes: Vec<SocketAddr>, meter: Arc<Meter>, keys: Arc<Keys>) -> Self {
+    /// A judge for these nodes.
+    pub(super) fn new(nodes: Endpoints, meter: Arc<Meter>, keys: Arc<Keys>) -> Self {
         let caller = Caller::new(READER, nodes.clone(), Arc::clone(&meter));
         Self { nodes, meter, keys, caller, kept: Vec::new(), guilty: Vec::new() }
     }
@@ -63,8 +63,8 @@ impl Judge {
         }
         for generation in std::mem::take(&mut self.kept) {
             let before = generation.records().len();
-            for node in self.nodes.clone() {
-                self.caller = Caller::new(READER, vec![node], Arc::clone(&self.meter));
+            for node in self.nodes.each() {
+                self.caller = Caller::new(READER, node, Arc::clone(&self.meter));
                 self.read_all(&generation);
             }
             // What was counted when it was judged first does not count again.

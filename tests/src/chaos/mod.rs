@@ -17,6 +17,7 @@ mod accidents;
 mod arena;
 mod checks;
 mod conductor;
+mod endpoints;
 mod fault;
 mod folder;
 mod holders;
@@ -31,6 +32,7 @@ mod report;
 mod shortage;
 mod slow;
 mod versions;
+mod witness;
 mod worker;
 
 use std::any::Any;
@@ -47,6 +49,7 @@ use warlock_checkers::actors::Phase;
 use crate::{Audience, Programs};
 use arena::Arena;
 use conductor::{Conductor, Interrupt};
+use endpoints::Endpoints;
 use holders::Placer;
 use judge::Judge;
 use keys::Keys;
@@ -56,11 +59,13 @@ use report::Reporter;
 use worker::{Caller, Worker};
 
 pub use accidents::Accident;
+pub use endpoints::Certificates;
 pub use fault::Kind;
 pub use meter::Counts;
 pub use random::Random;
 pub use report::Figures;
 pub use shortage::Shortage;
+pub use witness::witness;
 
 /// Most unknown replies of a hundred outside disturbed times.
 const UNKNOWN_PERCENT_MAX: u64 = 1;
@@ -82,6 +87,8 @@ pub struct Options {
     pub kinds: Vec<Kind>,
     /// Nodes hold read leases, each has a client that only reads, and faults are aimed at holders.
     pub local_reads: bool,
+    /// The first power failure loses all writes of the load, which the run must find.
+    pub disks_ignore_syncs: bool,
     /// Settings of every node beside those that chaos needs, each a key and a value in TOML.
     pub settings: Vec<(String, String)>,
     /// The programs of an earlier release, for a cluster of mixed versions.
@@ -102,6 +109,7 @@ impl Options {
             rate: 8000,
             kinds: Kind::ALL.to_vec(),
             local_reads: false,
+            disks_ignore_syncs: false,
             settings: Vec::new(),
             old_programs: None,
             folder,
@@ -180,7 +188,7 @@ fn perform(
     meter: &Arc<Meter>,
     audience: &Audience,
 ) -> Judge {
-    let nodes: Vec<SocketAddr> = arena.nodes().iter().map(|node| node.client).collect();
+    let nodes = Endpoints::plain(arena.nodes().iter().map(|node| node.client).collect());
     let keys = Arc::new(Keys::new(options.seed));
     let load = Load::start(options, &nodes, &keys, meter);
     let reporter = Reporter::start(Arc::clone(meter), Arc::clone(&keys));
@@ -192,53 +200,58 @@ fn perform(
     let outcome = panic::catch_unwind(AssertUnwindSafe(|| {
         Conductor::new(arena, meter, audience, interrupted).run(plan, end)
     }));
+    // Before the judge is awaited: until a failure is known, it keeps asking nodes that are gone.
+    if let Err(what) = outcome.unwrap_or_else(|panic| Err(message(panic.as_ref()))) {
+        meter.fail(what);
+    }
     meter.end();
     load.join(meter);
     let mut judge = judging.join().expect("judging does not panic");
-    let outcome = outcome.unwrap_or_else(|panic| Err(message(panic.as_ref())));
-    let outcome = outcome.and_then(|()| {
-        if interrupted.is_raised() || meter.anomaly().is_some() {
-            return Ok(());
-        }
-        let closed = audience.close(meter.outages());
-        arena.await_agreement()?;
-        judge.finish();
-        let tally = closed.map_err(|violation| violation.to_string())?;
-        meter.audience.get_or_init(|| tally);
-        let (applied, digest) = arena.await_agreement()?;
-        meter.tell(&format!("all nodes applied {applied} slots and have digest {digest}"));
-        Ok(())
-    });
-    if let Err(what) = outcome {
+    if !interrupted.is_raised()
+        && meter.anomaly().is_none()
+        && let Err(what) = conclude(arena, meter, audience, &mut judge)
+    {
         meter.fail(what);
     }
     drop(reporter);
     judge
 }
 
+/// The last checks, on a cluster that nothing disturbs any more.
+fn conclude(
+    arena: &mut Arena,
+    meter: &Meter,
+    audience: &Audience,
+    judge: &mut Judge,
+) -> Result<(), String> {
+    let closed = audience.close(meter.outages());
+    arena.await_agreement()?;
+    judge.finish();
+    let tally = closed.map_err(|violation| violation.to_string())?;
+    meter.audience.get_or_init(|| tally);
+    let (applied, digest) = arena.await_agreement()?;
+    meter.tell(&format!("all nodes applied {applied} slots and have digest {digest}"));
+    Ok(())
+}
+
 /// The threads of all clients.
 struct Load(Vec<JoinHandle<()>>);
 
 impl Load {
-    fn start(
-        options: &Options,
-        nodes: &[SocketAddr],
-        keys: &Arc<Keys>,
-        meter: &Arc<Meter>,
-    ) -> Self {
+    fn start(options: &Options, nodes: &Endpoints, keys: &Arc<Keys>, meter: &Arc<Meter>) -> Self {
         let rate = options.rate / u64::from(options.clients.max(1));
         let start = |number| {
-            let caller = Caller::new(number, nodes.to_vec(), Arc::clone(meter));
+            let caller = Caller::new(number, nodes.clone(), Arc::clone(meter));
             let worker = Worker::new(caller, Arc::clone(keys), options.seed, rate.max(1));
             thread::spawn(|| worker.run())
         };
         let mut threads: Vec<JoinHandle<()>> = (0..options.clients).map(start).collect();
         if options.local_reads {
-            let placer = Placer::new(nodes, options.seed, Arc::clone(meter));
+            let placer = Placer::new(nodes.addresses(), options.seed, Arc::clone(meter));
             threads.push(thread::spawn(|| placer.run()));
             // Numbers in a row begin with different nodes.
-            for number in (options.clients..).take(nodes.len()) {
-                let caller = Caller::new(number, nodes.to_vec(), Arc::clone(meter)).staying();
+            for number in (options.clients..).take(nodes.addresses().len()) {
+                let caller = Caller::new(number, nodes.clone(), Arc::clone(meter)).staying();
                 let reader = Worker::new(caller, Arc::clone(keys), options.seed, rate.max(1));
                 threads.push(thread::spawn(|| reader.run()));
             }

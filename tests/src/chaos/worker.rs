@@ -1,14 +1,14 @@
 //! A client that asks for many things at once and notes what becomes of each.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use warlock_checkers::forms::ELEMENT_LENGTH;
 use warlock_resp::Value;
-use warlock_support::client::{Client, Fate};
+use warlock_support::client::Fate;
 
+use super::endpoints::{Connection, Endpoints};
 use super::keys::{Keys, look_at};
 use super::meter::Meter;
 use super::random::Random;
@@ -18,8 +18,6 @@ use super::record::{Ask, Record};
 const DEPTH_MAX: u64 = 24;
 /// The same for a client that stays with one node.
 const READS_MAX: u64 = 4;
-/// A client gives a node this long, which is longer than the node gives itself.
-const PATIENCE: Duration = Duration::from_millis(2500);
 /// Pause after a refusal, so that clients do not take the processor from an election.
 const PAUSE: Duration = Duration::from_millis(20);
 /// In so many of a hundred cases a client goes to another node though it need not.
@@ -29,11 +27,11 @@ const MOVE_PERCENT: u64 = 2;
 #[derive(Debug)]
 pub(super) struct Caller {
     number: u32,
-    nodes: Vec<SocketAddr>,
+    nodes: Endpoints,
     position: usize,
     /// It never goes to another node.
     stays: bool,
-    client: Option<Client>,
+    client: Option<Connection>,
     meter: Arc<Meter>,
 }
 
@@ -50,7 +48,7 @@ pub(super) struct Worker {
 
 impl Caller {
     /// Client `number`, which begins with the node that comes at that position.
-    pub(super) fn new(number: u32, nodes: Vec<SocketAddr>, meter: Arc<Meter>) -> Self {
+    pub(super) fn new(number: u32, nodes: Endpoints, meter: Arc<Meter>) -> Self {
         let position = usize::try_from(number).expect("few clients");
         Self { number, nodes, position, stays: false, client: None, meter }
     }
@@ -69,7 +67,7 @@ impl Caller {
         let requests = asks.iter().map(|(_, key, ask)| ask.requests(key));
         let requests: Vec<Vec<Vec<String>>> = requests.collect();
         let commands = requests.concat();
-        let node = u16::try_from(self.position % self.nodes.len() + 1).expect("at most 7 nodes");
+        let node = u16::try_from(self.place() + 1).expect("at most 7 nodes");
         let invoked_ns = self.meter.now_ns();
         let fates = connection.fates(&commands, || self.meter.now_ns());
         let client = self.number;
@@ -99,7 +97,7 @@ impl Caller {
 
     /// Connects if there is no connection, and makes sure that the node answers at all, so that
     /// few operations are lost to one that stands still.
-    fn connect(&mut self) -> Option<Client> {
+    fn connect(&mut self) -> Option<Connection> {
         let client = self.client.take().or_else(|| self.greet());
         if client.is_none() {
             self.leave();
@@ -108,10 +106,13 @@ impl Caller {
         client
     }
 
+    fn place(&self) -> usize {
+        self.position % self.nodes.addresses().len()
+    }
+
     /// Every other client speaks RESP3.
-    fn greet(&self) -> Option<Client> {
-        let mut client = Client::connect(self.nodes[self.position % self.nodes.len()]).ok()?;
-        client.set_timeout(PATIENCE);
+    fn greet(&self) -> Option<Connection> {
+        let mut client = self.nodes.connect(self.place()).ok()?;
         let greeting: &[&str] = if self.number % 2 == 1 { &["HELLO", "3"] } else { &["PING"] };
         match client.call(greeting) {
             Ok(Value::Error(_)) | Err(_) => None,

@@ -99,14 +99,29 @@ impl Disk {
         self.path().join("ballast")
     }
 
+    /// Acknowledges syncs without doing them: the next power failure loses all later writes.
+    pub(crate) fn ignore_syncs(&self) {
+        let _stalled = self.stall();
+        self.copy_image();
+    }
+
     /// Loses everything that was written and not synced. No process may use the disk.
     pub fn lose_power(&self) {
-        let after = format!("{}.after", self.image());
-        run_ok("cp", &["--sparse=always", &self.image(), &after]);
+        if !Path::new(&self.surviving_image()).exists() {
+            self.copy_image();
+        }
         // This writes what the copy lacks.
         run_ok("umount", &[&self.place()]);
-        fs::rename(after, self.image()).expect("files in one directory can be renamed");
+        fs::rename(self.surviving_image(), self.image()).expect("a file can be renamed");
         self.mount();
+    }
+
+    fn copy_image(&self) {
+        run_ok("cp", &["--sparse=always", &self.image(), &self.surviving_image()]);
+    }
+
+    fn surviving_image(&self) -> String {
+        format!("{}.after", self.image())
     }
 
     fn mount(&self) {
