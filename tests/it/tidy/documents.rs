@@ -143,3 +143,24 @@ fn the_slow_tests_exist() {
     }
     findings.assert_none();
 }
+
+#[test]
+fn the_tutorial_shows_code_that_compiles() {
+    const PAGE: &str = "docs/internals/commands.md";
+    let modules = ["warlock-store/src/commands", "warlock-node/src/client/commands"];
+    let compiled = modules.map(|it| required(&format!("crates/{it}/tutorial.rs"))).concat();
+    let joined = |text: &str| text.split_whitespace().collect::<String>();
+    let (page, compiled) = (required(PAGE), joined(&compiled));
+    let blocks = page.split("```rust").skip(1).filter_map(|rest| rest.split("```").next());
+    // That test needs the command in the table.
+    let blocks = blocks.filter(|block| !block.contains("#[test]"));
+    let is_call = |span: &&str| ["scope.", "call."].iter().any(|it| span.starts_with(it));
+    let calls = page.split('`').filter(is_call).filter_map(|span| span.split('(').next());
+    let shown: Vec<&str> = blocks.chain(calls).collect();
+    assert!(shown.len() > 4, "{PAGE} has two rows, two functions and some calls");
+    let mut findings = Findings::default();
+    for code in shown.into_iter().filter(|code| !compiled.contains(&joined(code))) {
+        findings.add(PAGE, format!("no tutorial.rs has this: {code}"));
+    }
+    findings.assert_none();
+}

@@ -63,6 +63,8 @@ pub(crate) mod step;
 pub(crate) mod streams;
 pub(crate) mod strings;
 pub(crate) mod table;
+#[cfg(test)]
+mod tutorial;
 
 use std::borrow::Cow;
 

@@ -24,6 +24,8 @@ mod server;
 mod table;
 mod tracking;
 mod transactions;
+#[cfg(test)]
+mod tutorial;
 mod wait;
 mod warlock;
 
