@@ -19,7 +19,7 @@ source scripts/lib/npm.bash
 readonly TESTS=tests/console SOURCES=crates/warlock-gateway/console
 readonly TOOLS=$TESTS/node_modules/.bin
 
-readonly OTHERS=(tests/src/cluster.mjs benches/applications/bullmq.cjs)
+readonly OTHERS=(tests/src/cluster.mjs benches/applications/bullmq.cjs tests/soak/clients/*.?js)
 
 lint() { # --check or --write
     $TOOLS/prettier --log-level warn --config $TESTS/package.json "$1" \

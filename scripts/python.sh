@@ -71,6 +71,7 @@ run_tests() { # the tests to repeat with the oldest redis-py, options of pytest.
     install_wheel
     pytest "${@:2}"
     if (($# > 1)); then return; fi
+    "$tools/bin/pytest" --quiet -p no:cacheprovider tests/soak
     install_from_git "$scratch/oldest" redis==$OLDEST_REDIS
     PYTHONPATH=$scratch/oldest pytest -k "$1"
 }

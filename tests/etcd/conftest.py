@@ -3,7 +3,8 @@ from pathlib import Path
 
 import pytest
 
-from .servers import PROCESSES, Warlock, kill
+from .processes import PROCESSES, kill
+from .servers import Warlock
 
 
 @pytest.fixture

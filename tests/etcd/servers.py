@@ -1,61 +1,18 @@
-"""Runs Warlock and etcd in the working directory. Arguments are split at spaces."""
+"""Runs Warlock and etcd in the working directory."""
 
 import json
 import os
-import subprocess
-import time
-from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
-T = TypeVar("T")
+from .processes import PATIENCE_S, kill, run, start, wait_for
 
 WARLOCKD, ETCD = Path(os.environ["WARLOCKD"]), Path(os.environ["ETCD_SERVER"])
 ADMIN, ETCDCTL = WARLOCKD.with_name("warlock-admin"), ETCD.with_name("etcdctl")
 NODES = (1, 2, 3)
 ADDRESSES = ",".join(f"127.0.0.1:3100{node}" for node in NODES)
 OLD, NEW = "127.0.0.1:31500", [f"127.0.0.1:3140{node}" for node in NODES]
-PATIENCE_S = 180
-# The programs would take other variables for settings, or for a proxy.
-ENVIRONMENT = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
-PROCESSES: dict[str, subprocess.Popen[bytes]] = {}
-
-
-def run(program: Path | str, arguments: str, text: str = "") -> str:
-    command = [program, *arguments.split()]
-    done = subprocess.run(
-        command, input=text, env=ENVIRONMENT, text=True, capture_output=True, check=False
-    )
-    assert done.returncode == 0, f"{program} {arguments}: {done.stdout}{done.stderr}"
-    return done.stdout
-
-
-def start(name: str, program: Path | str, arguments: str, *paths: Path) -> None:
-    with open(f"{name}.log", "ab") as log:
-        command = [program, *arguments.split(), *paths]
-        PROCESSES[name] = subprocess.Popen(command, env=ENVIRONMENT, stdout=log, stderr=log)
-
-
-def kill(*names: str) -> None:
-    for name in names:
-        PROCESSES[name].kill()
-        PROCESSES.pop(name).wait()
-
-
-def wait_for(probe: Callable[[], T]) -> T:
-    """The first result that is true. A failed command or request counts as false."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            result = probe()
-            assert result, f"the last result is {result!r}"
-            return result
-        except (AssertionError, OSError):
-            if time.monotonic() > deadline:
-                raise
-        time.sleep(0.3)
 
 
 def etcdctl(endpoint: str, arguments: str, text: str = "") -> str:

@@ -13,7 +13,8 @@ from typing import Any
 
 import pytest
 
-from .servers import ADDRESSES, ADMIN, NEW, OLD, PATIENCE_S, Warlock, etcdctl, start_etcd, wait_for
+from .processes import PATIENCE_S, wait_for
+from .servers import ADDRESSES, ADMIN, NEW, OLD, Warlock, etcdctl, start_etcd
 
 Import = subprocess.Popen[str]
 LONG = 1_570_000

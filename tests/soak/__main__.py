@@ -1,0 +1,97 @@
+"""Runs the soak, as the first process of its own namespaces. See docs/internals/soak.md."""
+
+import os
+import signal
+import sys
+import time
+from pathlib import Path
+
+from etcd.processes import run, wait_for
+
+from . import network, page
+from .alerts import Prometheus
+from .cluster import NEW, OLD, STEADY, Cluster, admin
+from .etcd_clients import Kubernetes, Patroni
+from .events import Events
+from .options import Options, parse
+from .program import FAILURES, Program, describe, in_background
+from .recorder import Recorder
+from .redis_clients import TARGET, Cache, Counters, Histories, Jobs
+
+SAMPLE_S, CALM_S = 5, 20
+PASSED = "OK: nothing found"
+
+
+def set_up(programs: list[Program]) -> Cluster:
+    network.build()
+    print("founding and securing a cluster of the last release")
+    cluster = Cluster()
+    for program in programs:
+        program.user.create()
+    wait_for(lambda: admin("secure enforce"))
+    for program in programs:
+        print(f"starting {program.user.name}")
+        program.start()
+    return cluster
+
+
+def conduct(cluster: Cluster, recorder: Recorder, options: Options) -> None:
+    events = Events(cluster, recorder.programs, options.seed)
+    for event in events.schedule(lambda: recorder.now() > options.minutes * 60):
+        time.sleep(CALM_S)
+        name, began = event.__name__.replace("_", " "), recorder.now()
+        print(recorder.line(name))
+        event()
+        cluster.wait_until_healthy()
+        # The master has most to keep, so a leak shows there first.
+        cluster.make_master(STEADY)
+        recorder.events.append((began, recorder.now(), name))
+    print(recorder.line("last checks"))
+    recorder.working.clear()
+    for program in recorder.programs:
+        program.finish()
+    cluster.wait_until_healthy()
+    recorder.check_growth()
+
+
+def watch(cluster: Cluster, recorder: Recorder, options: Options) -> str:
+    """Samples until the events are over or something is found, and returns the verdict."""
+    try:
+        recorder.sample()
+        conductor = in_background(lambda: conduct(cluster, recorder, options))
+        while conductor.is_alive() and not FAILURES:
+            conductor.join(SAMPLE_S)
+            recorder.sample()
+    except KeyboardInterrupt:
+        return "interrupted"
+    except Exception as error:  # noqa: BLE001 The plots are needed most after a failure.
+        FAILURES.append(describe(error))
+    return f"FOUND: {FAILURES[0]}" if FAILURES else PASSED
+
+
+def main() -> int:
+    options = parse()
+    folder = (options.folder or TARGET / "soak" / time.strftime("%Y%m%d-%H%M%S")).resolve()
+    folder.mkdir(parents=True)
+    os.chdir(folder)
+    print(f"logs and data are in {folder}")
+    # The first process of a namespace ignores signals without a handler.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    prometheus = Prometheus()
+    programs = [Cache(), Counters("python"), Counters("node"), Jobs(), Histories()]
+    programs += [Patroni(), Kubernetes(), prometheus]
+    try:
+        cluster = set_up(programs)
+    except (AssertionError, OSError, KeyboardInterrupt) as error:
+        print(f"could not run: {describe(error)}")
+        return 3
+    recorder = Recorder(programs)
+    verdict = watch(cluster, recorder, options)
+    old, new = (run(it, "--version").strip() for it in (OLD, NEW))
+    setup = f"From {old} to {new}, seed {options.seed}, {len(recorder.events)} events."
+    Path("index.html").write_text(page.render(recorder, prometheus.fired, verdict, setup))
+    print(f"{recorder.line('end')}\n\n{verdict}\n\nthe plots are in {folder}/index.html")
+    return {PASSED: 0, "interrupted": 3}.get(verdict, 1)
+
+
+sys.exit(main())

@@ -1,0 +1,108 @@
+"""What happens to a cluster in a year. Each event begins and ends with a healthy cluster."""
+
+import signal
+import time
+from collections.abc import Callable, Iterator
+from itertools import count
+from pathlib import Path
+from random import Random
+
+from etcd.processes import PROCESSES, kill, wait_for
+
+from . import network
+from .cluster import STEADY, Cluster, admin, replace_file, stop
+from .network import MACHINES
+from .program import Program
+
+Event = Callable[[], None]
+# Longer than the 5 minutes of WarlockMemberDown, at the speed of the rules here.
+LONG_OUTAGE_S = 45
+
+
+class Events:
+    def __init__(self, cluster: Cluster, programs: list[Program], seed: int) -> None:
+        self.cluster, self.programs, self.random = cluster, programs, Random(seed)
+
+    def schedule(self, is_over: Callable[[], bool]) -> Iterator[Event]:
+        """The upgrade, and then rounds of all other events. The first round is always whole."""
+        yield self.upgrade
+        events = [self.kill_master, self.long_outage, self.freeze, self.partition]
+        events += [self.replace_node, self.backup, self.new_passwords, self.new_certificates]
+        for number in count():
+            for event in self.random.sample(events, len(events)):
+                if number > 0 and is_over():
+                    return
+                yield event
+
+    def upgrade(self) -> None:
+        for machine in MACHINES:
+            self.cluster.wait_until_healthy()
+            stop(f"m{machine}")
+            self.cluster.start(machine)
+        wait_for(lambda: admin("upgrade finish"))
+
+    def kill_master(self) -> None:
+        machine = self.restartable()
+        self.cluster.make_master(machine)
+        time.sleep(self.random.uniform(0, 5))
+        self.outage(machine, self.random.uniform(0, 10))
+
+    def long_outage(self) -> None:
+        self.outage(self.restartable(), LONG_OUTAGE_S)
+
+    def freeze(self) -> None:
+        process = PROCESSES[f"m{self.victim()}"]
+        process.send_signal(signal.SIGSTOP)
+        time.sleep(self.random.uniform(1, 20))
+        process.send_signal(signal.SIGCONT)
+
+    def partition(self) -> None:
+        """A node hears nobody, is heard by nobody, both, or loses one link. Clients reach it."""
+        victim = self.victim()
+        deaf = [(it, victim) for it in MACHINES if it != victim]
+        mute = [(sender, receiver) for receiver, sender in deaf]
+        network.drop(self.random.choice([deaf, mute, deaf + mute, [deaf[0], mute[0]]]))
+        time.sleep(self.random.uniform(1, 20))
+        network.drop([])
+
+    def replace_node(self) -> None:
+        machine = self.restartable()
+        kill(f"m{machine}")
+        self.cluster.master()
+        self.cluster.join_again(machine)
+
+    def backup(self) -> None:
+        Path("backups").mkdir(exist_ok=True)
+        admin("backup backups --keep 2")
+        files = sorted(Path("backups").iterdir())
+        assert len(files) <= 2, f"old backups stay: {files}"
+        admin(f"verify {files[-1]}")
+
+    def new_passwords(self) -> None:
+        programs = [it for it in self.programs if not it.user.has_certificate]
+        old = [it.user.add_password() for it in programs]
+        for program in programs:
+            program.reload()
+        for program, password in zip(programs, old, strict=True):
+            program.user.remove_password(password)
+
+    def new_certificates(self) -> None:
+        admin("secure rotate")
+        admin("cert rotate-ca")
+        replace_file("ca.pem", admin("cert ca"))
+        for program in self.programs:
+            program.user.renew_certificates()
+            program.reload()
+        admin("cert rotate-ca --finish")
+
+    def outage(self, machine: int, seconds: float) -> None:
+        kill(f"m{machine}")
+        time.sleep(seconds)
+        self.cluster.start(machine)
+
+    def restartable(self) -> int:
+        return self.random.choice([it for it in MACHINES if it != STEADY])
+
+    def victim(self) -> int:
+        """The master in two of three cases."""
+        return self.random.choice([self.random.choice(MACHINES), self.cluster.master()])

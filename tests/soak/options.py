@@ -1,0 +1,32 @@
+"""The command line. As a program, it only checks its arguments."""
+
+import argparse
+from dataclasses import dataclass
+from pathlib import Path
+
+# A shorter run has too few samples to tell growth from the warm-up.
+MINUTES_MIN = 10
+
+
+@dataclass
+class Options:
+    minutes: int = 90
+    seed: int = 1
+    folder: Path | None = None
+
+
+def parse() -> Options:
+    parser = argparse.ArgumentParser("scripts/soak", description="See docs/internals/soak.md.")
+    parser.add_argument("--minutes", type=int, help=f"at least {MINUTES_MIN} (default: 90)")
+    parser.add_argument("--seed", type=int, help="decides the order of the events (default: 1)")
+    parser.add_argument("--folder", type=Path, help="a new directory for logs, data and plots")
+    options = parser.parse_args(namespace=Options())
+    if options.minutes < MINUTES_MIN:
+        parser.error(f"--minutes must be at least {MINUTES_MIN}")
+    if options.folder and options.folder.exists():
+        parser.error(f"{options.folder} exists: name a new directory")
+    return options
+
+
+if __name__ == "__main__":
+    parse()

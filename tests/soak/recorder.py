@@ -1,0 +1,63 @@
+"""Samples the nodes and the programs, and fails when one has ended or stands still."""
+
+import time
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+
+from etcd.processes import PROCESSES
+
+from .cluster import STEADY
+from .network import MACHINES
+from .program import Program
+from .resources import TOLERANCES, Series, keeps_growing, levels, measure
+
+# Twice as long as any event, with the restarts of the programs.
+STALL_S = 150
+
+
+class Recorder:
+    def __init__(self, programs: list[Program]) -> None:
+        self.began = time.monotonic()
+        # Those whose progress is still expected.
+        self.working = list(programs)
+        self.programs = programs
+        self.events: list[tuple[float, float, str]] = []
+        self.progress: dict[str, Series] = defaultdict(list)
+        self.resources: dict[str, dict[str, Series]] = {it: defaultdict(list) for it in TOLERANCES}
+
+    def now(self) -> float:
+        return time.monotonic() - self.began
+
+    def sample(self) -> None:
+        for name, process in list(PROCESSES.items()):
+            if process.poll() is not None and PROCESSES.get(name) is process:
+                tail = "\n".join(Path(f"{name}.log").read_text(errors="replace").splitlines()[-12:])
+                raise AssertionError(f"{name} has ended with status {process.returncode}:\n{tail}")
+        for name in (f"m{it}" for it in MACHINES):
+            # The node may be down.
+            with suppress(KeyError, OSError):
+                for resource, value in measure(PROCESSES[name].pid, Path.cwd() / name).items():
+                    self.resources[resource][name].append((self.now(), value))
+        for program in self.programs:
+            series, done = self.progress[program.user.name], program.progress()
+            series.append((self.now(), done))
+            since = next(at for at, count in series if count == done)
+            is_stalled = program in self.working and self.now() - since > STALL_S
+            assert not is_stalled, f"{program.user.name} has done nothing for {STALL_S} s"
+
+    def check_growth(self) -> None:
+        """Judges the steady node from the end of the upgrade to the end of the last event."""
+        upgraded, end = self.events[0][1], self.events[-1][1]
+        growing = []
+        for resource, tolerance in TOLERANCES.items():
+            series = [it for it in self.resources[resource][f"m{STEADY}"] if upgraded < it[0] < end]
+            if keeps_growing(series, tolerance):
+                growing.append(f"{resource}: {' to '.join(f'{it:.0f}' for it in levels(series))}")
+        assert not growing, f"the node on m{STEADY} keeps growing: {'; '.join(growing)}"
+
+    def line(self, activity: str) -> str:
+        work = "  ".join(f"{name} {it[-1][1]:.0f}" for name, it in self.progress.items())
+        memory = self.resources["memory, MiB"][f"m{STEADY}"][-1][1]
+        minutes, seconds = divmod(int(self.now()), 60)
+        return f"{minutes:3}:{seconds:02}  {activity:16}  {memory:4.0f} MiB  {work}"
