@@ -2,13 +2,14 @@
 
 mod catch_up;
 mod chaos;
-mod clocks;
+pub(crate) mod clocks;
 mod crash;
 mod disk;
 mod displaced;
 mod distance;
 mod exactly_once;
 mod lease_length;
+mod lifetimes;
 mod memory;
 mod partition;
 mod pause;

@@ -1,13 +1,15 @@
 //! What keeps a lease or a token alive (A6, E6, E10).
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use serde_json::json;
-use warlock_tests::{eventually, let_time_pass};
+use warlock_support::needs;
+use warlock_tests::{WallClock, eventually, let_time_pass};
 
 use super::client::{Etcd, NO_LEADER};
 use super::logins::{DENIED, INVALID_TOKEN};
 use super::{builder, command};
+use crate::faults::clocks;
 
 const NO_USER: &str = "3 etcdserver: user name is empty";
 
@@ -98,4 +100,44 @@ fn a_token_is_extended_by_one_of_many_uses_and_outlasts_many_logins() {
     assert!(applied() < before + 10.0);
     (0..1100).for_each(|_| drop(stranger.log_in("app")));
     app.put("key", "value");
+}
+
+#[test]
+fn a_token_lasts_while_it_is_used_and_its_watch_outlasts_it() {
+    needs!(WallClock::library());
+    let (mut cluster, wall) = clocks::with_clocks(builder().nodes(1));
+    clocks::start(&mut cluster);
+    let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(1)));
+    command(node, "ACL SETUSER app on >secret ~* +@etcd");
+    let mut client = node.connect();
+    let mut go_to = |minute: u32| {
+        // The key ends when the date of the cluster has followed the clock.
+        let date = UNIX_EPOCH.elapsed().unwrap().as_secs() + u64::from(minute - 1) * 60;
+        client.ok(&["SET", "early", "yes", "EXAT", &date.to_string()]);
+        wall[0].set(i64::from(minute) * 60);
+        eventually("the date follows", || match client.text(&["GET", "early"]) {
+            reply if reply == "nil" => Ok(()),
+            reply => Err(reply),
+        });
+    };
+    // The node caches a token by a clock that does not move here, until a use extends the token.
+    let applied = || node.metric("warlock_commands_applied_total").unwrap();
+    let await_extension = |before| {
+        eventually("the use extends the token", || {
+            (applied() > before).then_some(()).ok_or("nothing was written".to_owned())
+        });
+    };
+    let app = stranger.log_in("app");
+    go_to(50);
+    let before = applied();
+    app.get("key");
+    await_extension(before);
+    go_to(100);
+    let before = applied();
+    let mut watch = app.watch(json!({"key": "key"}));
+    await_extension(before);
+    go_to(170);
+    assert_eq!(app.call("Range", json!({"key": "key"})).unwrap_err(), INVALID_TOKEN);
+    let revision = stranger.log_in("app").put("key", "value");
+    assert_eq!(watch.events_until(revision).len(), 1);
 }

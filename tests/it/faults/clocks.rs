@@ -6,7 +6,7 @@ use warlock_tests::{Builder, Client, Cluster, Disk, WallClock, done, eventually,
 const TEN_YEARS: i64 = 3652 * 86_400;
 
 /// Prepares a cluster whose nodes have wall clocks of their own; nothing runs yet.
-fn with_clocks(builder: Builder) -> (Cluster, Vec<WallClock>) {
+pub(crate) fn with_clocks(builder: Builder) -> (Cluster, Vec<WallClock>) {
     let mut cluster = builder.prepare();
     let clocks: Vec<WallClock> = cluster.nodes.iter().map(WallClock::of).collect();
     for (node, clock) in cluster.nodes.iter_mut().zip(&clocks) {
@@ -15,7 +15,7 @@ fn with_clocks(builder: Builder) -> (Cluster, Vec<WallClock>) {
     (cluster, clocks)
 }
 
-fn start(cluster: &mut Cluster) {
+pub(crate) fn start(cluster: &mut Cluster) {
     cluster.nodes.iter_mut().for_each(warlock_tests::Node::start);
     cluster.await_ready();
 }

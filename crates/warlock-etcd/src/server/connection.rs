@@ -89,3 +89,6 @@ fn builder() -> Builder<TokioExecutor> {
         .max_send_buf_size(UNSENT_BYTES);
     builder
 }
+
+#[cfg(test)]
+mod tests;

@@ -25,6 +25,7 @@ use crate::metrics::Metrics;
 use crate::process::files::HANDSHAKES_MAX;
 
 mod encryption;
+mod records;
 
 /// Nothing in these tests takes longer, unless it never happens.
 const DEADLINE: Duration = Duration::from_secs(20);

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustls::crypto::{CipherSuiteCommon, CryptoProvider};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion,
+    ClientConfig, ClientConnection, RootCertStore, ServerConfig, StreamOwned, SupportedCipherSuite,
+    SupportedProtocolVersion, Tls12CipherSuite, Tls13CipherSuite,
 };
 use tempfile::TempDir;
 use warlock_node::Shared;
@@ -25,6 +27,9 @@ use super::files::Files;
 use super::{Certificates, authority, provider};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The records that a key of [`with_short_keys`] seals, in place of the 2^24 of AES-GCM.
+pub(crate) const RECORDS_PER_KEY: u64 = 16;
 
 pub(crate) type TlsClient = StreamOwned<ClientConnection, TcpStream>;
 
@@ -123,4 +128,38 @@ pub(crate) fn connect(address: SocketAddr, client: ClientConnection) -> TlsClien
     socket.set_write_timeout(Some(PATIENCE)).unwrap();
     socket.set_nodelay(true).unwrap();
     StreamOwned::new(client, socket)
+}
+
+/// A server for `localhost` and its client, whose keys are soon used up.
+pub(crate) fn with_short_keys(
+    version: &'static SupportedProtocolVersion,
+) -> (Arc<ServerConfig>, Arc<ClientConfig>) {
+    let short = |it: &CipherSuiteCommon| CipherSuiteCommon {
+        confidentiality_limit: RECORDS_PER_KEY,
+        ..*it
+    };
+    let mut provider = CryptoProvider::clone(&provider());
+    for suite in &mut provider.cipher_suites {
+        *suite = match *suite {
+            SupportedCipherSuite::Tls12(it) => {
+                let it = Tls12CipherSuite { common: short(&it.common), ..*it };
+                SupportedCipherSuite::Tls12(Box::leak(Box::new(it)))
+            }
+            SupportedCipherSuite::Tls13(it) => {
+                let it = Tls13CipherSuite { common: short(&it.common), ..*it };
+                SupportedCipherSuite::Tls13(Box::leak(Box::new(it)))
+            }
+        };
+    }
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let (provider, mut roots) = (Arc::new(provider), RootCertStore::empty());
+    roots.add(made.cert.der().clone()).unwrap();
+    let server = ServerConfig::builder_with_provider(Arc::clone(&provider));
+    let server = server.with_protocol_versions(&[version]).unwrap().with_no_client_auth();
+    let mut server = server.with_single_cert(vec![made.cert.into()], key).unwrap();
+    server.send_tls13_tickets = 0;
+    let client = ClientConfig::builder_with_provider(provider);
+    let client = client.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots);
+    (Arc::new(server), Arc::new(client.with_no_client_auth()))
 }

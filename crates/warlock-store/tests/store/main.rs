@@ -12,6 +12,7 @@ mod eviction;
 mod expiry;
 mod feeds;
 mod generated;
+mod lifetimes;
 mod locks;
 mod lua;
 mod messages;

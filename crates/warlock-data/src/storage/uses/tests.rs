@@ -85,3 +85,17 @@ fn a_use_by_a_clock_that_is_ahead_counts_as_now() {
     uses.note(tag(0), at(5, Ranking::Recency), false);
     assert_eq!(idle(uses.of(tag(0), at(0, Ranking::Recency))), Some(0));
 }
+
+#[test]
+fn idle_times_hold_across_the_wrap_of_the_clock_and_start_again_after_407_days() {
+    const DAY: u64 = 86_400;
+    let (uses, on) = (table(1), |day: u64| at(day * DAY, Ranking::Recency));
+    uses.set(tag(0), Use::NEW, on(0));
+    uses.set(tag(1), Use::NEW, on(0));
+    for day in 1..3660 {
+        assert_eq!(idle(uses.of(tag(0), on(day))), Some(DAY), "day {day}");
+        uses.note(tag(0), on(day), false);
+    }
+    let unused = |day| idle(uses.of(tag(1), on(day))).unwrap() / DAY;
+    assert_eq!([1, 406, 407, 409].map(unused), [1, 406, 0, 1]);
+}

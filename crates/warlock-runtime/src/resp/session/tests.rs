@@ -1,13 +1,13 @@
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
-use rustls::ClientConnection;
 use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConnection, SupportedProtocolVersion};
 use warlock_paxos::Span;
 
 use super::*;
 use crate::resp::limits::READ_LENGTH;
-use crate::tls::testing::{Fixture, client};
+use crate::tls::testing::{Fixture, RECORDS_PER_KEY, client, with_short_keys};
 
 const START: Instant = Instant::from_nanos(0);
 
@@ -77,21 +77,39 @@ fn handshake() -> (Handshake, String) {
     (Handshake::new(node.certificates.current(), START).unwrap(), authority.pem)
 }
 
-/// Sessions of both versions. The handshake's messages leave a few bytes at a time.
+/// Completes a handshake. Its messages leave a few bytes at a time.
+fn established(
+    mut handshake: Handshake,
+    mut client: ClientConnection,
+) -> (Session, ClientConnection, Wire) {
+    let mut wire = Wire::default();
+    client.set_buffer_limit(None);
+    while !handshake.step(&mut wire, START).unwrap() {
+        wire.deliver(&mut client);
+        wire.incoming.extend(ciphertext(&mut client));
+        wire.room = 20;
+    }
+    wire.deliver(&mut client);
+    assert!(!client.is_handshaking());
+    (handshake.finish().0, client, wire)
+}
+
+/// Sessions of both versions.
 fn sessions() -> [(Session, ClientConnection, Wire); 2] {
     [&TLS12, &TLS13].map(|version| {
-        let ((mut handshake, bundle), mut wire) = (handshake(), Wire::default());
-        let mut client = client(&bundle, None, version);
-        client.set_buffer_limit(None);
-        while !handshake.step(&mut wire, START).unwrap() {
-            wire.deliver(&mut client);
-            wire.incoming.extend(ciphertext(&mut client));
-            wire.room = 20;
-        }
-        wire.deliver(&mut client);
-        assert!(!client.is_handshaking());
-        (handshake.finish().0, client, wire)
+        let (handshake, bundle) = handshake();
+        established(handshake, client(&bundle, None, version))
     })
+}
+
+fn session_with_short_keys(
+    version: &'static SupportedProtocolVersion,
+) -> (Session, ClientConnection, Wire) {
+    let (server, client) = with_short_keys(version);
+    let mut tls = ServerConnection::new(server).unwrap();
+    tls.set_buffer_limit(Some(SEALED_MAX));
+    let client = ClientConnection::new(client, "localhost".try_into().unwrap()).unwrap();
+    established(Handshake { tls: tls.into(), ..handshake().0 }, client)
 }
 
 fn pattern(length: usize) -> Vec<u8> {
@@ -170,4 +188,45 @@ fn a_handshake_is_limited_in_time_and_length() {
         silent.received = received;
         assert_eq!(silent.step(&mut wire, START).is_err(), is_refused);
     }
+}
+
+#[test]
+fn a_tls_1_3_session_changes_its_keys_and_loses_no_byte() {
+    let (mut session, mut client, mut wire) = session_with_short_keys(&TLS13);
+    let mut scratch = vec![0; READ_LENGTH];
+    // In the second half, the client only listens, as a subscriber does.
+    for turn in 0..100 * RECORDS_PER_KEY {
+        if turn < 50 * RECORDS_PER_KEY {
+            client.writer().write_all(&turn.to_be_bytes()).unwrap();
+            wire.incoming.extend(ciphertext(&mut client));
+            let (length, _) = session.read(&mut wire, &mut scratch).unwrap();
+            assert_eq!(scratch[..length], turn.to_be_bytes());
+        }
+        let reply = pattern(if turn % 67 == 0 { 2 * SEALED_MAX } else { 5 });
+        let (mut taken, mut received) = (0, Vec::new());
+        while taken < reply.len() {
+            wire.room = if turn % 2 == 0 { usize::MAX } else { reply.len() };
+            match session.write(&mut wire, &reply[taken..]) {
+                Ok(length) => taken += length,
+                Err(error) => assert_eq!(error.kind(), ErrorKind::WouldBlock),
+            }
+            received.extend(wire.deliver(&mut client));
+        }
+        assert!(received == reply, "turn {turn}: {} bytes", received.len());
+    }
+}
+
+#[test]
+fn a_tls_1_2_session_ends_with_its_key_and_counts_no_unsent_reply() {
+    let (mut session, mut client, mut wire) = session_with_short_keys(&TLS12);
+    wire.room = usize::MAX;
+    // The end of the handshake has taken one record.
+    for _ in 1..RECORDS_PER_KEY {
+        assert_eq!(session.write(&mut wire, b"+OK\r\n").unwrap(), 5);
+        assert_eq!(wire.deliver(&mut client), b"+OK\r\n");
+    }
+    assert_eq!(session.write(&mut wire, b"+OK\r\n").unwrap_err().kind(), ErrorKind::InvalidData);
+    session.conclude(&mut wire);
+    assert_eq!(wire.deliver(&mut client), b"");
+    assert!(client.process_new_packets().unwrap().peer_has_closed());
 }

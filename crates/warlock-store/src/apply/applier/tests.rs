@@ -35,6 +35,10 @@ fn parts_that_nobody_asks_for_expire() {
     applier.begin_batch(2, PART_KEPT_MS * 1000, 0);
     applier.end_batch();
     assert_eq!(reader.used_bytes(), empty);
+    applier.begin_batch(3, PART_KEPT_MS * 1000, 0);
+    applier.keep_part(b"2", b"lock");
+    assert_eq!(applier.take_parts(names(["1", "2"])), None, "the rest has come too late");
+    applier.end_batch();
 }
 
 #[test]

@@ -1,0 +1,82 @@
+//! The counts that end an HTTP/2 connection.
+
+use bytes::Bytes;
+use http_body_util::Empty;
+use hyper::Response;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
+
+use super::*;
+
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const GOAWAY: u8 = 7;
+
+const LAST_STREAM: u32 = (1 << 31) - 1;
+
+/// A connection to a server that answers each request with an empty response.
+struct Wire(DuplexStream);
+
+impl Wire {
+    async fn open() -> Self {
+        let (mut client, server) = duplex(4096);
+        let service =
+            service_fn(|_| async { Ok::<_, Infallible>(Response::<Empty<Bytes>>::default()) });
+        let socket = TokioIo::new(AnyAuthority::new(Box::new(server)));
+        tokio::spawn(async move { _ = builder().serve_connection(socket, service).await });
+        client.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.unwrap();
+        let mut wire = Self(client);
+        wire.send(SETTINGS, 0, 0, &[]).await;
+        wire
+    }
+
+    async fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) {
+        let length = u32::try_from(payload.len()).unwrap().to_be_bytes();
+        let frame = [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat();
+        self.0.write_all(&frame).await.unwrap();
+    }
+
+    /// The kind and the stream of the next response, reset or end of the connection.
+    async fn receive(&mut self) -> (u8, u32) {
+        loop {
+            let word = timeout(HANDSHAKE_TIME_MAX, self.0.read_u32()).await.unwrap().unwrap();
+            let mut rest = vec![0; 5 + (word >> 8) as usize];
+            self.0.read_exact(&mut rest).await.unwrap();
+            if let [.., kind @ (HEADERS | RST_STREAM | GOAWAY)] = word.to_be_bytes() {
+                return (kind, u32::from_be_bytes(*rest[1..].first_chunk().unwrap()));
+            }
+        }
+    }
+
+    /// Sends a whole request, and expects its response.
+    async fn call(&mut self, stream: u32) {
+        self.send(HEADERS, 5, stream, b"\x83\x86\x84\x41\x01a").await;
+        assert_eq!(self.receive().await, (HEADERS, stream));
+    }
+}
+
+#[tokio::test]
+async fn the_last_stream_id_is_served_and_one_that_wraps_ends_the_connection() {
+    let mut wire = Wire::open().await;
+    for stream in [1, LAST_STREAM - 2, LAST_STREAM] {
+        wire.call(stream).await;
+    }
+    wire.send(HEADERS, 5, 3, b"\x83\x86\x84\x41\x01a").await;
+    assert_eq!(wire.receive().await, (GOAWAY, 0));
+}
+
+#[tokio::test]
+async fn a_connection_outlasts_1024_messages_for_calls_that_have_ended() {
+    let mut wire = Wire::open().await;
+    for stream in (1..).step_by(2).take(1025) {
+        wire.call(stream).await;
+    }
+    for stream in (1..).step_by(2).take(1024) {
+        wire.send(DATA, 0, stream, b"late").await;
+        assert_eq!(wire.receive().await, (RST_STREAM, stream));
+    }
+    wire.call(2051).await;
+    wire.send(DATA, 0, 2049, b"late").await;
+    assert_eq!(wire.receive().await, (GOAWAY, 0));
+}
