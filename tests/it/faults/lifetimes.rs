@@ -1,9 +1,13 @@
-//! A secured cluster that nobody tends while the wall clocks pass the ends of its certificates.
+//! Clusters that nobody tends while the wall clocks pass the ends of certificates and tokens.
 
-use std::process::{Command, Output};
+use std::fs;
+use std::net::Ipv4Addr;
+use std::process::{self, Command, Output};
+use std::time::UNIX_EPOCH;
 
+use serde_json::Value as Json;
 use warlock_support::needs;
-use warlock_tests::{Cluster, Http, Secured, WallClock, eventually};
+use warlock_tests::{Client, Cluster, Http, Process, Secured, WallClock, eventually, warlockd};
 
 use super::clocks::{start, with_clocks};
 
@@ -39,7 +43,7 @@ fn a_secured_cluster_serves_past_the_end_of_each_of_its_certificates() {
     secured.exec("ACL SETUSER app on ~* +@all");
     let identity = secured.cluster.directory().join("app.pem");
     let certificate = secured.done(&["cert", "issue", "app"]);
-    std::fs::write(&identity, &certificate).expect("a file can be written");
+    fs::write(&identity, &certificate).expect("a file can be written");
     let mut open = secured.gateway(1, Some(&certificate));
     put(&mut open);
 
@@ -74,4 +78,41 @@ fn a_secured_cluster_serves_past_the_end_of_each_of_its_certificates() {
         run(clock, || secured.admin(), words, 0);
     }
     put(&mut open);
+}
+
+#[test]
+fn a_machine_of_a_local_app_has_a_token_for_its_return_after_a_year() {
+    needs!(WallClock::library());
+    let (cluster, clocks) = with_clocks(Cluster::builder().nodes(1));
+    let path = |name| cluster.directory().join(name);
+    // An app takes fixed ports, so it gets an address that no cluster of a test has.
+    let [_, high, middle, low] = process::id().to_be_bytes();
+    let ip = Ipv4Addr::new(127, 64 | high, middle, low);
+    fs::create_dir(path("site")).expect("a directory can be made");
+    fs::write(path("site/index.html"), "hello").expect("a file can be written");
+    let mut command = Command::new(warlockd());
+    command.envs(clocks[0].environment().iter().filter_map(|it| it.split_once('=')));
+    command.arg("app").arg(path("site")).arg("--data-dir").arg(path("machine"));
+    command.args(["--address", &ip.to_string(), "--port", "8080"]);
+    let app = Process::start(command.args(["--base-port", "7501"]), &path("app.log"));
+    eventually("the app is served", || {
+        Some(app.log_text()).filter(|it| !it.contains("--join")).map_or(Ok(()), Err)
+    });
+    let mut client = Client::connect((ip, 7501).into()).expect("the node listens");
+    for day in [200, 400] {
+        // The key ends when the date of the cluster has followed the clock.
+        let today = UNIX_EPOCH.elapsed().expect("it is after 1970").as_secs().cast_signed();
+        client.ok(&["SET", "early", "yes", "EXAT", &(today + (day - 1) * DAY).to_string()]);
+        clocks[0].set(day * DAY);
+        eventually("the date follows", || {
+            Some(client.text(&["GET", "early"])).filter(|it| it != "nil").map_or(Ok(()), Err)
+        });
+        eventually("one token is valid: that of the machine", || {
+            let list = client.text(&["WARLOCK", "TOKEN", "LIST"]);
+            let parsed: Json = serde_json::from_str(&list).expect("the list is JSON");
+            let tokens = parsed["tokens"].as_array().expect("it has tokens");
+            let valid = tokens.iter().filter(|it| it["state"] == "unused");
+            if valid.map(|it| &it["uses_left"]).eq([1].iter()) { Ok(()) } else { Err(list) }
+        });
+    }
 }
