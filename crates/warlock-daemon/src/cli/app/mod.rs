@@ -144,6 +144,9 @@ impl Server {
         let change = loop {
             match self.watch(5 * POLL).await {
                 Ok(view) => {
+                    if view.as_ref().is_some_and(View::is_serving) {
+                        self.operator.keep_token_fresh(&mut self.machine).await;
+                    }
                     if let Some(summary) = view.map(|it| it.summary()).filter(|it| *it != told) {
                         say(&summary);
                         told = summary;

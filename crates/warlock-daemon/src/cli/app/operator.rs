@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::env;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -33,6 +33,9 @@ const ADMIN: &str = "admin";
 /// For how long the certificate of a machine is valid: ten years. Each start renews it.
 const CERTIFICATE_SECONDS: &str = "315360000";
 
+/// How often a running machine replaces its own token, which is valid for a year.
+const TOKEN_RENEWED: Duration = Duration::from_secs(7 * 24 * 3600);
+
 pub(super) struct Operator {
     /// Without a login, unless `WARLOCK_PASSWORD` is set.
     plain: Client,
@@ -40,6 +43,8 @@ pub(super) struct Operator {
     certified: Option<Client>,
     credentials: Option<Credentials>,
     is_denied: Cell<bool>,
+    /// When it last tried to replace the machine's token, by a clock that goes on during sleep.
+    renewed: SystemTime,
 }
 
 impl Operator {
@@ -50,7 +55,13 @@ impl Operator {
         let mut login = Credentials::default();
         login.password = env::var("WARLOCK_PASSWORD").ok().filter(|it| !it.is_empty());
         let plain = connect(options, &login).expect("a password alone has no mistake");
-        Self { plain, certified, credentials, is_denied: Cell::new(false) }
+        Self {
+            plain,
+            certified,
+            credentials,
+            is_denied: Cell::new(false),
+            renewed: SystemTime::now(),
+        }
     }
 
     pub(super) fn client(&self) -> &Client {
@@ -103,6 +114,17 @@ impl Operator {
         }
     }
 
+    /// Replaces the machine's own token if that is due. After a failure, the old one still has
+    /// months left, so the next turn is soon enough.
+    pub(super) async fn keep_token_fresh(&mut self, machine: &mut Machine) {
+        if let Some(priority) = machine.priority()
+            && self.renewed.elapsed().is_ok_and(|it| it >= TOKEN_RENEWED)
+        {
+            self.renewed = SystemTime::now();
+            _ = self.replace_token(machine, priority).await;
+        }
+    }
+
     /// Has the node removed, and notes where the `others` are. Returns `false` if there are none.
     ///
     /// # Errors
@@ -137,15 +159,20 @@ impl Operator {
             machine.priority().unwrap_or(lowest.map_or(FIRST_PRIORITY, |it| (it - 1).max(1)));
         self.ask(&["PRIORITY", &node, &priority.to_string()]).await?;
         // It is made now, because the others may remove this machine after a crash.
+        self.replace_token(machine, priority).await?;
+        if !machine.has_invitation() {
+            let token = self.create_token(INVITATION_TIME.as_secs(), TOKEN_USES_MAX).await?;
+            machine.note_invitation(token)?;
+        }
+        Ok(())
+    }
+
+    async fn replace_token(&self, machine: &mut Machine, priority: u32) -> Result<(), Failure> {
         let (old, new) = (machine.own_token(), self.create_token(TOKEN_TTL_MAX_S, 1).await?);
         machine.note_member(priority, new)?;
         if let Some(old) = old {
             // The cluster may have dropped it already.
             _ = self.ask(&["TOKEN", "REVOKE", &Token::id(&JoinToken::hash(&old.secret))]).await;
-        }
-        if !machine.has_invitation() {
-            let token = self.create_token(INVITATION_TIME.as_secs(), TOKEN_USES_MAX).await?;
-            machine.note_invitation(token)?;
         }
         Ok(())
     }
