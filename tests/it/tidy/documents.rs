@@ -129,12 +129,16 @@ fn changelog_has_an_open_entry() {
     assert!(open, "CHANGELOG.md: start with an entry such as `## 0.2.0 (unreleased)`");
 }
 
-#[test]
-fn the_slow_tests_exist() {
-    let mut findings = Findings::default();
+/// The names of all Rust functions.
+fn functions() -> BTreeSet<String> {
     let sources = files().into_iter().filter(|file| file.extension() == "rs");
     let text = String::from_iter(sources.map(|file| file.text()));
-    let functions = BTreeSet::from_iter(text.split("fn ").filter_map(|it| it.split('(').next()));
+    text.split("fn ").filter_map(|it| it.split('(').next()).map(str::to_owned).collect()
+}
+
+#[test]
+fn the_slow_tests_exist() {
+    let (mut findings, functions) = (Findings::default(), functions());
     for test in required("tests/slow.list").lines().filter(|it| it.starts_with(char::is_lowercase))
     {
         if !functions.contains(test.rsplit("::").next().unwrap()) {
@@ -161,6 +165,29 @@ fn the_tutorial_shows_code_that_compiles() {
     let mut findings = Findings::default();
     for code in shown.into_iter().filter(|code| !compiled.contains(&joined(code))) {
         findings.add(PAGE, format!("no tutorial.rs has this: {code}"));
+    }
+    findings.assert_none();
+}
+
+#[test]
+fn the_tests_of_lifetimes_exist() {
+    const PAGE: &str = "docs/internals/lifetimes.md";
+    let (mut findings, functions, page) = (Findings::default(), functions(), required(PAGE));
+    let scripts = files().into_iter().filter(|file| file.path.ends_with(".test.js"));
+    let scripts = String::from_iter(scripts.map(|file| file.text()));
+    let tables = page.split("\n\n").filter(|it| it.starts_with("| what ends |"));
+    let rows = Vec::from_iter(tables.flat_map(|table| table.lines().skip(2)));
+    assert!(!rows.is_empty(), "{PAGE} has no table that begins with `what ends`");
+    for row in rows {
+        let cell = row.rsplit('|').nth(1).unwrap();
+        if !cell.contains('`') {
+            findings.add(PAGE, format!("name a test in the last column of {row}"));
+        }
+        for test in cell.split('`').skip(1).step_by(2) {
+            if !functions.contains(test) && !scripts.contains(&format!("test('{test}'")) {
+                findings.add(PAGE, format!("{test} is gone: name the test that replaces it"));
+            }
+        }
     }
     findings.assert_none();
 }
