@@ -37,7 +37,7 @@ def stop(name: str) -> None:
 def settings(machine: int, node_id: int, cluster: str) -> str:
     ports = {"client": CLIENT_PORT, "peer": PEER_PORT, "http": HTTP_PORT}
     ports |= {"gateway": GATEWAY_PORT, "etcd": ETCD_PORT}
-    lines = [f"node_id = {node_id}", f'data_dir = "m{machine}"']
+    lines = [f"node_id = {node_id}", f'data_dir = "{Path.cwd()}/m{machine}"']
     lines += [f'{name}.listen = "{host(machine)}:{port}"' for name, port in ports.items()]
     # A small log takes as many snapshots in an hour as the default does in weeks.
     lines += ["wal.segment_bytes = 2097152", "wal.snapshot_after_bytes = 8388608"]

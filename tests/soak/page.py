@@ -10,16 +10,15 @@ WIDTH, HEIGHT, LEFT, BOTTOM = 480, 130, 44, 20
 COLOURS = ("#0072b2", "#e69f00", "#009e73")
 STYLE = """
 body { font: 15px system-ui, sans-serif; max-width: 1040px; margin: 2em auto; padding: 0 1em }
-section { display: grid; grid-template-columns: repeat(auto-fit, minmax(320px, 1fr)); gap: 1em 2em }
+section { display: grid; grid-template-columns: repeat(auto-fit, minmax(420px, 1fr)); gap: 1em }
 figure { margin: 0 } svg { width: 100%; font-size: 11px } pre { white-space: pre-wrap }
 """
 
 
 def frame(caption: str, shapes: list[str], end: float, height: int = HEIGHT) -> str:
     """Adds the axis of time."""
-    for quarter in range(5):
-        x = LEFT + WIDTH * quarter / 4
-        label = f"{end * quarter / 240:.0f}" + (" min" if quarter == 4 else "")
+    for minute in range(0, int(end / 60) + 1, max(int(end / 360), 1)):
+        x, label = LEFT + minute * 60 / end * WIDTH, minute or "0 min"
         shapes.append(f'<text x="{x}" y="{height + 14}" text-anchor="middle">{label}</text>')
     shapes.append(f'<path d="M{LEFT} 0V{height}h{WIDTH}" fill="none" stroke="#888"/>')
     svg = f'<svg viewBox="0 -8 {LEFT + WIDTH + 24} {height + BOTTOM + 8}">{"".join(shapes)}</svg>'
@@ -30,7 +29,8 @@ def plot(title: str, lines: dict[str, Series], end: float) -> str:
     top = max((value for series in lines.values() for _, value in series), default=0) or 1
     shapes, legend = [], []
     for y, value in ((0, top), (HEIGHT / 2, top / 2), (HEIGHT, 0)):
-        shapes.append(f'<text x="{LEFT - 4}" y="{y + 4}" text-anchor="end">{value:.3g}</text>')
+        label = f"{value:.0f}" if top >= 10 else f"{value:.2f}"
+        shapes.append(f'<text x="{LEFT - 4}" y="{y + 4}" text-anchor="end">{label}</text>')
     for (name, series), colour in zip(lines.items(), COLOURS, strict=False):
         points = (
             f"{LEFT + at / end * WIDTH:.1f},{(1 - it / top) * HEIGHT:.1f}" for at, it in series
@@ -38,7 +38,7 @@ def plot(title: str, lines: dict[str, Series], end: float) -> str:
         # The first line is on top.
         shapes.insert(0, f'<polyline points="{" ".join(points)}" fill="none" stroke="{colour}"/>')
         legend.append(f'<b style="color: {colour}">{escape(name)}</b>')
-    return frame(f"{escape(title)}: {' '.join(legend)}", shapes, end)
+    return frame(f"{' '.join(legend)} {escape(title)}", shapes, end)
 
 
 def timeline(title: str, spans: list[tuple[float, float, str]], end: float) -> str:
@@ -67,7 +67,7 @@ def render(recorder: Recorder, fired: dict[str, list[float]], verdict: str, setu
     work = ""
     for program in recorder.programs:
         series = recorder.progress[program.user.name]
-        title = f"{series[-1][1] if series else 0:,.0f} {program.unit}, per second"
+        title = f"{program.unit} per second, {series[-1][1] if series else 0:,.0f} in all"
         work += plot(title, {program.user.name: rates(series)}, end)
     return f"""<!doctype html><html lang="en"><meta charset="utf-8"><title>Warlock soak</title>
 <meta name="viewport" content="width=device-width"><style>{STYLE}</style>

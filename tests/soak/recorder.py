@@ -40,7 +40,7 @@ class Recorder:
                 for resource, value in measure(PROCESSES[name].pid, Path.cwd() / name).items():
                     self.resources[resource][name].append((self.now(), value))
         for program in self.programs:
-            series, done = self.progress[program.user.name], program.progress()
+            done, series = program.progress(), self.progress[program.user.name]
             series.append((self.now(), done))
             since = next(at for at, count in series if count == done)
             is_stalled = program in self.working and self.now() - since > STALL_S
@@ -52,12 +52,17 @@ class Recorder:
         growing = []
         for resource, tolerance in TOLERANCES.items():
             series = [it for it in self.resources[resource][f"m{STEADY}"] if upgraded < it[0] < end]
+            trend = f"{resource}: {' to '.join(f'{it:.1f}' for it in levels(series))}"
+            print(f"m{STEADY}, {trend}")
             if keeps_growing(series, tolerance):
-                growing.append(f"{resource}: {' to '.join(f'{it:.0f}' for it in levels(series))}")
+                growing.append(trend)
         assert not growing, f"the node on m{STEADY} keeps growing: {'; '.join(growing)}"
 
     def line(self, activity: str) -> str:
-        work = "  ".join(f"{name} {it[-1][1]:.0f}" for name, it in self.progress.items())
-        memory = self.resources["memory, MiB"][f"m{STEADY}"][-1][1]
+        def latest(series: Series) -> str:
+            return f"{series[-1][1]:.0f}" if series else "-"
+
+        work = "  ".join(f"{name} {latest(it)}" for name, it in self.progress.items())
+        memory = latest(self.resources["memory, MiB"][f"m{STEADY}"])
         minutes, seconds = divmod(int(self.now()), 60)
-        return f"{minutes:3}:{seconds:02}  {activity:16}  {memory:4.0f} MiB  {work}"
+        return f"{minutes:3}:{seconds:02}  {activity:16}  {memory:>4} MiB  {work}"

@@ -158,7 +158,8 @@ fn the_tutorial_shows_code_that_compiles() {
     let blocks = page.split("```rust").skip(1).filter_map(|rest| rest.split("```").next());
     // That test needs the command in the table.
     let blocks = blocks.filter(|block| !block.contains("#[test]"));
-    let is_call = |span: &&str| ["scope.", "call."].iter().any(|it| span.starts_with(it));
+    let is_call =
+        |it: &&str| it.starts_with("scope.") || (it.starts_with("call.") && *it != "call.rs");
     let calls = page.split('`').filter(is_call).filter_map(|span| span.split('(').next());
     let shown: Vec<&str> = blocks.chain(calls).collect();
     assert!(shown.len() > 4, "{PAGE} has two rows, two functions and some calls");
