@@ -18,7 +18,13 @@ PROCESSES: dict[str, subprocess.Popen[bytes]] = {}
 def run(program: Path | str, arguments: str, text: str = "") -> str:
     command = [program, *arguments.split()]
     done = subprocess.run(
-        command, input=text, env=ENVIRONMENT, text=True, capture_output=True, check=False
+        command,
+        input=text,
+        env=ENVIRONMENT,
+        text=True,
+        capture_output=True,
+        check=False,
+        timeout=3 * PATIENCE_S,
     )
     assert done.returncode == 0, f"{program} {arguments}: {done.stdout}{done.stderr}"
     return done.stdout

@@ -9,8 +9,8 @@ from pathlib import Path
 from etcd.processes import run, wait_for
 
 from . import network, page
-from .alerts import Prometheus
-from .cluster import NEW, OLD, STEADY, Cluster, admin
+from .alerts import OF_ONE_EVENT, Prometheus, wait_until_off
+from .cluster import NEW, OLD, USUAL_MASTER, Cluster, admin
 from .etcd_clients import Kubernetes, Patroni
 from .events import Events
 from .options import Options, parse
@@ -43,10 +43,12 @@ def conduct(cluster: Cluster, recorder: Recorder, options: Options) -> None:
         print(recorder.line(name))
         event()
         cluster.wait_until_healthy()
-        # The master has most to keep, so a leak shows there first.
-        cluster.make_master(STEADY)
+        cluster.make_master(USUAL_MASTER)
+        wait_until_off(OF_ONE_EVENT)
         recorder.events.append((began, recorder.now(), name))
     print(recorder.line("last checks"))
+    # While the programs still work, because their load could be the cause of an alert.
+    wait_until_off()
     recorder.working.clear()
     for program in recorder.programs:
         program.finish()
@@ -62,6 +64,7 @@ def watch(cluster: Cluster, recorder: Recorder, options: Options) -> str:
         while conductor.is_alive() and not FAILURES:
             conductor.join(SAMPLE_S)
             recorder.sample()
+        recorder.sample()
     except KeyboardInterrupt:
         return "interrupted"
     except Exception as error:  # noqa: BLE001 The plots are needed most after a failure.
@@ -82,7 +85,7 @@ def main() -> int:
     programs += [Patroni(), Kubernetes(), prometheus]
     try:
         cluster = set_up(programs)
-    except (AssertionError, OSError, KeyboardInterrupt) as error:
+    except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 Nothing was tried yet.
         print(f"could not run: {describe(error)}")
         return 3
     recorder = Recorder(programs)

@@ -1,46 +1,74 @@
-"""Prometheus with the shipped rules, in which all times are a tenth as long."""
+"""Prometheus with the shipped rules, whose windows and waits are a tenth as long."""
 
 import json
 import re
 import time
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 from urllib.request import ProxyHandler, build_opener
 
 from etcd.processes import start, wait_for
 
 from .cluster import HTTP_PORT, admin, replace_file
-from .network import addresses
+from .network import MACHINES, addresses
 from .program import Program
 from .users import User
 
 RULES = Path(__file__).resolve().parents[2] / "config/prometheus/alerts.yml"
 SPEED = 10
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86400}
-# The events are a cause for these. Any other alert ends the run when it fires.
-EXPECTED = {
-    "WarlockFrequentFailovers",
+# Elections and scrapes are no faster than in a real year.
+PENDING_MIN_S = 15
+# An event may fire these, and they must end with it.
+OF_ONE_EVENT = {
     "WarlockMemberDown",
     "WarlockMemberLagging",
     "WarlockNoFailureToSpare",
     "WarlockNodeNotScraped",
-    "WarlockSlowSyncs",
-    "WarlockUnknownOutcomes",
 }
+# These count over several events, and must end after the last one.
+OF_MANY_EVENTS = {"WarlockFrequentFailovers", "WarlockUnknownOutcomes"}
+# The disk of the machine is shared with whatever else runs there.
+OF_THE_MACHINE = {"WarlockSlowSyncs"}
 
 
 def hasten(rules: str) -> str:
     def shorter(match: re.Match[str]) -> str:
         parts = re.findall(r"(\d+)([smhd])", match[2])
-        return f"{match[1]}{sum(int(count) * UNITS_S[unit] for count, unit in parts) // SPEED}s"
+        seconds = sum(int(count) * UNITS_S[unit] for count, unit in parts) // SPEED
+        return f"{match[1]}{max(seconds, PENDING_MIN_S)}s"
 
     return re.sub(r"(\[|for: |offset )((?:\d+[smhd])+)", shorter, rules)
 
 
 def query(expression: str) -> Any:
-    url = f"http://127.0.0.1:9090/api/v1/query?query={expression}"
+    url = f"http://127.0.0.1:9090/api/v1/query?query={quote(expression)}"
     with build_opener(ProxyHandler({})).open(url, timeout=60) as response:
         return json.load(response)["data"]["result"]
+
+
+def alert_names(expression: str) -> set[str]:
+    return {it["metric"]["alertname"] for it in query(expression)}
+
+
+def wait_until_off(names: set[str] | None = None) -> None:
+    """Until none of these alerts is pending or firing; by default, none about the cluster."""
+
+    def is_off() -> bool:
+        active = alert_names("ALERTS") - OF_THE_MACHINE
+        active &= names or active
+        assert not active, f"alerts stay on in a healthy cluster: {', '.join(sorted(active))}"
+        return len(query("up==1")) == len(MACHINES)
+
+    wait_for(is_off)
+
+
+def data_without_cache() -> dict[int, float]:
+    """The bytes of each machine's node. The quota that tells them is set after the upgrade."""
+    sizes = query('warlock_used_bytes - on (instance) warlock_limit_used{prefix="cache:"}')
+    machines = dict(zip(addresses(HTTP_PORT), MACHINES, strict=True))
+    return {machines[it["metric"]["instance"]]: float(it["value"][1]) for it in sizes}
 
 
 class Prometheus(Program):
@@ -70,12 +98,12 @@ class Prometheus(Program):
         wait_for(self.sees_all_nodes)
 
     def sees_all_nodes(self) -> bool:
-        return len(query("up==1")) == len(addresses(HTTP_PORT))
+        return len(query("up==1")) == len(MACHINES)
 
     def progress(self) -> int:
-        for name in {it["metric"]["alertname"] for it in query('ALERTS{alertstate="firing"}')}:
+        for name in alert_names('last_over_time(ALERTS{alertstate="firing"}[10s])'):
             self.fired.setdefault(name, []).append(time.monotonic())
-            assert name in EXPECTED, f"the alert {name} fires"
+            assert name in OF_ONE_EVENT | OF_MANY_EVENTS | OF_THE_MACHINE, f"the alert {name} fires"
         self.looks += self.sees_all_nodes()
         return self.looks
 
@@ -83,10 +111,4 @@ class Prometheus(Program):
         replace_file("prometheus.password", self.user.password)
 
     def finish(self) -> None:
-        def is_quiet() -> bool:
-            names = sorted({it["metric"]["alertname"] for it in query("ALERTS")})
-            assert not names, f"alerts stay on in a healthy cluster: {', '.join(names)}"
-            return self.sees_all_nodes()
-
-        wait_for(is_quiet)
         assert "WarlockMemberDown" in self.fired, "no alert has reported the long outage of a node"

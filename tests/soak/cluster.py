@@ -5,14 +5,14 @@ import os
 import shutil
 from pathlib import Path
 
-from etcd.processes import PROCESSES, run, start, wait_for
+from etcd.processes import PROCESSES, kill, run, start, wait_for
 
 from .network import MACHINES, addresses, host
 
 NEW, OLD = Path(os.environ["WARLOCKD"]), Path(os.environ["OLD_WARLOCKD"])
 CLIENT_PORT, PEER_PORT, HTTP_PORT, GATEWAY_PORT, ETCD_PORT = 6379, 7379, 9379, 8379, 2379
-# This machine is never restarted after the upgrade, so that a leak has time to show.
-STEADY = 1
+# Only one machine restarts after the upgrade, so that a leak has time to show on the others.
+USUAL_MASTER, USUAL_FOLLOWER, RESTARTED = MACHINES
 
 
 def admin(arguments: str) -> str:
@@ -32,6 +32,11 @@ def stop(name: str) -> None:
     process.terminate()
     status = process.wait(timeout=120)
     assert status == 0, f"{name} has ended with status {status} on SIGTERM; see {name}.log"
+
+
+def crash(name: str) -> None:
+    assert PROCESSES[name].poll() is None, f"{name} has ended by itself; see {name}.log"
+    kill(name)
 
 
 def settings(machine: int, node_id: int, cluster: str) -> str:
@@ -80,6 +85,6 @@ class Cluster:
         shutil.rmtree(f"m{machine}")
         self.node_ids[machine] = max(self.node_ids.values()) + 1
         Path("token").write_text(admin("token create --ttl 1h"))
-        join = f'start = "join"\njoin = "{host(STEADY)}:{PEER_PORT}"\ntoken_file = "token"'
+        join = f'start = "join"\njoin = "{host(USUAL_MASTER)}:{PEER_PORT}"\ntoken_file = "token"'
         Path(f"m{machine}.toml").write_text(settings(machine, self.node_ids[machine], join))
         self.start(machine)

@@ -9,9 +9,9 @@ from pathlib import Path
 from etcd import kubernetes
 from etcd.kubernetes import MAPS
 from etcd.patroni import roles, sql, start_patroni
-from etcd.processes import PROCESSES, kill, wait_for
+from etcd.processes import PROCESSES, wait_for
 
-from .cluster import ETCD_PORT, replace_file
+from .cluster import ETCD_PORT, crash, replace_file
 from .network import addresses
 from .program import Program, in_background
 from .users import User
@@ -105,12 +105,16 @@ class Kubernetes(Program):
 
     def reload(self) -> None:
         """It reads its CA only once."""
-        kill("apiserver")
+        self.wait_for_cache()
+        crash("apiserver")
         self.start_apiserver()
 
     def finish(self) -> None:
         self.is_over = True
         self.client.join()
-        # The cache is filled by a watch.
-        cached = f"{MAPS}/counter?resourceVersion=0"
-        wait_for(lambda: int(kubernetes.get(cached)["data"]["text"]) >= self.acknowledged)
+        self.wait_for_cache()
+
+    def wait_for_cache(self) -> None:
+        """The server fills it by a watch."""
+        cached, least = f"{MAPS}/counter?resourceVersion=0", self.acknowledged
+        wait_for(lambda: int(kubernetes.get(cached)["data"]["text"] or 0) >= least)

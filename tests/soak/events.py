@@ -7,10 +7,10 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
-from etcd.processes import PROCESSES, kill, wait_for
+from etcd.processes import PROCESSES, wait_for
 
 from . import network
-from .cluster import STEADY, Cluster, admin, replace_file, stop
+from .cluster import RESTARTED, Cluster, admin, crash, replace_file, stop
 from .network import MACHINES
 from .program import Program
 
@@ -40,15 +40,16 @@ class Events:
             stop(f"m{machine}")
             self.cluster.start(machine)
         wait_for(lambda: admin("upgrade finish"))
+        # It is never reached, but tells the size of the pages from that of all other data.
+        admin("quota set cache: 1gb")
 
     def kill_master(self) -> None:
-        machine = self.restartable()
-        self.cluster.make_master(machine)
-        time.sleep(self.random.uniform(0, 5))
-        self.outage(machine, self.random.uniform(0, 10))
+        self.cluster.make_master(RESTARTED)
+        time.sleep(self.random.uniform(0, 20))
+        self.outage(self.random.uniform(0, 10))
 
     def long_outage(self) -> None:
-        self.outage(self.restartable(), LONG_OUTAGE_S)
+        self.outage(LONG_OUTAGE_S)
 
     def freeze(self) -> None:
         process = PROCESSES[f"m{self.victim()}"]
@@ -66,10 +67,9 @@ class Events:
         network.drop([])
 
     def replace_node(self) -> None:
-        machine = self.restartable()
-        kill(f"m{machine}")
+        crash(f"m{RESTARTED}")
         self.cluster.master()
-        self.cluster.join_again(machine)
+        self.cluster.join_again(RESTARTED)
 
     def backup(self) -> None:
         Path("backups").mkdir(exist_ok=True)
@@ -95,13 +95,10 @@ class Events:
             program.reload()
         admin("cert rotate-ca --finish")
 
-    def outage(self, machine: int, seconds: float) -> None:
-        kill(f"m{machine}")
+    def outage(self, seconds: float) -> None:
+        crash(f"m{RESTARTED}")
         time.sleep(seconds)
-        self.cluster.start(machine)
-
-    def restartable(self) -> int:
-        return self.random.choice([it for it in MACHINES if it != STEADY])
+        self.cluster.start(RESTARTED)
 
     def victim(self) -> int:
         """The master in two of three cases."""

@@ -6,6 +6,9 @@ from pathlib import Path
 
 # A shorter run has too few samples to tell growth from the warm-up.
 MINUTES_MIN = 10
+ABOUT = """Runs real programs on a secured cluster through the events of a year; see
+docs/internals/soak.md. Needs root. WARLOCKD names the program to test, with warlock-admin beside
+it. Exit codes: 0 nothing found, 1 something found, 2 usage, 3 could not run."""
 
 
 @dataclass
@@ -16,7 +19,7 @@ class Options:
 
 
 def parse() -> Options:
-    parser = argparse.ArgumentParser("scripts/soak", description="See docs/internals/soak.md.")
+    parser = argparse.ArgumentParser("scripts/soak", description=ABOUT, allow_abbrev=False)
     parser.add_argument("--minutes", type=int, help=f"at least {MINUTES_MIN} (default: 90)")
     parser.add_argument("--seed", type=int, help="decides the order of the events (default: 1)")
     parser.add_argument("--folder", type=Path, help="a new directory for logs, data and plots")

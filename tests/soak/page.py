@@ -72,6 +72,7 @@ def render(recorder: Recorder, fired: dict[str, list[float]], verdict: str, setu
     return f"""<!doctype html><html lang="en"><meta charset="utf-8"><title>Warlock soak</title>
 <meta name="viewport" content="width=device-width"><style>{STYLE}</style>
 <h1>Warlock soak</h1><pre>{escape(verdict)}</pre><p>{escape(setup)}</p><section>{history}</section>
-<h2>Nodes</h2><p>The node on m1 is not restarted after the upgrade.</p><section>{nodes}</section>
+<h2>Nodes</h2><p>Only m3 restarts after the upgrade. The master is mostly on m1.</p>
+<section>{nodes}</section>
 <h2>Programs</h2><section>{work}</section></html>
 """

@@ -1,19 +1,33 @@
 """Samples the nodes and the programs, and fails when one has ended or stands still."""
 
+import re
 import time
 from collections import defaultdict
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 
 from etcd.processes import PROCESSES
 
-from .cluster import STEADY
+from .alerts import data_without_cache
+from .cluster import USUAL_FOLLOWER, USUAL_MASTER
 from .network import MACHINES
 from .program import Program
-from .resources import TOLERANCES, Series, keeps_growing, levels, measure
+from .resources import MIB, OTHER_DATA, TOLERANCES, Series, keeps_growing, levels, measure
 
 # Twice as long as any event, with the restarts of the programs.
 STALL_S = 150
+NODES, STEADY = [f"m{it}" for it in MACHINES], (USUAL_MASTER, USUAL_FOLLOWER)
+
+
+def check_processes() -> None:
+    for name, process in list(PROCESSES.items()):
+        if process.poll() is not None and PROCESSES.get(name) is process:
+            tail = "\n".join(Path(f"{name}.log").read_text(errors="replace").splitlines()[-12:])
+            raise AssertionError(f"{name} has ended with status {process.returncode}:\n{tail}")
+    for name in NODES:
+        error = re.search(r"^\S+ ERROR .*", Path(f"{name}.log").read_text(), re.MULTILINE)
+        assert not error, f"{name} has logged {error and error[0]}"
 
 
 class Recorder:
@@ -30,15 +44,14 @@ class Recorder:
         return time.monotonic() - self.began
 
     def sample(self) -> None:
-        for name, process in list(PROCESSES.items()):
-            if process.poll() is not None and PROCESSES.get(name) is process:
-                tail = "\n".join(Path(f"{name}.log").read_text(errors="replace").splitlines()[-12:])
-                raise AssertionError(f"{name} has ended with status {process.returncode}:\n{tail}")
-        for name in (f"m{it}" for it in MACHINES):
+        check_processes()
+        for name in NODES:
             # The node may be down.
             with suppress(KeyError, OSError):
                 for resource, value in measure(PROCESSES[name].pid, Path.cwd() / name).items():
                     self.resources[resource][name].append((self.now(), value))
+        for machine, size in data_without_cache().items():
+            self.resources[OTHER_DATA][f"m{machine}"].append((self.now(), size / MIB))
         for program in self.programs:
             done, series = program.progress(), self.progress[program.user.name]
             series.append((self.now(), done))
@@ -47,22 +60,24 @@ class Recorder:
             assert not is_stalled, f"{program.user.name} has done nothing for {STALL_S} s"
 
     def check_growth(self) -> None:
-        """Judges the steady node from the end of the upgrade to the end of the last event."""
+        """Judges the time from the end of the upgrade to the end of the last event."""
         upgraded, end = self.events[0][1], self.events[-1][1]
         growing = []
-        for resource, tolerance in TOLERANCES.items():
-            series = [it for it in self.resources[resource][f"m{STEADY}"] if upgraded < it[0] < end]
-            trend = f"{resource}: {' to '.join(f'{it:.1f}' for it in levels(series))}"
-            print(f"m{STEADY}, {trend}")
+        for machine, (resource, tolerance) in product(STEADY, TOLERANCES.items()):
+            series = [
+                it for it in self.resources[resource][f"m{machine}"] if upgraded < it[0] < end
+            ]
+            trend = f"m{machine}, {resource}: {' to '.join(f'{it:.1f}' for it in levels(series))}"
+            print(trend)
             if keeps_growing(series, tolerance):
                 growing.append(trend)
-        assert not growing, f"the node on m{STEADY} keeps growing: {'; '.join(growing)}"
+        assert not growing, f"a node keeps growing: {'; '.join(growing)}"
 
     def line(self, activity: str) -> str:
         def latest(series: Series) -> str:
             return f"{series[-1][1]:.0f}" if series else "-"
 
         work = "  ".join(f"{name} {latest(it)}" for name, it in self.progress.items())
-        memory = latest(self.resources["memory, MiB"][f"m{STEADY}"])
+        memory = latest(self.resources["memory, MiB"][f"m{USUAL_MASTER}"])
         minutes, seconds = divmod(int(self.now()), 60)
         return f"{minutes:3}:{seconds:02}  {activity:16}  {memory:>4} MiB  {work}"

@@ -4,20 +4,30 @@ import os
 import re
 import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 
 from etcd.processes import PROCESSES, start
 
 from .cluster import CLIENT_PORT, GATEWAY_PORT, admin, stop
-from .ledgers import Ledger, check_counter, open_jobs
+from .ledgers import Ledger, Record, check_counter, open_jobs
 from .network import addresses
 from .program import Program
 from .users import User
 
 TARGET, CLIENTS = Path(os.environ["SOAK_TARGET"]), Path(__file__).resolve().with_name("clients")
 NODES, GATEWAYS = ",".join(addresses(CLIENT_PORT)), ",".join(addresses(GATEWAY_PORT))
-# BullMQ runs a job again within a minute if its worker has lost it.
-JOB_PATIENCE_S = 180
+# A job is delayed by up to 90 s, and runs again within a minute if its worker has lost it.
+JOB_PATIENCE_S = 240
+# Each process must have written one of so many last records, which take some minutes.
+RECENT_RECORDS = 4000
+
+
+def count_work(records: list[Record], names: Sequence[str]) -> int:
+    recent = {it.get("by") for it in records[-RECENT_RECORDS:]}
+    idle = [it for it in names if it not in recent and len(records) > RECENT_RECORDS]
+    assert not idle, f"{', '.join(idle)} gets no work done, while other processes do"
+    return sum(it.get("by") in names for it in records)
 
 
 class Counters(Program):
@@ -33,14 +43,14 @@ class Counters(Program):
     def start(self) -> None:
         for name in self.names:
             if self.user.name == "python":
-                start(name, sys.executable, "", CLIENTS / "counter.py", Path(NODES))
+                start(name, sys.executable, "", CLIENTS / "counter.py", Path(name), Path(NODES))
             else:
-                start(name, "node", "", CLIENTS / "counter.mjs", Path(GATEWAYS))
+                start(name, "node", "", CLIENTS / "counter.mjs", Path(name), Path(GATEWAYS))
 
     def progress(self) -> int:
         records = self.ledger.read()
         check_counter(records)
-        return sum(it.get("by") == self.user.name for it in records)
+        return count_work(records, self.names)
 
     def reload(self) -> None:
         """Both clients read their credentials file again by themselves."""
@@ -75,7 +85,7 @@ class Jobs(Program):
         self.waiting_since = {it: self.waiting_since.get(it, now) for it in open_jobs(records)}
         lost = [job for job, since in self.waiting_since.items() if now - since > JOB_PATIENCE_S]
         assert not lost, f"{len(lost)} acknowledged jobs have never run, such as {lost[0]}"
-        return sum("done" in it for it in records)
+        return count_work(records, self.ROLES[1:])
 
     def reload(self) -> None:
         for role in self.ROLES:

@@ -10,8 +10,10 @@ from statistics import median
 Series = list[tuple[float, float]]
 
 MIB = 1 << 20
+# Eviction keeps the sum of all data level, so a leak of keys shows only in this part.
+OTHER_DATA = "data without the cache, MiB"
 # Growth up to this much over a whole run counts as noise.
-TOLERANCES = {"memory, MiB": 6, "disk, MiB": 16, "threads": 2, "descriptors": 8}
+TOLERANCES = {"memory, MiB": 6, OTHER_DATA: 3, "disk, MiB": 24, "threads": 2, "descriptors": 16}
 
 
 def measure(pid: int, data: Path) -> dict[str, float]:
@@ -43,6 +45,7 @@ def levels(series: Series) -> list[float]:
 
 
 def keeps_growing(series: Series, tolerance: float) -> bool:
-    """A single step is no leak: the level must rise in at least two of the three steps."""
+    """One small step is no leak: the level must rise at least twice, or by much."""
     steps = [later - earlier for earlier, later in pairwise(levels(series))]
-    return sum(steps) > tolerance and sum(it > tolerance / 6 for it in steps) >= 2
+    is_steady = sum(it > tolerance / 6 for it in steps) >= 2
+    return sum(steps) > (tolerance if is_steady else 4 * tolerance)

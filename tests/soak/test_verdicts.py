@@ -42,10 +42,19 @@ def test_a_job_is_open_from_its_acknowledgement_until_it_has_run() -> None:
         ([it / 5 + it % 10 * 3 for it in range(100)], True),
         ([it / 20 for it in range(100)], False),
         ([min(it, 20) * 5 for it in range(100)], False),
-        ([50 * (it > 60) for it in range(100)], False),
+        ([10 * (it > 60) for it in range(100)], False),
+        ([50 * (it > 80) for it in range(100)], True),
         ([it % 10 * 30 for it in range(100)], False),
     ],
-    ids=["slope", "slope under snapshots", "noise", "warm-up", "one step", "snapshots"],
+    ids=[
+        "slope",
+        "slope under snapshots",
+        "noise",
+        "warm-up",
+        "small step",
+        "large step",
+        "snapshots",
+    ],
 )
 def test_only_lasting_growth_is_a_leak(values: list[float], is_leak: bool) -> None:
     assert keeps_growing(list(enumerate(values)), tolerance=6) == is_leak

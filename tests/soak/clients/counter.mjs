@@ -1,8 +1,11 @@
-// Counts under a lock, and notes each step as ledgers.py describes. Usage: counter.mjs GATEWAYS
+// The same as counter.py, through the gateway. Usage: counter.mjs NAME GATEWAYS
+import assert from 'node:assert/strict';
 import { appendFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../crates/warlock-web/dist/index.js';
 
+const [name, gateways] = process.argv.slice(2);
+const options = { ttl: 10_000 };
 const note = (record) => appendFileSync('counter.jsonl', `${JSON.stringify(record)}\n`);
 // The same clock as Python's time.monotonic.
 const now = () => Number(process.hrtime.bigint()) / 1e9;
@@ -11,23 +14,19 @@ async function increment(lock) {
   const since = now();
   const read = Number(await lock.guard('GET', 'count:value'));
   await sleep(50);
-  const until = now();
-  if (!lock.isHeld) return;
-  note({ token: Number(lock.token), since, until, read });
+  note({ token: Number(lock.token), since, until: now(), read });
   await lock.guard('SET', 'count:value', read + 1);
-  note({ wrote: Number(lock.token), by: 'node' });
+  note({ wrote: Number(lock.token), by: name });
 }
 
 let isStopping = false;
 process.on('SIGTERM', () => (isStopping = true));
-const warlock = await connect(process.argv[2].split(','), { credentials: 'node.credentials' });
-while (!isStopping) {
+const warlock = await connect(gateways.split(','), { credentials: 'node.credentials' });
+const own = await warlock.lock(`count:${name}`, options);
+for (let rounds = 1; !isStopping; rounds++) {
+  await warlock.withLock('count:lock', increment, options);
+  assert.equal(await own.guard('INCR', `count:${name}:rounds`), rounds);
   await sleep(300);
-  try {
-    await warlock.withLock('count:lock', increment, { ttl: 10_000 });
-  } catch (error) {
-    if (error.outcome !== 'unknown' && !['lost', 'unreachable'].includes(error.code)) throw error;
-    console.log(new Date(), error.message);
-  }
 }
+await own.release();
 await warlock.close();

@@ -1,4 +1,8 @@
-"""Counts under a lock, and notes each step as ledgers.py describes. Usage: counter.py ADDRESSES"""
+"""Counts under a lock, and notes each step as ledgers.py describes.
+
+It holds a second lock all the time. The cluster always has a majority, so a lost lock or any other
+error ends the program. Usage: counter.py NAME ADDRESSES
+"""
 
 import json
 import signal
@@ -6,7 +10,9 @@ import sys
 import time
 from threading import Event
 
-from warlock_client import LockLost, OutcomeUnknown, Unavailable, Warlock
+from warlock_client import Warlock
+
+NAME, ADDRESSES = sys.argv[1:]
 
 
 def note(**record: object) -> None:
@@ -19,23 +25,23 @@ def increment(warlock: Warlock) -> None:
         since = time.monotonic()
         value = int(lock.guarded.get("count:value") or 0)
         time.sleep(0.05)
-        until = time.monotonic()
-        if not lock.lost.is_set():
-            note(token=lock.token, since=since, until=until, read=value)
-            lock.guarded.set("count:value", value + 1)
-            note(wrote=lock.token, by="python")
+        note(token=lock.token, since=since, until=time.monotonic(), read=value)
+        lock.guarded.set("count:value", value + 1)
+        note(wrote=lock.token, by=NAME)
 
 
 def main() -> None:
     stopping = Event()
     signal.signal(signal.SIGTERM, lambda *_: stopping.set())
-    with Warlock(sys.argv[1], credentials="python.credentials") as warlock:
+    warlock = Warlock(ADDRESSES, credentials="python.credentials")
+    with warlock, warlock.lock(f"count:{NAME}") as own:
+        rounds = 0
         while not stopping.is_set():
+            increment(warlock)
+            rounds += 1
+            counted = own.guarded.incr(f"count:{NAME}:rounds")
+            assert counted == rounds, f"the cluster has counted {counted} of {rounds} rounds"
             time.sleep(0.3)
-            try:
-                increment(warlock)
-            except (LockLost, OutcomeUnknown, Unavailable) as error:
-                print(time.strftime("%T"), repr(error), flush=True)
 
 
 main()

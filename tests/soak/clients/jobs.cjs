@@ -7,7 +7,11 @@ const Redis = require('ioredis');
 
 const [role, addresses] = process.argv.slice(2);
 const note = (record) => appendFileSync('jobs.jsonl', `${JSON.stringify(record)}\n`);
-const log = (error) => console.log(new Date(), error.message);
+
+function log(error) {
+  console.log(new Date(), error.message);
+  if (/OOM|NOPERM|WRONGPASS/.test(error.message)) process.exit(1);
+}
 
 /** In Sentinel mode, as docs/using/secure-clients.md shows it. */
 function connect() {
@@ -35,7 +39,8 @@ async function produce() {
   const queue = new Queue('mail', { connection: connect() }).on('error', log);
   while (!isStopping) {
     const jobId = randomUUID();
-    const delay = Math.random() < 0.2 ? 2000 : 0;
+    // Each event finds over a hundred delayed jobs.
+    const delay = Math.random() < 0.3 ? Math.ceil(90_000 * Math.random()) : 0;
     const options = { jobId, delay, removeOnComplete: 100, removeOnFail: 100 };
     await queue
       .add('mail', { text: 'x'.repeat(200) }, options)
@@ -48,7 +53,7 @@ async function produce() {
 function work() {
   const run = async (job) => {
     await sleep(20);
-    note({ done: job.id });
+    note({ done: job.id, by: role });
   };
   const worker = new Worker('mail', run, { connection: connect(), concurrency: 4 });
   worker.on('error', log);
