@@ -43,14 +43,11 @@ impl Environment {
 
     /// The machine in a line, and a warning if its figures for durable writes are worthless.
     pub fn sentence(&self) -> String {
+        let Self { processors, processor, memory_mib, kernel, filesystem, revision } = self;
+        let label = if revision.is_empty() { "" } else { ", revision " };
         let mut text = format!(
-            "{} processors ({}), {} MiB, kernel {}, data on {}, revision {}.\n",
-            self.processors,
-            self.processor,
-            self.memory_mib,
-            self.kernel,
-            self.filesystem,
-            self.revision
+            "{processors} processors ({processor}), {memory_mib} MiB, kernel {kernel}, \
+             data on {filesystem}{label}{revision}.\n"
         );
         if matches!(self.filesystem.as_str(), "tmpfs" | "ramfs") {
             text += "WARNING: the data is on no disk, so durable writes cost nothing here.\n";

@@ -19,6 +19,7 @@ pub mod link;
 pub mod machine;
 pub mod page;
 pub mod pairs;
+pub mod plot;
 pub mod reply;
 pub mod report;
 pub mod resp;

@@ -1,11 +1,12 @@
-//! Writes the tables of a report into a Markdown page.
+//! Writes the tables of a report into a Markdown page, and all its figures as CSV.
 //!
 //! A region of the page begins with `<!-- bench: CASE... -->` and ends with `<!-- bench: end -->`.
 //! The region `<!-- bench: setup -->` gets the machine and the method. All other text stays.
 
 use std::fmt::Write as _;
 
-use crate::report::{Bar, Rates, Report, Spread, Verdict, count};
+use crate::environment::Environment;
+use crate::report::{Bar, Report, Spread, count, with_range};
 use crate::{Error, Result};
 
 const MARKER: &str = "<!-- bench: ";
@@ -38,12 +39,12 @@ fn region(line: &str) -> Option<&str> {
 }
 
 fn setup(report: &Report) -> String {
-    let machine = report.environment.sentence().replace(" MiB, ", " MiB,\n  ");
-    let mut text = format!("- Machine: {machine}");
+    // The systems name their own builds.
+    let machine = Environment { revision: String::new(), ..report.environment.clone() }.sentence();
+    let mut text = format!("- Machine: {}", machine.replace(" MiB, ", " MiB,\n  "));
     let _ = writeln!(text, "- Method: {}", report.method);
-    let rates = report.bars.iter().filter_map(|bar| bar.rates.as_ref());
-    let systems = rates.flat_map(|[ours, theirs]| [ours.system.as_str(), theirs.system.as_str()]);
-    let mut systems: Vec<&str> = systems.collect();
+    let rates = report.bars.iter().flat_map(|bar| bar.rates.iter().flatten());
+    let mut systems: Vec<&str> = rates.map(|it| it.system.as_str()).collect();
     systems.sort_unstable();
     // Variants of a system, such as that with TLS, have a longer description.
     systems.dedup_by(|variant, system| variant.starts_with(*system));
@@ -53,64 +54,94 @@ fn setup(report: &Report) -> String {
     text + "\n"
 }
 
+/// Neighbouring rows with the same header share a table.
 fn tables(names: &str, report: &Report) -> Result<String> {
-    let (mut comparisons, mut figures) = (String::new(), String::new());
+    let mut rows = Vec::new();
     for name in names.split_whitespace() {
-        let bars: Vec<&Bar> = report.bars.iter().filter(|bar| bar.case == name).collect();
-        if bars.is_empty() || bars.iter().any(|bar| bar.verdict == Verdict::NotMeasured) {
+        if !report.has_result(name) {
             return Err(Error::new(format!(
                 "the page shows the case {name}, but it has no result"
             )));
         }
-        for bar in bars.into_iter().filter(|bar| !bar.is_detail) {
-            let result = bar.measured.map(|it| with_range(it, |value| bar.unit.format(value)));
-            let result = result.unwrap_or_default();
-            let _ = match &bar.rates {
-                Some(rates) => writeln!(comparisons, "{}", comparison(bar, rates, &result)),
-                None => writeln!(figures, "| {} | {result} | {} |", bar.figure, bar.remark),
-            };
-        }
+        rows.extend(report.bars.iter().filter(|bar| bar.case == name && !bar.is_detail).map(row));
     }
     let mut text = String::new();
-    for (header, rows) in [(COMPARISONS, comparisons), (FIGURES, figures)] {
-        if !rows.is_empty() {
-            let rule = "|---".repeat(header.matches('|').count() - 1);
-            let _ = writeln!(text, "{header}\n{rule}|\n{rows}");
+    for table in rows.chunk_by(|one, next| one.0 == next.0) {
+        let header = &table[0].0;
+        let _ = writeln!(text, "| {header} |\n{}|", "|---".repeat(header.split('|').count()));
+        for (_, cells) in table {
+            let _ = writeln!(text, "| {cells} |");
+        }
+        text.push('\n');
+    }
+    Ok(text)
+}
+
+/// The header of the table that `bar` belongs in, and its cells.
+fn row(bar: &Bar) -> (String, String) {
+    let figure = bar.figure.trim_end_matches(": throughput");
+    let result = bar.measured.map(|it| with_range(it, bar.unit)).unwrap_or_default();
+    match bar.rates.as_deref() {
+        // The throughput of a load stands once on a page, beside that of another system.
+        Some([ours, theirs]) if ours.name() == theirs.name() => {
+            ("load | ratio".to_owned(), format!("{figure} | {result}"))
+        }
+        Some([ours, theirs]) => {
+            let [own, other] = [ours, theirs].map(|it| count(it.operations_per_second.median));
+            (
+                format!(
+                    "load | {}, per second | {}, per second | ratio",
+                    ours.name(),
+                    theirs.name()
+                ),
+                format!("{figure} | {own} | {other} | {result}"),
+            )
+        }
+        _ => {
+            let cells = format!("{figure} | {result} | {}", bar.remark);
+            ("measurement | result | details".to_owned(), cells)
         }
     }
-    Ok(text + &format!("To repeat: `scripts/bench {names}`\n\n"))
 }
 
-fn comparison(bar: &Bar, [ours, theirs]: &[Rates; 2], ratio: &str) -> String {
-    format!(
-        "| {} | {} | {:.2} / {:.2} | {} | {ratio} | {:.1} / {:.1} |",
-        bar.figure.trim_end_matches(": throughput"),
-        with_range(ours.operations_per_second, count),
-        ours.p50_us / 1e3,
-        ours.p99_us / 1e3,
-        with_range(theirs.operations_per_second, count),
-        ours.master_us,
-        theirs.master_us,
-    )
+/// All figures of `report`. A ratio of throughputs is followed by a line for each of its systems.
+pub fn csv(report: &Report) -> String {
+    let mut text = format!("{CSV_HEADER}\n");
+    let quote = |cell: &str| format!("\"{}\"", cell.replace('"', "\"\""));
+    let number =
+        |value: Option<f64>| value.map(|it| count(it).replace(',', "")).unwrap_or_default();
+    for bar in &report.bars {
+        let rates = bar.rates.as_deref().unwrap_or_default();
+        let unit = serde_json::json!(bar.unit);
+        let own = (bar.measured.filter(|_| rates.len() != 1))
+            .map(|it| (&bar.systems, it, unit.as_str().unwrap_or_default(), [None; 3]));
+        let sides = rates.iter().map(|it| {
+            (
+                &it.system,
+                it.operations_per_second,
+                "per_second",
+                [it.p50_us, it.p99_us, it.master_us],
+            )
+        });
+        for (build, Spread { median, min, max }, unit, times) in own.into_iter().chain(sides) {
+            let figures = [median, min, max].map(Some).map(number).join(",");
+            let (figure, times) = (quote(&bar.figure), times.map(number).join(","));
+            let words = [&bar.remark, build, &report.method].map(|it| quote(it)).join(",");
+            let _ = writeln!(text, "{},{figure},{figures},{unit},{times},{words}", bar.case);
+        }
+    }
+    text
 }
 
-fn with_range(Spread { median, min, max }: Spread, format: impl Fn(f64) -> String) -> String {
-    let [median, min, max] = [median, min, max].map(format);
-    if min == max { median } else { format!("{median} ({min} to {max})") }
-}
-
-const COMPARISONS: &str = "| load | operations/s | p50 / p99, ms | other: operations/s | ratio \
-    | CPU, us: master / other |";
-
-const FIGURES: &str = "| measurement | result | details |";
+const CSV_HEADER: &str =
+    "case,measurement,median,min,max,unit,p50_us,p99_us,master_cpu_us,details,build,method";
 
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::environment::Environment;
-    use crate::report::{Floor, Unit};
+    use crate::report::{Floor, Rates, Unit};
 
     const PAGE: &str = "before\n<!-- bench: set idle -->\nold\n<!-- bench: end -->\nafter\n";
 
@@ -118,36 +149,50 @@ mod tests {
         let rates = |system: &str, rate: f64| Rates {
             system: system.to_owned(),
             operations_per_second: Spread::of([rate, rate * 2.0, rate * 3.0]).unwrap(),
-            p50_us: 500.0,
-            p99_us: 2_000.0,
-            master_us: 4.0,
+            p50_us: Some(500.0),
+            p99_us: Some(2_000.0),
+            master_us: Some(4.0),
         };
         let bar = |case, figure: &str, unit, value| {
             Bar::measured(case, figure, unit, Floor::None, Spread::single(value))
         };
         let bars = vec![
             Bar {
-                rates: Some([rates("Ours", 10_010.0), rates("Theirs", 20_000.0)]),
+                rates: Some(vec![rates("Ours 1", 10_010.0), rates("Theirs 2", 20_000.0)]),
+                measured: Spread::of([0.4, 0.6]).ok(),
                 ..bar("set", "SET: throughput", Unit::Times, 0.5)
             },
             bar("set", "SET: p50 latency", Unit::Times, 2.0).detail(),
-            bar("idle", "CPU", Unit::Percent, 1.5).remark("of one core"),
+            bar("set", "TLS", Unit::Times, 0.9)
+                .between([("Ours 1, TLS", Spread::single(9.0)), ("Ours 1", Spread::single(10.0))]),
+            bar("idle", "CPU", Unit::Percent, 1.5).remark("of \"one\"").on("Ours 1"),
         ];
         let environment = Environment::look(Path::new("/"));
-        Report { environment, method: String::new(), bars, runs: Vec::new() }
+        Report { environment, method: "m".to_owned(), bars, runs: Vec::new() }
     }
 
     #[test]
-    fn a_region_gets_absolute_figures_with_their_range() {
-        let expected = format!(
-            "before\n<!-- bench: set idle -->\n\n{COMPARISONS}\n|---|---|---|---|---|---|\n\
-             | SET | 20,000 (10,000 to 30,000) | 0.50 / 2.00 | 40,000 (20,000 to 60,000) | 0.50x \
-             | 4.0 / 4.0 |\n\n{FIGURES}\n|---|---|---|\n| CPU | 1.5 % | of one core |\n\n\
-             To repeat: `scripts/bench set idle`\n\n{END}\nafter\n"
-        );
+    fn a_region_gets_a_table_for_each_kind_of_row() {
+        let expected = "before\n<!-- bench: set idle -->\n\n\
+             | load | Ours, per second | Theirs, per second | ratio |\n|---|---|---|---|\n\
+             | SET | 20,000 | 40,000 | 0.50x (0.40x to 0.60x) |\n\n\
+             | load | ratio |\n|---|---|\n| TLS | 0.90x |\n\n\
+             | measurement | result | details |\n|---|---|---|\n| CPU | 1.5 % | of \"one\" |\n\n\
+             <!-- bench: end -->\nafter\n";
         assert_eq!(update(PAGE, &report()).unwrap(), expected);
-        assert_eq!(update(&expected, &report()).unwrap(), expected);
+        assert_eq!(update(expected, &report()).unwrap(), expected);
         assert_eq!(cases(PAGE).collect::<Vec<_>>(), ["set", "idle"]);
+    }
+
+    #[test]
+    fn the_data_file_names_the_build_and_method_of_every_figure() {
+        let text = csv(&report());
+        let lines: Vec<&str> = text.lines().collect();
+        assert_eq!((lines.len(), lines[0]), (9, CSV_HEADER));
+        let ours =
+            r#"set,"SET: throughput",20000,10000,30000,per_second,500,2000,4,"","Ours 1","m""#;
+        assert_eq!(lines[2], ours);
+        assert_eq!(lines[8], r#"idle,"CPU",1.5,1.5,1.5,percent,,,,"of ""one""","Ours 1","m""#);
     }
 
     #[test]

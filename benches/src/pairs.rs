@@ -82,8 +82,8 @@ impl Comparison {
     }
 }
 
-/// Runs `workload` on both systems. Noisy pairs are repeated, as often as there are pairs; what
-/// is noisy after that stays and is counted.
+/// Runs `workload` on both systems. At most two noisy pairs are repeated, which bounds the length
+/// of a run. What is noisy after that stays and is counted.
 pub fn compare(
     ours: &dyn System,
     theirs: &dyn System,
@@ -101,13 +101,18 @@ pub fn compare(
         let pair = run_pair(&mut sides, turn, plan)?;
         let pair = Pair { foreign: meter.foreign_share()?, ..pair };
         turn += 1;
-        if pair.is_noisy() && comparison.discarded < plan.pairs {
+        if pair.is_noisy() && comparison.discarded < REPEATS_MAX {
             comparison.discarded += 1;
         } else {
             comparison.pairs.push(pair);
         }
     }
     Ok(comparison)
+}
+
+/// One run of `workload` on one system, from new connections.
+pub fn run_once(system: &dyn System, workload: &Workload, plan: Plan) -> Result<Side> {
+    Bench::new(system, workload)?.run(plan)
 }
 
 /// Every second pair starts with the other system.
@@ -199,3 +204,5 @@ impl<'a> NoiseMeter<'a> {
 
 /// Share of the machine that others may use before a pair is discarded.
 const FOREIGN_MAX: f64 = 0.05;
+
+const REPEATS_MAX: usize = 2;

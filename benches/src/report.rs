@@ -43,6 +43,12 @@ impl Spread {
     }
 }
 
+/// The median, and the extremes in parentheses unless they read the same.
+pub(crate) fn with_range(spread: Spread, unit: Unit) -> String {
+    let [median, min, max] = [spread.median, spread.min, spread.max].map(|it| unit.format(it));
+    if min == max { median } else { format!("{median} ({min} to {max})") }
+}
+
 /// What a figure has to reach.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -114,6 +120,7 @@ impl Unit {
         match self {
             Self::Times => format!("{value:.2}x"),
             Self::Count => count(value),
+            Self::Milliseconds if value >= 100.0 => format!("{} ms", count(value)),
             Self::Milliseconds => format!("{value:.1} ms"),
             Self::Bytes => format!("{value:.0} B"),
             Self::Percent => format!("{value:.1} %"),
@@ -140,12 +147,12 @@ pub struct Rates {
     pub system: String,
     /// Its throughput.
     pub operations_per_second: Spread,
-    /// Median latency in microseconds.
-    pub p50_us: f64,
+    /// Median latency in microseconds. Loads through a library have no times.
+    pub p50_us: Option<f64>,
     /// 99th percentile of the latency in microseconds.
-    pub p99_us: f64,
+    pub p99_us: Option<f64>,
     /// Processor microseconds per operation of the master, or of the only server.
-    pub master_us: f64,
+    pub master_us: Option<f64>,
 }
 
 impl Rates {
@@ -155,10 +162,15 @@ impl Rates {
         Ok(Self {
             system: system.to_owned(),
             operations_per_second: spread(|run| run.operations_per_second)?,
-            p50_us: spread(|run| run.p50_us)?.median,
-            p99_us: spread(|run| run.p99_us)?.median,
-            master_us: spread(|run| run.master_us)?.median,
+            p50_us: Some(spread(|run| run.p50_us)?.median),
+            p99_us: Some(spread(|run| run.p99_us)?.median),
+            master_us: Some(spread(|run| run.master_us)?.median),
         })
+    }
+
+    /// The name of the system, without its version.
+    pub fn name(&self) -> &str {
+        self.system.split(' ').next().unwrap_or_default()
     }
 }
 
@@ -181,9 +193,10 @@ pub struct Bar {
     pub systems: String,
     /// Why it was not measured, or what to know about it.
     pub remark: String,
-    /// For a ratio of throughputs, the figures of Warlock and of the other system.
+    /// For a ratio of throughputs, the figures of Warlock and of the other system. For a
+    /// throughput, those of its one system.
     #[serde(default)]
-    pub rates: Option<[Rates; 2]>,
+    pub rates: Option<Vec<Rates>>,
     /// Whether the manual omits this row, because the `rates` of another row say the same.
     #[serde(default)]
     pub is_detail: bool,
@@ -233,6 +246,19 @@ impl Bar {
     pub fn on(mut self, systems: impl Into<String>) -> Self {
         self.systems = systems.into();
         self
+    }
+
+    /// Names the two systems behind a ratio of throughputs, and gives the throughput of each.
+    #[must_use]
+    pub fn between(self, sides: [(&str, Spread); 2]) -> Self {
+        let rates = sides.map(|(system, operations_per_second)| Rates {
+            system: system.to_owned(),
+            operations_per_second,
+            p50_us: None,
+            p99_us: None,
+            master_us: None,
+        });
+        Self { rates: Some(rates.into()), ..self }.on(sides.map(|side| side.0).join(" / "))
     }
 
     /// Adds a remark.
@@ -341,6 +367,12 @@ impl Report {
     /// Whether every floor was measured and met.
     pub fn is_met(&self) -> bool {
         self.bars.iter().all(|bar| matches!(bar.verdict, Verdict::Met | Verdict::Informative))
+    }
+
+    /// Whether `case` has run and has not failed.
+    pub fn has_result(&self, case: &str) -> bool {
+        let mut bars = self.bars.iter().filter(|bar| bar.case == case).peekable();
+        bars.peek().is_some() && bars.all(|bar| bar.verdict != Verdict::NotMeasured)
     }
 
     /// The rows with a floor as Markdown: what a README shows.

@@ -1,6 +1,7 @@
 //! All cases in one run: starts what each needs, and goes on when one fails.
 
 mod case;
+mod manual;
 mod rivals;
 mod settings;
 
@@ -9,7 +10,6 @@ use std::path::PathBuf;
 
 pub use self::case::Case;
 pub use self::settings::Settings;
-use crate::Result;
 use crate::cases::contests::Contest;
 use crate::cases::counts::{allocations, counters, sweep};
 use crate::cases::failover::Departure;
@@ -27,6 +27,7 @@ use crate::system::etcd::Etcd;
 use crate::system::redis::Redis;
 use crate::system::warlock::{Warlock, WarlockOptions};
 use crate::workload::Workload;
+use crate::{Error, Result};
 
 /// A run of the suite.
 #[derive(Debug)]
@@ -55,44 +56,51 @@ impl Suite {
         }
     }
 
-    /// Runs `cases` and reports. A case that fails becomes a row that says why.
-    pub fn run(mut self, cases: &[Case], progress: &mut dyn Write) -> Result<Report> {
-        std::fs::create_dir_all(&self.settings.data_root)?;
-        for &case in cases {
-            writeln!(progress, "measuring {}", case.name())?;
-            let bars_before = self.bars.len();
-            if let Err(error) = self.run_case(case) {
-                self.bars.push(Bar::failed(case.name(), &error));
-                // What failed may have left them in any state.
-                self.stop_shared();
-            }
-            for bar in &self.bars[bars_before..] {
-                writeln!(progress, "  {}", bar.summary())?;
-            }
+    /// Goes on from an earlier run with the same method: its cases that have a result stay.
+    pub fn resume(&mut self, earlier: &Report) -> Result<()> {
+        if earlier.method != self.settings.method() {
+            return Err(Error::new(format!("in the report to resume, {}", earlier.method)));
         }
+        self.bars.extend(earlier.bars.iter().filter(|it| earlier.has_result(&it.case)).cloned());
+        self.runs.extend(earlier.runs.iter().filter(|it| earlier.has_result(&it.case)).cloned());
+        Ok(())
+    }
+
+    /// Runs `case`. If it fails, it becomes a row that says why.
+    pub fn run(&mut self, case: Case, progress: &mut dyn Write) -> Result<()> {
+        std::fs::create_dir_all(&self.settings.data_root)?;
+        writeln!(progress, "measuring {}", case.name())?;
+        let bars_before = self.bars.len();
+        if let Err(error) = self.run_case(case) {
+            self.bars.push(Bar::failed(case.name(), &error));
+            // What failed may have left them in any state.
+            self.stop_shared();
+        }
+        for bar in &self.bars[bars_before..] {
+            writeln!(progress, "  {}", bar.summary())?;
+        }
+        Ok(())
+    }
+
+    /// The results so far.
+    pub fn report(&self) -> Report {
         let environment = Environment::look(&self.settings.data_root);
-        Ok(Report { environment, method: self.settings.method(), bars: self.bars, runs: self.runs })
+        let (bars, runs) = (self.bars.clone(), self.runs.clone());
+        Report { environment, method: self.settings.method(), bars, runs }
     }
 
     fn run_case(&mut self, case: Case) -> Result<()> {
-        let strings = |name, shape, least| Standard::strings(name, shape, Floor::AtLeast(least));
+        let of = |name, shape, least| Standard::strings(name, shape, Floor::AtLeast(least));
+        let mixed = Standard::strings("half GET, half SET", (50, 1, 50), Floor::None);
+        let large = of("SET of 4 KiB", (50, 1, 0), 0.7).with_values(4096);
         match case {
-            Case::Set => self.compete(case, &strings("SET", (50, 1, 0), 0.9).with_master_cpu(0.85)),
-            Case::SetPipelined => {
-                self.compete(case, &strings("SET, 16 in flight", (50, 16, 0), 1.35))
-            }
-            Case::SetLarge => {
-                self.compete(case, &strings("SET of 4 KiB", (50, 1, 0), 0.7).with_values(4096))
-            }
-            Case::Get => self.compete(case, &strings("GET", (50, 1, 100), 0.8)),
-            Case::GetPipelined => {
-                self.compete(case, &strings("GET, 16 in flight", (50, 16, 100), 1.6))
-            }
-            Case::Mixed => self
-                .compete(case, &Standard::strings("half GET, half SET", (50, 1, 50), Floor::None)),
-            Case::SetAlone => {
-                self.compete(case, &strings("SET of one connection", (1, 1, 0), 0.55))
-            }
+            Case::Set => self.compete(case, &of("SET", (50, 1, 0), 0.9).with_master_cpu(0.85)),
+            Case::SetPipelined => self.compete(case, &of("SET, 16 in flight", (50, 16, 0), 1.35)),
+            Case::SetLarge => self.compete(case, &large),
+            Case::Get => self.compete(case, &of("GET", (50, 1, 100), 0.8)),
+            Case::GetPipelined => self.compete(case, &of("GET, 16 in flight", (50, 16, 100), 1.6)),
+            Case::Mixed => self.compete(case, &mixed),
+            Case::SetAlone => self.compete(case, &of("SET of one connection", (1, 1, 0), 0.55)),
             Case::Follower => self.compete_through_follower(),
             Case::Types => self.compete_with_types(),
             Case::Bullmq => self.compare_applications(case, &[applications::BULLMQ]),
@@ -137,6 +145,13 @@ impl Suite {
             Case::Gateway => self.measure_gateway(),
             Case::Registry => self.measure_registry(),
             Case::Distance => self.measure_distance(),
+            Case::AgainstValkey => self.against_valkey(),
+            Case::AgainstEtcd => self.against_etcd(),
+            Case::TlsCost => self.tls_cost(),
+            Case::ReleaseCost => self.release_cost(),
+            Case::Latency => self.latency(),
+            Case::Pauses => self.pauses(),
+            Case::KeySize => self.key_size(),
         }
     }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use clap::{Parser, ValueEnum as _};
 use warlock_benches::report::Report;
 use warlock_benches::suite::{Case, Settings, Suite};
-use warlock_benches::{Context as _, Result, page};
+use warlock_benches::{Context as _, Result, page, plot};
 
 /// Measures Warlock side by side with Valkey, Redis and etcd and prints a table of all bars.
 #[derive(Debug, Parser)]
@@ -28,11 +28,15 @@ struct Arguments {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: Option<u64>,
     /// Write the tables into this Markdown page, and run the cases that it shows.
+    /// Beside it go all figures as CSV and the plot as SVG.
     #[arg(long, value_name = "FILE", conflicts_with = "cases")]
     page: Option<PathBuf>,
-    /// Write the report as JSON to this file too.
+    /// Write the report as JSON to this file too, after each case.
     #[arg(long)]
     json: Option<PathBuf>,
+    /// Keep the results in the file of --json, and run only the cases that have none.
+    #[arg(long, requires = "json")]
+    resume: bool,
     /// Exit with 1 when a bar is not met or could not be measured. `counts` alone always does.
     #[arg(long)]
     check: bool,
@@ -45,6 +49,9 @@ struct Arguments {
     /// Another warlockd to compare it with, in the standard commands, lock-rate and applications.
     #[arg(long, value_name = "WARLOCKD", conflicts_with = "page")]
     baseline: Option<PathBuf>,
+    /// The build of `cargo install`, for release-cost. Without this, scripts/bench builds it.
+    #[arg(long, value_name = "WARLOCKD")]
+    release: Option<PathBuf>,
     /// Directory for all data, on the disk to measure [default: next to this program].
     #[arg(long)]
     data_dir: Option<PathBuf>,
@@ -63,8 +70,7 @@ fn main() -> ExitCode {
 
 fn run(arguments: Arguments) -> Result<ExitCode> {
     if let Some(path) = arguments.render {
-        let json = fs::read_to_string(&path).context(path.display())?;
-        let report: Report = serde_json::from_str(&json).context(path.display())?;
+        let report = read_report(&path)?;
         match arguments.page {
             Some(page) => write_page(&page, &report)?,
             None => io::stdout().write_all(report.to_short_markdown().as_bytes())?,
@@ -74,8 +80,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     let program = std::env::current_exe().context("own path")?;
     let warlockd = arguments.warlockd.unwrap_or_else(|| program.with_file_name("warlockd"));
     let data_root = arguments.data_dir.unwrap_or_else(|| program.with_file_name("bench-data"));
-    let mut settings =
-        Settings { baseline: arguments.baseline, ..Settings::full(warlockd, data_root) };
+    let (baseline, release) = (arguments.baseline, arguments.release);
+    let mut settings = Settings { baseline, release, ..Settings::full(warlockd, data_root) };
     if arguments.quick {
         settings = settings.quick();
     }
@@ -87,20 +93,41 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     }
     let cases = match &arguments.page {
         Some(page) => cases_of(page)?,
-        None if arguments.cases.is_empty() => Case::value_variants().to_vec(),
+        None if arguments.cases.is_empty() => Case::all(),
         None => arguments.cases,
     };
-    let report = Suite::new(settings).run(&cases, &mut io::stderr())?;
-    if let Some(path) = arguments.json {
-        let json = serde_json::to_string_pretty(&report).context("report")?;
-        fs::write(&path, json + "\n").context(path.display())?;
-    }
+    let report = measure(Suite::new(settings), &cases, arguments.json, arguments.resume)?;
     io::stdout().write_all(report.to_markdown()?.as_bytes())?;
     if let Some(page) = arguments.page {
         write_page(&page, &report)?;
     }
     let failed = (arguments.check || cases == [Case::Counts]) && !report.is_met();
     Ok(if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS })
+}
+
+fn measure(
+    mut suite: Suite,
+    cases: &[Case],
+    json: Option<PathBuf>,
+    resume: bool,
+) -> Result<Report> {
+    if let Some(path) = json.as_ref().filter(|_| resume) {
+        suite.resume(&read_report(path)?)?;
+    }
+    let earlier = suite.report();
+    for &case in cases.iter().filter(|case| !earlier.has_result(case.name())) {
+        suite.run(case, &mut io::stderr())?;
+        if let Some(path) = &json {
+            let text = serde_json::to_string_pretty(&suite.report()).context("report")?;
+            fs::write(path, text + "\n").context(path.display())?;
+        }
+    }
+    Ok(suite.report())
+}
+
+fn read_report(path: &Path) -> Result<Report> {
+    let json = fs::read_to_string(path).context(path.display())?;
+    serde_json::from_str(&json).context(path.display())
 }
 
 fn cases_of(path: &Path) -> Result<Vec<Case>> {
@@ -110,5 +137,8 @@ fn cases_of(path: &Path) -> Result<Vec<Case>> {
 
 fn write_page(path: &Path, report: &Report) -> Result<()> {
     let text = fs::read_to_string(path).context(path.display())?;
-    fs::write(path, page::update(&text, report)?).context(path.display())
+    let write = |path: PathBuf, text: String| fs::write(&path, text).context(path.display());
+    write(path.to_owned(), page::update(&text, report)?)?;
+    write(path.with_extension("csv"), page::csv(report))?;
+    plot::draw(report).map_or(Ok(()), |svg| write(path.with_extension("svg"), svg))
 }

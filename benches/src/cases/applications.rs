@@ -55,11 +55,12 @@ impl Application {
             pairs.push(rates);
         }
         let ratios = Spread::of(pairs.iter().map(|[ours, theirs]| ours / theirs))?;
-        let median = |side: usize| Spread::of(pairs.iter().map(|it| it[side])).map(|it| it.median);
+        let rates = |side: usize| Spread::of(pairs.iter().map(|it| it[side]));
+        let (ours, theirs) = (rates(0)?, rates(1)?);
         let name = format!("{} vs {}: throughput", self.title, rival.name());
         Ok(Bar::measured(case, name, Unit::Times, rival.target(Floor::AtLeast(0.8)), ratios)
-            .on(format!("{} / {}", warlock.description(), rival.system().description()))
-            .remark(format!("{:.0} and {:.0} per second", median(0)?, median(1)?)))
+            .between([(warlock.description(), ours), (rival.system().description(), theirs)])
+            .remark(format!("{:.0} and {:.0} per second", ours.median, theirs.median)))
     }
 
     /// Runs its program, and returns what that prints.

@@ -54,7 +54,7 @@ impl Contest<'_> {
             let bar = Bar::measured(self.case, name, Unit::Times, floor, spread);
             Result::Ok(bar.on(&systems).remark(&remark))
         };
-        let rates = Some([
+        let rates = Some(vec![
             Rates::of(warlock.description(), comparison.pairs.iter().map(|pair| pair.ours))?,
             Rates::of(other.description(), comparison.pairs.iter().map(|pair| pair.theirs))?,
         ]);

@@ -1,4 +1,4 @@
-//! How long writes stop when the master goes, killed or asked to, and whether any is lost.
+//! How long writes stop when the master goes, and whether any is lost.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,13 +24,17 @@ pub enum Departure {
     Killed,
     /// `SIGTERM`: the longest time without an acknowledgement until the process has ended.
     Asked,
+    /// `SIGSTOP`, like a machine that fails: the longest time without an acknowledgement.
+    Silent,
 }
 
 impl Departure {
-    fn signal(self) -> Signal {
+    /// What the master is sent.
+    pub fn signal(self) -> Signal {
         match self {
             Self::Killed => Signal::KILL,
             Self::Asked => Signal::TERM,
+            Self::Silent => Signal::STOP,
         }
     }
 }
@@ -48,6 +52,7 @@ pub fn measure(warlock: &mut Warlock, departure: Departure, rounds: usize) -> Re
         let pause = match departure {
             Departure::Killed => kill(warlock, master, &mut writers)?,
             Departure::Asked => ask(warlock, master, &mut writers)?,
+            Departure::Silent => freeze(warlock, master, &mut writers)?,
         };
         pauses.push(pause.as_secs_f64() * 1_000.0);
         let writes = writers.stop()?;
@@ -58,6 +63,7 @@ pub fn measure(warlock: &mut Warlock, departure: Departure, rounds: usize) -> Re
     let (case, figure, floor) = match departure {
         Departure::Killed => ("failover", "kill -9 of the master to the first new write", 20.0),
         Departure::Asked => ("handover", "SIGTERM of the master, longest pause of writes", 150.0),
+        Departure::Silent => ("pauses", "SIGSTOP of the master, longest pause of writes", 600.0),
     };
     let spread = Spread::of(pauses)?;
     let (floor, worst) = (Floor::AtMost(floor), Spread::single(spread.max));
@@ -93,6 +99,16 @@ fn kill(warlock: &Warlock, master: usize, writers: &mut Writers) -> Result<Durat
     first
         .map(|first| first - killed)
         .ok_or_else(|| Error::new("no write was acknowledged after the kill"))
+}
+
+fn freeze(warlock: &Warlock, master: usize, writers: &mut Writers) -> Result<Duration> {
+    writers.wait_until_all_acknowledged_after(Instant::now() + SILENCE)?;
+    let frozen = Instant::now();
+    warlock.signal(master, Departure::Silent.signal())?;
+    let resumed = writers.wait_until_all_acknowledged_after(Instant::now());
+    warlock.signal(master, Signal::KILL)?;
+    resumed?;
+    Ok(longest_pause(frozen, writers.writes.iter().map(|write| write.acknowledged)))
 }
 
 fn ask(warlock: &mut Warlock, master: usize, writers: &mut Writers) -> Result<Duration> {

@@ -26,7 +26,7 @@ const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) end return 0";
 const RELEASE_SHA: &str = "2e47b373b4dbd63ee966d2eb9fe24ed6a138ad4e";
 
-const CLIENTS: usize = 50;
+pub(super) const CLIENTS: usize = 50;
 const NAMES: usize = 1000;
 const WAITERS: usize = 100;
 const HAND_OVERS: usize = 2000;
@@ -92,8 +92,9 @@ pub fn compare_rates(warlock: &mut Warlock, rival: Rival<'_>, plan: Plan) -> Res
     };
     let spreads = in_turns(plan, rate(own, Way::Native), rate(rival.address()?, way))?;
     let figure = format!("native lock and release, 50 clients, vs {}{how}", rival.name());
-    let both = format!("{} / {}", warlock.description(), rival.system().description());
-    Ok(ratio("lock-rate", &figure, rival.target(Floor::AtLeast(1.0)), spreads, "a second").on(both))
+    let bar = ratio("lock-rate", &figure, rival.target(Floor::AtLeast(1.0)), spreads, "a second");
+    let [_, ours, theirs] = spreads;
+    Ok(bar.between([(warlock.description(), ours), (rival.system().description(), theirs)]))
 }
 
 /// Locks a second, against those of etcd.
@@ -159,7 +160,7 @@ fn prepare(warlock: &mut Warlock, redis: &Redis) -> Result<SocketAddr> {
 }
 
 /// The lock that a client takes in a round. No two clients have the same.
-fn name(client: usize, round: usize) -> String {
+pub(super) fn name(client: usize, round: usize) -> String {
     format!("lock:{}", (client + round * CLIENTS) % NAMES)
 }
 

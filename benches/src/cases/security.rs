@@ -55,10 +55,15 @@ pub fn against_plain(encrypted: &mut Warlock, open: &Warlock, plan: Plan) -> Res
     contests("tls", "TLS and a user vs neither", encrypted, open, Floor::AtLeast(0.8), plan)
 }
 
+/// Turns TLS on for all links, and has all further load log in.
+pub fn secure(admin: &Path, warlock: &mut Warlock) -> Result<()> {
+    encrypt(admin, warlock)?;
+    add_user(warlock)
+}
+
 /// The case `failover` with a user, and with TLS on all links.
 pub fn failover(admin: &Path, warlock: &mut Warlock, rounds: usize) -> Result<Vec<Bar>> {
-    encrypt(admin, warlock)?;
-    add_user(warlock)?;
+    secure(admin, warlock)?;
     let bars = failover::measure(warlock, Departure::Killed, rounds)?;
     let renamed = |bar: Bar| Bar {
         case: "failover-tls".to_owned(),

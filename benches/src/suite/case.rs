@@ -107,9 +107,28 @@ pub enum Case {
     Registry,
     /// Bulk writes against plain TCP, and latencies, with 80 ms between the nodes.
     Distance,
+    /// For the manual: SET, GET, locks and BullMQ against Valkey.
+    AgainstValkey,
+    /// For the manual: calls on single keys and the lock service against etcd.
+    AgainstEtcd,
+    /// For the manual: TLS and a user against neither.
+    TlsCost,
+    /// For the manual: the build of `cargo install` against the one under test.
+    ReleaseCost,
+    /// For the manual: latency and throughput of writes, from 1 to 1,000 clients.
+    Latency,
+    /// For the manual: the pause of writes when the master is stopped, dies or falls silent.
+    Pauses,
+    /// For the manual: memory per key, beside Valkey.
+    KeySize,
 }
 
 impl Case {
+    /// The cases of a run that names none. Those for the manual repeat loads of the others.
+    pub fn all() -> Vec<Self> {
+        Self::value_variants().iter().copied().take_while(|&it| it != Self::AgainstValkey).collect()
+    }
+
     /// Its name on the command line and in the report.
     pub fn name(self) -> &'static str {
         match self {
@@ -164,6 +183,13 @@ impl Case {
             Self::Gateway => "gateway",
             Self::Registry => "registry",
             Self::Distance => "distance",
+            Self::AgainstValkey => "against-valkey",
+            Self::AgainstEtcd => "against-etcd",
+            Self::TlsCost => "tls-cost",
+            Self::ReleaseCost => "release-cost",
+            Self::Latency => "latency",
+            Self::Pauses => "pauses",
+            Self::KeySize => "key-size",
         }
     }
 }

@@ -12,6 +12,8 @@ pub struct Settings {
     pub warlockd: PathBuf,
     /// Another `warlockd` to compare it with.
     pub baseline: Option<PathBuf>,
+    /// The `warlockd` of the profile `release`, for the case `release-cost`.
+    pub release: Option<PathBuf>,
     /// Where all systems keep their data.
     pub data_root: PathBuf,
     /// Pairs and lengths of the contests.
@@ -46,6 +48,7 @@ impl Settings {
         Self {
             warlockd,
             baseline: None,
+            release: None,
             data_root,
             plan: Plan {
                 pairs: 5,

@@ -67,9 +67,9 @@ impl Etcd {
         Ok(endpoints)
     }
 
-    /// Kills the member with this endpoint, and does not wait.
-    pub fn kill(&self, endpoint: SocketAddr) -> Result<()> {
-        send_signal(self.pid_at(endpoint)?, Signal::KILL)
+    /// Signals the member with this endpoint, and does not wait.
+    pub fn signal(&self, endpoint: SocketAddr, signal: Signal) -> Result<()> {
+        send_signal(self.pid_at(endpoint)?, signal)
     }
 
     fn pid_at(&self, endpoint: SocketAddr) -> Result<u32> {

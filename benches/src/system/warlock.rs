@@ -54,6 +54,15 @@ impl WarlockOptions {
             patience: Duration::from_secs(30),
         }
     }
+
+    /// Version and commit of the program, and its cargo profile if its directory names one.
+    fn build(&self) -> Result<String> {
+        let line = version_line(&self.program, "--version")?;
+        let version = line.trim_start_matches("warlockd ");
+        let directory = self.program.parent().unwrap_or(&self.program);
+        let profile = ["dist", "release"].into_iter().find(|name| directory.ends_with(name));
+        Ok(profile.map_or_else(|| version.to_owned(), |name| format!("{version}, {name} build")))
+    }
 }
 
 /// The cluster and its data.
@@ -143,9 +152,7 @@ impl Warlock {
         let ready = watch_for_ready(output);
         let line = supervisor.wait_until(options.patience, || Ok(ready.try_recv().ok()))?;
         let nodes = parse_ready(&line)?;
-        let version = version_line(&options.program, "--version")?;
-        let version = version.rsplit(' ').next().unwrap_or_default();
-        let description = format!("Warlock {version}, {} nodes, fsync", nodes.len());
+        let description = format!("Warlock {}, {} nodes, fsync", options.build()?, nodes.len());
         let access = Access::default();
         let ports = vec![ports];
         let cluster = Self {

@@ -6,10 +6,11 @@ use rustix::process::Signal;
 
 use super::contests::Contest;
 use super::listeners::{in_turns, ratio};
+use super::locks::{CLIENTS, name};
 use crate::Result;
-use crate::etcd_load::SWAP;
+use crate::etcd_load::{SWAP, locks_per_second};
 use crate::pairs::Plan;
-use crate::report::{Bar, Floor, Runs};
+use crate::report::{Bar, Floor, Runs, Unit};
 use crate::suite::Settings;
 use crate::system::System;
 use crate::system::etcd::Etcd;
@@ -28,16 +29,26 @@ pub fn calls(settings: &Settings) -> Result<Vec<(Vec<Bar>, Runs)>> {
     let puts = Workload { keys: 10_000, ..Workload::default() };
     let swaps = Workload { words: vec![SWAP.to_owned()], keys: 50, ..puts.clone() };
     let loads = [
+        ("Put of one client vs etcd", Workload { connections: 1, ..puts.clone() }, 1.3),
         ("Put vs etcd", puts.clone(), 3.0),
         ("compare-and-swap vs etcd", swaps, 3.0),
-        ("Range of one key vs etcd", Workload { reads_percent: 100, ..puts.clone() }, 3.0),
-        ("Put of one client vs etcd", Workload { connections: 1, ..puts }, 1.3),
+        ("Range of one key vs etcd", Workload { reads_percent: 100, ..puts }, 3.0),
     ];
     let run = |(name, workload, least)| {
         let contest = Contest { case: CASE, name, workload, floor: Floor::AtLeast(least) };
         contest.run(&mut warlock, &etcd, settings.plan)
     };
     loads.into_iter().map(run).collect()
+}
+
+/// The throughput of the lock service.
+pub fn locks(settings: &Settings) -> Result<Bar> {
+    let (mut warlock, etcd) = (start(settings)?, Etcd::start(&settings.data_root)?);
+    let (own, plan) = (warlock.etcd_endpoints()?[0], settings.plan);
+    let rate = |node| move || locks_per_second(node, CLIENTS, name, plan.run);
+    let [ratios, ours, theirs] = in_turns(plan, rate(own), rate(etcd.leader()?))?;
+    let bar = Bar::measured(CASE, "Lock and Unlock vs etcd", Unit::Times, Floor::None, ratios);
+    Ok(bar.between([(warlock.description(), ours), (etcd.description(), theirs)]))
 }
 
 /// The delay of watches, the speed of a list, and the pause after a crash.
@@ -68,13 +79,16 @@ fn failover(settings: &Settings) -> Result<Bar> {
         let (master, nodes) = (warlock.master()?, warlock.etcd_endpoints()?);
         timings::pause_ms(&nodes[1..], || warlock.signal(master, Signal::KILL))
     };
-    let theirs = || {
-        let etcd = Etcd::start(&settings.data_root)?;
-        let nodes = etcd.endpoints()?;
-        timings::pause_ms(&nodes[1..], || etcd.kill(nodes[0]))
-    };
+    let theirs = || pause_of_etcd(settings, Signal::KILL);
     let figure = "kill -9 of the master until the next write, vs etcd";
     Ok(ratio(CASE, figure, Floor::AtMost(0.1), in_turns(settings.plan, ours, theirs)?, "ms"))
+}
+
+/// Milliseconds from `signal` to the leader of a new etcd cluster until the next write.
+pub fn pause_of_etcd(settings: &Settings, signal: Signal) -> Result<f64> {
+    let etcd = Etcd::start(&settings.data_root)?;
+    let nodes = etcd.endpoints()?;
+    timings::pause_ms(&nodes[1..], || etcd.signal(nodes[0], signal))
 }
 
 fn start(settings: &Settings) -> Result<Warlock> {
