@@ -71,7 +71,7 @@ impl Load {
 struct Shell {
     directory: PathBuf,
     /// The page's address and settings file, and their stand-ins.
-    stand_ins: [(&'static str, String); 3],
+    stand_ins: [(&'static str, String); 4],
     exported: String,
 }
 
@@ -80,6 +80,7 @@ impl Shell {
         let node = cluster.node(1);
         let stand_ins = [
             ("10.0.0.1:6379", node.client.to_string()),
+            ("127.0.0.1:6379", node.client.to_string()),
             ("/etc/warlock/warlock.toml", node.settings.display().to_string()),
             ("sudo ", String::new()),
         ];
@@ -208,8 +209,10 @@ fn a_released_cluster_is_secured_under_load() {
 fn regain_access(page: &Page, shell: &mut Shell) {
     let (_, said) = shell.refused("warlock-admin exec ACL DELUSER admin");
     assert!(said.contains("create another administrator"), "{said}");
-    shell.run(page.take::<1>("Regain access")[0]);
+    let [reset, save] = page.take("Regain access");
+    shell.run(reset);
     assert_eq!(shell.refused("warlock-admin status").0, 13);
+    shell.run(save);
     let trail = shell.run(page.take::<1>("Read the audit trail")[0]);
     for act in ["SECURE INIT", "SETUSER app", "SECURE ENFORCE", "ROTATE-CA FINISH", "reset-admin"] {
         assert!(trail.contains(act), "{act}: {trail}");
