@@ -105,7 +105,7 @@ fn a_token_is_extended_by_one_of_many_uses_and_outlasts_many_logins() {
 #[test]
 fn a_token_lasts_while_it_is_used_and_its_watch_outlasts_it() {
     needs!(WallClock::library());
-    let (mut cluster, wall) = clocks::with_clocks(builder().nodes(1));
+    let (mut cluster, wall) = clocks::with_clocks(builder());
     clocks::start(&mut cluster);
     let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(1)));
     command(node, "ACL SETUSER app on >secret ~* +@etcd");
@@ -114,30 +114,31 @@ fn a_token_lasts_while_it_is_used_and_its_watch_outlasts_it() {
         // The key ends when the date of the cluster has followed the clock.
         let date = UNIX_EPOCH.elapsed().unwrap().as_secs() + u64::from(minute - 1) * 60;
         client.ok(&["SET", "early", "yes", "EXAT", &date.to_string()]);
-        wall[0].set(i64::from(minute) * 60);
+        wall.iter().for_each(|clock| clock.set(i64::from(minute) * 60));
         eventually("the date follows", || match client.text(&["GET", "early"]) {
             reply if reply == "nil" => Ok(()),
             reply => Err(reply),
         });
     };
-    // The node caches a token by a clock that does not move here, until a use extends the token.
     let applied = || node.metric("warlock_commands_applied_total").unwrap();
     let await_extension = |before| {
         eventually("the use extends the token", || {
             (applied() > before).then_some(()).ok_or("nothing was written".to_owned())
         });
     };
-    let app = stranger.log_in("app");
+    let login = stranger.ok("Authenticate", json!({"name": "app", "password": "secret"}));
+    // A node caches a token by a clock that does not move here, so each use is on another node.
+    let app_on = |id| Etcd::of(cluster.node(id)).with("token", login["token"].as_str().unwrap());
     go_to(50);
     let before = applied();
-    app.get("key");
+    app_on(1).get("key");
     await_extension(before);
     go_to(100);
     let before = applied();
-    let mut watch = app.watch(json!({"key": "key"}));
+    let mut watch = app_on(2).watch(json!({"key": "key"}));
     await_extension(before);
     go_to(170);
-    assert_eq!(app.call("Range", json!({"key": "key"})).unwrap_err(), INVALID_TOKEN);
+    assert_eq!(app_on(3).call("Range", json!({"key": "key"})).unwrap_err(), INVALID_TOKEN);
     let revision = stranger.log_in("app").put("key", "value");
     assert_eq!(watch.events_until(revision).len(), 1);
 }

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use warlock_support::needs;
 use warlock_tests::{Client, Cluster, Http, Process, Secured, WallClock, eventually, warlockd};
 
-use super::clocks::{start, with_clocks};
+use super::clocks::with_clocks;
 
 const DAY: i64 = 86_400;
 
@@ -36,18 +36,24 @@ fn put(http: &mut Http) {
 #[test]
 fn a_secured_cluster_serves_past_the_end_of_each_of_its_certificates() {
     needs!(WallClock::library());
-    let (mut cluster, clocks) = with_clocks(Cluster::builder().with_gateway());
-    start(&mut cluster);
-    let mut secured = Secured::new(cluster);
+    let mut secured = Secured::new(Cluster::builder().with_gateway().start());
     secured.exec("CONFIG SET tls-auth-clients-user CN");
     secured.exec("ACL SETUSER app on ~* +@all");
     let identity = secured.cluster.directory().join("app.pem");
     let certificate = secured.done(&["cert", "issue", "app"]);
     fs::write(&identity, &certificate).expect("a file can be written");
+    // A faked clock slows a node down, so only steps that are repeated run under one.
+    let clocks: Vec<WallClock> = secured.cluster.nodes.iter().map(WallClock::of).collect();
+    for (node, clock) in secured.cluster.nodes.iter_mut().zip(&clocks) {
+        node.kill();
+        node.wrap(clock.environment());
+        node.start();
+    }
+    let clock = &clocks[0];
+    run(clock, || secured.admin(), "check", 0);
     let mut open = secured.gateway(1, Some(&certificate));
     put(&mut open);
 
-    let clock = &clocks[0];
     for day in [100, 400, 3700] {
         clocks.iter().for_each(|it| it.set(day * DAY));
         // The links to this node are made anew, and the other nodes run all the time.
