@@ -109,16 +109,16 @@ fn a_token_lasts_while_it_is_used_and_its_watch_outlasts_it() {
     clocks::start(&mut cluster);
     let (node, stranger) = (cluster.node(1), Etcd::of(cluster.node(1)));
     command(node, "ACL SETUSER app on >secret ~* +@etcd");
-    let mut client = node.connect();
-    let mut go_to = |minute: u32| {
-        // The key ends when the date of the cluster has followed the clock.
-        let date = UNIX_EPOCH.elapsed().unwrap().as_secs() + u64::from(minute - 1) * 60;
-        client.ok(&["SET", "early", "yes", "EXAT", &date.to_string()]);
+    let go_to = |minute: u32| {
+        let date = UNIX_EPOCH.elapsed().unwrap().as_secs_f64() + f64::from(minute - 1) * 60.0;
         wall.iter().for_each(|clock| clock.set(i64::from(minute) * 60));
-        eventually("the date follows", || match client.text(&["GET", "early"]) {
-            reply if reply == "nil" => Ok(()),
-            reply => Err(reply),
-        });
+        // A node judges tokens by this clock, which follows a step a heartbeat later than keys do.
+        for node in &cluster.nodes {
+            eventually("the date follows", || {
+                let shown = node.metric("warlock_log_clock_seconds")?;
+                if shown > date { Ok(()) } else { Err(format!("{shown}")) }
+            });
+        }
     };
     let applied = || node.metric("warlock_commands_applied_total").unwrap();
     let await_extension = |before| {
