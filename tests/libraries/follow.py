@@ -1,6 +1,7 @@
 """Plain, Sentinel and cluster clients count while the master moves and each node restarts.
 
-Clients have the settings that they come with. No command may fail, and none may count twice.
+Clients have the settings that they come with. No command may fail, and none may count more often
+than its client has sent it.
 """
 
 import signal

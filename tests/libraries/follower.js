@@ -21,19 +21,30 @@ function make() {
   return createCluster({ rootNodes: nodes.map((socket) => ({ socket })) });
 }
 
+// In Sentinel mode, node-redis destroys its connection when it learns of a new master, and sends
+// the command in flight again. Only its trace shows that. Returns a function that counts the sends.
+function countSends(client) {
+  if (library !== "node-redis" || mode !== "sentinel") return undefined;
+  const trace = [];
+  client.setTracer(trace);
+  return () => trace.filter((line) => line.includes("to send command to")).length;
+}
+
 async function main() {
   const client = make();
   // They may tell of a connection that ends, and connect again. What counts is a failed command.
   client.on("error", () => {});
   if (library === "node-redis") await client.connect();
   await client.get(mode);
+  const sends = countSends(client);
   let [count, errors, longest] = [0, 0, 0];
   while (!existsSync("stop")) {
     const began = performance.now();
     try {
       const before = count;
       count = await client.incr(mode);
-      assert.equal(count, before + 1);
+      const most = sends?.() ?? before + 1;
+      assert.ok(before < count && count <= most, `${count} after ${before}, at most ${most}`);
     } catch (error) {
       console.log(`${mode}: ${error.constructor.name}: ${error.message}`);
       errors += 1;
