@@ -7,17 +7,19 @@ pub mod counters;
 mod locks;
 pub mod sweep;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use warlock_support::wait::wait_for;
 
-use crate::callgrind::Callgrind;
+use crate::callgrind::{Callgrind, Profile};
+use crate::client::Client;
 use crate::report::{Bar, Floor, Spread, Unit};
 use crate::system::System;
 use crate::system::redis::Redis;
-use crate::system::warlock::{Warlock, WarlockOptions};
+use crate::system::warlock::{Node, Warlock, WarlockOptions};
 use crate::workload::{Stop, Workload};
 use crate::{Context as _, Error, Result};
 
@@ -26,6 +28,11 @@ const TOLERANCE: f64 = 1.05;
 
 /// Idle nodes write less in half a second.
 const IDLE_BYTES: u64 = 256 * 1024;
+
+/// The time without load in which the cost of a tick is measured: two heartbeats.
+const IDLE_TIME: Duration = Duration::from_secs(4);
+
+const PATIENCE: Duration = Duration::from_secs(180);
 
 const KEYS: u64 = 20_000;
 const PIPELINE: usize = 400;
@@ -49,7 +56,7 @@ pub fn measure(root: &Path, program: &Path) -> Result<Vec<Bar>> {
     let callgrind = Callgrind::new(root)?;
     let mut options = WarlockOptions::new(program.to_owned());
     options.wrapper = callgrind.wrapper();
-    options.patience = Duration::from_secs(180);
+    options.patience = PATIENCE;
     // Heartbeats and polling depend on how long a run takes, and valgrind is slow.
     let settings = [
         ("CONSENSUS_LEASE_MS", "10000"),
@@ -62,7 +69,8 @@ pub fn measure(root: &Path, program: &Path) -> Result<Vec<Bar>> {
     let mut warlock = Warlock::start(root, &options)?;
     let valkey = Redis::start_valkey_under(root, &callgrind.wrapper())?;
     let master = warlock.master()?;
-    let run = |load, operations| Run { callgrind: &callgrind, root, load, operations };
+    let idle = count_idle(&callgrind, &[warlock.pids(), valkey.pids()].concat())?;
+    let run = |load, operations| Run { callgrind: &callgrind, idle: &idle, root, load, operations };
     let mut bars = Vec::new();
     for (load, words, pipeline, operations) in LOADS {
         let words = words.split(' ').map(str::to_owned).collect();
@@ -88,6 +96,8 @@ type Counts = Vec<(&'static str, f64)>;
 
 struct Run<'a> {
     callgrind: &'a Callgrind,
+    /// The profiles without load, by process ID.
+    idle: &'a BTreeMap<u32, Profile>,
     root: &'a Path,
     load: &'static str,
     operations: u64,
@@ -115,6 +125,8 @@ impl Run<'_> {
         master: usize,
         load: impl FnOnce() -> Result<()>,
     ) -> Result<Vec<Bar>> {
+        // A node takes a snapshot after some seconds of work, which valgrind reaches early.
+        warlock.nodes().iter().try_for_each(take_snapshot)?;
         let syncs = || Result::<Vec<_>>::from_iter(warlock.nodes().iter().map(|it| it.syncs()));
         let before = syncs()?;
         let mut nodes = self.count(warlock, load)?;
@@ -130,8 +142,9 @@ impl Run<'_> {
     /// Runs the load, and returns the counts of each process.
     fn count(&self, system: &dyn System, load: impl FnOnce() -> Result<()>) -> Result<Vec<Counts>> {
         let pids = system.pids();
-        let before = await_idle_disk(&pids)?;
+        await_idle_disk(&pids)?;
         pids.iter().try_for_each(|pid| self.callgrind.begin(*pid))?;
+        let before = pids.iter().map(|pid| written_bytes(*pid)).collect::<Result<Vec<_>>>()?;
         load()?;
         let each = |count: u64| count as f64 / self.operations as f64;
         let count = |(index, (pid, before)): (usize, (&u32, u64))| {
@@ -139,6 +152,7 @@ impl Run<'_> {
             let owner = system.description().split(' ').next().unwrap_or_default();
             let name = format!("{} {owner} {}.callgrind", self.load, index + 1).replace(' ', "-");
             let profile = self.callgrind.finish(*pid, Some(self.root.join(name)))?;
+            let profile = profile.without_ticks(self.idle[pid]);
             Ok(vec![
                 ("instructions", each(profile.instructions)),
                 ("system calls", each(profile.system_calls)),
@@ -164,15 +178,31 @@ fn budget(figure: &str) -> Option<f64> {
     lines.find(|(name, _)| *name == figure)?.1.parse().ok()
 }
 
-/// Waits until the processes have stopped preparing files. Returns what each has written.
-fn await_idle_disk(pids: &[u32]) -> Result<Vec<u64>> {
-    let read = || pids.iter().map(|pid| written_bytes(*pid)).collect::<Result<Vec<_>>>();
+/// Profiles the processes before their first load. Later ticks may do work that a load has left.
+fn count_idle(callgrind: &Callgrind, pids: &[u32]) -> Result<BTreeMap<u32, Profile>> {
+    await_idle_disk(pids)?;
+    pids.iter().try_for_each(|pid| callgrind.begin(*pid))?;
+    std::thread::sleep(IDLE_TIME);
+    pids.iter().map(|pid| Ok((*pid, callgrind.finish(*pid, None)?))).collect()
+}
+
+/// Requests a snapshot, and waits until it is complete.
+fn take_snapshot(node: &Node) -> Result<()> {
+    let taken = || node.metric("warlock_snapshots_total");
+    let before = taken()?;
+    Client::connect(node.client, PATIENCE)?.request(&[b"WARLOCK", b"SNAPSHOT"])?;
+    wait_for("a snapshot", PATIENCE, || {
+        Ok((taken()? > before && node.metric("warlock_snapshot_running")? < 1.0).then_some(()))
+    })
+}
+
+/// Waits until the processes have stopped preparing files.
+fn await_idle_disk(pids: &[u32]) -> Result<()> {
+    let read = || pids.iter().map(|pid| written_bytes(*pid)).sum::<Result<u64>>();
     wait_for("an idle disk", Duration::from_secs(120), || {
         let before = read()?;
         std::thread::sleep(Duration::from_millis(500));
-        let after = read()?;
-        let grown = after.iter().sum::<u64>() - before.iter().sum::<u64>();
-        Ok((grown < IDLE_BYTES).then_some(after))
+        Ok((read()? - before < IDLE_BYTES).then_some(()))
     })
 }
 

@@ -1,9 +1,8 @@
 //! The loads of native locks and sessions, whose requests repeat a part of an earlier reply.
 
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use super::PIPELINE;
+use super::{PATIENCE, PIPELINE};
 use crate::client::Client;
 use crate::{Error, Result};
 
@@ -12,7 +11,6 @@ pub(super) const OPERATIONS: usize = 4_000;
 
 /// No lease ends while it is counted.
 const TTL_MS: &str = "3600000";
-const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Takes a pipeline of free locks, and releases them in the next one.
 pub(super) fn take_and_release(master: SocketAddr) -> Result<impl FnOnce() -> Result<()>> {
