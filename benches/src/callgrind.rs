@@ -68,7 +68,8 @@ impl Callgrind {
         self.finish(pid, None).map(drop)
     }
 
-    /// What the process has done since [`Self::begin`]. With `keep`, the profile is saved there.
+    /// What the process has done since [`Self::begin`] or the previous call. With `keep`, the
+    /// profile is saved there.
     pub fn finish(&self, pid: u32, keep: Option<PathBuf>) -> Result<Profile> {
         tell(pid, &["dump"])?;
         let is_dump = |path: &PathBuf| path.file_stem().is_some_and(|it| *it == *pid.to_string());

@@ -32,6 +32,9 @@ const IDLE_BYTES: u64 = 256 * 1024;
 /// The time without load in which the cost of a tick is measured: two heartbeats.
 const IDLE_TIME: Duration = Duration::from_secs(4);
 
+/// The cheapest of these measurements counts, because the others may include one-time work.
+const IDLE_ROUNDS: usize = 4;
+
 const PATIENCE: Duration = Duration::from_secs(180);
 
 const KEYS: u64 = 20_000;
@@ -49,6 +52,9 @@ const LOADS: [(&str, &str, usize, u64); 5] = [
 /// The loads that Valkey has no commands for.
 const LOCK_LOAD: &str = "pipelined lock and release";
 const RENEWAL_LOAD: &str = "pipelined SESSION.RENEW";
+
+/// Ticks are subtracted from the loads, so they have a budget of their own.
+const TICK_LOAD: &str = "idle tick";
 
 /// Counts for each load, on the master, the busier follower and Valkey. The profiles of callgrind
 /// stay in `root`.
@@ -72,6 +78,11 @@ pub fn measure(root: &Path, program: &Path) -> Result<Vec<Bar>> {
     let idle = count_idle(&callgrind, &[warlock.pids(), valkey.pids()].concat())?;
     let run = |load, operations| Run { callgrind: &callgrind, idle: &idle, root, load, operations };
     let mut bars = Vec::new();
+    let Profile { instructions, ticks, .. } = idle[&warlock.nodes()[master].pid()];
+    if ticks > 0 {
+        let counts = vec![("instructions", instructions as f64 / ticks as f64)];
+        bars.extend(run(TICK_LOAD, ticks).bars("master", &counts));
+    }
     for (load, words, pipeline, operations) in LOADS {
         let words = words.split(' ').map(str::to_owned).collect();
         let workload =
@@ -125,7 +136,7 @@ impl Run<'_> {
         master: usize,
         load: impl FnOnce() -> Result<()>,
     ) -> Result<Vec<Bar>> {
-        // A node takes a snapshot after some seconds of work, which valgrind reaches early.
+        // A snapshot is due after some seconds of work. Taking one now keeps it out of the load.
         warlock.nodes().iter().try_for_each(take_snapshot)?;
         let syncs = || Result::<Vec<_>>::from_iter(warlock.nodes().iter().map(|it| it.syncs()));
         let before = syncs()?;
@@ -182,8 +193,17 @@ fn budget(figure: &str) -> Option<f64> {
 fn count_idle(callgrind: &Callgrind, pids: &[u32]) -> Result<BTreeMap<u32, Profile>> {
     await_idle_disk(pids)?;
     pids.iter().try_for_each(|pid| callgrind.begin(*pid))?;
-    std::thread::sleep(IDLE_TIME);
-    pids.iter().map(|pid| Ok((*pid, callgrind.finish(*pid, None)?))).collect()
+    let per_tick = |profile: &Profile| profile.instructions / profile.ticks.max(1);
+    let mut cheapest = BTreeMap::new();
+    for _ in 0..IDLE_ROUNDS {
+        std::thread::sleep(IDLE_TIME);
+        for &pid in pids {
+            let profile = callgrind.finish(pid, None)?;
+            let kept = cheapest.entry(pid).or_insert(profile);
+            *kept = std::cmp::min_by_key(*kept, profile, per_tick);
+        }
+    }
+    Ok(cheapest)
 }
 
 /// Requests a snapshot, and waits until it is complete.
@@ -222,7 +242,7 @@ mod tests {
         for line in BUDGETS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (figure, _) = line.split_once(" = ").unwrap();
             assert!(budget(figure).is_some(), "{line}");
-            let mut loads = LOADS.iter().map(|it| it.0).chain([LOCK_LOAD, RENEWAL_LOAD]);
+            let mut loads = LOADS.iter().map(|it| it.0).chain([LOCK_LOAD, RENEWAL_LOAD, TICK_LOAD]);
             assert!(loads.any(|load| figure.starts_with(load)), "{line}");
         }
     }
