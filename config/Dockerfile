@@ -1,4 +1,4 @@
-# scripts/package && docker build --file config/Dockerfile --tag warlock:0.4.0 target/debian
+# scripts/package && docker build --file config/Dockerfile --tag warlock:0.5.0 target/debian
 FROM debian:bookworm-slim
 COPY warlock_*.deb /
 # The user gets a fixed id before the package would choose one, because it owns the volumes.

@@ -17,7 +17,7 @@ use crate::cases::import::imported;
 use crate::cases::standard::Standard;
 use crate::cases::{
     applications, backends, counts, distance, etcd, eviction, failover, feeds, footprint, gateway,
-    large, listeners, locks, membership, python, security, snapshots,
+    growth, large, listeners, locks, membership, python, security, snapshots,
 };
 use crate::environment::Environment;
 use crate::pairs::Plan;
@@ -131,6 +131,7 @@ impl Suite {
             Case::CatchUp => self.catch_up(),
             Case::Join => self.join(),
             Case::Restart => self.restart(),
+            Case::Growth => self.measure_growth(),
             Case::Listeners => self.measure_clients(listeners::measure),
             Case::Caches => self.measure_clients(listeners::measure_caches),
             Case::Eviction => self.count_misses(),
@@ -332,6 +333,13 @@ impl Suite {
             self.fresh_with(&[("BACKEND_MEMORY_MAX", &eviction::MEMORY_MAX.to_string())])?;
         let redis = Redis::start(&self.settings.data_root)?;
         self.bars.extend(eviction::measure(&mut warlock, &redis, self.settings.cache_requests)?);
+        Ok(())
+    }
+
+    fn measure_growth(&mut self) -> Result<()> {
+        self.stop_shared();
+        let options = WarlockOptions::new(self.settings.warlockd.clone());
+        self.bars.extend(growth::measure(&self.settings.data_root, &options)?);
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use warlock_benches::resp::RespLoad;
 use warlock_benches::system::System;
 use warlock_benches::workload::{KEY_LENGTH, Load as _, Stop, Workload};
 use warlock_benches::{Result, workload};
+use warlock_support::ports::free_address;
 
 /// Length of the one request that a workload without a mix sends again and again.
 fn request_length(workload: &Workload) -> usize {
@@ -27,7 +28,7 @@ fn request_length(workload: &Workload) -> usize {
 
 /// Answers `reply` to each request of `length` bytes, in pieces that cut replies apart.
 fn serve(length: usize, reply: &'static [u8]) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
         for stream in listener.incoming().map_while(std::io::Result::ok) {
@@ -102,7 +103,7 @@ fn more_replies_than_requests_end_the_run() {
 
 #[test]
 fn a_server_that_hangs_up_ends_the_run() {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap();
     let workload = Workload { connections: 1, ..Workload::default() };
     let mut load = RespLoad::connect(address, &workload).unwrap();
@@ -153,7 +154,7 @@ fn a_comparison_of_reads_refuses_missing_keys() {
 
 /// A gRPC server that ends every call with `status`, after one empty message.
 fn serve_grpc(status: &'static str) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap();
     listener.set_nonblocking(true).unwrap();
     thread::spawn(move || {

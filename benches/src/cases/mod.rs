@@ -11,6 +11,7 @@ pub mod failover;
 pub mod feeds;
 pub mod footprint;
 pub mod gateway;
+pub mod growth;
 pub mod import;
 pub mod large;
 pub mod listeners;

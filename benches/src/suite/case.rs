@@ -79,6 +79,8 @@ pub enum Case {
     Join,
     /// Start of a node against Redis loading its RDB file.
     Restart,
+    /// The log, the snapshots and the restart of a full cache, also with slow syncs.
+    Growth,
     /// Clients that wait for elements, or listen for messages.
     Listeners,
     /// Writes to keys that clients track.
@@ -169,6 +171,7 @@ impl Case {
             Self::CatchUp => "catch-up",
             Self::Join => "join",
             Self::Restart => "restart",
+            Self::Growth => "growth",
             Self::Listeners => "listeners",
             Self::Caches => "caches",
             Self::Eviction => "eviction",

@@ -78,7 +78,7 @@ impl Redis {
 
     /// Opens a port for TLS, and sends all further load there. The key is of Warlock's kind.
     pub fn use_tls(&mut self) -> Result<()> {
-        let address = free_address()?;
+        let address = SocketAddr::new(self.address.ip(), self.address.port() + 1);
         let made = rcgen::generate_simple_self_signed([address.ip().to_string()]).context("TLS")?;
         let file = self.directory.path().join("server.pem");
         fs::write(&file, made.cert.pem() + &made.signing_key.serialize_pem())?;

@@ -2,25 +2,23 @@
 
 use std::ffi::OsString;
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::net::SocketAddr;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{ChildStdout, Command, Stdio};
-use std::sync::mpsc;
-use std::thread;
+use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::Signal;
 use serde::Deserialize;
 use tempfile::TempDir;
-use warlock_support::dev::Ready;
+use warlock_support::dev::{Dev, Ready};
 use warlock_support::http::{http_get, metric_sum};
+use warlock_support::node::{Site, Start};
 use warlock_support::ports::{Reserved, is_listening, reserve_base_port};
 use warlock_support::process::{OwnedProcess, ProcessIdentity, send_signal, version_line};
 use warlock_support::wait::wait_for;
 
-use super::{System, data_directory};
+use super::{System, data_directory, utf8};
 use crate::client::Client;
 use crate::etcd_load::EtcdLoad;
 use crate::link::Access;
@@ -133,25 +131,15 @@ impl Warlock {
     /// Starts the nodes with their data below `root` and waits for the ready line.
     pub fn start(root: &Path, options: &WarlockOptions) -> Result<Self> {
         let directory = data_directory(root, "warlock")?;
-        let ports = reserve_base_port()?;
         let mut words: Vec<OsString> = options.wrapper.iter().map(OsString::from).collect();
         words.push(options.program.clone().into());
         let mut command = Command::new(words.remove(0));
-        command
-            .args(words)
-            .args(["dev", "--nodes", &options.nodes.to_string()])
-            .args(["--base-port", &ports.number.to_string(), "--data-dir"])
-            .arg(directory.path().join("data"))
-            .envs(options.environment.iter().map(|(name, value)| (name, value)));
-        let log = directory.path().join("dev.log");
-        command.stdout(Stdio::piped()).stderr(fs::File::create(&log)?);
-        let mut supervisor = OwnedProcess::spawn_with_output(&mut command, "warlockd dev", &log)?;
-        let output = supervisor
-            .take_output()
-            .ok_or_else(|| Error::new("the output of warlockd dev is not a pipe"))?;
-        let ready = watch_for_ready(output);
-        let line = supervisor.wait_until(options.patience, || Ok(ready.try_recv().ok()))?;
-        let nodes = parse_ready(&line)?;
+        command.args(words).envs(options.environment.iter().map(|(name, value)| (name, value)));
+        let data = directory.path().join("data");
+        let arguments = ["--nodes", &options.nodes.to_string(), "--data-dir", utf8(&data)?];
+        let Dev { process: supervisor, ready, ports, .. } =
+            Dev::start(&mut command, &arguments, directory.path(), options.patience)?;
+        let nodes = nodes_of(ready)?;
         let description = format!("Warlock {}, {} nodes, fsync", options.build()?, nodes.len());
         let access = Access::default();
         let ports = vec![ports];
@@ -284,26 +272,17 @@ impl Warlock {
         let master = self.master()?;
         let member = ClusterStatus::ask(self.nodes[master].client)?;
         let peer = member.nodes.iter().find(|node| node.id == master + 1);
-        let peer = peer.ok_or_else(|| Error::new("the master is no member"))?.peer.clone();
+        let peer = &peer.ok_or_else(|| Error::new("the master is no member"))?.peer;
         let ports = reserve_base_port()?;
-        let port = ports.number;
+        let addresses = [0, 100, 200].map(|lane| ([127, 0, 0, 1], ports.number + lane).into());
         self.ports.push(ports);
-        let [client, listen, http] = [0, 100, 200].map(|lane| format!("127.0.0.1:{}", port + lane));
-        let log = self.directory.path().join(format!("joined-{id}.log"));
-        let data = self.directory.path().join(format!("joined-{id}"));
-        let number = id.to_string();
-        let mut launch = self.nodes[0].launch.clone();
-        launch.arguments = ["--node_id", &number, "--cluster.name", &member.cluster]
-            .into_iter()
-            .chain(["--client.listen", &client, "--peer.listen", &listen, "--http.listen", &http])
-            .chain(["--join", &peer, "--data_dir"])
-            .map(OsString::from)
-            .chain([data.into_os_string()])
-            .collect();
-        let started = OwnedProcess::spawn(&mut launch.command(), "warlockd", &log)?;
-        let address = |text: &str| text.parse::<SocketAddr>().context("an address");
-        let (client, http) = (address(&client)?, address(&http)?);
-        let process = ProcessIdentity::of(started.pid())?;
+        let directory = self.directory.path().join(format!("joined-{id}"));
+        let site = Site::new(id.try_into().context("a node id")?, addresses, &directory)?;
+        site.write_settings(&member.cluster, Start::Join(peer.parse().context(peer)?), "")?;
+        let mut launch = Launch { arguments: Vec::new(), ..self.nodes[0].launch.clone() };
+        let started = site.spawn(&mut launch.command(), &[])?;
+        launch.arguments = vec!["--config".into(), site.settings.into()];
+        let (client, http, process) = (site.client, site.http, ProcessIdentity::of(started.pid())?);
         self.nodes.push(Node { client, http, process, launch, restarted: Some(started) });
         Ok(id - 1)
     }
@@ -479,22 +458,7 @@ impl ClusterStatus {
     }
 }
 
-/// Sends on the ready line and keeps the pipe empty afterwards.
-fn watch_for_ready(output: ChildStdout) -> mpsc::Receiver<String> {
-    let (sender, receiver) = mpsc::channel();
-    thread::spawn(move || {
-        for line in BufReader::new(output).lines().map_while(std::io::Result::ok) {
-            if line.starts_with("ready ") {
-                // Nobody listens any more when the start was given up.
-                let _ = sender.send(line);
-            }
-        }
-    });
-    receiver
-}
-
-fn parse_ready(line: &str) -> Result<Vec<Node>> {
-    let Ready { clients, http, pids, .. } = Ready::parse(line).context(line)?;
+fn nodes_of(Ready { clients, http, pids, .. }: Ready) -> Result<Vec<Node>> {
     let node = |((client, http), pid)| {
         let (process, launch) = (ProcessIdentity::of(pid)?, Launch::of(pid)?);
         Ok(Node { client, http, process, launch, restarted: None })
@@ -510,26 +474,6 @@ const LAG_MAX: u64 = 8;
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_ready_line_names_every_node() {
-        let pid = std::process::id();
-        let line = format!(
-            "ready nodes=2 clients=127.0.0.1:7001,127.0.0.1:7002 \
-             http=127.0.0.1:7201,127.0.0.1:7202 pids={pid},{pid} data=/some where"
-        );
-        let nodes = parse_ready(&line).unwrap();
-        let clients: Vec<u16> = nodes.iter().map(|node| node.client.port()).collect();
-        assert_eq!(clients, [7_001, 7_002]);
-        assert_eq!((nodes[1].http.port(), nodes[1].pid()), (7_202, pid));
-    }
-
-    #[test]
-    fn a_ready_line_with_lists_of_different_length_is_refused() {
-        let line = "ready nodes=1 clients=127.0.0.1:1 http=127.0.0.1:2 pids=1,2 data=x";
-        assert!(parse_ready(line).unwrap_err().to_string().contains("a list has 2"));
-        assert!(parse_ready("ready nodes=1").unwrap_err().to_string().contains("clients="));
-    }
 
     #[test]
     fn a_cluster_is_healthy_with_a_master_and_every_node_caught_up() {

@@ -31,6 +31,10 @@ pub(crate) const EVICTION_WAIT_MAX: Duration = Duration::from_millis(100);
 /// The same in an API with shared links. It has no waits, so a busy link soon makes room too.
 pub(crate) const LINK_WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// A client that stops sending has given up a paced request that is this old. Before, it may still
+/// read the response.
+pub(crate) const HELD_AFTER: Duration = Duration::from_millis(100);
+
 /// Bytes of a request on a shared connection. A longer one gets a connection of its own.
 pub(crate) const SHARED_REQUEST_BYTES_MAX: usize = 64 * KIB;
 

@@ -353,7 +353,10 @@ impl Client {
             let pause = with_jitter(wait);
             // An attempt that the deadline cuts short would make a clear answer an unknown one.
             let needed = if self.is_connecting() { Duration::ZERO } else { began.elapsed() };
-            if Instant::now() + pause + needed >= ends.sending {
+            // The next reply may be slower than the last, so it gets at least as long as the pause.
+            let is_refused = matches!(results[0], Err(Error::Refused(_)));
+            let next = Instant::now() + pause;
+            if next + needed >= ends.sending || (is_refused && next + pause >= ends.reply) {
                 return results;
             }
             sleep(pause).await;
@@ -471,8 +474,8 @@ mod tests {
     async fn ended_idle_connection_is_replaced() {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap().to_string();
+        let address = warlock_support::ports::free_address().unwrap();
+        let listener = TcpListener::bind(address).await.unwrap();
         let server = tokio::spawn(async move {
             for _ in 0..2 {
                 let (mut stream, _) = listener.accept().await.unwrap();
@@ -483,7 +486,7 @@ mod tests {
                 }
             }
         });
-        let client = Client::new(Options::new([address]));
+        let client = Client::new(Options::new([address.to_string()]));
         client.call(&Command::new("PING")).await.unwrap();
         let seat = client.shared.place.lock().await.seat.clone().unwrap();
         seat.link.closed().await;

@@ -88,7 +88,6 @@ with_statuses! {
 const PHRASES: &[(&str, HttpError)] = &[
     ("the replies before this one are too long", HttpError::GatewayBusy),
     ("the reply is longer than client.output_bytes_max", HttpError::GatewayBusy),
-    ("commands that take long are to be done before this one", HttpError::GatewayBusy),
     ("Protocol error: too big request", HttpError::CommandTooLarge),
     ("Protocol error: invalid bulk length", HttpError::CommandTooLarge),
 ];

@@ -88,7 +88,7 @@ pub fn assemble(
     options.overview.note_settings(timing);
     shared.lease.length.publish(timing.lease());
     let (node, membership) = (options.node, options.overview.membership());
-    let (applied, log_bytes) = (states.leader.applied, states.log_bytes());
+    let (applied, log_bytes) = (states.leader.applied, states.log_bytes);
     let acceptor = Acceptor::new(node, membership.clone(), timing, states.acceptor, now);
     let mut leader = Leader::new(node, membership.clone(), timing, states.leader, now);
     if options.support.is_manual {

@@ -22,6 +22,7 @@
 //! | `apply` | proposes commands, and applies decided batches |
 //! | `health` | the state of this node and its peers, free disk space and memory |
 //! | `api` | the data that the layers exchange |
+//! | `scheduler` | decides which requests wait before the log |
 //! | `statistics` | what a node counts and times, for `INFO`, the metrics and the console |
 //! | `access` | logins, and how open each port is |
 //! | `status` | the cluster as a node reports it |
@@ -37,6 +38,7 @@ mod cluster;
 mod health;
 mod host;
 pub mod limits;
+pub mod scheduler;
 mod snapshot;
 pub mod statistics;
 pub mod status;
@@ -63,11 +65,13 @@ pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates};
 pub use cluster::rejection::{Rejection, StartRejection};
 pub use cluster::starts::StartRegister;
 pub use cluster::token::{JoinToken, TokenError, TokenFile};
+pub use health::heap::MachineMemory;
 pub use health::overview::{Overview, PeerFacts};
 pub use host::{Control, Effect, Fatal, Host, HostOptions, TICK};
 pub use snapshot::backup::{Backup, BackupError, NewerBackup, VerifiedBackup};
 pub use snapshot::export::{Export, ExportError};
 pub use snapshot::job::{Downloader, SnapshotEvent, SnapshotJob};
+pub use snapshot::pace::SnapshotPace;
 pub use snapshot::policy::LogUse;
 pub use snapshot::undo::order::{UndoLimits, UndoOrder, UndoReport, UndoTerms};
 pub use snapshot::worker::SnapshotWorker;

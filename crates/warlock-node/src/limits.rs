@@ -9,21 +9,8 @@ pub const LONG_BATCH: usize = 256 * 1024;
 /// Commands of this many bytes enter the log in parts: whole, one blocks 10 Mbit/s for 50 ms.
 pub const LONG_COMMAND: usize = 64 * 1024;
 
-/// The total [weight](crate::api::worker::Chunk::weight) of the commands that one node may have in
-/// the log at a time, unless it is a single command: about half a second of work.
-pub const WEIGHT_MAX: usize = 8 * 1024 * 1024;
-
-/// If a long command delays others for more than this, they get as much time before the next.
+/// Entries that take longer are slow: they hold the log up.
 pub const HELD_UP: Span = Span::from_millis(100);
-
-/// The expected work that a user with neighbours may have in the log from one node (T6).
-pub(crate) const PACED_WORK_MAX: Span = Span::from_millis(20);
-
-/// The most that a slow entry counts for a rest. Its time may include a pause of the process.
-pub(crate) const PACED_REST_MAX: Span = Span::from_millis(3000);
-
-/// The longest that a costly entry counts for its user after its proposal has timed out.
-pub(crate) const PACED_OVERDUE_MAX: Span = Span::from_millis(10_000);
 
 /// For so long after its last write, a user is a neighbour of the others.
 pub(crate) const NEIGHBOUR_KEPT: Span = Span::from_millis(60_000);
@@ -112,6 +99,10 @@ pub const SHORT_REPEATED_MAX: Span = Span::from_millis(3_000);
 /// See [`SHORT_REPEATED_MAX`].
 pub const REPEATED_NANOS_PER_BYTE: u64 = 200;
 
+/// The snapshots of the last member are due so many thousandths earlier than those of the first.
+/// A full cache then writes at most 4/3 of a byte of snapshot for each byte of log.
+pub(crate) const SNAPSHOT_STAGGER: u64 = 250;
+
 /// How long to wait after a snapshot that could not be written.
 pub const SNAPSHOT_REST: Span = Span::from_millis(5_000);
 
@@ -139,12 +130,6 @@ pub const SNAPSHOT_RECEIVING_IDLE: Span = Span::from_millis(60_000);
 /// How much more log may be kept than would make a snapshot due, while a node that answers needs
 /// it: beyond this the log is dropped, and the node gets a newer snapshot.
 pub const LOG_KEPT_FACTOR: u64 = 4;
-
-/// The log after the newest snapshot may always use the inverse of this fraction of the memory.
-pub const LOG_IN_MEMORY_SHARE: u64 = 8;
-
-/// Memory that a restart needs for each batch of the log, beside its bytes.
-pub const RECOVERED_BATCH_BYTES: u64 = 256;
 
 /// Bytes that may wait for the disk or the state machine. This bounds the memory of a slow node.
 pub const UNWRITTEN_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -91,7 +91,7 @@ impl Node {
             effects: Vec::new(),
             applying: None,
         };
-        node.with_replica(|replica, out| while replica.start(now, out) {});
+        node.with_replica(|replica, out| replica.start(now, Vec::new(), out));
         node
     }
 

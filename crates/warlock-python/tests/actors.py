@@ -25,7 +25,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from harness import IS_FULL, ROOT, WARLOCKD, Child, eventually
+from harness import ADMIN, IS_FULL, ROOT, WARLOCKD
+from harness.child import Child
+from harness.waiting import eventually
 
 FORKING = ["threads", "gevent", *(["eventlet"] if IS_FULL else [])]
 PROGRAMS: dict[str, list[object]] = {
@@ -117,8 +119,7 @@ class Admin(Actor):
         for limit in filter(it.get, ["min_hold", "max_hold"]):
             words += [f"--{limit.replace('_', '-')}", f"{it[limit]}s"]
         self.stop()
-        program = WARLOCKD.with_name("warlock-admin")
-        self.child = Child(*self._wrapper, program, *words, "--", "sh", "-c", self.JOB)
+        self.child = Child(*self._wrapper, ADMIN, *words, "--", "sh", "-c", self.JOB)
 
     def _outcome(self) -> str:
         status = self.child.wait()

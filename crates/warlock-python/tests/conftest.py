@@ -6,14 +6,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
 import pytest
-from harness import STEADY, Cluster
+from harness.cluster import STEADY, Cluster
 
 from warlock_client import Warlock
 
 
 @pytest.fixture(scope="session")
 def cluster() -> Iterator[Cluster]:
-    with Cluster.start(3) as started:
+    with Cluster() as started:
         yield started
 
 

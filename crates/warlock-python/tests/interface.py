@@ -22,7 +22,10 @@ def facts() -> set[str]:
     found.update(f"has the extra {it}" for it in about.get_all("Provides-Extra", []))
     if resources.files(PACKAGE).joinpath("testing.py").is_file():
         testing = importlib.import_module(f"{PACKAGE}.testing")
-        found.update(of_class(f"{PACKAGE}.testing.Cluster", testing.Cluster))
+        for name in testing.__all__:
+            found.update(of_class(f"{PACKAGE}.testing.{name}", getattr(testing, name)))
+    for plugin in metadata.distribution("warlock-client").entry_points.select(group="pytest11"):
+        found.update(of_plugin(plugin))
     if resources.files(PACKAGE).joinpath("py.typed").is_file():
         found.add("has type hints")
     for path in [PACKAGE, f"{PACKAGE}.asyncio"]:
@@ -34,6 +37,14 @@ def facts() -> set[str]:
             found.update(of_class(f"{path}.({name})", getattr(home, name)))
     errors = inspect.getmembers(importlib.import_module(f"{PACKAGE}.errors"), inspect.isclass)
     return found | {f"{PACKAGE}.errors.{name}" for name, _ in errors}
+
+
+def of_plugin(plugin: metadata.EntryPoint) -> Iterator[str]:
+    """Its name, as in `pytest -p no:NAME`, and its fixtures with their scopes."""
+    yield f"pytest plugin {plugin.name}"
+    for name, member in vars(plugin.load()).items():
+        if marker := getattr(member, "_fixture_function_marker", None):
+            yield f"pytest fixture {marker.name or name} has the scope {marker.scope}"
 
 
 def of_class(path: str, kind: type) -> Iterator[str]:

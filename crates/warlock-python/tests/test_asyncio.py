@@ -7,7 +7,8 @@ from contextlib import suppress
 from typing import Any
 
 import pytest
-from harness import PATIENCE, STEADY, Cluster
+from harness.cluster import STEADY, Cluster
+from harness.waiting import PATIENCE
 
 import warlock_client
 from warlock_client.asyncio import Change, Leader, LockLost, LockTimeout, Warlock

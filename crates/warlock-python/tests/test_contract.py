@@ -13,7 +13,10 @@ from typing import Any
 
 import pytest
 from actors import CLIENTS, FORKING, PROGRAMS, Actor, Admin
-from harness import IS_FULL, PATIENCE, STEADY, Cluster, Relay, eventually, frozen
+from harness import IS_FULL
+from harness.cluster import STEADY, Cluster, frozen
+from harness.relay import Relay
+from harness.waiting import PATIENCE, eventually
 
 GATEWAY_OFFSET = 300
 TTL = 24
@@ -114,10 +117,13 @@ def acquire(actors: Iterable[Actor]) -> None:
 
 
 def acquire_briefly(actors: Iterable[Actor]) -> None:
-    """For a TTL that is so short that the machine may stall for longer."""
+    """The machine may stall for longer than this TTL, so a grant may be lost when it arrives."""
 
     def is_granted(actor: Actor) -> bool:
-        return actor.ask("request") == "ok" and actor.ask("token").isdigit()
+        actor.do("request")
+        answer = actor.ask("token")
+        assert answer.isdigit() or answer == "lost", (actor, answer)
+        return answer != "lost"
 
     for actor in actors:
         actor.do("idle")
@@ -131,7 +137,7 @@ def stage(cluster: Cluster, name: str, stack: ExitStack, tmp_path: Path) -> Stag
 
 @pytest.fixture(scope="module")
 def alone() -> Iterator[Cluster]:
-    with Cluster.start(1, "--gateway.hosts", "locks.test") as started:
+    with Cluster(1, {"gateway.hosts": "locks.test"}) as started:
         yield started
 
 
@@ -370,7 +376,7 @@ def test_first_address_of_a_name_hangs(
 
 
 def test_ca_and_password_replaced(stage: Stage, stack: ExitStack, tmp_path: Path) -> None:
-    alone = stack.enter_context(Cluster.start(1))
+    alone = stack.enter_context(Cluster(1))
     root, file = tmp_path / "root", tmp_path / "app"
     admin = partial(alone.admin, "--timeout", PATIENCE, "--credentials", root)
 

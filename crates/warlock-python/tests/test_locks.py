@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 import redis
-from harness import PATIENCE, STEADY, Cluster, eventually
+from harness.cluster import STEADY, Cluster
+from harness.waiting import PATIENCE, eventually
 
 from warlock_client import Leader, Lock, LockLost, LockTimeout, Warlock
 from warlock_client._core.client import close_clients
@@ -170,7 +171,7 @@ def test_guarded_commands_return_what_redis_py_does(name: str, decode: bool) -> 
         ]
 
     # One node by itself has no failover that redis-py would report.
-    with Cluster.start(1) as alone:
+    with Cluster(1) as alone:
         url = f"redis://{alone.address}/3"
         with Warlock(url, decode_responses=decode, **STEADY) as warlock, warlock.lock(name) as lock:
             guarded = results(lock.guarded)

@@ -6,7 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import PATIENCE, STEADY, Cluster
+from harness.cluster import STEADY, Cluster
+from harness.waiting import PATIENCE
 from redis.exceptions import AuthenticationError, NoPermissionError
 
 from warlock_client import Rejected, Unavailable, Warlock
@@ -21,7 +22,7 @@ def write(address: str, **login: Any) -> None:
 
 def test_a_secured_cluster_takes_every_kind_of_login(tmp_path: Path) -> None:
     admin, app, ca, pem = (tmp_path / it for it in ("admin", "app", "ca.pem", "app.pem"))
-    with Cluster.start(1) as cluster:
+    with Cluster(1) as cluster:
         address, login = cluster.address, ("--credentials", admin)
         pytest.raises(Rejected, write, address, ssl=True)
         cluster.admin("secure", "init", "--out", admin)

@@ -7,7 +7,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import PATIENCE, ROOT, Cluster, eventually
+from harness import ROOT
+from harness.cluster import Cluster
+from harness.waiting import PATIENCE, eventually
 
 from warlock_client import LockLost, Warlock
 

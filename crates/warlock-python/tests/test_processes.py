@@ -5,7 +5,10 @@ import signal
 from contextlib import ExitStack
 
 import pytest
-from harness import IS_FULL, PATIENCE, Child, Cluster, eventually, frozen, python
+from harness import IS_FULL
+from harness.child import Child, python
+from harness.cluster import Cluster, frozen
+from harness.waiting import PATIENCE, eventually
 
 from warlock_client import LockLost, OutcomeUnknown, Unavailable, Warlock
 

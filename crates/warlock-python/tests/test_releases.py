@@ -1,13 +1,11 @@
 """Programs that were written against a release keep working: see docs/internals/releases.md."""
 
-from pathlib import Path
-
 import interface
 import pytest
+from harness import ROOT
 
 from warlock_client import Warlock
 
-ROOT = Path(__file__).parents[3]
 RECORDS = ROOT / "tests/releases"
 
 

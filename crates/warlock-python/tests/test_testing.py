@@ -14,7 +14,9 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import PATIENCE, ROOT, STEADY, WARLOCKD, eventually
+from harness import ROOT, WARLOCKD
+from harness.cluster import STEADY
+from harness.waiting import PATIENCE, eventually
 
 from warlock_client import LockLost
 from warlock_client.testing import Cluster, ClusterError
@@ -22,7 +24,7 @@ from warlock_client.testing import Cluster, ClusterError
 
 @pytest.fixture(autouse=True)
 def leaves_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    monkeypatch.setenv("WARLOCKD", str(WARLOCKD.absolute()))
+    monkeypatch.setenv("WARLOCKD", str(WARLOCKD))
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     monkeypatch.setenv("WARLOCK_SECURITY_PASSWORD", "meant for another cluster")
     yield
@@ -132,7 +134,7 @@ def test_nothing_outlives_a_run_that_is_killed_in_an_outage(tmp_path: Path) -> N
 def test_the_node_example_takes_a_lock(monkeypatch: pytest.MonkeyPatch) -> None:
     page = (ROOT / "docs/using/testing.md").read_text()
     [example] = re.findall(r"```js\n(.*?)```", page, re.DOTALL)
-    monkeypatch.setenv("PATH", str(WARLOCKD.absolute().parent), prepend=os.pathsep)
+    monkeypatch.setenv("PATH", str(WARLOCKD.parent), prepend=os.pathsep)
     command = ["node", "--input-type=module", "--eval", example]
     assert int(json.loads(subprocess.check_output(command, timeout=2 * PATIENCE))["token"]) > 0
 

@@ -1,6 +1,7 @@
 """Watches: order, resuming, and resets."""
 
-from harness import PATIENCE, STEADY, Cluster
+from harness.cluster import STEADY, Cluster
+from harness.waiting import PATIENCE
 
 from warlock_client import Change, Reset, Warlock, Watcher
 

@@ -197,8 +197,8 @@ impl Node for Host {
         self.node.get().map(|(shared, _)| user_of(shared, peer)).unwrap_or_default()
     }
 
-    fn may_pace(&self, commands: &[u8]) -> bool {
-        self.node.get().is_some_and(|(shared, _)| may_be_paced(commands, shared))
+    fn may_pace(&self, user: &str, commands: &[u8]) -> bool {
+        self.node.get().is_some_and(|(shared, _)| may_be_paced(user, commands, shared))
     }
 
     fn is_behind(&self) -> bool {

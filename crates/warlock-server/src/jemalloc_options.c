@@ -1,6 +1,7 @@
 // The options of jemalloc, which reads them before `main`. In Rust, this would need `unsafe`.
 
 #define _GNU_SOURCE
+#include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -17,6 +18,10 @@ const char *_rjem_malloc_conf = OPTIONS;
 
 // RLIMIT_DATA also counts mapped memory that is not resident. This runs before jemalloc starts.
 __attribute__((constructor(101))) static void fit_into_small_limit(void) {
+#ifdef M_ARENA_MAX
+    // For a few bytes of its own, glibc would map 64 MiB in each thread, which RLIMIT_AS counts.
+    mallopt(M_ARENA_MAX, 1);
+#endif
     struct rlimit limit;
     if (getrlimit(RLIMIT_DATA, &limit) != 0 || limit.rlim_cur > SMALL_BYTES) return;
     _rjem_malloc_conf = OPTIONS ",retain:false";

@@ -41,7 +41,7 @@ pub use address::{Listen, Resolver};
 pub use gateway::{EtcdSettings, GatewaySettings, RegistrySettings};
 pub use keys::{Key, RETIRED, keys};
 pub use layers::Layers;
-pub use machine::memory_of_group;
+pub use machine::{memory, memory_of_group};
 pub use password::Password;
 pub use problem::{Place, Problem, Problems};
 pub use security::{AuditSettings, CertificateFiles, SecuritySettings, TlsSettings};

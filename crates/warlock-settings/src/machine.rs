@@ -41,23 +41,29 @@ fn processors() -> usize {
 }
 
 /// Half the memory of the machine or of the container; the other half is for clients, for the log
-/// and for a second state while a snapshot is taken in. No limit if nobody says how much there is.
+/// and for a second state while a snapshot is taken in.
 pub(crate) fn memory_for_data() -> u64 {
-    memory().map_or(u64::MAX, |bytes| bytes / 2)
+    memory() / 2
 }
 
 /// An eighth of that memory, up to 1 GiB or the shares of the `workers`: a buffer that grows is
 /// there twice.
 pub(crate) fn memory_for_clients(workers: usize) -> usize {
-    let share = memory().and_then(|bytes| usize::try_from(bytes / 8).ok());
-    share.unwrap_or(usize::MAX).min(WORKER_MEMORY.saturating_mul(workers.max(4)))
+    usize::try_from(memory() / 8)
+        .unwrap_or(usize::MAX)
+        .min(WORKER_MEMORY.saturating_mul(workers.max(4)))
 }
 
 /// Bytes that this process may take, by the strictest of all who have a say.
-fn memory() -> Option<u64> {
+#[must_use]
+pub fn memory() -> u64 {
     let of_process = [Resource::Data, Resource::As].map(|kind| getrlimit(kind).current);
-    let limits = [of_machine(), memory_of_group()];
-    limits.into_iter().chain(of_process).flatten().min()
+    // Container managers such as LXC show their limit only in `/proc`, which a chroot may lack.
+    let machine = of_machine().unwrap_or_else(|| {
+        let facts = rustix::system::sysinfo();
+        facts.totalram.saturating_mul(facts.mem_unit.into())
+    });
+    of_process.into_iter().chain([memory_of_group()]).flatten().fold(machine, u64::min)
 }
 
 /// The memory limit of this process's control group in bytes, if it has one.

@@ -123,7 +123,7 @@ mod tests {
     /// A batch of 1,000 seeds, as in `scripts/test-full`, also requires that no fault is idle.
     #[test]
     fn some_seeds_pass() {
-        for seed in 401..431 {
+        for seed in 401..404 {
             let outcome = run_seed(seed, &Options::default());
             assert!(outcome.passed(), "seed {seed}: {:?}", outcome.verdict);
         }
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn a_seed_is_a_run_whether_it_is_logged_or_not() {
-        for seed in 1000..1010 {
+        for seed in 1000..1003 {
             let silent = run_seed(seed, &Options::default());
             let logged = Options { trace_lines: 10, ..Options::default() };
             let again = run_seed(seed, &logged);

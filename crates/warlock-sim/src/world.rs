@@ -21,6 +21,7 @@ mod players;
 mod profile;
 mod queue;
 mod second_copies;
+mod stopwatch;
 mod strangers;
 mod trace;
 mod upgrade;
@@ -89,6 +90,7 @@ pub(crate) struct World {
     has_frozen: bool,
     /// When the last node tries again that could not write a snapshot of its engine.
     rest_end: u64,
+    reports: healing::Reports,
 }
 
 /// What watches every event.
@@ -145,6 +147,7 @@ impl World {
 
     /// The world that `seed` and `options` describe, before anything has happened.
     pub(crate) fn new(seed: u64, options: &Options) -> Self {
+        stopwatch::single_out(false);
         let mut random = Random::new(seed);
         let profile = FaultProfile::drawn(seed, &mut random, options);
         let nodes_max = if profile.changes.every > 0 { NODES_MAX } else { profile.nodes };
@@ -170,6 +173,7 @@ impl World {
             time_losses: vec![(0, u64::MAX)],
             has_frozen: false,
             rest_end: 0,
+            reports: healing::Reports::default(),
             random,
             profile,
         };
@@ -308,7 +312,7 @@ impl World {
             Event::Applied { node, .. } => self.applied(node),
             Event::Vote { node, to, message, .. } => self.dispatch(node, to, &message),
             Event::Tick { node, .. } => self.tick(node),
-            Event::Turn { node, .. } => self.turn(node),
+            Event::Turn { node, worker, .. } => self.turn(node, worker),
             Event::Start { node } => self.start(node),
             Event::Client { client, serial } => self.client(client, serial),
             Event::ToNode { client, connection, bytes } => {
@@ -345,7 +349,7 @@ impl World {
             | Event::Applied { node, start }
             | Event::Vote { node, start, .. }
             | Event::Tick { node, start }
-            | Event::Turn { node, start } => Some((*node, Some(*start))),
+            | Event::Turn { node, start, .. } => Some((*node, Some(*start))),
             Event::ToNode { client, connection, .. } | Event::NodeClosed { client, connection } => {
                 Some((self.connected_node(*client, *connection)?, None))
             }

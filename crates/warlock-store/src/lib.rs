@@ -46,7 +46,7 @@ pub use commands::once::parse_serial;
 pub use commands::proxy::catalog::RedisBackend;
 pub use commands::script_counts::ScriptCounts;
 pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand, Flag, Group};
-pub use commands::spec::{Property, Renewal, Work, Wrapper, usage};
+pub use commands::spec::{Property, Renewal, Wrapper, usage};
 pub use commands::table::{
     COMMANDS, acl_categories, authorize, authorize_etcd, authorize_name, check, command_reply,
     help_reply, is_heavy, key_slot, lookup,

@@ -36,7 +36,10 @@ pub use identity::lineage::{Claim, Lineage, Rivals};
 pub use identity::membership::holds_membership;
 pub use identity::{Identity, IdentityError, Notes, PeerBoots};
 pub use layout::{CHARTER_FILE, IDENTITY_FILE, snapshot_name};
-pub use log::{FoundLog, LogReader, Note, Recovered, Tail, Wal, WalOptions, WalStats};
+pub use log::{
+    BatchReader, FoundLog, LogReader, Note, Recovered, Replay, StoredBatch, StoredPValue, Tail,
+    Wal, WalOptions, WalStats,
+};
 pub use snapshot::{
     AnySnapshot, NewestSnapshot, SnapshotMeta, SnapshotReader, SnapshotReceiver, SnapshotSource,
     SnapshotWriter, Snapshots, open_backup,

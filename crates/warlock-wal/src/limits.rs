@@ -41,12 +41,12 @@ pub const SNAPSHOTS_KEPT: usize = 2;
 /// The longest chunk of a snapshot in bytes; a longer length in a file is damage.
 pub const SNAPSHOT_CHUNK_BYTES_MAX: usize = 257 * 1024 * 1024;
 
+/// Bytes of a snapshot that are written at once with direct I/O, and so the most that a write of
+/// the log waits for. The kernel's own write-behind would queue dozens of such parts ahead of it.
+pub const SNAPSHOT_PART_BYTES: usize = 256 * 1024;
+
 /// The longest encoded membership in a snapshot in bytes.
 pub const MEMBERSHIP_BYTES_MAX: usize = 64 * 1024;
-
-/// A node syncs its snapshot after this many bytes. One large final sync would delay the log's,
-/// which share its journal. Smaller steps would cost more processor time than disk time.
-pub const SNAPSHOT_SYNC_BYTES: u64 = 128 * 1024;
 
 /// The longest name of a cluster in bytes.
 pub const CLUSTER_NAME_BYTES_MAX: usize = 255;

@@ -1,14 +1,16 @@
 // Deployed apps, the state that their pages share, and the examples.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, afterEach, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { register } from '../dist/app/index.js';
 import { Stage, visit } from './browser.js';
-import { eventually, killMaster, PATIENCE_MS, range, Relay, whole } from './harness.js';
+import { eventually, killMaster, PATIENCE_MS, range, Relay, size, whole } from './harness.js';
 
 const MARKUP = '<img src=x onerror=alert(1)>';
 
@@ -38,30 +40,34 @@ function follow(name, node = 1, version = 0) {
   return apps.at(-1);
 }
 
+/** Deploys an app, and waits until every node knows its name. */
+async function deploy(name, directory) {
+  cluster.admin(1, 'app', 'deploy', name, directory);
+  for (const node of [1, 2, 3]) {
+    const headers = { Host: new URL(address(name, node)).host };
+    await eventually(async () => {
+      const [response] = await once(get(cluster.gateway(node), { headers }), 'response');
+      assert.notEqual(response.resume().statusCode, 421);
+    });
+  }
+}
+
 async function openExample(name) {
-  cluster.admin(
-    1,
-    'app',
-    'deploy',
-    name,
-    fileURLToPath(new URL(`../examples/${name}/dist`, import.meta.url)),
-  );
-  return Promise.all(
-    [1, 2].map((node) => eventually(() => visit(stage.browser, address(name, node)))),
-  );
+  await deploy(name, fileURLToPath(new URL(`../examples/${name}/dist`, import.meta.url)));
+  return Promise.all([1, 2].map((node) => visit(stage.browser, address(name, node))));
 }
 
 test('an app is served by every node, and reaches only its own keys', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'warlock-app-'));
-  const deploy = (title) => {
+  const publish = (title) => {
     writeFileSync(join(directory, 'index.html'), `<title>${title}</title>`);
-    cluster.admin(1, 'app', 'deploy', 'plain', directory);
+    return deploy('plain', directory);
   };
   writeFileSync(join(directory, '.env'), 'secret');
   writeFileSync(join(directory, 'old.txt'), 'old');
-  deploy('first');
+  await publish('first');
   await cluster.ask('SET private value');
-  const page = await eventually(() => visit(stage.browser, address('plain', 3)));
+  const page = await visit(stage.browser, address('plain', 3));
   const status = (path, body) =>
     page.evaluate(
       ([path, body]) => fetch(path, body && { method: 'POST', body }).then((it) => it.status),
@@ -82,7 +88,7 @@ test('an app is served by every node, and reaches only its own keys', async () =
     assert.equal(await status('/v1/command', line.split(' ')), 403, line);
   }
   rmSync(join(directory, 'old.txt'));
-  deploy('second');
+  await publish('second');
   await page.reload();
   assert.deepEqual([await page.title(), await status('/old.txt')], ['second', 404]);
   assert.match(cluster.admin(2, 'app', 'list'), /plain/);
@@ -95,21 +101,34 @@ test('an app is served by every node, and reaches only its own keys', async () =
 test('calls are applied once and in one order through a kill, in a short stream', async () => {
   const all = [1, 2, 3].map((node) => follow('order', node));
   await Promise.all(all.map((app) => app.call('add', 'first')));
-  const calls = all.flatMap((app, place) =>
-    range(360).map((it) => app.call('add', `${place}:${it}`)),
-  );
-  await calls[100];
-  await killMaster(cluster);
-  const places = await Promise.all(calls);
+  const [[start]] = await cluster.ask('XRANGE order:calls - + COUNT 1');
+  const script = "for _ = 1, 20 do redis.call('XADD', KEYS[1], ARGV[1], 'call', ARGV[2]) end";
+  const filler = JSON.stringify({ id: 'filler', time: 0, version: 0, operation: 'fail' });
+  const [each, places] = [size(20, 180), []];
+  // Each round has 540 calls, which make a checkpoint due. The second checkpoint trims the stream.
+  for (const round of [0, 1]) {
+    for (let count = 3 * each; count < 540; count += 20) {
+      await cluster.send(['EVAL', script, 1, 'order:calls', start.replace(/\d+$/, '*'), filler]);
+    }
+    const calls = all.flatMap((app, place) =>
+      range(each).map((it) => app.call('add', `${round}:${place}:${it}`)),
+    );
+    await calls[each >> 1];
+    if (round === 0) await killMaster(cluster);
+    places.push(...(await Promise.all(calls)));
+    await whole(cluster);
+    await eventually(async () =>
+      assert.match(`${await cluster.ask('XREVRANGE order:calls + - COUNT 540')}`, /checkpoint/),
+    );
+  }
   assert.deepEqual(
     places.toSorted((a, b) => a - b),
-    range(1080).map((it) => it + 4),
+    range(6 * each).map((it) => it + 4),
   );
-  await whole(cluster);
   await eventually(async () => assert.ok((await cluster.ask('XLEN order:calls')) < 800));
   all.push(follow('order', 2));
   await eventually(() => all.forEach((app) => assert.deepEqual(app.state, all[0].state)));
-  assert.equal(new Set(all[3].state.items).size, 1081);
+  assert.equal(new Set(all[3].state.items).size, 6 * each + 1);
 });
 
 test('a call that throws or is malformed changes no page', async () => {
@@ -132,9 +151,9 @@ test('messages reach other pages, and a newer version stops an older page', asyn
   old.on('message', (data) => heard.push(data));
   old.on('disconnect', ({ code }) => heard.push(code));
   const next = follow('versions', 2, 1);
-  await eventually(() =>
-    next.send({ hello: 1 }).then(() => assert.deepEqual(heard[0], { hello: 1 })),
-  );
+  await eventually(async () => assert.match(`${await cluster.ask('PUBSUB CHANNELS')}`, /versions/));
+  await next.send({ hello: 1 });
+  await eventually(() => assert.deepEqual(heard[0], { hello: 1 }));
   await next.call('add', 'new');
   await eventually(() => assert.ok(heard.includes('outdated')));
   assert.deepEqual(old.state, { items: [] });

@@ -1,7 +1,8 @@
 // The packed archive in a new Vite project, with the examples of the manual as they are printed.
 
 import assert from 'node:assert/strict';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
@@ -13,10 +14,11 @@ const PACKAGE = fileURLToPath(new URL('..', import.meta.url));
 /** That of Vite. The test has a network of its own. */
 const PORT = 5173;
 
-/** It has the package already, because installing needs the registry. */
-const project = process.env.PROJECT;
+/** A copy of the project that `scripts/web.sh --prepare` has installed the archive in. */
+const project = mkdtempSync(join(tmpdir(), 'warlock-project-'));
 const inProject = (program, ...words) =>
   run(program, words, { cwd: project, timeout: 5 * PATIENCE_MS });
+const tool = (name, ...words) => inProject(`node_modules/.bin/${name}`, ...words);
 const write = (name, text) => writeFileSync(join(project, name), text);
 
 let cluster;
@@ -35,10 +37,11 @@ async function printed(source) {
   return (await inProject('node', 'example.js')).stdout.trim().split('\n');
 }
 
-before(
-  async () => (cluster = await Cluster.start('--gateway.origins', `http://127.0.0.1:${PORT}`)),
-);
-after(() => cluster.stop());
+before(async () => {
+  await run('cp', ['--archive', `${process.env.PROJECT}/.`, project]);
+  cluster = await Cluster.start('--gateway.origins', `http://127.0.0.1:${PORT}`);
+});
+after(() => cluster.stop().then(() => rmSync(project, { recursive: true })));
 
 test('the examples of the manual run in Node', async () => {
   const [first, ...rest] = examples('web.md');
@@ -59,7 +62,7 @@ test('the examples of the manual run in Node', async () => {
 test('the whiteboard of the manual works under the development server of Vite', async (t) => {
   write('main.ts', examples('rooms.md')[0]);
   write('index.html', '<body><script type="module" src="main.ts"></script>');
-  await inProject('npx', 'tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
+  await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
   const { createServer } = await import(join(project, 'node_modules/vite/dist/node/index.js'));
   const server = await createServer({
     root: project,
@@ -95,14 +98,14 @@ test('the types check a program', async () => {
      // @ts-expect-error
      await app.call('add', 'one');`,
   );
-  await inProject('npx', 'tsc', '--strict', '--noEmit', '--module', 'nodenext', 'typed.ts');
+  await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'typed.ts');
 });
 
 test('the app of the manual is built by Vite, and works in a browser', async (t) => {
   write('main.ts', examples('local-apps.md')[0]);
   write('index.html', '<body><script type="module" src="main.ts"></script>');
-  await inProject('npx', 'tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
-  assert.equal((await inProject('npx', 'vite', 'build')).stderr, '');
+  await tool('tsc', '--strict', '--noEmit', '--module', 'nodenext', 'main.ts');
+  assert.equal((await tool('vite', 'build')).stderr, '');
   cluster.admin(1, 'app', 'deploy', 'poll', join(project, 'dist'));
   const browser = await launch();
   t.after(() => browser.close());

@@ -2,7 +2,10 @@
 /* global room */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { Cluster } from './harness.js';
 import { Tabs } from './tabs.js';
+
+Cluster.useDefaults();
 
 const isQuick = process.argv.includes('--quick');
 const COUNTS = process.env.TABS?.split(',').map(Number) ?? (isQuick ? [3, 7] : [3, 7, 11, 15, 21]);

@@ -6,9 +6,10 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { backlogs } from './bench-backlogs.js';
-import { siteFiles, Stage, visit } from './browser.js';
-import { eventually, range } from './harness.js';
-import { Network } from './network.js';
+import { launch, siteFiles, Stage, visit } from './browser.js';
+import { Cluster, eventually, Network, range } from './harness.js';
+
+Cluster.useDefaults();
 
 const now = () => performance.timeOrigin + performance.now();
 
@@ -82,7 +83,7 @@ async function objects() {
 
 /** Machines that serve the page of the tests. Its one operation notes when it runs. */
 async function furnish(count) {
-  const network = new Network();
+  const network = new Network(launch);
   const directory = join(network.directory, 'bench');
   mkdirSync(directory);
   for (const [name, text] of Object.entries(await siteFiles()))

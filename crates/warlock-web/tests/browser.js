@@ -4,12 +4,18 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { chromium } from 'playwright-core';
-import { build } from 'vite';
-import { Cluster, PATIENCE_MS, Relay, urlsOf, windowlessChromiumPath } from './harness.js';
+import {
+  addDefaultRoute,
+  chromiumOptions,
+  Cluster,
+  PATIENCE_MS,
+  Relay,
+  urlsOf,
+} from './harness.js';
 
-export function launch(executablePath = windowlessChromiumPath()) {
-  return chromium.launch({ executablePath, args: ['--disable-gpu', '--disable-quic'] });
-}
+await addDefaultRoute();
+
+export const launch = (options = chromiumOptions()) => chromium.launch(options);
 
 /** Opens a URL on a device of its own. `page.faults` collects uncaught errors and dialogs. */
 export async function visit(browser, url, options = {}) {
@@ -24,6 +30,7 @@ export async function visit(browser, url, options = {}) {
 
 /** The files of a site whose page runs this script. */
 export async function siteFiles(page = 'page.js') {
+  const { build } = await import('vite');
   const input = fileURLToPath(new URL(page, import.meta.url));
   const options = { write: false, minify: false, assetsDir: '', rollupOptions: { input } };
   const { output } = await build({ configFile: false, logLevel: 'silent', build: options });
@@ -34,7 +41,6 @@ export async function siteFiles(page = 'page.js') {
 
 /** Serves that site. */
 export async function serveSite(page) {
-  if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
   const files = await siteFiles(page);
   const site = createServer(({ url }, response) => {
     response.setHeader('Content-Type', url.endsWith('.js') ? 'text/javascript' : 'text/html');

@@ -76,12 +76,13 @@ test('a write whose response is lost is executed once', async () => {
 test('a write that no node answers is reported as unknown', async () => {
   const relay = await Relay.start(cluster.gateway(1));
   const warlock = await client(relay.url, { timeout: 2000 });
+  // On a busy machine, any call may exceed that timeout.
   await eventually(() => warlock.command('SET', 'doubt', 0));
   relay.losesResponses = true;
   await assert.rejects(warlock.command('INCR', 'doubt'), { outcome: 'unknown' });
   relay.losesResponses = false;
   await eventually(() => warlock.command('SET', 'next', 'call'));
-  assert.deepEqual([await warlock.get('doubt'), await warlock.get('next')], ['1', 'call']);
+  assert.deepEqual(await cluster.ask('MGET doubt next'), ['1', 'call']);
 });
 
 test('writes and a feed go on through kills of the master, each once', async () => {

@@ -1,26 +1,22 @@
 // What the tests of the web package share.
 
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
-import { connect, createServer } from 'node:net';
-import { promisify } from 'node:util';
 import WebSocket from 'ws';
-import { eventually, PATIENCE_MS } from '../../../tests/src/cluster.mjs';
+import { eventually, PATIENCE_MS, run } from '../../../tests/harness/cluster.mjs';
 
-export * from '../../../tests/src/cluster.mjs';
+export * from '../../../tests/harness/cluster.mjs';
+export * from '../../../tests/harness/network.mjs';
 
-/** A size or duration: the first for every run, the second for `scripts/web.sh --full`. */
-export const size = (short, full) => (process.env.FULL ? full : short);
+/** It is added to every seed. scripts/web.sh prints it after a failure. */
+const FIRST_SEED = Number(process.env.WARLOCK_SEED ?? 0);
 
 export const range = (count) => Array.from({ length: count }, (_, index) => index);
 
 export const urlsOf = (cluster) => [1, 2, 3].map((node) => cluster.gateway(node));
 
-export const run = promisify(execFile);
-
 /** A function that draws a whole number below its argument, the same ones for the same seed. */
 export function seeded(seed) {
-  let state = Math.imul(seed + 1, 0x9e3779b1);
+  let state = Math.imul(FIRST_SEED + seed + 1, 0x9e3779b1);
   return (bound) => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
     return Math.floor((state / 2 ** 32) * bound);
@@ -61,40 +57,6 @@ export function inTime(what, promise) {
     const timer = setTimeout(() => reject(new Error(`timed out: ${what}`)), PATIENCE_MS);
     promise.then(resolve, reject).finally(() => clearTimeout(timer));
   });
-}
-
-/** Passes connections on to a gateway, until it is cut. */
-export class Relay {
-  url = '';
-  isCut = false;
-  /** While it is set, responses are dropped and their connection is ended. */
-  losesResponses = false;
-  #sockets = new Set();
-
-  static async start(gateway) {
-    const relay = new Relay();
-    relay.server = createServer({ noDelay: true }, (near) => relay.#join(near, new URL(gateway)));
-    await once(relay.server.listen(0, '127.0.0.1').unref(), 'listening');
-    relay.url = `http://127.0.0.1:${relay.server.address().port}`;
-    return relay;
-  }
-
-  cut() {
-    this.isCut = true;
-    this.#sockets.forEach((socket) => socket.destroy());
-  }
-
-  #join(near, { hostname, port }) {
-    if (this.isCut) return near.destroy();
-    const far = connect({ host: hostname, port, noDelay: true });
-    near.pipe(far);
-    this.tap?.(near, far);
-    far.on('data', (bytes) => (this.losesResponses ? far.destroy() : near.write(bytes)));
-    for (const socket of [near, far]) {
-      this.#sockets.add(socket.unref().on('error', () => {}));
-      socket.on('close', () => [this.#sockets.delete(socket), near.end(), far.destroy()]);
-    }
-  }
 }
 
 /**

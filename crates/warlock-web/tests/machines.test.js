@@ -7,9 +7,8 @@ import { join } from 'node:path';
 import { describe, after, before, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { visit } from './browser.js';
-import { eventually, size } from './harness.js';
-import { Network } from './network.js';
+import { launch, visit } from './browser.js';
+import { eventually, Network, size } from './harness.js';
 
 const QUEUE = fileURLToPath(new URL('../examples/queue/dist', import.meta.url));
 const CHAT = fileURLToPath(new URL('../examples/chat/dist', import.meta.url));
@@ -18,7 +17,7 @@ const PARTIAL_ANSWER = fileURLToPath(new URL('partial-answer.js', import.meta.ur
 let network, servers, browser, pages, names;
 
 async function furnish(serverCount, pageCount) {
-  [network, names] = [new Network(), []];
+  [network, names] = [new Network(launch), []];
   servers = await network.serve(QUEUE, serverCount);
   browser = await network.device();
   pages = [];
@@ -73,7 +72,7 @@ describe('three machines', () => {
 
   test('discovery alone admits no machine', async () => {
     const other = await network.machine();
-    const namesake = other.start(process.env.WARLOCKD, 'app', QUEUE);
+    const namesake = other.startApp(QUEUE);
     await eventually(() => assert.equal(namesake.exitCode, 1));
     assert.match(namesake.output, /serves queue.local already/);
   });
@@ -81,13 +80,13 @@ describe('three machines', () => {
   test('a machine that joins with a wrong name is told the right one', async () => {
     const other = await network.machine();
     const words = servers[1].words.map((word) => (word === 'queue' ? 'qeue' : word));
-    const joiner = other.start(process.env.WARLOCKD, 'app', ...words);
+    const joiner = other.startApp(...words);
     await eventually(() => assert.equal(joiner.exitCode, 2, joiner.output));
     assert.match(joiner.output, /pass --name queue/);
   });
 
-  test('Z2: eight clients are served after a crash, and every entry is there once', async () => {
-    while (pages.length < 8) await newPage();
+  test('Z2: all clients are served after a crash, and every entry is there once', async () => {
+    while (pages.length < size(3, 8)) await newPage();
     await enqueueThroughCrashOf(servers[0]);
   });
 
@@ -169,7 +168,7 @@ describe('machines that move and walk out', () => {
 });
 
 describe('the chat', () => {
-  before(() => (network = new Network()));
+  before(() => (network = new Network(launch)));
   after(() => network.close());
 
   /** Chromium offers no WebRTC candidate without a default route, which DHCP would set. */
@@ -196,7 +195,7 @@ describe('the chat', () => {
 });
 
 describe('one machine', () => {
-  before(() => (network = new Network()));
+  before(() => (network = new Network(launch)));
   after(() => network.close());
 
   test('a restart keeps a later deployment, on the port that was asked for', async () => {
@@ -241,17 +240,14 @@ describe('one machine', () => {
   test('an app that was started elsewhere under the same name is reported', async () => {
     const other = await network.machine();
     other.unplug();
-    await other.start(process.env.WARLOCKD, 'app', QUEUE).said(/Ctrl-C stops/);
+    await other.startApp(QUEUE).said(/Ctrl-C stops/);
     other.plug();
     await network.machines[0].app.said(/198.51.100.3 serves queue.local too/);
   });
 
   test('a name that another device has is left to it', async () => {
     const [[server], device] = [network.machines, await network.machine()];
-    const settings = join(network.directory, 'printer.conf');
-    writeFileSync(settings, '[server]\nhost-name=printer\nuse-ipv6=no\nenable-dbus=no\n');
-    const options = ['--no-chroot', '--no-drop-root', '--no-rlimits', '-f', settings];
-    await device.start('avahi-daemon', ...options).said(/startup complete/);
+    await device.startAvahi('host-name=printer');
     await server.admin('app', 'deploy', 'printer', QUEUE);
     const log = join(server.home, 'warlock/apps/queue/node.log');
     await eventually(() => assert.match(readFileSync(log, 'utf8'), /has the name printer.local/));
@@ -259,7 +255,7 @@ describe('one machine', () => {
 });
 
 describe('five machines', () => {
-  before(() => furnish(5, size(3, 8)));
+  before(() => furnish(5, size(2, 8)));
   after(() => network.close());
 
   test('Z5: the master and its successor die together', async () => {

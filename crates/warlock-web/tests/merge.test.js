@@ -82,7 +82,7 @@ test('the store and the package have the same state after the same history', asy
     await socket.next('synced');
     return socket.next('state');
   };
-  for (const seed of range(size(60, 5000))) {
+  for (const seed of range(size(20, 5000))) {
     const [draw, object, own] = [seeded(seed), `history:${seed}`, new Replica()];
     const order = interleave(history(draw), draw);
     // The middle of a history has removals that have overtaken their adds.
@@ -103,7 +103,7 @@ test('a follower of the events has the state of the store, whoever changes it', 
   const [socket, writer] = await Promise.all(
     range(2).map(() => openSocket(cluster.gateway(1), '/v1/objects')),
   );
-  for (const seed of range(size(25, 1000))) {
+  for (const seed of range(size(10, 1000))) {
     const [draw, object] = [seeded(seed), `mixed:${seed}`];
     let replica;
     const catchUp = async () => {

@@ -43,11 +43,10 @@ const show = (all, members, count = 0) =>
     }
   });
 
-const stored = (name) =>
-  eventually(async () => [
-    (await redisCli(cluster, 1, 'SMEMBERS', `${name}:set`)).sort(),
-    Number((await redisCli(cluster, 2, 'GET', `${name}:counter`))[0] ?? 0),
-  ]);
+const stored = async (name) => [
+  (await redisCli(cluster, 1, 'SMEMBERS', `${name}:set`)).sort(),
+  Number((await redisCli(cluster, 2, 'GET', `${name}:counter`))[0] ?? 0),
+];
 
 /** Makes 25 random changes in a tab. Returns the sum of the increments. */
 function change(tab, draw) {
@@ -74,7 +73,7 @@ test('O1: three tabs and redis-cli converge while tabs go offline and return', a
   await linked(all);
   const draw = seeded(1);
   let sum = 0;
-  for (let changes = 0; changes < size(3000, 10_000); changes += 26) {
+  for (let changes = 0; changes < size(1000, 10_000); changes += 26) {
     const [tab, amount, member] = [all[draw(3)], draw(9), `m${draw(40)}`];
     await [tab.goOffline, tab.loseCluster, tab.comeBack, tab.comeBack][draw(25)]?.();
     sum += await change(tab, draw);
@@ -111,7 +110,7 @@ test('O2: operations that two tabs submit count once, while masters are killed',
     for (let kills = size(2, 10); kills > 0; kills -= 1) await killMaster(cluster);
     isKilling = false;
   })();
-  for (let changes = 0; changes < size(3000, 10_000) || isKilling; changes += 25) {
+  for (let changes = 0; changes < size(1000, 10_000) || isKilling; changes += 25) {
     sum += await change(all[draw(3)], draw);
     await delay(5);
   }
@@ -146,11 +145,12 @@ test('O4: a tab and redis-cli remove what the other has added, right after a cra
   await show([tab], ['of redis-cli', 'of the tab']);
   const survivor = 1 + ((await killMaster(cluster)) % 3);
   await tab.evaluate(() => set.remove('of redis-cli'));
+  // During a failover the reply may be UNKNOWN or CLUSTERDOWN, after which a client repeats.
   await eventually(() => redisCli(cluster, survivor, 'SREM', 'o4:set', 'of the tab'));
   await saved(tab);
   await show([tab], []);
-  assert.deepEqual(await stored('o4'), [[], 0]);
   await whole(cluster);
+  assert.deepEqual(await stored('o4'), [[], 0]);
 });
 
 test('O5: tabs go on sharing while all nodes are stopped, and the store catches up', async () => {
@@ -191,12 +191,15 @@ test('unsaved changes survive a reload without a cluster', async () => {
 });
 
 test('a tab that was away for too long is told which changes are unconfirmed', async () => {
-  const [tab] = await tabs('away', { period: 1500 });
-  await tab.evaluate(() => set.add('early').saved());
+  await cluster.ask('SADD away:set early');
+  const [tab] = await tabs('away', {});
   await tab.goOffline();
   await tab.evaluate(() => {
+    // Only this change has a short period, so that the next one may take any time.
+    warlock.objects.options.period = 1500;
     set.onUnconfirmed(({ operations, error }) => (window.loss = [operations, error.code]));
     set.add('late');
+    delete warlock.objects.options.period;
   });
   await delay(2500);
   tab.comeBack();

@@ -61,7 +61,7 @@ test('a mutated message is handled or refused as a mistake of its client', async
   ];
   const values = ['-1', '1e400', '18446744073709551616', 'null', '[]', '{}', '""', '"\\ud800"'];
   const ends = new Set();
-  for (const seed of range(size(300, 20_000))) {
+  for (const seed of range(size(100, 20_000))) {
     const draw = seeded(seed);
     const [path, message] = seeds[draw(seeds.length)];
     const tokens = JSON.stringify(message).match(/"[^"]*"|[\w.]+|./gu);

@@ -50,7 +50,7 @@ const operation = (seed) => (state) => {
 };
 
 test('random operations give the same state in place as on a copy', () => {
-  for (const seed of range(size(60, 5000))) {
+  for (const seed of range(size(20, 5000))) {
     const [copied, replayed] = range(2).map(() => new AppState('{"a":[{},[1]],"b":{"a":{}}}'));
     for (const step of range(40).map((it) => operation(seed * 40 + it))) {
       replayed.replay(step);

@@ -5,13 +5,24 @@
 import assert from 'node:assert/strict';
 import puppeteer from 'puppeteer-core';
 import { serveSite } from './browser.js';
-import { chromiumPath, Cluster, eventually, PATIENCE_MS, Relay } from './harness.js';
+import { chromiumOptions, Cluster, eventually, PATIENCE_MS, Relay } from './harness.js';
 
 const AGAINST_THROTTLING = [
   '--disable-background-timer-throttling',
   '--disable-backgrounding-occluded-windows',
   '--disable-renderer-backgrounding',
 ];
+
+function launch(hidesTabs) {
+  const { executablePath, args } = chromiumOptions({ hidesTabs });
+  return puppeteer.launch({
+    executablePath,
+    headless: executablePath.endsWith('shell') ? 'shell' : true,
+    args: [...args, '--no-sandbox', '--disable-crash-reporter'],
+    ignoreDefaultArgs: AGAINST_THROTTLING,
+    protocolTimeout: 5 * PATIENCE_MS,
+  });
+}
 
 export class Tabs {
   /** The tabs that are neither closed nor killed. */
@@ -24,26 +35,18 @@ export class Tabs {
   static async start() {
     const tabs = new Tabs();
     tabs.site = await serveSite('room-page.js');
-    const options = [
-      '--nodes',
-      1,
-      '--restart',
-      '--gateway.origins',
-      tabs.site.origin,
-      '--gateway.rooms_max',
-      2,
-    ];
+    const options = ['--gateway.origins', tabs.site.origin, '--gateway.rooms_max', 2];
     [tabs.cluster, tabs.browser] = await Promise.all([
-      Cluster.start(...options),
-      puppeteer.launch({
-        executablePath: chromiumPath(),
-        args: ['--no-sandbox', '--disable-gpu', '--disable-quic', '--disable-crash-reporter'],
-        ignoreDefaultArgs: AGAINST_THROTTLING,
-        protocolTimeout: 5 * PATIENCE_MS,
-      }),
+      Cluster.start('--nodes', 1, '--restart', ...options),
+      launch(true),
     ]);
     tabs.relay = await Relay.start(tabs.cluster.gateway(1));
     return tabs;
+  }
+
+  /** Replaces the browser. One that hides tabs takes several times the processor time for each. */
+  async relaunch({ hidesTabs }) {
+    [, this.browser] = await Promise.all([this.browser.close(), launch(hidesTabs)]);
   }
 
   /** A page in a process of its own, which is in no room yet. */

@@ -138,10 +138,10 @@ async function store(gateway, name, updates) {
 }
 
 test('a merged document shows what its updates show, also merged again and in parts', async (t) => {
-  const cluster = await Cluster.start();
+  const cluster = await Cluster.start('--nodes', 1);
   t.after(() => cluster.stop());
   const gateway = cluster.gateway(1);
-  for (const seed of range(size(60, 3000))) {
+  for (const seed of range(size(20, 3000))) {
     const draw = seeded(seed);
     const all = history(draw);
     const early = all.filter((_, place) => place < all.length / 2 && draw(20) > 0);

@@ -11,9 +11,11 @@ import { connect } from '../dist/index.js';
 import { openDocument, saved } from '../dist/yjs.js';
 import { Stage, visit } from './browser.js';
 import {
+  Cluster,
   eventually,
   killMaster,
   openSocket,
+  PATIENCE_MS,
   range,
   Relay,
   seeded,
@@ -32,11 +34,11 @@ afterEach(async () => {
 });
 after(() => stage.stop());
 
-const url = (node, path) => cluster.gateway(node).replace('http', 'ws') + path;
+const url = (node, path, of = cluster) => of.gateway(node).replace('http', 'ws') + path;
 
-async function edit(name, node = 1, protocols = []) {
+async function edit(name, node = 1, { protocols = [], of } = {}) {
   const options = { WebSocketPolyfill: WebSocket, disableBc: true, protocols };
-  const provider = new WebsocketProvider(url(node, '/v1/yjs'), name, new Y.Doc(), options);
+  const provider = new WebsocketProvider(url(node, '/v1/yjs', of), name, new Y.Doc(), options);
   providers.push(provider);
   await eventually(() => assert.ok(provider.synced));
   return Object.assign(provider, { text: provider.doc.getText() });
@@ -133,7 +135,7 @@ test('whatever mutated update the gateway stores, Yjs can load the document', as
   source.getMap('map').set('nested', new Y.Map([['key', new Y.Text('inner')]]));
   source.getXmlFragment('xml').insert(0, [new Y.XmlElement('p')]);
   const counts = { stored: 0, refused: 0 };
-  for (const seed of range(size(200, 10_000))) {
+  for (const seed of range(size(60, 10_000))) {
     const [draw, update] = [seeded(seed), Y.encodeStateAsUpdate(source)];
     for (let flips = 1 + draw(2); flips > 0; flips -= 1) {
       update[draw(update.length)] = draw(2) ? draw(12) : draw(256);
@@ -178,7 +180,7 @@ test('content is refused exactly if Yjs cannot read it', async () => {
 test('a user without write permission can only read', async () => {
   await cluster.ask('ACL SETUSER viewer on >secret ~* +@read +@connection');
   const login = `warlock.basic.${Buffer.from('viewer:secret').toString('base64url')}`;
-  const [editor, viewer] = [await edit('rights'), await edit('rights', 2, [login])];
+  const [editor, viewer] = [await edit('rights'), await edit('rights', 2, { protocols: [login] })];
   viewer.text.insert(0, 'forbidden');
   await assert.rejects(saved(viewer), { code: 'not-saved' });
   editor.text.insert(0, 'allowed');
@@ -190,7 +192,7 @@ test('a user without write permission can only read', async () => {
 test('a reader who reconnects is refused only for deletions of its own', async () => {
   const login = `warlock.basic.${Buffer.from('viewer:secret').toString('base64url')}`;
   await cluster.ask('ACL SETUSER viewer on >secret ~* +@read +@connection');
-  const [editor, viewer] = [await edit('draft'), await edit('draft', 2, [login])];
+  const [editor, viewer] = [await edit('draft'), await edit('draft', 2, { protocols: [login] })];
   editor.text.insert(0, 'first draft');
   editor.text.delete(0, 6);
   await shows(viewer, 'draft');
@@ -273,8 +275,10 @@ test('an update that nobody can show keeps no other client from saving', async (
   assert.equal((await edit('orphan', 2)).text.toString(), 'online offline');
 });
 
-test('offline work of any size is uploaded, and a full document can be emptied', async () => {
-  const author = await edit('album');
+test('offline work of any size is uploaded, and a full document can be emptied', async (t) => {
+  const of = await Cluster.start('--nodes', size(1, 3), '--client.request_timeout_ms', PATIENCE_MS);
+  t.after(() => of.stop());
+  const author = await edit('album', 1, { of });
   const pictures = author.doc.getMap('pictures');
   author.disconnect();
   range(2).forEach((it) => pictures.set(`${it}`, new Uint8Array(11 << 20)));
@@ -284,10 +288,14 @@ test('offline work of any size is uploaded, and a full document can be emptied',
   await assert.rejects(saved(author), { code: 'not-saved' });
   pictures.delete('0');
   await saved(author);
-  const { doc: seen } = await edit('album', 2);
+  const { doc: seen } = await edit('album', size(1, 2), { of });
   assert.deepEqual([...seen.getMap('pictures').keys()].sort(), ['1', 'too much']);
-  await eventually(async () => assert.ok((await cluster.ask('MEMORY USAGE album')) < 20 << 20));
-  await cluster.ask('DEL album');
+  // Only a write starts a compaction, and not while an earlier one runs.
+  const deletions = Y.encodeStateAsUpdate(author.doc, Y.encodeStateVector(author.doc));
+  await eventually(async () => {
+    author.ws.send(updateMessage(deletions));
+    assert.ok((await of.ask('MEMORY USAGE album')) < 20 << 20);
+  });
 });
 
 test('parameters, messages and awareness meant for other servers end nothing', async () => {

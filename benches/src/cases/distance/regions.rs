@@ -9,6 +9,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 use warlock_support::http::{http_get, metric_sum};
+use warlock_support::node::{Site, Start};
 use warlock_support::ports::{Reserved, reserve_base_port};
 use warlock_support::process::{OwnedProcess, send_signal};
 use warlock_support::relay::Relay;
@@ -41,18 +42,13 @@ impl Regions {
         let relays = REGIONS.iter().map(|id| Relay::start(address(port + 100, *id), ONE_WAY));
         let relays = relays.collect::<Result<Vec<_>>>()?;
         relays.iter().for_each(|relay| relay.set_rate(megabits));
-        let members = REGIONS.iter().zip(&relays).map(|(id, it)| format!("{id}={}", it.address));
-        let members = members.collect::<Vec<_>>().join(",");
+        let members = Vec::from_iter(relays.iter().map(|relay| relay.address));
         let mut nodes = Vec::new();
         for id in REGIONS {
-            let mut command = Command::new(warlockd);
-            command.args(["--node_id", &id.to_string(), "--cluster.initial_members", &members]);
-            for (flag, offset) in [("client", 0), ("peer", 100), ("http", 200)] {
-                command.args([format!("--{flag}.listen"), address(port + offset, id).to_string()]);
-            }
-            command.arg("--data_dir").arg(directory.path().join(format!("n{id}")));
-            let log = directory.path().join(format!("n{id}.log"));
-            nodes.push(OwnedProcess::spawn(&mut command, "warlockd", &log)?);
+            let addresses = [0, 100, 200].map(|lane| address(port + lane, id));
+            let site = Site::new(id, addresses, &directory.path().join(format!("n{id}")))?;
+            site.write_settings("regions", Start::Members(&members), "")?;
+            nodes.push(site.spawn(&mut Command::new(warlockd), &[])?);
         }
         let regions = Self { nodes, relays, ports, _directory: directory };
         regions.await_writes()?;

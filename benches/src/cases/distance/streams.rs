@@ -5,6 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
+use warlock_support::ports::free_address;
 use warlock_support::relay::Relay;
 
 use super::ONE_WAY;
@@ -16,7 +17,7 @@ const BLOCK: u64 = 64 * 1024;
 
 /// The time that one connection needs for so many bytes and one reply, over a link like the nodes'.
 pub(super) fn plain_tcp(megabits: u64, bytes: u64) -> Result<Duration> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let listener = TcpListener::bind(free_address()?)?;
     let relay = Relay::start(listener.local_addr()?, ONE_WAY)?;
     relay.set_rate(megabits);
     let mut sender = connect(relay.address)?;

@@ -120,10 +120,6 @@ impl Disk for ReadOnly {
         refused()
     }
 
-    fn create_past_cache(&self, _: &str) -> io::Result<FsFile> {
-        refused()
-    }
-
     fn rename(&self, _: &str, _: &str) -> io::Result<()> {
         refused()
     }

@@ -74,7 +74,7 @@ impl Caller {
     /// # Errors
     /// The reply is an error, or there is none.
     pub async fn read(&self, command: Command) -> Result<Reply, Problem> {
-        self.noted(self.pool.ask(Access::Read, command).await)
+        self.noted(self.ask(Access::Read, command).await)
     }
 
     /// Runs a command that does not block.
@@ -82,7 +82,7 @@ impl Caller {
     /// # Errors
     /// The reply is an error, or there is none.
     pub async fn write(&self, command: Command) -> Result<Reply, Problem> {
-        self.noted(self.pool.ask(Access::Write, command).await)
+        self.noted(self.ask(Access::Write, command).await)
     }
 
     /// Runs commands without others between them, and returns one reply for each, errors included.
@@ -95,7 +95,20 @@ impl Caller {
         access: Access,
         commands: Vec<Command>,
     ) -> Result<Vec<Reply>, Problem> {
-        self.noted(self.pool.send(access, &commands).await)
+        self.noted(self.send(access, &commands).await)
+    }
+
+    async fn ask(&self, access: Access, command: Command) -> Result<Reply, Problem> {
+        self.send(access, &[command]).await?.pop().unwrap_or(Reply::Null).into_result()
+    }
+
+    async fn send(&self, access: Access, commands: &[Command]) -> Result<Vec<Reply>, Problem> {
+        self.pool.send_noting_hold(access, commands, || self.end_with_client()).await
+    }
+
+    /// Has the present request end as soon as its client stops sending.
+    fn end_with_client(&self) {
+        self.visit.iter().for_each(|visit| visit.set_open_ended(true));
     }
 
     /// The same for commands that may block, on a connection of their own. To drop the future
@@ -104,7 +117,7 @@ impl Caller {
     /// # Errors
     /// A reply is missing.
     pub async fn wait(&self, commands: Vec<Command>) -> Result<Vec<Reply>, Problem> {
-        self.visit.iter().for_each(|visit| visit.set_open_ended(true));
+        self.end_with_client();
         self.noted(self.pool.wait(&commands).await)
     }
 
@@ -114,7 +127,7 @@ impl Caller {
         access: Access,
         commands: Vec<Command>,
     ) -> Result<Vec<Reply>, Problem> {
-        self.visit.iter().for_each(|visit| visit.set_open_ended(true));
+        self.end_with_client();
         self.noted(self.pool.exclusive()?.send(access, &commands).await)
     }
 
@@ -133,7 +146,13 @@ impl Caller {
         keys: &[&[u8]],
         arguments: &[&[u8]],
     ) -> Result<Reply, Problem> {
-        self.noted(self.pool.eval(script, keys, arguments).await)
+        let result = match self.ask(script.access(), script.by_digest(keys, arguments)).await {
+            Err(problem) if problem.code() == "NOSCRIPT" => {
+                self.ask(script.access(), script.command(keys, arguments)).await
+            }
+            result => result,
+        };
+        self.noted(result.map_err(Problem::of_script))
     }
 
     /// Whether it acts as an app.

@@ -109,12 +109,12 @@ impl Script {
         Command::new(name).arg(&*self.source).number(keys.len()).args(keys).args(arguments)
     }
 
-    pub(super) fn by_digest(&self, keys: &[&[u8]], arguments: &[&[u8]]) -> Command {
+    pub(crate) fn by_digest(&self, keys: &[&[u8]], arguments: &[&[u8]]) -> Command {
         let name = if self.access == Access::Read { "EVALSHA_RO" } else { "EVALSHA" };
         Command::new(name).arg(&self.digest).number(keys.len()).args(keys).args(arguments)
     }
 
-    pub(super) const fn access(&self) -> Access {
+    pub(crate) const fn access(&self) -> Access {
         self.access
     }
 }

@@ -23,8 +23,6 @@ pub(super) struct LaneSet(Mutex<Vec<Lane>>);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct LaneKind {
     access: Access,
-    /// No renewal must wait behind a request that is paced (T6).
-    may_be_paced: bool,
     /// A lane runs on the thread of its requests, so that they wake no other.
     thread: ThreadId,
 }
@@ -49,8 +47,8 @@ struct Lane {
 }
 
 impl LaneKind {
-    pub(super) fn new(access: Access, may_be_paced: bool) -> Self {
-        Self { access, may_be_paced, thread: thread::current().id() }
+    pub(super) fn new(access: Access) -> Self {
+        Self { access, thread: thread::current().id() }
     }
 }
 

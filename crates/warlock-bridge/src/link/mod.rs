@@ -53,8 +53,8 @@ pub trait Node: Send + Sync + 'static {
         "default".to_owned()
     }
 
-    /// Whether pacing may hold one of these encoded commands back, and all behind it.
-    fn may_pace(&self, _commands: &[u8]) -> bool {
+    /// Whether the scheduler may hold one of these encoded commands of a user back.
+    fn may_pace(&self, _user: &str, _commands: &[u8]) -> bool {
         false
     }
 

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use warlock_errors::{ErrorCode, HttpError};
 
 use super::Node;
-use super::command::{Access, Command, Request, Script};
+use super::command::{Access, Command, Request};
 use super::connection::{Connection, Job, Loss, Outcome};
 use super::identity::{Identity, Peer, User};
 use super::lane::{LaneKind, LaneOwner, LaneSet};
@@ -20,7 +20,7 @@ use super::trunk::{Route, Trunks};
 use super::weak_map::WeakMap;
 use crate::budget::{Budget, Purpose};
 use crate::limits::{
-    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, LINK_WAIT_MAX, PUSH_BYTES_MAX,
+    ATTEMPTS_MAX, EVICTION_WAIT_MAX, FEED_READERS_MAX, HELD_AFTER, LINK_WAIT_MAX, PUSH_BYTES_MAX,
     QUEUED_BYTES_MAX, REPLY_BYTES_MAX, REPLY_DEPTH_MAX, SHARED_REQUEST_BYTES_MAX,
 };
 use crate::places::{Place, Places};
@@ -236,14 +236,35 @@ impl Pool {
         access: Access,
         commands: &[Command],
     ) -> Result<Vec<Reply>, Problem> {
+        self.send_noting_hold(access, commands, || ()).await
+    }
+
+    /// The same, and calls `on_hold` if the scheduler may be holding them for long.
+    pub(crate) async fn send_noting_hold(
+        self: &Arc<Self>,
+        access: Access,
+        commands: &[Command],
+        on_hold: impl FnOnce(),
+    ) -> Result<Vec<Reply>, Problem> {
         if Request::length(commands) > SHARED_REQUEST_BYTES_MAX {
             return Box::pin(self.exclusive()?.send(access, commands)).await;
+        }
+        // On a lane, a paced request would hold up renewals, and outlast its client.
+        let request = Request::new(access, commands);
+        if self.links.node.may_pace(&self.user_name, &request.bytes) {
+            let mut link = self.exclusive()?;
+            let mut exchange = Box::pin(link.exchange(request));
+            let Ok(replies) = timeout(HELD_AFTER, &mut exchange).await else {
+                on_hold();
+                return exchange.await;
+            };
+            return replies;
         }
         // The log judges a write by its user, not by its password.
         if access == Access::Write && self.identity.login.can_end_alone() {
             self.confirm().await?;
         }
-        self.share(Request::new(access, commands)).await
+        self.share(request).await
     }
 
     /// Has the node judge the login, once it has all acknowledged changes of users. It has then
@@ -267,7 +288,7 @@ impl Pool {
 
     async fn share(self: &Arc<Self>, request: Request) -> Result<Vec<Reply>, Problem> {
         let (access, most) = (request.access, queued_bytes(&self.links.budget));
-        let kind = LaneKind::new(access, self.links.node.may_pace(&request.bytes));
+        let kind = LaneKind::new(access);
         let bytes = u32::try_from(request.bytes.len() + JOB_BYTES).unwrap_or(u32::MAX);
         let mut attempts = 0;
         loop {
@@ -291,31 +312,6 @@ impl Pool {
         let Some(Reply::Error(text)) = replies.first() else { return false };
         let has_token = self.route.is_some() && self.identity.login.user.is_some();
         has_token && Problem::from_reply(text).is(ErrorCode::WrongPass)
-    }
-
-    /// Sends one command. An error reply becomes its problem.
-    pub(crate) async fn ask(
-        self: &Arc<Self>,
-        access: Access,
-        command: Command,
-    ) -> Result<Reply, Problem> {
-        let reply = self.send(access, &[command]).await?.pop();
-        reply.unwrap_or(Reply::Null).into_result()
-    }
-
-    pub(crate) async fn eval(
-        self: &Arc<Self>,
-        script: &Script,
-        keys: &[&[u8]],
-        arguments: &[&[u8]],
-    ) -> Result<Reply, Problem> {
-        let result = match self.ask(script.access(), script.by_digest(keys, arguments)).await {
-            Err(problem) if problem.code() == "NOSCRIPT" => {
-                self.ask(script.access(), script.command(keys, arguments)).await
-            }
-            result => result,
-        };
-        result.map_err(Problem::of_script)
     }
 
     /// A connection for one holder, if there is room for it.

@@ -40,7 +40,7 @@ impl Node for Door {
         self.connect(first)
     }
 
-    fn may_pace(&self, commands: &[u8]) -> bool {
+    fn may_pace(&self, _: &str, commands: &[u8]) -> bool {
         commands.ends_with(b"paced\r\n")
     }
 }
@@ -225,9 +225,13 @@ async fn a_reply_without_memory_is_dropped_and_a_small_one_is_not() {
 }
 
 #[tokio::test]
-async fn a_renewal_does_not_wait_behind_a_paced_request() {
+async fn a_paced_request_holds_up_no_renewal_and_ends_with_its_client() {
     let mut stage = Stage::new();
-    let _script = stage.call(Access::Write, "FCALL paced");
+    let (pool, (tell, mut told)) = (Arc::clone(&stage.pool), unbounded_channel());
+    let script = tokio::spawn(async move {
+        let on_hold = || tell.send(()).unwrap();
+        pool.send_noting_hold(Access::Write, &commands("FCALL paced"), on_hold).await
+    });
     let mut held = stage.accept().await;
     held.expect("FCALL paced").await;
     let renewal = stage.call(Access::Write, "SESSION.RENEW 1");
@@ -235,6 +239,9 @@ async fn a_renewal_does_not_wait_behind_a_paced_request() {
     free.expect("SESSION.RENEW 1").await;
     free.say(":1\r\n").await;
     assert_eq!(number(renewal).await, 1);
+    assert_eq!(told.recv().await, Some(()));
+    script.abort();
+    assert_eq!(held.0.read(&mut [0]).await.unwrap(), 0);
 }
 
 #[tokio::test]

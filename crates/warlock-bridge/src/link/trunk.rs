@@ -1,7 +1,7 @@
 //! Lanes that many callers share, on which each request names its caller (G7).
 //!
 //! The callers of one user share a *trunk*, whatever their addresses and tokens. A request that is
-//! paced or refused then delays no other user. Once half of all links belong to such trunks,
+//! braked or refused then delays no other user. Once half of all links belong to such trunks,
 //! further users share a common one.
 
 use std::sync::Arc;

@@ -32,7 +32,9 @@ impl Stage {
         let user = Some(User { name: name.to_owned(), stamp: String::new() });
         let login = Login { bearer: Some(name.to_owned().into()), user, ..Login::default() };
         let pool = self.links.pool(Identity::new(&peer, Arc::new(login)), &peer);
-        tokio::spawn(async move { pool.ask(Access::Read, Command::new("READ")).await })
+        tokio::spawn(async move {
+            pool.send(Access::Read, &[Command::new("READ")]).await?.remove(0).into_result()
+        })
     }
 
     async fn accept(&mut self) -> End {

@@ -146,7 +146,7 @@ impl Actor {
                 let queue = if self.random.chance(quiet) { Queue::Quiet } else { others };
                 self.push(queue, now_ns, journal);
             }),
-            Role::Consumer(queue) => self.wait(queue, now_ns, journal),
+            Role::Consumer(queue) => self.consume(queue, now_ns, journal),
             Role::Publisher => several.for_each(|_| self.announce(now_ns, journal)),
             Role::Subscriber => {}
             Role::Writer => self.write(now_ns, journal),
@@ -174,7 +174,34 @@ impl Actor {
         self.ask(&command, Expected::Made(id));
     }
 
-    fn wait(&mut self, queue: Queue, now_ns: u64, journal: &mut Journal) {
+    /// Waits for an element, and sometimes for a second one in the same pipeline (B4).
+    fn consume(&mut self, queue: Queue, now_ns: u64, journal: &mut Journal) {
+        let (id, command, is_short) = self.blocking_pop(queue, now_ns, journal);
+        let second = self.random.chance(200).then(|| self.blocking_pop(queue, now_ns, journal));
+        // Until this is answered the actor is not sure to have reached its node.
+        if journal.hides_places {
+            // The list does not tell which of two pops waits.
+            let name = if second.is_some() { "both".to_owned() } else { id.to_string() };
+            self.ask(&format!("CLIENT SETNAME {name}"), Expected::Aside);
+            self.ask("CLIENT LIST", Expected::Clients);
+        } else if is_short {
+            self.ask(ANY_WRITE, Expected::Placed(id));
+        } else {
+            self.ask("PING", Expected::Aside);
+        }
+        self.ask(&command, Expected::Found(id));
+        if let Some((id, command, _)) = second {
+            self.ask(&command, Expected::Found(id));
+        }
+    }
+
+    /// A new deed, its command, and whether that is short.
+    fn blocking_pop(
+        &mut self,
+        queue: Queue,
+        now_ns: u64,
+        journal: &mut Journal,
+    ) -> (DeedId, String, bool) {
         let timeout_ms = self.random.pick(&[0, 0, 0, 20, 300, 1500]);
         let is_both = queue == Queue::Busy && self.random.chance(200);
         let queues = if is_both { &[Queue::Quiet, Queue::Busy] } else { queue.alone() };
@@ -191,16 +218,7 @@ impl Actor {
             _ if is_both => (format!("BLMPOP {seconds} 2 qq {key} LEFT"), false),
             Queue::Busy | Queue::Quiet => (format!("BLPOP {key} {seconds}"), true),
         };
-        // Until this is answered the actor is not sure to have reached its node.
-        if journal.hides_places {
-            self.ask(&format!("CLIENT SETNAME {id}"), Expected::Aside);
-            self.ask("CLIENT LIST", Expected::Clients);
-        } else if is_short {
-            self.ask(ANY_WRITE, Expected::Placed(id));
-        } else {
-            self.ask("PING", Expected::Aside);
-        }
-        self.ask(&command, Expected::Found(id));
+        (id, command, is_short)
     }
 
     fn announce(&mut self, now_ns: u64, journal: &mut Journal) {

@@ -42,7 +42,7 @@ pub(crate) fn list(
         };
         written.map_or_else(ControlFlow::Break, ControlFlow::Continue)
     });
-    match listed.break_value().map_or_else(|| out.flush(), Err) {
+    match listed.in_directory(settings)?.break_value().map_or_else(|| out.flush(), Err) {
         // A reader such as `head` may stop early.
         Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
             Err(OfflineError::Refused(ListingError::Output(error)))

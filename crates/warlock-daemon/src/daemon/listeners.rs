@@ -130,24 +130,26 @@ pub(super) async fn listen_locally(
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
+    use std::net::IpAddr;
 
     use warlock_settings::Layers;
+    use warlock_support::ports::free_address;
 
     use super::*;
 
     #[tokio::test]
     async fn only_an_optional_address_may_be_missing() {
-        let at = |ip: Ipv4Addr, is_optional| Listen { address: (ip, 0).into(), is_optional };
-        let (second, foreign) = (Ipv4Addr::new(127, 0, 0, 2), Ipv4Addr::new(192, 0, 2, 1));
+        let at = |ip: IpAddr, is_optional| Listen { address: (ip, 0).into(), is_optional };
+        let [first, second] = [(); 2].map(|()| free_address().unwrap().ip());
+        let foreign = IpAddr::from([192, 0, 2, 1]);
         let mut layers = Layers::default();
         layers.stand_alone();
         let mut client = layers.settings().unwrap().client;
-        client.listen.set_port(0);
+        client.listen = (first, 0).into();
         client.listen_further = vec![at(foreign, true), at(second, true)];
         let opened = listen_for_clients(&client).await.unwrap();
         let ips = opened.iter().map(|it| it.local_addr().unwrap().ip());
-        assert!(ips.eq([Ipv4Addr::LOCALHOST, second]));
+        assert!(ips.eq([first, second]));
         client.listen_further = vec![at(foreign, false)];
         assert!(listen_for_clients(&client).await.is_err());
     }

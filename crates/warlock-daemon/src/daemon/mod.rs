@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::mpsc::Receiver;
-use warlock_node::Fatal;
+use warlock_node::{Fatal, RecoveryError};
 use warlock_paxos::Slot;
 use warlock_runtime::backend::{lsm, redis};
 use warlock_runtime::keyring::Keyring;
@@ -204,6 +204,7 @@ fn outcome_of(
         }
         Fatal::Outdated(reason) => RunError::Outdated(reason),
         Fatal::Disk(error) => RunError::Log(error),
+        Fatal::Replay(error) => RunError::Directory(path, RecoveryError::from(error).into()),
         Fatal::NotAdmitted(reason) => RunError::NotAdmitted(reason),
         Fatal::Engine(error) => RunError::Engine(path, error),
         Fatal::Contested(reason) => RunError::Contested(path, reason),

@@ -6,11 +6,13 @@ use std::time::Duration;
 use warlock_node::client::Identity;
 use warlock_node::client::limits::Limits;
 use warlock_node::limits::{LONG_BATCH, LONG_COMMAND};
-use warlock_node::{HostOptions, Overview, PeerFacts, Recovery, ReplyLimits, UndoLimits};
+use warlock_node::{
+    HostOptions, MachineMemory, Overview, PeerFacts, Recovery, ReplyLimits, UndoLimits,
+};
 use warlock_paxos::{FeatureVersion, Incarnation, Membership, NodeId, Span, Support};
-use warlock_runtime::process::clock;
+use warlock_runtime::process::{clock, heap};
 use warlock_runtime::runtime::{VERSION, timing};
-use warlock_settings::Settings;
+use warlock_settings::{BackendKind, Settings};
 use warlock_wal::FsDisk;
 
 use crate::cluster::directory;
@@ -21,6 +23,7 @@ pub(super) fn host_options(
     recovery: &Recovery<FsDisk>,
     follows_reset: bool,
 ) -> HostOptions {
+    let is_in_heap = matches!(settings.backend.kind, BackendKind::Memory | BackendKind::Ordered);
     HostOptions {
         node: settings.node_id,
         support: Support {
@@ -36,6 +39,11 @@ pub(super) fn host_options(
             bytes_max: settings.wal.undo_bytes_max,
         },
         memory_max: settings.backend.memory_max,
+        machine_memory: Some(MachineMemory {
+            bytes: warlock_settings::memory(),
+            heap: heap::facts,
+        })
+        .filter(|it| is_in_heap && settings.backend.memory_max <= it.bytes / 2),
         log_reserve_bytes: 2 * directory::segment_bytes(settings, recovery.snapshots.disk()),
         log_start: recovery.log_start,
         fallback: recovery.fallback,

@@ -101,6 +101,7 @@ impl Running {
         let (handed_over, hand_overs) = unbounded_channel();
         let options = host_options(settings, &membership, &recovery, follows_reset);
         let Recovery { wal, snapshots, applier, roles, identity, life, incarnation, .. } = recovery;
+        let replay = (recovery.replay, roles.acceptor.decided);
         let (key, until) = (identity.key().cloned(), recovery.last_time.date_micros());
         let (identity, boots) = boot_book(settings, life, identity, until, peer_inbox.clone());
         let transport = Transport::start(
@@ -134,7 +135,7 @@ impl Running {
         let keeper = PolicyKeeper::start(protection, &shared, &router);
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
         spawn_watchers(settings, &identity, &shared, &router);
-        roles::spawn(&router, roles, Reporter::new(manager.clone(), Arc::clone(&shared)));
+        roles::spawn(&router, roles, replay, Reporter::new(manager.clone(), Arc::clone(&shared)));
         spawn_local(joiner.run(Rc::clone(&keeper), join_queue));
         spawn_local(Bootstrapper::new(settings, bootstrap, identity, keeper).run(statements));
         let inboxes = Inboxes { applied, requests, peer_events, disk_events };

@@ -5,7 +5,7 @@
 
 /// The newest feature version that this program supports. All changes of the state machine between
 /// two releases share one version.
-pub const FEATURE_VERSION: u32 = 4;
+pub const FEATURE_VERSION: u32 = 5;
 
 /// A feature version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -197,6 +197,13 @@ features! {
     /// A lock with one claim has no queue, and the index of the deadlines of locks and sessions is
     /// not stored.
     CompactLocks since 4,
+    /// A node keeps its blocked and subscribed clients until the master gives it up. Before, it
+    /// loses them if its answer takes 2 s of log time.
+    PatientOffers since 5,
+    /// Blocked clients take what is on offer to them before its key expires.
+    ExpiringOffers since 5,
+    /// A try for a lock that gets nil needs no room, and takes nothing from the reserve.
+    FreeTries since 5,
 }
 
 #[cfg(test)]

@@ -48,6 +48,8 @@ pub enum Directive<'a> {
     Absent(&'a [u8]),
     /// The master hears the node with this id, whose answer needs more time for the distance.
     Awaited(&'a [u8]),
+    /// The master gives up the node with this id, unless that has answered meanwhile.
+    Overdue(&'a [u8]),
     /// Evict these victims, as far as that is still right.
     Evict(&'a [u8]),
     /// Nothing that anybody would want.
@@ -80,6 +82,7 @@ impl<'a> Directive<'a> {
             b"ALIVE" => Self::Alive(content),
             b"ABSENT" => Self::Absent(content),
             b"AWAITED" => Self::Awaited(content),
+            b"OVERDUE" => Self::Overdue(content),
             b"EVICT" => Self::Evict(content),
             _ => Self::Nothing,
         }
@@ -109,6 +112,7 @@ impl<'a> Directive<'a> {
             Self::Alive(content) => [b"ALIVE", content],
             Self::Absent(content) => [b"ABSENT", content],
             Self::Awaited(content) => [b"AWAITED", content],
+            Self::Overdue(content) => [b"OVERDUE", content],
             Self::Evict(content) => [b"EVICT", content],
             Self::Nothing => [b"NOTHING", b""],
         }
@@ -136,7 +140,8 @@ impl<'a> Directive<'a> {
 
     /// Whether it may take long: a long command is, and so is what thousands of clients had.
     pub const fn is_heavy(self) -> bool {
-        matches!(self, Self::Run(_) | Self::Cancel(_) | Self::Present | Self::Absent(_))
+        matches!(self, Self::Run(_) | Self::Cancel(_) | Self::Present)
+            || matches!(self, Self::Absent(_) | Self::Overdue(_))
             || matches!(self, Self::Watch(keys) if keys.len() > SHORT_WATCH)
             || matches!(self, Self::Evict(victims) if victims.len() > SHORT_EVICTION)
     }
@@ -153,7 +158,7 @@ mod tests {
     fn every_directive_comes_back() {
         let with_content = [
             Keep, Run, Drop, Reset, Limit, Configure, Admin, Address, TimeOut, Unblock, Cancel,
-            Watch, Evict, Awaited, Resume,
+            Watch, Evict, Awaited, Resume, Overdue,
         ];
         let others =
             [Absent(b"12"), Alive(b"1"), Modules(b"vadd"), Track, Present, Relayed, Nothing];

@@ -1,8 +1,7 @@
 //! The limits (G5) and the stop, with small limits and routes that need no node.
 
 use std::convert::Infallible;
-use std::net::Ipv4Addr;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::body::{Body, Bytes};
@@ -18,6 +17,7 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use warlock_bridge::listener::Handshake;
+use warlock_support::ports::free_address;
 
 use super::*;
 
@@ -58,6 +58,8 @@ impl Site for Plain {
 
 struct Server {
     address: SocketAddr,
+    /// Where its clients connect from.
+    hosts: [IpAddr; 4],
     site: Arc<Plain>,
     statistics: Arc<Statistics>,
     stage: watch::Sender<Stage>,
@@ -87,7 +89,7 @@ impl Server {
             .route("/zeros/{length}", get(async |Path(length): Path<usize>| vec![0_u8; length]))
             .route("/stream", get(move || async move { Body::from_stream(events()) }))
             .route("/upgrade", get(echo_after_upgrade));
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(free_address().unwrap()).await.unwrap();
         let (address, statistics) =
             (listener.local_addr().unwrap(), Arc::new(Statistics::new(crate::Budget::new(bytes))));
         let (hosts, origins) = (Vec::new(), vec!["https://app.test".to_owned()]);
@@ -111,13 +113,14 @@ impl Server {
             options,
             stages,
         ));
-        Self { address, site, statistics, stage, task }
+        let hosts = [(); 4].map(|()| free_address().unwrap().ip());
+        Self { address, hosts, site, statistics, stage, task }
     }
 
-    /// Connects from 127.0.0.`host`.
-    async fn connect_from(&self, host: u8) -> Client {
+    /// Connects from one of the hosts 1 to 4.
+    async fn connect_from(&self, host: usize) -> Client {
         let socket = TcpSocket::new_v4().unwrap();
-        socket.bind((Ipv4Addr::new(127, 0, 0, host), 0).into()).unwrap();
+        socket.bind((self.hosts[host - 1], 0).into()).unwrap();
         Client(BufReader::new(socket.connect(self.address).await.unwrap()))
     }
 

@@ -8,10 +8,12 @@
 //! - The master reports a node that it no longer hears, and that node's clients are removed.
 //! - Any node may have died together with the old master. Under a new master, every node is
 //!   therefore unconfirmed (*in doubt*) until it reports that it is present. Its clients keep their
-//!   places but receive nothing, and are removed after [`PRESENCE_PATIENCE_MS`].
+//!   places but receive nothing.
 //! - A node may die at any other time too. A blocked client therefore takes something only after a
 //!   sign of life of its node; see [`offers`].
-//! - The master extends the time of a node that it hears, if an answer cannot arrive so soon.
+//! - The master gives up a node that owes an answer for too long. The state cannot judge that,
+//!   because log time also passes during slow steps. Before feature version 5 it does so after
+//!   [`PRESENCE_PATIENCE_MS`], which the master extends for distant nodes.
 
 pub mod blocked;
 mod grants;
@@ -24,6 +26,7 @@ pub mod unsettled;
 
 use warlock_data::base::deadline::MICROSECONDS;
 use warlock_data::base::limits::{CLIENTS, PRESENCE_PATIENCE_MS};
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::{Caller, ConnectionId};
 use warlock_resp::{ReplyWriter, mutant};
 
@@ -85,6 +88,16 @@ pub fn note_awaited(keyspace: &mut Keyspace, id: &[u8]) {
     put_node(&mut keyspace.scope(CLIENTS), id, Some(node));
 }
 
+/// Forgets the node with this id, if it has owed an answer for [`PRESENCE_PATIENCE_MS`]. An answer
+/// that has waited for a slow log is ahead of this directive, and voids it.
+pub fn note_overdue(keyspace: &mut Keyspace, id: &[u8]) {
+    let Ok(id) = id.try_into().map(u16::from_le_bytes) else { return };
+    let State { clients, clock, .. } = &keyspace.state;
+    if clients.node(id).is_some_and(|node| node.is_overdue(clock.log_time_us)) {
+        forget_node(&mut keyspace.scope(CLIENTS), id);
+    }
+}
+
 /// Forgets these connections of the process that proposed it.
 pub fn cancel(keyspace: &mut Keyspace, connections: &[u8]) {
     if !keyspace.state.clients.is_known(keyspace.state.clients.origin()) || mutant!(GoneStaysParked)
@@ -115,7 +128,8 @@ pub fn unblock(
 /// Ends waits whose time is up, about so many, and the patience with nodes.
 pub fn time_out(keyspace: &mut Keyspace, dispatcher: &mut impl queues::Dispatcher, most: usize) {
     let now_us = keyspace.state.clock.log_time_us;
-    while let Some(node) = keyspace.state.clients.overdue_node(now_us) {
+    let is_patient = keyspace.shared.has(Feature::PatientOffers) && !mutant!(SlowStepEndsWaits);
+    while !is_patient && let Some(node) = keyspace.state.clients.overdue_node(now_us) {
         forget_node(&mut keyspace.scope(CLIENTS), node);
     }
     for _ in 0..most {

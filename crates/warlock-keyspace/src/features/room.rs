@@ -52,6 +52,7 @@ pub fn admit(scope: &mut Scope<'_>, need: Need, threshold: Threshold) -> Result<
 /// Lets the current entry use the reserve, if that has room for `need`.
 #[cold]
 fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
+    let now = Sizes::of(&scope.state().stats, scope.shared.version());
     let (tenant, state) = (scope.tenant(), scope.state_mut());
     let Some(memory_max) = state.memory_max else { return false };
     let Some(user) = tenant else {
@@ -67,27 +68,27 @@ fn draw(scope: &mut Scope<'_>, need: Need) -> bool {
         Need::EtcdKey => etcd.keys_bytes + etcd.history_bytes < memory_max / 2,
         Need::Client | Need::ShortLock | Need::NativeLock => true,
     };
-    let (has_most, now) = (state.lock_holdings.has_most(user), Sizes::of(&state.stats));
     is_open
         && state.shortage.is_none_or(is_of_memory)
-        && state.reserve.draw(need, has_most, now, memory_max)
+        && state.reserve.draw(need, state.lock_holdings.has_most(user), now, memory_max)
 }
 
 /// Accounts for what has changed since the last call. The applier calls it between entries.
 #[inline(always)]
 pub fn settle(Keyspace { shared, state }: &mut Keyspace) {
+    let now = Sizes::of(&state.stats, shared.version());
     if state.is_short() && shared.has(Feature::Tenants) {
-        settle_reserve(state);
+        settle_reserve(state, now);
     } else {
-        state.reserve.refill(Sizes::of(&state.stats));
+        state.reserve.refill(now);
     }
     state.quotas.settle();
 }
 
 #[cold]
-fn settle_reserve(state: &mut State) {
+fn settle_reserve(state: &mut State, now: Sizes) {
     let overfull_bytes = state.memory_max.map_or(u64::MAX, State::overfull_bytes);
-    state.reserve.settle(Sizes::of(&state.stats), state.reserve.settled.total() >= overfull_bytes);
+    state.reserve.settle(now, state.reserve.settled.total() >= overfull_bytes);
 }
 
 /// Stores the account if it has changed.
@@ -96,7 +97,8 @@ pub fn end_batch(keyspace: &mut Keyspace) {
     settle(keyspace);
     if keyspace.state.reserve.spent != keyspace.state.reserve.stored {
         store(keyspace);
-        keyspace.state.reserve.settled = Sizes::of(&keyspace.state.stats);
+        keyspace.state.reserve.settled =
+            Sizes::of(&keyspace.state.stats, keyspace.shared.version());
     }
 }
 
@@ -113,12 +115,14 @@ pub fn store(keyspace: &mut Keyspace) {
 pub fn load(keyspace: &mut Keyspace) {
     let spent = match *get(keyspace, RESERVE).as_chunks().0 {
         [locks, others] => {
-            Sizes { locks: u64::from_le_bytes(locks), others: u64::from_le_bytes(others) }
+            let [locks, others] = [locks, others].map(u64::from_le_bytes);
+            Sizes { locks, others, hidden: 0 }
         }
         _ => Sizes::default(),
     };
     let State { reserve, stats, .. } = &mut keyspace.state;
-    (reserve.spent, reserve.stored, reserve.settled) = (spent, spent, Sizes::of(stats));
+    (reserve.spent, reserve.stored, reserve.settled) =
+        (spent, spent, Sizes::of(stats, keyspace.shared.version()));
 }
 
 /// The key of the hidden record.

@@ -60,6 +60,8 @@ pub struct Presence {
     pub has_clients: bool,
     /// Something is on offer to its clients, and it has to report that it has reached this slot.
     pub asked_slot: Option<u64>,
+    /// The slot that it has reported last.
+    pub reached_slot: u64,
 }
 
 /// The numbers of blocked clients and subscriptions in the whole cluster.
@@ -112,7 +114,7 @@ pub struct Clients {
 #[derive(Clone, Copy, Default, Debug)]
 pub struct Node {
     pub start: u64,
-    /// While it is in doubt: the log time at which its clients are forgotten, in microseconds.
+    /// While it is in doubt: the log time from which it may be given up, in microseconds.
     pub(crate) patience_end_us: Option<u64>,
     /// It was alive after it had applied every slot below this one.
     pub(crate) reached_slot: u64,
@@ -124,7 +126,7 @@ pub struct Node {
 pub(crate) struct Question {
     /// The slot that it has to reach.
     pub slot: u64,
-    /// The log time at which its clients are forgotten, in microseconds.
+    /// The log time from which it may be given up, in microseconds.
     pub end_us: u64,
 }
 
@@ -148,9 +150,13 @@ impl Node {
         Some(Self { start, patience_end_us, reached_slot, question })
     }
 
-    /// The log time at which its clients are forgotten unless it answers, in microseconds.
+    /// The log time from which it may be given up unless it answers, in microseconds.
     fn end_us(&self) -> Option<u64> {
         self.patience_end_us.into_iter().chain(self.question.map(|it| it.end_us)).min()
+    }
+
+    pub(crate) fn is_overdue(&self, now_us: u64) -> bool {
+        self.end_us().is_some_and(|end_us| end_us <= now_us)
     }
 
     /// The log time from which it is late unless it answers, in microseconds.
@@ -209,13 +215,13 @@ impl Clients {
             is_in_doubt: known.patience_end_us.is_some(),
             has_clients: self.of_node(node).chain(self.postponed.clients(node)).next().is_some(),
             asked_slot: known.question.map(|question| question.slot),
+            reached_slot: known.reached_slot,
         })
     }
 
     /// The first unconfirmed node whose time is up at `now_us`.
     pub(crate) fn overdue_node(&self, now_us: u64) -> Option<u16> {
-        let is_due = |node: &Node| node.end_us().is_some_and(|end_us| end_us <= now_us);
-        self.nodes.iter().find(|(_, node)| is_due(node)).map(|(id, _)| *id)
+        self.nodes.iter().find(|(_, node)| node.is_overdue(now_us)).map(|(id, _)| *id)
     }
 
     /// Whether any batch may take long, given so many places in the queues of locks.
@@ -247,7 +253,8 @@ impl Clients {
 
     /// The log time, in microseconds, at which a wait or the patience with a node ends next.
     pub fn next_deadline_us(&self, now_us: u64) -> Option<u64> {
-        let nodes = self.nodes.values().filter_map(Node::end_us).chain(self.next_late_us(now_us));
+        let ends = self.nodes.values().filter_map(Node::end_us).filter(|us| *us > now_us);
+        let nodes = ends.chain(self.next_late_us(now_us));
         let blocked = self.blocked.first_deadline().map(|(us, _)| us);
         nodes.chain(blocked).chain(self.postponed.next_end_us(now_us)).min()
     }

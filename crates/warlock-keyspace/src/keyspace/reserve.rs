@@ -4,7 +4,8 @@
 //! flight, scripts that have begun to write and consumers of streams also exceed the limit, and
 //! must not use up the room of locks.
 
-use warlock_data::base::limits::{LOCKS, RESERVE_BYTES_LEAST, RESERVE_SHARE};
+use warlock_data::base::limits::{LOCKS, PARTS, RESERVE_BYTES_LEAST, RESERVE_SHARE};
+use warlock_data::base::version::{Feature, Version};
 
 use super::stats::KeyspaceStats;
 
@@ -62,27 +63,34 @@ pub struct Shortage {
 pub(crate) struct Sizes {
     pub locks: u64,
     pub others: u64,
+    /// Those of the hidden records, if they are measured apart. A difference adds them to `others`.
+    pub hidden: u64,
 }
 
 impl Sizes {
+    /// A wait that ends leaves a hidden record against late duplicates. If that were not measured
+    /// apart, it would keep a part of what the wait has drawn.
     #[inline]
-    pub(crate) const fn of(stats: &KeyspaceStats) -> Self {
+    pub(crate) const fn of(stats: &KeyspaceStats, version: Version) -> Self {
         let locks = stats.databases[LOCKS].used_bytes;
-        Self { locks, others: stats.used_bytes.wrapping_sub(locks) }
+        let is_apart = version.has(Feature::FreeTries);
+        let hidden = if is_apart { stats.databases[PARTS].used_bytes } else { 0 };
+        Self { locks, others: stats.used_bytes.wrapping_sub(locks).wrapping_sub(hidden), hidden }
     }
 
     pub(crate) const fn total(self) -> u64 {
-        self.locks + self.others
+        self.locks + self.others + self.hidden
     }
 
     const fn plus(self, more: Self) -> Self {
-        Self { locks: self.locks + more.locks, others: self.others + more.others }
+        Self { locks: self.locks + more.locks, others: self.others + more.others, ..self }
     }
 
     /// By how much each is larger than in `base`.
     const fn beyond(self, base: Self) -> Self {
         let locks = self.locks.saturating_sub(base.locks);
-        Self { locks, others: self.others.saturating_sub(base.others) }
+        let hidden = self.hidden.saturating_sub(base.hidden);
+        Self { locks, others: self.others.saturating_sub(base.others) + hidden, hidden: 0 }
     }
 }
 

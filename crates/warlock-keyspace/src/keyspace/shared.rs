@@ -155,7 +155,6 @@ impl Security {
 struct Counters {
     keys: AtomicU64,
     volatile: AtomicU64,
-    long: AtomicU64,
     /// The log time at which the next key is due; `u64::MAX` when none is volatile.
     first_due_us: AtomicU64,
     digest: AtomicU64,
@@ -313,10 +312,6 @@ impl Shared {
         self.counters[db].volatile.load(Ordering::Acquire)
     }
 
-    pub fn long(&self, db: usize) -> u64 {
-        self.counters[db].long.load(Ordering::Relaxed)
-    }
-
     pub fn first_due_us(&self, db: usize) -> u64 {
         self.counters[db].first_due_us.load(Ordering::Acquire)
     }
@@ -403,7 +398,6 @@ impl Shared {
         let first = first.map_or(u64::MAX, |(deadline, _)| clock.due_us(deadline));
         counters.keys.store(db_stats.keys, Ordering::Release);
         counters.volatile.store(db_stats.volatile, Ordering::Release);
-        counters.long.store(db_stats.long, Ordering::Relaxed);
         counters.first_due_us.store(first, Ordering::Release);
         counters.digest.store(db_stats.digest, Ordering::Release);
         self.used_bytes.store(stats.used_bytes, Ordering::Relaxed);

@@ -31,7 +31,7 @@ const _: () = assert!(TABLES <= u32::BITS as usize);
 pub struct DatabaseStats {
     pub keys: u64,
     pub volatile: u64,
-    /// Keys whose values are [long](Item::is_long).
+    /// Keys whose values are [long](Item::is_long). Engines store the count for release 0.4.0.
     pub long: u64,
     /// Sum of the items' digests: independent of their order, and kept without looking at others.
     pub digest: u64,

@@ -3,11 +3,9 @@
 pub mod jobs;
 pub mod notes;
 pub mod operations;
-pub mod pacer;
 pub mod queries;
 pub(crate) mod replies;
 pub mod roles;
 pub mod shared;
-pub mod stalls;
 mod usage;
 pub mod worker;

@@ -10,7 +10,3 @@ pub(crate) const UNKNOWN: &str = "UNKNOWN the command was proposed but not confi
 /// The reply to a command that was certainly not executed. Clients retry it by themselves.
 pub(crate) const NOT_EXECUTED: &str =
     "CLUSTERDOWN no master with a quorum could be reached in time; the command was not executed";
-
-/// The reply to a long command that timed out behind other long commands.
-pub(crate) const NO_TURN: &str = "ERR commands that take long are to be done before this one, \
-    which may too: it was not executed (client.request_timeout_ms)";

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, RwLock};
@@ -19,8 +19,9 @@ use crate::access::opening::{Closure, Opening};
 use crate::access::openness::{Exposure, Openness, Port};
 use crate::access::secrets::Secrets;
 use crate::access::status::CertificateNotice;
-use crate::api::pacer::Pacer;
-use crate::api::stalls::Stalls;
+use crate::scheduler::Scheduler;
+use crate::scheduler::stalls::Stalls;
+use crate::scheduler::window::PaceCell;
 use crate::statistics::counters::Counters;
 use crate::statistics::report::Report;
 use crate::status::{EtcdStatus, RollbackStatus, Status};
@@ -145,41 +146,6 @@ impl Freshness {
     }
 }
 
-/// What the host has measured of the way through the log, for the windows of the workers.
-#[derive(Debug, Default)]
-pub struct PaceCell {
-    distance: AtomicU64,
-    long_bytes_ahead: AtomicUsize,
-    has_lagging_voter: AtomicBool,
-}
-
-impl PaceCell {
-    pub(crate) fn publish(&self, distance: Span, long_bytes_ahead: usize) {
-        self.distance.store(distance.nanos(), Ordering::Relaxed);
-        self.long_bytes_ahead.store(long_bytes_ahead, Ordering::Relaxed);
-    }
-
-    pub(crate) fn publish_lag(&self, has_lagging_voter: bool) {
-        self.has_lagging_voter.store(has_lagging_voter, Ordering::Relaxed);
-    }
-
-    /// Whether a voter lacks so much of the long commands that the host has to pace them.
-    pub(crate) fn has_lagging_voter(&self) -> bool {
-        self.has_lagging_voter.load(Ordering::Relaxed)
-    }
-
-    /// The round trips between nodes that a write of this node needs.
-    pub(crate) fn distance(&self) -> Span {
-        Span::from_nanos(self.distance.load(Ordering::Relaxed))
-    }
-
-    /// A connection may send another long command behind one that has no reply yet, while its
-    /// worker has fewer bytes of other long commands in flight.
-    pub(crate) fn long_bytes_ahead(&self) -> usize {
-        self.long_bytes_ahead.load(Ordering::Relaxed)
-    }
-}
-
 /// The log clock as workers see it: the last anchor, and how long ago that was.
 #[derive(Debug, Default)]
 pub struct LogClockCell {
@@ -221,8 +187,8 @@ pub struct Shared {
     pub log_clock: LogClockCell,
     /// How far writes have to go.
     pub pace: PaceCell,
-    /// When the costly entries of each user may enter the log.
-    pub pacer: Pacer,
+    /// Decides which requests wait before the log.
+    pub scheduler: Scheduler,
     /// When the sockets of clients were left unread.
     pub stalls: Stalls,
     /// State machine, for readers.
@@ -289,7 +255,7 @@ impl Shared {
             freshness: Freshness::default(),
             log_clock: LogClockCell::default(),
             pace: PaceCell::default(),
-            pacer: Pacer::default(),
+            scheduler: Scheduler::default(),
             stalls: Stalls::default(),
             store,
             status: Mutex::new(Arc::new(status)),

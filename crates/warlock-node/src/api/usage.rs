@@ -68,7 +68,7 @@ impl Draft {
             draft.add_table(table);
         }
         draft.add(draft.named(counts.waits.read()), |it| &mut it.waits);
-        draft.add(draft.named(shared.pacer.delayed()), |it| &mut it.paced);
+        draft.add(draft.named(counts.paced.read()), |it| &mut it.paced);
         let times = counts.log_times.lock().read().into_iter();
         let times = times.map(|(user, time)| (user, time.nanos().div_ceil(1_000_000)));
         draft.add(draft.named(times), |it| &mut it.log_time_ms);

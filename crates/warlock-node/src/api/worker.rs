@@ -17,8 +17,8 @@ pub use warlock_store::entry::{Caller, ConnectionId};
 
 use crate::api::jobs::Report;
 use crate::api::operations::Operation;
-use crate::api::pacer::Clearance;
 use crate::api::queries::{Query, QueryId};
+use crate::scheduler::Permit;
 use crate::statistics::{CommandReport, Remarks};
 
 /// Commands for the log that one worker parsed in one turn, of any number of connections.
@@ -30,16 +30,16 @@ pub struct Chunk {
     pub entries: Vec<u8>,
     /// One for each entry that is answered.
     pub calls: Vec<Caller>,
-    /// If this is one command that may delay others: its bytes plus those of its values. Else 0.
-    pub weight: usize,
+    /// It is one long command, which enters the log in parts.
+    pub has_parts: bool,
     /// Bytes of the long commands in it that need no parts.
     pub whole_bytes: usize,
     /// The connections that it cancels: if it fails, another one has to.
     pub cancelled: Vec<ConnectionId>,
     /// For the slow log and the monitors.
     pub remarks: Remarks,
-    /// Those of its paced entries.
-    pub clearances: Vec<Clearance>,
+    /// Those of its entries that have needed one.
+    pub permits: Vec<Permit>,
 }
 
 impl Chunk {
@@ -123,8 +123,8 @@ pub enum WorkerRequest {
     Cancel(ConnectionId),
     /// Answers [`Answer::Postponed`]: these paused connections have room for more replies.
     Resume(Vec<ConnectionId>),
-    /// A connection has not needed its [`Answer::Cleared`], so it is the turn of the next one.
-    ClearNext,
+    /// A connection has not needed its [`Answer::Permitted`], so it is the turn of the next one.
+    PermitUnused,
     /// Tell all workers this: it is for connections that any of them may have.
     Tell(Vec<Bulletin>),
     /// The connection has closed: drop its [`Self::Wait`], [`Self::Operate`] or [`Self::Query`].
@@ -144,8 +144,8 @@ pub enum Answer {
     /// The state keeps postponed commands of these connections. Each comes with whether it is
     /// paused, and needs a [`WorkerRequest::Resume`].
     Postponed(Vec<(ConnectionId, bool)>),
-    /// The paced request of this connection may enter the log.
-    Cleared(ConnectionId, Clearance),
+    /// The request that this connection holds back may enter the log.
+    Permitted(ConnectionId, Permit),
     /// News for all workers.
     Told(Arc<[Bulletin]>),
     /// Answers [`WorkerRequest::Index`]. If `allowed`, the reads under the ticket may now run on

@@ -2,23 +2,27 @@
 //! that exist.
 //!
 //! Each node cancels its own closed connections, and confirms its presence when a new master
-//! doubts it or something is on offer to its clients. The master reports the nodes that it cannot
-//! hear. A node that has lost touch with the log interrupts its clients, which could not detect
-//! that otherwise.
+//! doubts it or something is on offer to its clients. The master gives up the nodes that it
+//! cannot hear, or that owe an answer for too long. A node that has lost touch with the log
+//! interrupts its clients, which could not detect that otherwise. No slow step causes either (S4).
 
 use std::collections::BTreeMap;
 use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Slot, Span, mutant};
 use warlock_store::limits::PRESENCE_PATIENCE_MS;
-use warlock_store::{Directive, Presence, Process};
+use warlock_store::{Directive, Feature, Presence, Process, Version};
 
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::machine::Machine;
 use crate::health::overview::Overview;
+use crate::limits::HELD_UP;
 
 /// A report that has had no effect is repeated after this long.
 const REPEATED_AFTER: Span = Span::from_millis(300);
+
+/// How long a node that the master hears may owe an answer, beside round trips and slow steps.
+const ANSWER_PATIENCE: Span = Span::from_millis(10_000);
 
 /// How long a node counts as present after it reported that it reaches the master through a relay.
 const RELAYED_LASTS: Span = Span::from_millis(1500);
@@ -48,12 +52,25 @@ pub(crate) struct ClientLiveness {
     answered: Option<(Slot, Instant)>,
     /// When each node last reported that it reaches the master through a relay.
     relayed: BTreeMap<NodeId, Instant>,
-    /// Since when each node owes an answer, and when its time was last extended.
-    awaited: BTreeMap<NodeId, (Instant, Instant)>,
+    /// The nodes that owe an answer.
+    debts: BTreeMap<NodeId, Debt>,
+    /// Until then a slower node may be busy with a slow step that this one has applied.
+    excused_until: Option<Instant>,
     /// The nodes that the leader notifies at once, and when each was last seen with clients.
     listening: BTreeMap<NodeId, Instant>,
     /// When this node was last in touch with the log; `None` once its clients were interrupted.
     in_touch: Option<Instant>,
+}
+
+/// An answer that the master awaits.
+#[derive(Clone, Copy, Debug)]
+struct Debt {
+    /// The node's last answer. Any new one begins a new debt.
+    reached_slot: u64,
+    since: Instant,
+    /// The time that slow steps add to the patience.
+    grace: Span,
+    reported: Option<Instant>,
 }
 
 impl ClientLiveness {
@@ -75,7 +92,7 @@ impl ClientLiveness {
     /// Allows all reports again at once: a new master doubts what its predecessor was told.
     pub(crate) fn note_new_master(&mut self) {
         self.reported.clear();
-        self.awaited.clear();
+        self.debts.clear();
     }
 
     /// The nodes whose clients wait for the proposals of others, if that set has changed.
@@ -96,9 +113,7 @@ impl ClientLiveness {
         for index in 0..self.presences.len() {
             let Presence { process, has_clients, .. } = self.presences[index];
             let node = NodeId::new(process.node);
-            let is_recent = |at: &Instant| now.since(*at) < RELAYED_LASTS;
-            let is_heard =
-                overview.answers(now, node) || self.relayed.get(&node).is_some_and(is_recent);
+            let is_heard = self.is_heard(now, node, overview);
             if has_clients && !is_heard && !mutant!(AbsentStay) && self.may_report(now, node) {
                 reports.push(Chunk::of(Directive::Absent(&process.node.to_le_bytes())));
             }
@@ -106,23 +121,51 @@ impl ClientLiveness {
         reports
     }
 
-    /// The master's reports on nodes whose answer needs more time, because a question is decided,
-    /// travels there and back, and may then wait for a slot.
-    pub(crate) fn report_awaited(&mut self, now: Instant, overview: &Overview) -> Vec<Chunk> {
-        let needed = Span::ZERO.with_round_trips(2, overview.round_trips().longest());
-        let is_far = needed.millis() > PRESENCE_PATIENCE_MS / 2;
-        let owes = |it: &&Presence| is_far && (it.is_in_doubt || it.asked_slot.is_some());
-        let (mut before, mut reports) = (mem::take(&mut self.awaited), Vec::new());
-        for Presence { process, .. } in self.presences.iter().filter(owes) {
-            let node = NodeId::new(process.node);
-            let known = before.remove(&node);
-            let (since, mut extended) = known.unwrap_or((now, now));
-            let is_due = known.is_none() || now.since(extended) >= REPEATED_AFTER;
-            if is_due && now.since(since) < needed && overview.answers(now, node) {
-                reports.push(Chunk::of(Directive::Awaited(&process.node.to_le_bytes())));
-                extended = now;
+    /// Records a batch that is being applied `since` then, or has just ended. Another node applies
+    /// it after this one, and may be four times slower.
+    pub(crate) fn note_step(&mut self, now: Instant, since: Instant) {
+        let took = Some(now.since(since)).filter(|took| *took > HELD_UP);
+        self.excused_until = self.excused_until.max(took.map(|it| now.after(it.per_mille(4000))));
+    }
+
+    /// The master's reports on nodes that owe an answer. Before feature version 5 the state gives
+    /// them up by itself, and the master extends their time while an answer may be on its way.
+    pub(crate) fn report_debts(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        version: Version,
+    ) -> Vec<Chunk> {
+        let way = Span::ZERO.with_round_trips(2, overview.round_trips().longest());
+        let extends =
+            version.has(Feature::AwaitedEntries) && way.millis() > PRESENCE_PATIENCE_MS / 2;
+        let (mut before, mut reports) = (mem::take(&mut self.debts), Vec::new());
+        for presence in self.presences.iter().filter(|it| it.is_in_doubt || it.asked_slot.is_some())
+        {
+            let (node, reached_slot) = (NodeId::new(presence.process.node), presence.reached_slot);
+            let known = before.remove(&node).filter(|it| it.reached_slot == reached_slot);
+            let mut debt = known.unwrap_or(Debt {
+                reached_slot,
+                since: now,
+                grace: Span::ZERO,
+                reported: None,
+            });
+            debt.grace = debt.grace.max(self.excused_until.unwrap_or(now).since(now));
+            let (owed, is_heard) = (now.since(debt.since), self.is_heard(now, node, overview));
+            let id = presence.process.node.to_le_bytes();
+            let is_overdue = owed > ANSWER_PATIENCE.plus(way).plus(debt.grace);
+            let report = match version.has(Feature::PatientOffers) {
+                true => (!is_heard || (is_overdue && !mutant!(DebtorStays)))
+                    .then_some(Directive::Overdue(&id)),
+                false => (extends && is_heard && owed < way).then_some(Directive::Awaited(&id)),
+            };
+            if let Some(report) =
+                report.filter(|_| debt.reported.is_none_or(|at| now.since(at) >= REPEATED_AFTER))
+            {
+                reports.push(Chunk::of(report));
+                debt.reported = Some(now);
             }
-            self.awaited.insert(node, (since, extended));
+            self.debts.insert(node, debt);
         }
         reports
     }
@@ -185,6 +228,11 @@ impl ClientLiveness {
         self.presences.is_empty()
     }
 
+    fn is_heard(&self, now: Instant, node: NodeId, overview: &Overview) -> bool {
+        let is_recent = |at: &Instant| now.since(*at) < RELAYED_LASTS;
+        overview.answers(now, node) || self.relayed.get(&node).is_some_and(is_recent)
+    }
+
     /// Whether a report on `node` is due. If so, it counts as made.
     fn may_report(&mut self, now: Instant, node: NodeId) -> bool {
         let is_due = self.reported.get(&node).is_none_or(|at| now.since(*at) >= REPEATED_AFTER);
@@ -206,7 +254,6 @@ mod tests {
     use warlock_paxos::{Heartbeat, Membership, View};
 
     use super::*;
-    use crate::apply::pauses::Pauses;
     use crate::health::overview::PeerFacts;
 
     const PROCESS: Process = Process { node: 2, start: 7 };
@@ -217,7 +264,13 @@ mod tests {
 
     fn asked(slot: u64) -> Vec<Presence> {
         let asked_slot = Some(slot);
-        vec![Presence { process: PROCESS, is_in_doubt: false, has_clients: true, asked_slot }]
+        vec![Presence {
+            process: PROCESS,
+            is_in_doubt: false,
+            has_clients: true,
+            asked_slot,
+            reached_slot: 0,
+        }]
     }
 
     #[test]
@@ -242,7 +295,8 @@ mod tests {
             overview.note_heartbeat(at(0), far, &Heartbeat::first(View::new(1)), Slot::FIRST);
             overview.note_round_trips([(far, Span::from_millis(round_trip))].into_iter().collect());
             let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
-            let is_reported = |ms: &u64| !liveness.report_awaited(at(*ms), &overview).is_empty();
+            let is_reported =
+                |ms: &u64| !liveness.report_debts(at(*ms), &overview, Version::new(4)).is_empty();
             assert_eq!((0..5000).step_by(100).filter(is_reported).collect::<Vec<_>>(), expected);
         }
     }
@@ -260,15 +314,34 @@ mod tests {
     }
 
     #[test]
+    fn the_master_gives_up_a_node_that_it_hears_only_after_its_patience_and_slow_steps() {
+        let (local, node, patience) = (NodeId::new(1), NodeId::new(2), Span::from_millis(600_000));
+        let members = Membership::new(View::new(1), [1, 2, 3].map(NodeId::new));
+        let own = PeerFacts::default();
+        let mut overview = Overview::new(local, String::new(), &members, [].into(), own, patience);
+        overview.note_peer(at(0), node, Some(PeerFacts::default()));
+        overview.note_heartbeat(at(0), node, &Heartbeat::first(View::new(1)), Slot::FIRST);
+        // A step of this length ends every 30 s, and the node gives one answer at that time.
+        for (step, answer, given_up) in [(100, 0, 10_100), (20_000, 0, 90_100), (0, 9000, 19_100)] {
+            let mut liveness = ClientLiveness { presences: asked(5), ..ClientLiveness::default() };
+            let is_reported = |ms: &u64| {
+                let now = at(30_000 + ms);
+                if ms.is_multiple_of(30_000) {
+                    liveness.note_step(now, at(30_000 + ms - step));
+                }
+                liveness.presences[0].reached_slot = u64::from(*ms >= answer);
+                !liveness.report_debts(now, &overview, Version::NEWEST).is_empty()
+            };
+            assert_eq!((0..200_000).step_by(100).find(is_reported), Some(given_up), "{step} ms");
+        }
+    }
+
+    #[test]
     fn a_pause_is_no_time_out_of_touch() {
-        let (mut liveness, mut pauses) = (ClientLiveness::default(), Pauses::default());
-        let mut tick = |milliseconds, is_in_touch| {
-            let now = at(milliseconds);
-            liveness.note_pause(now, pauses.note_tick(now).0);
-            liveness.is_cut_off(now, is_in_touch, Span::from_millis(1000))
-        };
-        assert!(!tick(0, true));
+        let (mut liveness, timeout) = (ClientLiveness::default(), Span::from_millis(1000));
+        assert!(!liveness.is_cut_off(at(0), true, timeout));
+        liveness.note_pause(at(60_000), Span::from_millis(59_700));
         let mut after = (60_000..70_000).step_by(100);
-        assert_eq!(after.find(|milliseconds| tick(*milliseconds, false)), Some(60_800));
+        assert_eq!(after.find(|ms| liveness.is_cut_off(at(*ms), false, timeout)), Some(60_800));
     }
 }

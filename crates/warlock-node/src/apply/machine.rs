@@ -499,9 +499,9 @@ mod tests {
 
     #[test]
     fn nothing_local_to_a_node_changes_what_a_batch_does() {
-        let mut draw = Draw(7);
+        let mut draw = Draw(warlock_support::seeds::seed(7));
         let [(mut remote, remote_state), (mut local, local_state)] = [machine(), machine()];
-        for slot in 1..2_000 {
+        for slot in 1..warlock_support::seeds::size(250, 2_000) {
             let (commands, count) = random_commands(&mut draw);
             let origin = Origin { node: NODE, incarnation: Incarnation::new(1), sequence: slot };
             let log_time = LogTime::from_micros(slot * 1000);
@@ -565,7 +565,7 @@ mod tests {
     /// A member may send anything, and what is decided is applied by all, at each start again.
     #[test]
     fn damaged_commands_in_the_log_end_no_node_and_mean_the_same_to_all() {
-        let (mut machines, mut seed) = ([machine(), machine()], 1_u64);
+        let (mut machines, mut seed) = ([machine(), machine()], warlock_support::seeds::seed(1));
         let mut draw = |end: usize| {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             usize::try_from(seed >> 33).expect("31 bits") % end

@@ -5,7 +5,6 @@ pub(crate) mod distance;
 pub(crate) mod held_back;
 pub(crate) mod liveness;
 pub(crate) mod machine;
-pub(crate) mod pauses;
 pub(crate) mod proposer;
 pub(crate) mod resumer;
 pub(crate) mod runner;

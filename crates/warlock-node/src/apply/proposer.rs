@@ -3,18 +3,15 @@
 use std::collections::VecDeque;
 use std::mem;
 
+use warlock_paxos::limits::SUBMISSIONS_BYTES_MAX;
 use warlock_paxos::{Awake, Instant, Span};
 
 use crate::api::roles::ToReplica;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::distance::Distance;
 use crate::apply::held_back::HeldBack;
-use crate::apply::pauses::Pauses;
 use crate::limits::LOADED_BYTES;
 use crate::status::Status;
-
-/// Once this many bytes of commands are undecided, further commands are held back.
-const PENDING_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// The commands of this node that have not been applied or refused yet.
 #[derive(Debug)]
@@ -23,7 +20,6 @@ pub(crate) struct Proposer {
     /// How long a command may take before it gets an error.
     timeout: Span,
     held_back: HeldBack,
-    pauses: Pauses,
     pub(crate) distance: Distance,
     /// Open submissions in order: the ticket, the length of the commands, and their callers.
     pending: VecDeque<(u64, usize, Chunk)>,
@@ -34,12 +30,10 @@ pub(crate) struct Proposer {
 impl Proposer {
     pub(crate) fn new(timeout: Span) -> Self {
         let (held_back, pending) = (HeldBack::default(), VecDeque::new());
-        let pauses = Pauses::default();
         Self {
             configured_timeout: timeout,
             timeout,
             held_back,
-            pauses,
             distance: Distance::default(),
             pending,
             pending_bytes: 0,
@@ -65,9 +59,8 @@ impl Proposer {
         self.held_back.note_hung_up(worker, connection);
     }
 
-    /// Records a tick, and takes a pause before it off the time that queued commands have waited.
-    pub(crate) fn note_tick(&mut self, now: Instant) -> Awake {
-        let (pause, until) = self.pauses.note_tick(now);
+    /// Takes a `pause` off the time that queued commands have waited. Time counts `until` then.
+    pub(crate) fn note_awake(&mut self, now: Instant, pause: Span, until: Instant) -> Awake {
         let awake = Awake { pause, until, latest_deadline: now.after(self.timeout) };
         self.held_back.note_awake(awake);
         awake
@@ -75,7 +68,8 @@ impl Proposer {
 
     /// Submits the next queued chunk, unless it must wait for a master or for earlier submissions.
     pub(crate) fn submit_next(&mut self, now: Instant, has_master: bool) -> Option<ToReplica> {
-        if self.pending_bytes > PENDING_BYTES_MAX {
+        // The replica would refuse what it has no room for.
+        if self.pending_bytes > SUBMISSIONS_BYTES_MAX / 2 {
             return None;
         }
         let (deadline, chunk) = self.held_back.pop(now, has_master, self.timeout)?;

@@ -7,11 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use warlock_paxos::{Instant, Span};
 use warlock_store::Directive;
 
 use crate::api::worker::{Answer, Chunk, ConnectionId};
-use crate::limits::HELD_UP;
 
 /// Connections that one directive resumes.
 const RESUMED_MAX: usize = 8192;
@@ -34,8 +32,6 @@ pub(crate) struct Resumer {
     ready: BTreeSet<ConnectionId>,
     /// The ticket of the directive that is in the log.
     ticket: Option<u64>,
-    /// Other clients have their turn until then.
-    rests_until: Option<Instant>,
 }
 
 impl Resumer {
@@ -48,11 +44,10 @@ impl Resumer {
         }
     }
 
-    /// Records that a submission has failed, or that a batch which `took` so long has applied it.
-    pub(crate) fn note_resolved(&mut self, now: Instant, ticket: u64, took: Span) {
+    /// Records that a submission has failed, or was applied.
+    pub(crate) fn note_resolved(&mut self, ticket: u64) {
         if self.ticket.take_if(|own| *own == ticket).is_some() {
             self.asked.clear();
-            self.rests_until = (took > HELD_UP).then(|| now.after(took));
         }
     }
 
@@ -80,8 +75,8 @@ impl Resumer {
     }
 
     /// The directive that is due, if any. It must be submitted under `ticket`.
-    pub(crate) fn next_directive(&mut self, now: Instant, ticket: u64) -> Option<Chunk> {
-        if self.ready.is_empty() || self.rests_until.is_some_and(|until| now < until) {
+    pub(crate) fn next_directive(&mut self, ticket: u64) -> Option<Chunk> {
+        if self.ready.is_empty() {
             return None;
         }
         self.ticket = Some(ticket);

@@ -204,6 +204,11 @@ impl BatchRunner {
         (self.has_waited_too_long(now) || self.replay_end.is_some()) && store.has_redis()
     }
 
+    /// Whether a batch is being applied, and does not hang in a backing Redis.
+    pub(crate) fn is_working(&self, now: Instant) -> bool {
+        self.busy_since.is_some() && !self.has_waited_too_long(now)
+    }
+
     fn has_waited_too_long(&self, now: Instant) -> bool {
         // A script that computes for long does so on every node.
         let awaited_since = self.busy_since.and(self.busy_since.max(self.redis_idle_at));

@@ -1,5 +1,4 @@
-//! Paces the commands that would delay others. Expensive commands wait for each other, and long
-//! ones enter the log in parts.
+//! Sends long commands to the log in parts.
 //!
 //! The parts are interleaved with other commands, and a [`LogWindow`] limits how many are in
 //! flight. Once all parts are in the log, the command follows as an entry that names them. Until
@@ -16,8 +15,8 @@ use warlock_store::Directive;
 
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::limits::{
-    BEHIND_PATIENCE, BEHIND_SLOTS_MAX, FAR_PARTS_IN_FLIGHT_MAX, HELD_UP, PART_BYTES_MAX,
-    PARTS_BEHIND_MAX, PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER, WEIGHT_MAX,
+    BEHIND_PATIENCE, BEHIND_SLOTS_MAX, FAR_PARTS_IN_FLIGHT_MAX, PART_BYTES_MAX, PARTS_BEHIND_MAX,
+    PARTS_IN_FLIGHT_MAX, RATE_KNOWN_AFTER,
 };
 use crate::util::log_window::{LogWindow, rate};
 
@@ -34,10 +33,8 @@ pub(crate) struct Uploads {
     voters: BTreeMap<NodeId, (Slot, Instant)>,
     /// Names of parts that nobody will ask for.
     orphans: Vec<u8>,
-    /// Commands that the log has whole, and has not answered.
-    running: VecDeque<Running>,
-    /// Others have their turn until then.
-    rests_until: Instant,
+    /// The tickets and senders of the commands that the log has whole, and has not answered.
+    running: VecDeque<(u64, Sender)>,
     /// From so many bytes on a command comes in parts.
     long_command: usize,
     next: u64,
@@ -94,14 +91,6 @@ impl Hopeless {
 type Sender = (usize, Option<ConnectionId>);
 
 #[derive(Debug)]
-struct Running {
-    ticket: u64,
-    sender: Sender,
-    weight: usize,
-    began: Instant,
-}
-
-#[derive(Debug)]
 struct Part {
     ticket: u64,
     upload: u64,
@@ -117,7 +106,6 @@ impl Uploads {
         let part_bytes = long_command / 2;
         Self {
             running: VecDeque::new(),
-            rests_until: Instant::from_nanos(0),
             long_command,
             room: LogWindow::new(part_bytes, part_bytes, part_bytes.max(PARTS_IN_FLIGHT_MAX)),
             waiting: VecDeque::new(),
@@ -167,7 +155,7 @@ impl Uploads {
 
     /// The commands whose refusal would overtake no reply, and their places.
     fn refusable(&self) -> impl Iterator<Item = (usize, &Upload)> {
-        let running: BTreeSet<Sender> = self.running.iter().map(|it| it.sender).collect();
+        let running: BTreeSet<Sender> = self.running.iter().map(|(_, sender)| *sender).collect();
         self.firsts().filter(move |(_, upload)| !running.contains(&upload.sender()))
     }
 
@@ -185,29 +173,15 @@ impl Uploads {
         Some(upload)
     }
 
-    /// Whether a command of this `weight` may run. Slow commands get at most half of the time.
-    fn may_run(&self, now: Instant, weight: usize) -> bool {
-        let weights = self.running.iter().map(|running| running.weight);
-        // Far from the other nodes, commands spend most of their round on the way.
-        let rounds =
-            1 + self.room.distance().nanos() / HELD_UP.nanos() + u64::from(self.room.is_far());
-        let is_light =
-            weights.sum::<usize>().saturating_add(weight) as u64 <= WEIGHT_MAX as u64 * rounds;
-        now >= self.rests_until && (self.running.is_empty() || is_light)
-    }
-
     /// Gives the log what there is room for, by way of `submit`, which returns the ticket.
     pub(crate) fn go_on(&mut self, now: Instant, mut submit: impl FnMut(Chunk) -> u64) {
-        while let Some(index) = self.next_to_run()
-            && self.may_run(now, self.waiting[index].chunk.weight)
-        {
-            let Some(upload) = self.take(now, index) else { break };
-            let (sender, weight) = (upload.sender(), upload.chunk.weight);
+        while let Some(upload) = self.next_to_run().and_then(|index| self.take(now, index)) {
+            let sender = upload.sender();
             let Upload { mut chunk, names, .. } = upload;
             if !names.is_empty() {
                 chunk.entries = Chunk::of(Directive::Run(&names)).entries;
             }
-            self.running.push_back(Running { ticket: submit(chunk), sender, weight, began: now });
+            self.running.push_back((submit(chunk), sender));
         }
         if !self.orphans.is_empty() {
             submit(Chunk::of(Directive::Drop(&std::mem::take(&mut self.orphans))));
@@ -278,10 +252,7 @@ impl Uploads {
 
     /// Records that the submission with this ticket was applied in `slot`. Tickets come in order.
     pub(crate) fn applied(&mut self, now: Instant, slot: Slot, ticket: u64, origin: Origin) {
-        if let Some(Running { began, .. }) = self.running.pop_front_if(|it| it.ticket == ticket) {
-            let took = now.since(began.after(self.room.distance().per_mille(2000)));
-            self.rests_until = if took > HELD_UP { now.after(took) } else { now };
-        }
+        self.running.pop_front_if(|(first, _)| *first == ticket);
         let Some(part) = self.in_flight.pop_front_if(|part| part.ticket == ticket) else { return };
         self.room.note_answer(now, part.sent, part.in_flight);
         self.trail.push_back((slot, part.length));
@@ -313,7 +284,7 @@ impl Uploads {
 
     /// Records that this ticket's submission failed. The command that it was part of is lost.
     pub(crate) fn failed(&mut self, ticket: u64) {
-        self.running.retain(|running| running.ticket != ticket);
+        self.running.retain(|(running, _)| *running != ticket);
         if let Some(part) = self.in_flight.pop_front_if(|part| part.ticket == ticket) {
             self.lose(|upload| upload.number == part.upload);
         }
@@ -331,11 +302,6 @@ impl Uploads {
     /// Gives a lost command back, once its turn has come.
     pub(crate) fn next_lost(&mut self, now: Instant) -> Option<Chunk> {
         self.give_up(now, |upload| upload.is_lost)
-    }
-
-    /// Gives a command back that has waited for its turn for longer than `patience`.
-    pub(crate) fn overdue(&mut self, now: Instant, patience: Span) -> Option<Chunk> {
-        self.give_up(now, |upload| upload.is_kept() && now.since(upload.began) > patience)
     }
 
     /// Gives a command back that will not be in the log within `patience`, as far as can be seen.
@@ -407,7 +373,7 @@ mod tests {
 
     fn chunk(connection: u64, length: usize) -> Chunk {
         let call = Caller { connection: ConnectionId(connection), protocol: Protocol::Resp2 };
-        Chunk { entries: vec![7; length], calls: vec![call], weight: length, ..Chunk::default() }
+        Chunk { entries: vec![7; length], calls: vec![call], has_parts: true, ..Chunk::default() }
     }
 
     fn origin(sequence: u64) -> Origin {
@@ -448,25 +414,6 @@ mod tests {
         assert!(run.entries.ends_with(&name_of(origin(43))));
         log.0.applied(at(3), Slot::FIRST, 3, origin(44));
         assert!(log.0.is_idle());
-    }
-
-    #[test]
-    fn what_holds_others_up_takes_turns_with_them() {
-        let mut log = Log::new();
-        for connection in [5, 6, 7] {
-            log.0.begin(at(0), Chunk { weight: WEIGHT_MAX, ..chunk(connection, 30) });
-        }
-        assert_eq!(log.go_on(0), 1, "one at a time");
-        assert_eq!(log.1[0].entries, [7; 30], "it is short");
-        log.0.applied(at(2000), Slot::FIRST, 1, origin(41));
-        assert_eq!(log.go_on(3999), 0, "others are served for as long");
-        assert_eq!(log.go_on(4000), 1);
-        log.0.applied(at(4001), Slot::FIRST, 2, origin(42));
-        assert_eq!(log.go_on(4001), 1, "that was nothing");
-        log.0.begin(at(4001), Chunk { weight: WEIGHT_MAX, ..chunk(8, 30) });
-        let patience = Span::from_millis(9000);
-        assert!(log.0.overdue(at(13_001), patience).is_none());
-        assert!(log.0.overdue(at(13_002), patience).is_some());
     }
 
     #[test]
@@ -536,23 +483,11 @@ mod tests {
         assert_eq!(log.go_on(80), 1);
         assert!(log.1[2].entries.ends_with(&name_of(origin(41))));
         assert!(log.0.next_lost(at(80)).is_none(), "the first has no reply");
-        assert!(log.0.overdue(at(99_000), Span::ZERO).is_none());
         log.0.applied(at(160), Slot::FIRST, 3, origin(43));
         assert_eq!(log.go_on(160), 0, "the second has no reply");
         assert_eq!(log.0.next_lost(at(160)).unwrap().entries.len(), 3 * LENGTH);
         assert_eq!(log.go_on(160), 1);
         assert_eq!(log.1[3].entries, [7; 30]);
-    }
-
-    #[test]
-    fn distance_is_no_reason_to_rest() {
-        let mut log = Log::new();
-        log.0.set_distance(at(0), Span::from_millis(160));
-        log.0.begin(at(0), chunk(5, 30));
-        log.go_on(0);
-        log.0.applied(at(220), Slot::FIRST, 1, origin(41));
-        log.0.begin(at(220), chunk(5, 30));
-        assert_eq!(log.go_on(220), 1);
     }
 
     #[test]

@@ -164,37 +164,14 @@ pub const CHUNK_LENGTH: usize = 112 * 1024;
 /// Longest request in bytes, whatever the settings say: that of the longest value.
 pub const REQUEST_LENGTH_MAX: usize = STRING_LENGTH_MAX;
 
-/// A worker's initial bytes in the log. They follow its rate, up to [`Limits::pipeline_bytes`].
-pub const PIPELINE_BYTES: usize = 256 * 1024;
-
-/// The least that they become: a slot's worth on the slowest links.
-pub const PIPELINE_BYTES_MIN: usize = 64 * 1024;
-
-/// Bytes that a connection may have in the log, however much the others have.
-pub(crate) const PIPELINE_SHARE_MIN: usize = 2 * 1024;
-
 /// The longest command that enters the log whole on fast links: it fits a batch behind any chunk.
 pub(crate) const WHOLE_COMMAND_MAX: usize = FAR_BATCH_BYTES - CHUNK_LENGTH - 1024;
-
-/// Bytes of values that the heavy commands of one connection may visit in one round of the log.
-pub(crate) const VISITED_IN_FLIGHT_MAX: usize = MIB;
-
-/// What a heavy command counts as at least, of those bytes.
-pub(crate) const HEAVY_COMMAND_BYTES: usize = 1024;
 
 /// Bytes of replies that wait behind those of the log, from which further requests wait instead.
 pub(crate) const QUEUED_REPLIES_MAX: usize = 256 * 1024;
 
 /// How many tentative commands a new connection may have in flight.
 pub(crate) const TENTATIVE_FIRST: usize = 63;
-
-/// Bytes of a worker's commands that keep a disk backend's log busy: per microsecond of the fastest
-/// round, and at least. More would only delay other clients.
-pub(crate) const ADMITTED_BYTES_PER_MICRO: u64 = 24;
-pub(crate) const ADMITTED_BYTES_MIN: usize = 40 * 1024;
-
-/// How long a pipeline waits at most to be [admitted](crate::client::Admission).
-pub(crate) const ADMISSION_WAIT_MAX: Span = Span::from_millis(200);
 
 /// Commands at which a chunk is sent before the turn ends, however short they are; half as many do
 /// not wait for the chunk before. To apply them takes as long as a sync, so two slots overlap.
@@ -266,12 +243,9 @@ pub const READS_THROUGH_LOG: usize = 128;
 /// How long after the last moment for it an answer of the log may come.
 pub const LATE_ANSWER: Span = Span::from_millis(500);
 
-/// The longest time between two checks for overdue commands in a process that runs. The rest of a
-/// longer one is a pause, and does not count as time that they have waited.
-pub const CHECK_GAP_MAX: Span = Span::from_millis(750);
-
-/// How many times longer than others a command may take that looks at more than its words name.
-pub const HEAVY_PATIENCE: u64 = 3;
+/// How many times longer than others a heavy command may take: in this process, and in a backing
+/// Redis, which may hang.
+pub(crate) const HEAVY_PATIENCE: [u64; 2] = [20, 3];
 
 /// Read tickets of one worker that are unanswered. Reads that arrive meanwhile share the next one.
 pub const TICKETS_IN_FLIGHT: usize = 2;

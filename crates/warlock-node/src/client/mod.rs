@@ -35,7 +35,6 @@ pub use front::{Front, HeapFacts, Identity, Pose, ProcessFacts, Surroundings, Un
 pub use state::login::user_without_password;
 pub use state::origin::{CertificateNames, Origin};
 pub use worker::Turn;
-pub use worker::admission::Admission;
 pub use worker::polling::{Awaited, Polling};
 pub use worker::reads::Reads;
 

@@ -8,6 +8,9 @@ mod commands;
 mod compounds;
 mod config;
 mod dates;
+#[path = "../../tests/it/desk.rs"]
+#[expect(dead_code, reason = "these tests answer the worker themselves")]
+mod desk;
 mod distance;
 mod jobs;
 mod leases;
@@ -15,67 +18,35 @@ mod listening;
 mod listing;
 mod logins;
 mod order;
-mod pacing;
 mod placement;
+mod scheduling;
 mod server;
 mod slots;
 mod tentative;
 mod transactions;
 
 use std::mem;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use warlock_paxos::{Instant, LogTime, Span};
 use warlock_resp::{Progress, Protocol, ReplyWriter, RequestLimits, RequestParser, RequestSpans};
 use warlock_store::entry::{Caller, Entries, Head};
 
+use self::desk::{Desk, status};
 use super::limits::{
     CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, LATE_ANSWER, Limits, SPARE_MAX, TURN_MAX,
 };
 use super::*;
+use crate as node_crate;
 use crate::api::shared::Shared;
 use crate::api::worker::{Answer, ConnectionId, WorkerRequest};
 use crate::status::Status;
 
 const KIB: usize = 1024;
-
-/// A clock, and the nanoseconds that each reading adds: none, unless a test sets them.
-#[derive(Clone, Debug, Default)]
-struct Clock(Arc<AtomicU64>, Arc<AtomicU64>);
-
-impl Clock {
-    fn set(&self, nanos: u64) {
-        self.0.store(nanos, Ordering::Relaxed);
-    }
-}
-
-impl Surroundings for Clock {
-    fn now(&self) -> Instant {
-        Instant::from_nanos(self.0.fetch_add(self.1.load(Ordering::Relaxed), Ordering::Relaxed))
-    }
-
-    fn wall(&self) -> LogTime {
-        LogTime::ZERO
-    }
-
-    fn process(&self) -> ProcessFacts {
-        ProcessFacts { id: 7, user_ticks: 250, ..ProcessFacts::default() }
-    }
-}
-
-/// A worker with one connection.
-struct Desk {
-    clock: Clock,
-    turn: Turn,
-    connection: Connection,
-    spans: RequestSpans,
-    asks: Vec<WorkerRequest>,
-    applier: warlock_store::Applier,
-}
 
 impl Desk {
     fn new() -> Self {
@@ -104,29 +75,7 @@ impl Desk {
     }
 
     fn without_batch(node: u16, pose: Pose, limits: Limits) -> Self {
-        let clock = Clock::default();
-        let (applier, reader) = warlock_store::new(warlock_store::limits::SHARDS);
-        let shared = Arc::new(Shared::new(reader, status()));
-        shared.recovered.store(true, Ordering::Relaxed);
-        let identity = Identity {
-            cluster: "test".to_owned(),
-            node,
-            version: "0.0.1".to_owned(),
-            data_dir: PathBuf::from("/var/lib/warlock"),
-            settings_file: None,
-            run_id: "0".repeat(40),
-            started: Instant::from_nanos(0),
-            pose,
-        };
-        let surroundings = Box::new(clock.clone());
-        let front = Arc::new(Front::new(limits, identity, 6379, 1, surroundings));
-        let mut turn = Turn::new(0, Arc::clone(&front), shared);
-        turn.begin();
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let client = front.enter(address, address, 3, turn.now);
-        let connection = Connection::new(ConnectionId(1), client, &turn);
-        let spans = RequestSpans::default();
-        Self { clock, turn, connection, spans, asks: Vec::new(), applier }
+        Self::set_up(node, pose, limits, warlock_store::limits::SHARDS, LogTime::ZERO)
     }
 
     fn with_lease_until(nanos: u64) -> Self {
@@ -144,18 +93,6 @@ impl Desk {
         self.turn.begin();
         self.receive(format!("{lines}\r\n"));
         self.replies()
-    }
-
-    fn answer(&mut self, answer: Answer) {
-        self.turn.take_answer(answer, &mut self.connection);
-    }
-
-    /// Ends the turn, and gives what it asked.
-    fn finish(&mut self) -> &[WorkerRequest] {
-        let connection = &mut self.connection;
-        self.turn.finish(|_, ticket| connection.cover(ticket));
-        self.asks = self.turn.take_asks().collect();
-        &self.asks
     }
 
     /// Ends the turn, which sent commands to the log, and gives the connection their replies.
@@ -194,21 +131,6 @@ impl Desk {
             self.connection.flush(&mut bytes, &mut self.turn).unwrap();
         }
         String::from_utf8(bytes).unwrap()
-    }
-}
-
-fn status() -> Status {
-    Status {
-        feature_version: 1,
-        lease: crate::status::LeaseStatus::default(),
-        unready: None,
-        cluster: "test".to_owned(),
-        view: 1,
-        master: None,
-        nodes: Vec::new(),
-        local: 1,
-        ballot: String::new(),
-        at: Instant::from_nanos(0),
     }
 }
 
@@ -388,24 +310,6 @@ fn writes_that_return_long_values_share_a_slot() {
 }
 
 #[test]
-fn at_version_3_writes_that_return_long_values_take_turns() {
-    let mut desk = Desk::at_version(Limits::DEFAULT, 3);
-    desk.receive("GETEX k\r\nGETEX k\r\n");
-    assert!(
-        matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2),
-        "short ones"
-    );
-    let mut desk = Desk::at_version(Limits::DEFAULT, 3);
-    // Nobody knows yet how long the value is then.
-    desk.receive(format!("SET k {}\r\nGETEX k\r\nSET k x GET\r\n", "x".repeat(20 * KIB)));
-    assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 1));
-    desk.turn.batcher.answered(1, desk.turn.now);
-    desk.connection.pipeline.on_reply(b"+OK\r\n", &mut desk.turn);
-    desk.connection.advance(&mut desk.turn);
-    assert!(matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == 2));
-}
-
-#[test]
 fn whoever_is_beyond_the_limit_makes_room_for_the_next() {
     let mut desk = Desk::new();
     desk.connection.restrict();
@@ -441,7 +345,13 @@ fn a_long_turn_sends_chunks_of_limited_length() {
     assert!(matches!(parser.parse(&input, &mut spans), Ok(Progress::Complete { .. })));
     for number in 0..25 {
         let caller = Caller { connection: ConnectionId(number), protocol: Protocol::Resp2 };
-        turn.batcher.submit(caller, Head::command(0), spans.request(&input).args(), 0, turn.now);
+        turn.batcher.submit(
+            caller,
+            Head::command(0),
+            spans.request(&input).args(),
+            false,
+            turn.now,
+        );
     }
     turn.finish(|_, _| false);
     let mut calls = 0;
@@ -576,19 +486,6 @@ fn an_exec_that_is_refused_ends_its_transaction() {
     let refusal = format!("-EXECABORT Transaction discarded because of: {reason}");
     assert_eq!(desk.replies(), format!("+OK\r\n+QUEUED\r\n{refusal}\r\n+PONG\r\n"));
     assert!(desk.finish().is_empty());
-}
-
-#[test]
-fn at_version_3_pops_take_turns_for_long_elements_and_not_for_many() {
-    for (elements, together) in [(" short".repeat(5000), 3), (format!(" {:09000}", 0), 1)] {
-        let mut desk = Desk::at_version(Limits::DEFAULT, 3);
-        desk.receive(format!("RPUSH k{elements}\r\n"));
-        desk.execute();
-        desk.receive("RPOP k\r\nRPOPLPUSH k k\r\nLPOP k\r\n");
-        assert!(
-            matches!(desk.finish(), [WorkerRequest::Write(chunk)] if chunk.calls.len() == together)
-        );
-    }
 }
 
 #[test]

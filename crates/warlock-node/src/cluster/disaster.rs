@@ -13,8 +13,8 @@ use warlock_paxos::{
 use warlock_store::Audit;
 use warlock_store::access::Access;
 use warlock_wal::{
-    CHARTER_FILE, Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered, SnapshotMeta,
-    SnapshotReader, Snapshots, WalOptions,
+    BatchReader, CHARTER_FILE, Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered,
+    SnapshotMeta, SnapshotReader, Snapshots, WalOptions,
 };
 
 use crate::apply::machine::Machine;
@@ -22,7 +22,7 @@ use crate::apply::tracker::{Tracker, Untracked};
 use crate::cluster::bootstrap::Bootstrap;
 use crate::cluster::dropped::Dropped;
 use crate::cluster::error::RecoveryError;
-use crate::cluster::history::{AfterGap, History, accepted_batches};
+use crate::cluster::history::{AfterGap, History, Logged, accepted_batches, read_logged};
 use crate::cluster::proof::incarnation_of;
 use crate::cluster::recovery::state::{next_chunk, read_state};
 use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
@@ -110,7 +110,7 @@ fn start_cluster<D: Disk>(
     if contents.checkpoint.next_slot != slot.position() {
         return Err(RecoveryError::State("the state contradicts itself".to_owned()));
     }
-    writer.leave()?;
+    writer.finish()?;
     let wish = Some(options.node).filter(|wish| *wish != node);
     let foundation = InitialState { key, lineage, clocks, first, requested_id: wish, slot };
     let incarnation = incarnation_of(&seed);
@@ -172,9 +172,11 @@ impl<D: Disk> Survivor<D> {
         let first = snapshot.map_or(Slot::FIRST, |meta| meta.slot);
         let mut machine = Machine::new(applier, log_time, 0);
         machine.track_by(tracker);
+        let mut reader = BatchReader::new(disk.clone());
         let mut survivor = Self::new(disk, identity, recovered, machine, first)?;
-        let batches = accepted_batches(recovered).split_off(&first);
-        survivor.apply(batches.into_iter(), recovered.decided, options.feature_version)?;
+        let batches = accepted_batches(recovered).split_off(&first).into_iter();
+        let batches = batches.map(|(slot, stored)| read_logged(&mut reader, slot, stored));
+        survivor.apply(batches, recovered.decided, options.feature_version)?;
         survivor.lost += recovered.decided.position().saturating_sub(survivor.slot.position());
         survivor.recorded = survivor.slot.max(recovered.decided);
         Ok(survivor)
@@ -197,13 +199,13 @@ impl<D: Disk> Survivor<D> {
         let mut machine = Machine::new(applier, log_time, 0);
         machine.track_by(tracker);
         let mut survivor = Self::new(disk, identity, &history.recovered, machine, first)?;
-        let kept = history.batches(first).take_while(|(other, _)| *other < slot);
+        let kept = history.batches_between(first, slot);
         survivor.apply(kept, history.recovered.decided, options.feature_version)?;
         if survivor.slot < slot || survivor.lost > 0 {
             let reason = "a part of the log could be read only once: check the disk, and try again";
             return Err(RecoveryError::State(reason.to_owned()));
         }
-        survivor.drop_rest(&history, after_gap);
+        survivor.drop_rest(&history, after_gap)?;
         Ok(survivor)
     }
 
@@ -245,11 +247,12 @@ impl<D: Disk> Survivor<D> {
     /// Applies the batches, decided or not. Gaps are as a new master leaves them (P3).
     fn apply(
         &mut self,
-        batches: impl Iterator<Item = (Slot, Batch)>,
+        batches: impl Iterator<Item = Logged>,
         decided: Slot,
         known: FeatureVersion,
     ) -> Result<(), RecoveryError> {
-        for (slot, batch) in batches {
+        for logged in batches {
+            let (slot, batch) = logged?;
             self.lost += slot.position() - self.slot.position();
             self.skip_to(slot);
             let feature_version = batch.stamp().feature_version;
@@ -276,8 +279,13 @@ impl<D: Disk> Survivor<D> {
 
     /// Drops the slots that are not applied. Clients may have seen their numbers, and the tokens
     /// and session ids that they issued, so the new cluster uses none of these again.
-    fn drop_rest(&mut self, history: &History<D>, after_gap: Option<AfterGap>) {
-        let logged = history.batches(self.slot).map(|(_, batch)| batch.stamp().log_time);
+    fn drop_rest(
+        &mut self,
+        history: &History<D>,
+        after_gap: Option<AfterGap>,
+    ) -> Result<(), RecoveryError> {
+        let logged = history.batches(self.slot).map(|it| it.map(|it| it.1.stamp().log_time));
+        let logged = logged.collect::<Result<Vec<_>, _>>()?;
         // A stored state may be ahead of the log, or cover a gap in it.
         let stored = history.recovered.snapshot.as_ref().filter(|meta| meta.slot > self.slot);
         let mut stamps = Vec::new();
@@ -291,12 +299,13 @@ impl<D: Disk> Survivor<D> {
         after_gap.iter().for_each(|later| applier.skip_issued_tokens(later.tokens));
         let token_floor = applier.skip_tokens(&stamps);
         self.dropped =
-            Some(Dropped::of(history, self.slot, applier, after_gap, kept_date, token_floor));
+            Some(Dropped::of(history, self.slot, applier, after_gap, kept_date, token_floor)?);
         // A day may have a hundred million slots, so only the last one is applied.
         self.slot = self.slot.max(Slot::new(history.end().position() - 1));
         applier.skip_slots_below(self.slot.position());
         self.skip_to(history.end());
         self.recorded = self.slot;
+        Ok(())
     }
 
     /// The date up to which it has everything, in UTC.

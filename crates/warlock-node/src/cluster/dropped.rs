@@ -8,6 +8,7 @@ use warlock_paxos::Slot;
 use warlock_store::{Applier, Impact, LockClaim};
 use warlock_wal::Disk;
 
+use crate::cluster::error::RecoveryError;
 use crate::cluster::history::{AfterGap, History, LoggedCommand};
 
 /// What is lost by founding a cluster from an earlier state.
@@ -55,7 +56,7 @@ impl Dropped {
         after_gap: Option<AfterGap>,
         kept_date_micros: u64,
         token_floor: u64,
-    ) -> Self {
+    ) -> Result<Self, RecoveryError> {
         let end = history.end();
         let readable = history.batches(first).count() as u64;
         let version = applier.access().version;
@@ -78,8 +79,8 @@ impl Dropped {
                 dropped.add(command);
             }
             ControlFlow::<Infallible>::Continue(())
-        });
-        dropped
+        })?;
+        Ok(dropped)
     }
 
     fn add(&mut self, command: LoggedCommand) {

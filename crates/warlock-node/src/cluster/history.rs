@@ -10,7 +10,8 @@ use warlock_resp::RequestSpans;
 use warlock_store::entry::{Entries, Kind};
 use warlock_store::{Applier, Directive, Impact, IssuedTokens, Outline, Outliner};
 use warlock_wal::{
-    Disk, FoundLog, Identity, Recovered, SnapshotMeta, Snapshots, UndoFiles, WalError, WalOptions,
+    BatchReader, Disk, FoundLog, Identity, Recovered, SnapshotMeta, Snapshots, StoredBatch,
+    UndoFiles, WalError, WalOptions,
 };
 
 use crate::apply::machine::Machine;
@@ -43,7 +44,7 @@ pub struct History<D: Disk> {
     /// The states from which the log continues, by their first missing slot.
     bases: BTreeMap<Slot, Base>,
     /// The newest batch of each slot.
-    batches: BTreeMap<Slot, Batch>,
+    batches: BTreeMap<Slot, StoredBatch>,
     /// The older batches that undo points have.
     kept_log: KeptLog<D>,
     /// The flushes for which they are kept.
@@ -195,7 +196,8 @@ impl<D: Disk> History<D> {
             warlock_store::with_backend(options.shards, options.backend.clone());
         let (first, log_time) = self.load_before(slot, options, &mut applier)?;
         let mut machine = Machine::new(applier, log_time, 0);
-        for (slot, batch) in self.batches(first).take_while(|(other, _)| *other < slot) {
+        for logged in self.batches_between(first, slot) {
+            let (slot, batch) = logged?;
             machine.replay(slot, batch);
         }
         Ok(reader.digest())
@@ -263,14 +265,22 @@ impl<D: Disk> History<D> {
     }
 
     /// The batches from `first` on, in order.
-    pub(super) fn batches(&self, first: Slot) -> impl Iterator<Item = (Slot, Batch)> {
+    pub(super) fn batches(&self, first: Slot) -> impl Iterator<Item = Logged> {
         let logged = self.batches.range(first..).filter(|(slot, _)| !self.kept_log.has(**slot));
-        let mut logged = logged.map(|(slot, batch)| (*slot, batch.clone())).peekable();
-        let mut kept = self.kept_log.batches(first).peekable();
+        let (mut logged, mut kept) = (logged.peekable(), self.kept_log.batches(first).peekable());
+        let mut reader = BatchReader::new(self.snapshots.disk().clone());
         iter::from_fn(move || {
             let next_kept = kept.peek().map(|(slot, _)| *slot);
-            logged.next_if(|it| next_kept.is_none_or(|slot| it.0 < slot)).or_else(|| kept.next())
+            match logged.next_if(|it| next_kept.is_none_or(|slot| *it.0 < slot)) {
+                Some((&slot, &stored)) => Some(read_logged(&mut reader, slot, stored)),
+                None => kept.next().map(Ok),
+            }
         })
+    }
+
+    /// The same, up to the slot before `end`.
+    pub(super) fn batches_between(&self, first: Slot, end: Slot) -> impl Iterator<Item = Logged> {
+        self.batches(first).take_while(move |it| !matches!(it, Ok((slot, _)) if *slot >= end))
     }
 
     /// The flushes for which the node has kept an older state.
@@ -295,30 +305,43 @@ impl<D: Disk> History<D> {
         &self,
         mut outliner: Outliner,
         mut visitor: impl FnMut(LoggedCommand) -> ControlFlow<B>,
-    ) -> ControlFlow<B> {
+    ) -> Result<ControlFlow<B>, RecoveryError> {
         let mut parts = Parts::new();
-        for (slot, batch) in self.batches(Slot::FIRST) {
+        for logged in self.batches(Slot::FIRST) {
+            let (slot, batch) = logged?;
             let date_micros = batch.stamp().log_time.date_micros();
             let is_decided = slot < self.recovered.decided.max(self.recovered.held)
                 && !self.doubtful.contains(&slot);
             for (user, outline) in outline_batch(slot, &batch, &mut outliner, &mut parts) {
-                if outline.impact != Impact::Internal {
-                    visitor(LoggedCommand { slot, date_micros, is_decided, user, outline })?;
+                if outline.impact != Impact::Internal
+                    && let stop @ ControlFlow::Break(_) =
+                        visitor(LoggedCommand { slot, date_micros, is_decided, user, outline })
+                {
+                    return Ok(stop);
                 }
             }
         }
-        ControlFlow::Continue(())
+        Ok(ControlFlow::Continue(()))
     }
 }
 
 /// The newest batch of each slot after the newest state, decided or not.
-pub(super) fn accepted_batches(recovered: &Recovered) -> BTreeMap<Slot, Batch> {
-    let forgotten = recovered.forgotten.iter().map(|pvalue| (pvalue.slot, &pvalue.batch));
-    let mut batches = BTreeMap::new();
-    for (slot, batch) in forgotten.chain(recovered.batches()) {
-        batches.insert(slot, batch.clone());
-    }
+pub(super) fn accepted_batches(recovered: &Recovered) -> BTreeMap<Slot, StoredBatch> {
+    let mut batches: BTreeMap<_, _> =
+        recovered.forgotten.iter().map(|pvalue| (pvalue.slot, pvalue.batch)).collect();
+    batches.extend(recovered.batches());
     batches
+}
+
+/// A batch with its slot, if it could be read again.
+pub(super) type Logged = Result<(Slot, Batch), RecoveryError>;
+
+pub(super) fn read_logged<D: Disk>(
+    reader: &mut BatchReader<D>,
+    slot: Slot,
+    stored: StoredBatch,
+) -> Logged {
+    Ok((slot, reader.read(stored).map_err(WalError::Io)?))
 }
 
 /// The parts of long commands, by their names.

@@ -2,15 +2,17 @@
 
 pub(super) mod state;
 
+use std::collections::BTreeMap;
+
 use warlock_paxos::{
     AcceptorState, BootReport, FeatureVersion, Incarnation, LeaderState, LogTime, Membership,
-    Memory, NodeId, Record, ReplicaState, Slot, Span, View, mutant,
+    Memory, NodeId, PValue, Record, ReplicaState, Slot, Span, View, mutant,
 };
 use warlock_resp::RequestSpans;
 use warlock_store::{Applier, Backend, DiskOptions, Reader};
 use warlock_wal::{
-    Disk, FoundLog, Identity, Recovered, Secret, SnapshotError, Snapshots, Wal, WalError,
-    WalOptions,
+    BatchReader, Disk, FoundLog, Identity, Recovered, Replay, Secret, SnapshotError, Snapshots,
+    StoredPValue, Wal, WalError, WalOptions,
 };
 
 use self::state::{kept, move_out, read_state};
@@ -68,14 +70,8 @@ pub struct RoleStates {
     pub leader: LeaderState,
     /// What the replica starts from.
     pub replica: ReplicaState,
-}
-
-impl RoleStates {
     /// What the log holds above the snapshot, in bytes.
-    #[must_use]
-    pub fn log_bytes(&self) -> u64 {
-        self.replica.decided.values().map(|batch| batch.as_bytes().len() as u64).sum()
-    }
+    pub log_bytes: u64,
 }
 
 /// A data directory that was read and is ready to be written.
@@ -91,6 +87,8 @@ pub struct Recovery<D: Disk> {
     pub reader: Reader,
     /// What the roles start from.
     pub roles: RoleStates,
+    /// The batches for [`Replica::start`](warlock_paxos::Replica::start).
+    pub replay: Replay<D>,
     /// Log time of the newest snapshot.
     pub log_time: LogTime,
     /// Log time of the last batch on disk: until then at least the cluster has worked.
@@ -119,9 +117,7 @@ impl<D: Disk> Recovery<D> {
     /// What the node knows about logins before it has replayed its log.
     #[must_use]
     pub fn logins(&self) -> Logins {
-        let ReplicaState { snapshot, decided, .. } = &self.roles.replica;
-        let has_state = *snapshot > Slot::FIRST || decided.contains_key(&Slot::FIRST);
-        Logins::new(self.restrictions, has_state)
+        Logins::new(self.restrictions, self.roles.acceptor.decided > Slot::FIRST)
     }
 
     /// Discards the state in the data directory, so that the node fetches all of it from its peers.
@@ -221,8 +217,10 @@ impl<D: Disk> Recovery<D> {
             feature_version: options.feature_version,
             state_lost: recovered.state_lost,
         };
-        let roles = role_states(&recovered, incarnation, starts, earlier_grant, leader);
-        let (recorded, log_start) = (recovered.recorded(), recovered.floor);
+        let mut batches = BatchReader::new(snapshots.disk().clone());
+        let (restrictions, last_time) = survey(&recovered, &mut batches)?;
+        let (roles, replay) =
+            role_states(&recovered, batches, incarnation, starts, earlier_grant, leader)?;
         Ok(Self {
             life: life(&identity, &wal, &recovered),
             wal,
@@ -230,11 +228,12 @@ impl<D: Disk> Recovery<D> {
             applier,
             reader,
             roles,
+            replay,
             log_time,
-            last_time: recovered.batches().pop_last().map_or(log_time, |it| it.1.stamp().log_time),
-            restrictions: restrictions(&recovered),
-            recorded,
-            log_start,
+            last_time: last_time.unwrap_or(log_time),
+            restrictions,
+            recorded: recovered.recorded(),
+            log_start: recovered.floor,
             fallback,
             kept,
             membership,
@@ -244,15 +243,22 @@ impl<D: Disk> Recovery<D> {
     }
 }
 
-/// Undecided batches count too: a node may not have recorded a decision that was acknowledged.
-fn restrictions(recovered: &Recovered) -> Restrictions {
+/// The restrictions in the log, and the time of its last batch. Undecided batches count too: a node
+/// may not have recorded a decision that was acknowledged.
+fn survey<D: Disk>(
+    recovered: &Recovered,
+    batches: &mut BatchReader<D>,
+) -> Result<(Restrictions, Option<LogTime>), WalError> {
     let (mut restrictions, mut spans) = (Restrictions::default(), RequestSpans::default());
-    for (slot, batch) in recovered.batches() {
+    let mut last_time = None;
+    for (slot, stored) in recovered.batches() {
+        let batch = batches.read(stored)?;
         for proposal in batch.proposals() {
             restrictions.note(slot, &proposal.commands, &mut spans);
         }
+        last_time = Some(batch.stamp().log_time);
     }
-    restrictions
+    Ok((restrictions, last_time))
 }
 
 /// What this start tells of itself.
@@ -380,16 +386,35 @@ fn fallback<D: Disk>(
     Ok(older.pop().filter(|slot| *slot >= recovered.floor))
 }
 
-fn role_states(
+/// Reads the batches from the first slot on that is undecided or missing, and leaves the earlier
+/// ones to the replay.
+fn role_states<D: Disk>(
     recovered: &Recovered,
+    mut batches: BatchReader<D>,
     incarnation: Incarnation,
     starts: u64,
     earlier_grant: Span,
     leader: LeaderState,
-) -> RoleStates {
+) -> Result<(RoleStates, Replay<D>), WalError> {
+    let mut replayed = recovered.decided_batches();
+    let log_bytes = replayed.values().map(|stored| stored.length as u64).sum();
+    let mut after_gap = replayed.split_off(&recovered.held);
+    let (mut pvalues, mut decided) = (Vec::new(), BTreeMap::new());
+    for StoredPValue { ballot, slot, batch: stored } in recovered.undecided_pvalues() {
+        let batch = batches.read(stored)?;
+        // Acceptor and replica share one copy.
+        if after_gap.get(&slot) == Some(&stored) {
+            after_gap.remove(&slot);
+            decided.insert(slot, batch.clone());
+        }
+        pvalues.push(PValue { ballot, slot, batch });
+    }
+    for (slot, stored) in after_gap {
+        decided.insert(slot, batches.read(stored)?);
+    }
     let acceptor = AcceptorState {
         ballot: recovered.ballot,
-        pvalues: recovered.undecided_pvalues(),
+        pvalues,
         decided: recovered.held,
         unknown: recovered.unknown.clone(),
         known: recovered.decided,
@@ -403,7 +428,8 @@ fn role_states(
         first_sequence: (starts << SEQUENCE_BITS) + 1,
         snapshot: leader.applied,
         log_time: leader.log_time,
-        decided: recovered.decided_batches(),
+        decided,
     };
-    RoleStates { acceptor, leader, replica }
+    let replay = batches.replay(replayed.into_values().collect());
+    Ok((RoleStates { acceptor, leader, replica, log_bytes }, replay))
 }

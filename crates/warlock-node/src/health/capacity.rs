@@ -15,6 +15,7 @@ use warlock_paxos::{Instant, Shortage, Span};
 use warlock_store::{Applier, Directive, Scarcity};
 
 use crate::api::worker::Chunk;
+use crate::health::heap::MachineMemory;
 use crate::util::throttle::LogThrottle;
 
 /// How often the reserve is renewed.
@@ -45,6 +46,11 @@ pub(crate) struct Capacity {
     memory_max: u64,
     /// What `CONFIG SET maxmemory` has put in its place.
     cluster_memory_max: Option<u64>,
+    machine: Option<MachineMemory>,
+    /// The limit that this node proposes as master: `memory_max`, or less for a cache.
+    wanted_max: u64,
+    is_heap_full: bool,
+    heap_log: LogThrottle,
     is_memory_full: bool,
     memory_log: LogThrottle,
     /// When this node, as master, last proposed its limits.
@@ -52,9 +58,9 @@ pub(crate) struct Capacity {
 }
 
 impl Capacity {
-    /// Both arguments are in bytes.
-    pub(crate) fn new(log_reserve: u64, memory_max: u64) -> Self {
-        Self { log_reserve, memory_max, ..Self::default() }
+    /// The numbers are bytes.
+    pub(crate) fn new(log_reserve: u64, memory_max: u64, machine: Option<MachineMemory>) -> Self {
+        Self { log_reserve, memory_max, machine, wanted_max: memory_max, ..Self::default() }
     }
 
     /// The bytes to reserve in all, and the snapshot's share of them, if a renewal is due. It is
@@ -115,15 +121,34 @@ impl Capacity {
         }
     }
 
+    /// Compares the heap with the machine's memory, unless the cluster has a limit of its own.
+    pub(crate) fn watch_heap(&mut self, now: Instant, used: u64, evicts: bool, is_any_full: bool) {
+        let machine = self.machine.filter(|_| self.cluster_memory_max.is_none());
+        let verdict = machine.map(|it| it.judge(used, self.memory_max, is_any_full));
+        let limit = verdict.filter(|_| evicts).map_or(self.memory_max, |(limit, _)| limit);
+        self.is_heap_full = verdict.is_some_and(|(_, is_full)| is_full);
+        if mem::replace(&mut self.wanted_max, limit) != limit {
+            self.limits_proposed = None;
+        }
+        if (self.is_heap_full || limit < used.min(self.memory_max)) && self.heap_log.lasts(now) {
+            tracing::warn!(
+                used,
+                "a node is near the memory limit of its machine, so the data cannot reach \
+                 backend.memory_max: add memory, or restart the nodes one at a time"
+            );
+        }
+    }
+
     /// Records the bytes that the state uses. Returns whether the shortage has changed. Memory does
     /// not become full while the next batches evict keys.
     pub(crate) fn note_memory(&mut self, now: Instant, used: u64, is_evicting: bool) -> bool {
         let memory_max = self.cluster_memory_max.unwrap_or(self.memory_max);
-        let is_full = used >= memory_max && (self.is_memory_full || !is_evicting);
+        let is_full =
+            self.is_heap_full || (used >= memory_max && (self.is_memory_full || !is_evicting));
         if mem::replace(&mut self.is_memory_full, is_full) == is_full {
             return false;
         }
-        if is_full && self.memory_log.lasts(now) {
+        if is_full && !self.is_heap_full && self.memory_log.lasts(now) {
             tracing::error!(
                 used,
                 memory_max,
@@ -144,7 +169,7 @@ impl Capacity {
         scarcity: Option<Scarcity>,
     ) -> Option<Chunk> {
         let known = state.master_memory_max().unwrap_or(u64::MAX);
-        if (known, state.scarcity()) == (self.memory_max, scarcity) {
+        if (known, state.scarcity()) == (self.wanted_max, scarcity) {
             self.limits_proposed = None;
             return None;
         }
@@ -152,7 +177,7 @@ impl Capacity {
             return None;
         }
         self.limits_proposed = Some(now);
-        let limits = self.memory_max.to_le_bytes().into_iter().chain(scarcity.map(|it| it as u8));
+        let limits = self.wanted_max.to_le_bytes().into_iter().chain(scarcity.map(|it| it as u8));
         Some(Chunk::of(Directive::Limit(&limits.collect::<Vec<u8>>())))
     }
 
@@ -179,7 +204,7 @@ mod tests {
 
     #[test]
     fn memory_is_full_from_the_limit_until_use_drops_below_it() {
-        let (mut capacity, now) = (Capacity::new(0, 100), Instant::from_nanos(0));
+        let (mut capacity, now) = (Capacity::new(0, 100, None), Instant::from_nanos(0));
         assert!(!capacity.note_memory(now, 99, false) && !capacity.note_memory(now, 100, true));
         assert_eq!(capacity.shortage(), None);
         assert!(capacity.note_memory(now, 100, false) && !capacity.note_memory(now, 101, false));

@@ -333,11 +333,11 @@ impl Overview {
         voters.iter().any(|&node| is_full(node)) && !self.membership.is_quorum(has_room)
     }
 
-    /// Whether the disk of a voter is nearly full.
-    pub(crate) fn lacks_disk(&self) -> bool {
+    /// Whether a voter has reported this shortage.
+    pub(crate) fn lacks(&self, shortage: Shortage) -> bool {
         let voters = self.membership.voters();
         let mut members = voters.iter().filter_map(|node| self.members.get(node));
-        members.any(|member| member.shortage == Some(Shortage::Disk))
+        members.any(|member| member.shortage == Some(shortage))
     }
 
     /// Records that the wall clock of a node shows `wall` at the cluster time `date`.

@@ -14,7 +14,6 @@ use crate::apply::machine::{Decided, Work};
 use crate::apply::runner::SLOW_BATCH;
 use crate::cluster::queries::Queries;
 use crate::health::divergence::Divergence;
-use crate::limits::HELD_UP;
 use crate::snapshot::job::SnapshotJob;
 
 impl Host {
@@ -58,25 +57,23 @@ impl Host {
         }
         answer_all(answers.drain(..), out);
         machine.spare_answers = answers;
-        if self.runner.busy_since().is_some_and(|since| now.since(since) > HELD_UP) {
-            self.shared.pacer.note_slow_batch(now, decided.batch.entries().map(|it| it.0.node));
-        }
         if machine.is_repeating {
             machine.timesheet().totals.clear();
+            machine.timesheet().slow.clear();
         }
-        self.pacing.handle_applied(now, machine.timesheet(), &mut decided.chunks, out);
+        self.scheduling.handle_applied(now, machine.timesheet(), &mut decided.chunks, out);
         self.workers.announce_access(out);
         self.follow_placement(now, out);
         let busy_since = self.runner.finish(machine, decided.slot);
-        self.follow_postponed(now, &decided.tickets, busy_since, out);
+        self.follow_postponed(now, &decided.tickets, out);
         if let Some(since) = busy_since {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
             let is_long = took > SLOW_BATCH || store.has_engine() || store.has_redis();
             self.snapshots.policy.note_work(took, is_long);
             self.proposing.uploads.note_standstill(now, since);
+            self.proposing.liveness.note_step(now, since);
         }
-        self.snapshots.policy.note_batch(decided.batch.as_bytes().len());
         count(&self.shared.counters.commands_applied, progress.commands);
         count(&self.shared.counters.slots_decided, 1);
 
@@ -136,8 +133,7 @@ impl Host {
         self.runner.note_pace(now, took);
     }
 
-    /// Records that the replica has delivered the log on disk, which ends below `end`. A backing
-    /// Redis may still be applying it.
+    /// Records that the replica replays the log on disk, which ends below `end`.
     pub fn handle_replayed(&mut self, now: Instant, end: Slot) {
         if self.runner.note_replayed(end) {
             self.handle_recovered(now);
@@ -200,15 +196,9 @@ impl Host {
     }
 
     /// Follows a batch with these tickets, which may have postponed or resumed commands.
-    fn follow_postponed(
-        &mut self,
-        now: Instant,
-        tickets: &[(usize, u64)],
-        busy_since: Option<Instant>,
-        out: &mut Vec<Effect>,
-    ) {
-        let (resumer, took) = (&mut self.proposing.resumer, now.since(busy_since.unwrap_or(now)));
-        tickets.iter().for_each(|(_, ticket)| resumer.note_resolved(now, *ticket, took));
+    fn follow_postponed(&mut self, now: Instant, tickets: &[(usize, u64)], out: &mut Vec<Effect>) {
+        let resumer = &mut self.proposing.resumer;
+        tickets.iter().for_each(|(_, ticket)| resumer.note_resolved(*ticket));
         if !resumer.is_idle() || self.runner.machine().applier().has_postponed() {
             resumer.note_state(self.runner.machine().postponed());
             self.proposing.resume(now, &self.health.overview, false, out);

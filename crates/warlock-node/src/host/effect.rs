@@ -16,6 +16,8 @@ use crate::snapshot::job::SnapshotJob;
 pub enum Fatal {
     /// Writing or syncing the log failed; the node must not continue (P8).
     Disk(WalError),
+    /// A batch of the log could be read only once. The next start treats it as damaged.
+    Replay(WalError),
     /// The storage engine cannot be written, and no more changes fit in memory.
     Engine(String),
     /// The log needs a newer feature version than this program has. The text gives the remedy.

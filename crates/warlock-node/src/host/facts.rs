@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{
-    Ack, Ballot, Event, Fault, Heartbeat, Instant, LogTime, Membership, NodeId, Slot, Timing,
-    mutant,
+    Ack, Ballot, Event, Fault, Heartbeat, Instant, LogTime, Membership, NodeId, Shortage, Slot,
+    Timing, mutant,
 };
 
 use super::{Control, Effect, Host};
@@ -140,6 +140,10 @@ impl Host {
             let undo = self.snapshots.flushes.terms(now, &self.shared);
             out.push(Effect::Snapshot(SnapshotJob::Reserve { wanted, kept, undo }));
         }
+        // A node that receives a snapshot has two states, and eviction shrinks neither.
+        let used = if self.snapshots.transfers.is_receiving() { 0 } else { used() };
+        let is_any_full = self.health.overview.lacks(Shortage::Memory);
+        self.health.capacity.watch_heap(now, used, self.shared.store.evicts(), is_any_full);
         // Checked after each batch too, but the state may have come from a snapshot.
         self.check_memory(now, out);
     }

@@ -44,7 +44,7 @@ impl Health {
         Self {
             node,
             overview,
-            capacity: Capacity::new(options.log_reserve_bytes, memory_max),
+            capacity: Capacity::new(options.log_reserve_bytes, memory_max, options.machine_memory),
             divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
             disk_reads: DiskReads::default(),
             shared,

@@ -7,7 +7,7 @@
 //! | part | job |
 //! |---|---|
 //! | [`Proposing`] | commands on their way into the log, and the clients that wait for it |
-//! | [`Pacing`] | the turns of users with costly commands |
+//! | [`Scheduling`] | measurements for the scheduler, and its permits |
 //! | [`Snapshots`] | snapshots, write-backs, backups and the truncation of the log |
 //! | [`Health`] | the condition of this node and its peers, and `status` |
 //! | [`Operating`] | operator commands and cluster-wide queries |
@@ -19,10 +19,10 @@ mod effect;
 mod facts;
 mod health;
 mod operating;
-mod pacing;
 mod proposing;
 mod querying;
 mod requests;
+mod scheduling;
 mod snapshot_events;
 mod snapshots;
 mod submitting;
@@ -37,8 +37,8 @@ use warlock_paxos::{Ballot, Incarnation, Instant, NodeId, Notice, Slot, Span, Su
 pub use self::effect::{Control, Effect, Fatal};
 use self::health::Health;
 use self::operating::{Operating, answer_relayed, deliver};
-use self::pacing::Pacing;
 use self::proposing::Proposing;
+use self::scheduling::Scheduling;
 use self::snapshots::Snapshots;
 use self::uses::UseExchange;
 use self::workers::Workers;
@@ -51,7 +51,9 @@ use crate::apply::machine::Machine;
 use crate::apply::runner::BatchRunner;
 use crate::apply::waits::Wait;
 use crate::cluster::queries::Queries;
+use crate::health::heap::MachineMemory;
 use crate::health::overview::Overview;
+use crate::scheduler::Occasion;
 use crate::snapshot::job::SnapshotJob;
 use crate::snapshot::policy::LogUse;
 use crate::snapshot::undo::order::UndoLimits;
@@ -80,6 +82,8 @@ pub struct HostOptions {
     pub log_reserve_bytes: u64,
     /// Bytes that the data may take in memory.
     pub memory_max: u64,
+    /// What the heap must fit into, if the data is in it and may take at most half of that.
+    pub machine_memory: Option<MachineMemory>,
     /// The first slot of the log on disk.
     pub log_start: Slot,
     /// The slot from which the node could recover without its newest snapshot.
@@ -103,7 +107,7 @@ pub struct Host {
     runner: BatchRunner,
     uses: UseExchange,
     proposing: Proposing,
-    pacing: Pacing,
+    scheduling: Scheduling,
     snapshots: Snapshots,
     health: Health,
     operating: Operating,
@@ -127,7 +131,7 @@ impl Host {
             runner: BatchRunner::new(machine, applied, options.support.newest, options.long_batch),
             uses: UseExchange::new(Arc::clone(&shared)),
             proposing: Proposing::new(&options, Arc::clone(&shared)),
-            pacing: Pacing::new(Arc::clone(&shared)),
+            scheduling: Scheduling::new(Arc::clone(&shared)),
             snapshots: Snapshots::new(&options, &shared, applied, log_bytes),
             health: Health::new(options, Arc::clone(&shared)),
             shared,
@@ -137,7 +141,7 @@ impl Host {
     /// Handles a request of an I/O worker.
     pub fn handle_ask(&mut self, now: Instant, request: WorkerRequest, out: &mut Vec<Effect>) {
         match request {
-            WorkerRequest::Write(chunk) if chunk.weight > 0 => {
+            WorkerRequest::Write(chunk) if chunk.has_parts => {
                 self.proposing.uploads.begin(now, chunk);
                 self.proposing.pace_uploads(now, &self.health.overview, out);
             }
@@ -155,7 +159,7 @@ impl Host {
                 self.proposing.resumer.note_room(connections);
                 self.proposing.resume(now, &self.health.overview, false, out);
             }
-            WorkerRequest::ClearNext => self.pacing.clear_due(now, false, out),
+            WorkerRequest::PermitUnused => self.scheduling.grant(now, Occasion::Progress, out),
             WorkerRequest::Tell(bulletins) => self.workers.broadcast(bulletins, out),
             WorkerRequest::Index { worker, ticket, needs } => {
                 let asks_master = self.shared.read_lease.held(|| now).is_none();
@@ -204,14 +208,7 @@ impl Host {
     pub fn handle_notice(&mut self, now: Instant, notice: Notice, out: &mut Vec<Effect>) {
         match notice {
             Notice::Apply { slot, batch, tickets } => self.apply(now, slot, batch, tickets, out),
-            Notice::Failed { ticket, fate } => {
-                let in_doubt = self.proposing.handle_failed(now, ticket, fate, out);
-                self.pacing.overdue.keep(now, in_doubt, &self.shared.pacer);
-                // Without a master, paced requests would time out one after the other.
-                self.pacing.clear_due(now, self.health.overview.master().is_none(), out);
-                self.propose(now, out);
-                self.proposing.upload(now, out);
-            }
+            Notice::Failed { ticket, fate } => self.handle_failed(now, ticket, fate, out),
             Notice::ReadReady { ticket, allowed } => {
                 answer_all(self.proposing.reads.close(ticket, allowed), out);
             }
@@ -304,8 +301,7 @@ impl Host {
         ballot: Ballot,
         out: &mut Vec<Effect>,
     ) {
-        self.discount_pause(now, out);
-        self.report_stall(now, out);
+        self.follow_stalls(now, out);
         self.propose(now, out);
         self.report_liveness(now, out);
         // A node whose backend has stalled does not keep its clients waiting either.
@@ -313,10 +309,12 @@ impl Host {
         if self.runner.busy_since().is_none_or(is_recent) {
             self.proposing.resume(now, &self.health.overview, true, out);
         }
-        if self.proposing.is_cut_off(now, &self.health.overview) {
+        if self.proposing.is_cut_off(now, &self.health.overview, self.runner.is_working(now)) {
             self.workers.interrupt(CUT_OFF, Vec::new(), out);
         }
-        self.pacing.handle_tick(now, self.runner.timesheet(), out);
+        if let Some(timesheet) = self.runner.timesheet() {
+            self.scheduling.handle_idle(now, timesheet);
+        }
         self.name_module_commands(now, out);
         self.proposing.propose_acts(now, &self.health.overview, out);
         self.follow_placement(now, out);
@@ -335,6 +333,9 @@ impl Host {
         self.saving().expire_transfers(now, out);
         self.check_health(now, log, out);
         self.saving().compact(now, log, ballot, out);
+        let is_outrun = self.saving().follow_log(log);
+        self.shared.scheduler.set_brake(is_outrun);
+        self.scheduling.grant(now, Occasion::Tick, out);
     }
 
     /// Asks the clients that accept maintenance notices to move to another node.

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Fate, Instant, NodeId, Span};
+use warlock_paxos::{Fate, Instant, NodeId};
 use warlock_store::{Directive, Feature};
 
 use super::{Effect, HostOptions, answer_all, count};
-use crate::api::pacer::Clearance;
-use crate::api::replies::{NO_TURN, NOT_EXECUTED, UNKNOWN};
+use crate::api::replies::{NOT_EXECUTED, UNKNOWN};
 use crate::api::shared::Shared;
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::apply::liveness::ClientLiveness;
@@ -18,6 +17,7 @@ use crate::apply::resumer::Resumer;
 use crate::apply::uploads::Uploads;
 use crate::apply::waits::{ReadTickets, Replication};
 use crate::health::overview::Overview;
+use crate::scheduler::Permit;
 
 /// A long command may take this many times the request timeout.
 const LONG_PATIENCE: u64 = 3;
@@ -54,15 +54,14 @@ impl Proposing {
         out.push(Effect::Replica(self.proposer.submit(chunk, deadline)));
     }
 
-    /// Answers the clients whose commands were not applied on this node. Returns the clearances of
+    /// Answers the clients whose commands were not applied on this node. Returns the permits of
     /// those that may still be.
     pub(super) fn handle_failed(
         &mut self,
-        now: Instant,
         ticket: u64,
         fate: Fate,
         out: &mut Vec<Effect>,
-    ) -> Vec<Clearance> {
+    ) -> Vec<Permit> {
         let not_executed = self.not_executed();
         let error = match fate {
             Fate::NotExecuted => &not_executed,
@@ -74,11 +73,11 @@ impl Proposing {
         let chunk = self.proposer.resolve(ticket);
         self.liveness.note_failure(&chunk);
         answer_all(refusal(&chunk, error), out);
-        self.resumer.note_resolved(now, ticket, Span::ZERO);
+        self.resumer.note_resolved(ticket);
         self.uploads.failed(ticket);
         match fate {
             Fate::NotExecuted => Vec::new(),
-            Fate::Unknown => chunk.clearances,
+            Fate::Unknown => chunk.permits,
         }
     }
 
@@ -95,7 +94,7 @@ impl Proposing {
             return;
         }
         answer_all(self.resumer.questions(is_tick), out);
-        if let Some(chunk) = self.resumer.next_directive(now, self.proposer.next_ticket()) {
+        if let Some(chunk) = self.resumer.next_directive(self.proposer.next_ticket()) {
             self.submit(now, chunk, out);
         }
     }
@@ -176,7 +175,7 @@ impl Proposing {
         self.pace_uploads(now, overview, out);
     }
 
-    /// Refuses the long commands that have taken, or would take, too long.
+    /// Refuses the long commands that would take too long.
     pub(super) fn refuse_slow_uploads(
         &mut self,
         now: Instant,
@@ -184,9 +183,6 @@ impl Proposing {
         out: &mut Vec<Effect>,
     ) {
         let patience = self.proposer.timeout().per_mille(1000 * LONG_PATIENCE);
-        while let Some(chunk) = self.uploads.overdue(now, patience) {
-            answer_all(refusal(&chunk, NO_TURN), out);
-        }
         // While a long batch is applied, the speed of the links cannot be measured.
         while !is_applying && let Some(hopeless) = self.uploads.hopeless(now, patience) {
             answer_all(refusal(&hopeless.chunk, &hopeless.reply(patience)), out);
@@ -194,10 +190,16 @@ impl Proposing {
         }
     }
 
-    /// Whether this node has just lost touch with the log.
-    pub(super) fn is_cut_off(&mut self, now: Instant, overview: &Overview) -> bool {
-        let is_in_touch =
-            overview.master().is_some() && self.shared.recovered.load(Ordering::Relaxed);
+    /// Whether this node has just lost touch with the log. One that `is_working` on a slow batch
+    /// may be so far behind that it refuses commands, but its clients miss nothing.
+    pub(super) fn is_cut_off(
+        &mut self,
+        now: Instant,
+        overview: &Overview,
+        is_working: bool,
+    ) -> bool {
+        let is_in_touch = overview.master().is_some()
+            && (is_working || self.shared.recovered.load(Ordering::Relaxed));
         // An election takes three round trips.
         let round_trip = overview.round_trips().longest();
         let timeout = self.proposer.timeout().with_round_trips(2, round_trip);

@@ -31,7 +31,6 @@ impl Host {
             SnapshotEvent::WrittenBack { slot, failure } => {
                 if self.snapshots.write_backs.note_end(now, slot, failure) {
                     self.snapshots.log.note_written_back(slot);
-                    self.snapshots.log.note_state_size(self.shared.store.used_bytes());
                     self.saving().truncate(now, LogUse::default(), out);
                     self.saving().consider_write_back(out);
                 }

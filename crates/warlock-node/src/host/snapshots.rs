@@ -65,9 +65,9 @@ impl Snapshots {
         let date = shared.store.log_time_us().saturating_add_signed(shared.store.date_ahead_us());
         flushes.note_state(applied, date);
         Self {
-            policy: SnapshotPolicy::new(after, options.memory_max, log_bytes),
+            policy: SnapshotPolicy::new(after, log_bytes),
             write_backs: WriteBacks::new(options.incarnation, slots, after, log_bytes, used),
-            log: LogRetention::new(applied, fallback, options.log_start, after),
+            log: LogRetention::new(applied, fallback, options.log_start),
             transfers: Transfers::default(),
             backups: Backups::default(),
             flushes,
@@ -198,6 +198,9 @@ impl Saving<'_> {
         if self.flushes.note_tick() {
             self.keep_for_undo(out);
         }
+        let members = self.health.overview.membership().everyone();
+        let place = members.iter().position(|member| *member == self.node);
+        self.policy.stagger(place.unwrap_or(0), members.len());
         if self.shared.store.has_engine() {
             let (used, needs_space) =
                 (self.shared.store.used_bytes(), self.health.capacity.wants_snapshot(log.held));
@@ -214,6 +217,12 @@ impl Saving<'_> {
         }
         self.truncate(now, log, out);
         self.consider_snapshot(now, log, ballot, out);
+    }
+
+    /// Whether writes must wait for the snapshot. With an engine, the log depends on none.
+    pub(super) fn follow_log(&self, log: LogUse) -> bool {
+        let store = &self.shared.store;
+        !store.has_engine() && self.policy.follow_log(log, store.used_bytes())
     }
 
     /// Starts a snapshot if one is wanted or due.
@@ -241,14 +250,14 @@ impl Saving<'_> {
         let log_bytes = self.policy.growth(log);
         tracing::info!(slot = %self.runner.applied(), log_bytes, "taking a snapshot");
         self.health.capacity.note_snapshot();
-        self.policy.note_started(now, log, self.shared);
+        let pace = self.policy.note_started(now, log, self.shared);
         let meta = self.snapshot_meta(ballot);
         self.note_state(&meta, out);
         let stream = Box::new(self.runner.machine().applier().snapshot());
         if has_engine {
             self.write_backs.note_snapshot(meta.slot, None);
         }
-        out.push(Effect::Snapshot(SnapshotJob::Take { meta, stream }));
+        out.push(Effect::Snapshot(SnapshotJob::Take { meta, stream, pace }));
     }
 
     /// Starts the sweep and the write-back that are due, unless a batch or a long read is running.
@@ -329,7 +338,8 @@ impl Saving<'_> {
     pub(super) fn truncate(&mut self, now: Instant, log: LogUse, out: &mut Vec<Effect>) {
         let lagging = self.health.overview.lowest_needed(now, self.log.start());
         let for_peers = lagging.into_iter().chain(self.transfers.lowest_slot());
-        let for_peers = for_peers.filter(|_| self.log.may_keep(log.held));
+        let for_peers =
+            for_peers.filter(|_| self.policy.may_keep(log, self.shared.store.used_bytes()));
         let needed =
             for_peers.chain(self.write_backs.needed(now)).chain(self.flushes.needed()).min();
         let needed = needed.filter(|_| !self.health.capacity.is_disk_short());
@@ -354,17 +364,13 @@ impl Saving<'_> {
     }
 
     /// Whether a node without an engine needs a snapshot for its own sake.
-    fn needs_snapshot(&mut self, log: LogUse) -> bool {
-        let used = self.shared.store.used_bytes();
-        if self.policy.is_due(log, used) {
-            self.log.note_state_size(used);
-            return true;
-        }
+    fn needs_snapshot(&self, log: LogUse) -> bool {
         // A single voter has no peer to recover from, so it keeps a second snapshot.
         let is_alone = self.health.overview.voters() == 1 && !self.health.capacity.is_disk_short();
         let helps = self.health.capacity.wants_snapshot(log.held)
             || (is_alone && self.log.lacks_fallback());
-        helps && self.runner.applied() > self.log.covered()
+        self.policy.is_due(log, self.shared.store.used_bytes())
+            || (helps && self.runner.applied() > self.log.covered())
     }
 
     /// The header for a snapshot of the present state.

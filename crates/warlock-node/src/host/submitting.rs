@@ -2,13 +2,15 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::Instant;
-use warlock_store::{Directive, Feature, Scarcity};
+use warlock_paxos::{Fate, Instant, Shortage};
+use warlock_store::{Directive, Feature, Scarcity, Version};
 
 use super::{Effect, Host, TICK, count};
 use crate::api::roles::{ToLeader, ToReplica};
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::health::capacity::LIMIT_PATIENCE;
+use crate::scheduler::Occasion;
+use crate::scheduler::stalls::GAP_MAX;
 
 impl Host {
     /// Sends a chunk to the log, behind all earlier ones.
@@ -17,10 +19,37 @@ impl Host {
         self.propose(now, out);
     }
 
+    /// Handles a submission that was not applied in time.
+    pub(super) fn handle_failed(
+        &mut self,
+        now: Instant,
+        ticket: u64,
+        fate: Fate,
+        out: &mut Vec<Effect>,
+    ) {
+        let permits = self.proposing.handle_failed(ticket, fate, out);
+        let has_master = self.health.overview.master().is_some();
+        // Its entries are probably still in the log, and count until a later one is applied.
+        if has_master && !permits.is_empty() {
+            self.proposing.proposer.enqueue(now, Chunk { permits, ..Chunk::nudge(None) });
+        } else {
+            drop(permits);
+        }
+        self.scheduling.grant(
+            now,
+            if has_master { Occasion::Progress } else { Occasion::Outage },
+            out,
+        );
+        self.propose(now, out);
+        self.proposing.upload(now, out);
+    }
+
     /// What so many nodes are out of that writes are refused.
     fn scarcity(&self) -> Option<Scarcity> {
         self.shared.lacks_room.load(Ordering::Relaxed).then(|| {
-            match self.shared.store.has(Feature::Tenants) && !self.health.overview.lacks_disk() {
+            match self.shared.store.has(Feature::Tenants)
+                && !self.health.overview.lacks(Shortage::Disk)
+            {
                 true => Scarcity::Memory,
                 false => Scarcity::DiskOrMemory,
             }
@@ -72,10 +101,11 @@ impl Host {
         }
         let Some(master) = self.health.overview.master() else { return };
         if master.node == self.node && self.shared.lease.held(|| now).is_some() {
-            let mut reports = self.proposing.liveness.report_absent(now, &self.health.overview);
-            if self.shared.store.has(Feature::AwaitedEntries) {
-                reports.extend(self.proposing.liveness.report_awaited(now, &self.health.overview));
-            }
+            let (liveness, overview) = (&mut self.proposing.liveness, &self.health.overview);
+            self.runner.busy_since().inspect(|since| liveness.note_step(now, *since));
+            let mut reports = liveness.report_absent(now, overview);
+            let version = Version::new(self.shared.store.feature_version());
+            reports.extend(liveness.report_debts(now, overview, version));
             reports.into_iter().for_each(|chunk| self.proposing.submit(now, chunk, out));
         }
         let is_relayed = has_audience && !self.health.overview.answers(now, master.node);
@@ -88,18 +118,18 @@ impl Host {
     }
 
     /// Keeps a pause of this process out of the time that it has waited for log, disk and backend.
-    pub(super) fn discount_pause(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        let awake = self.proposing.proposer.note_tick(now);
-        self.proposing.liveness.note_pause(now, awake.pause);
-        self.proposing.uploads.note_pause(now, awake.pause);
-        self.health.disk_reads.note_pause(now, awake.pause);
-        self.runner.note_pause(now, awake.pause);
-        out.push(Effect::Replica(ToReplica::Awake(awake)));
-    }
-
     /// Tells the log that renewals may be waiting in this node's sockets.
-    pub(super) fn report_stall(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        if let Some(since) = self.shared.stalls.note_tick(now)
+    pub(super) fn follow_stalls(&mut self, now: Instant, out: &mut Vec<Effect>) {
+        let paused_at = self.shared.stalls.note_tick(now);
+        let pause = now.since(paused_at.map_or(now, |at| at.after(GAP_MAX)));
+        let awake = self.proposing.proposer.note_awake(now, pause, now.after(GAP_MAX));
+        self.proposing.liveness.note_pause(now, pause);
+        self.proposing.uploads.note_pause(now, pause);
+        self.health.disk_reads.note_pause(now, pause);
+        self.runner.note_pause(now, pause);
+        out.push(Effect::Replica(ToReplica::Awake(awake)));
+        if let Some(since) =
+            Instant::earliest([paused_at, self.shared.stalls.renewals_wait_since(now)])
             && self.runner.has_leases()
             && self.health.overview.master().is_some()
             && let Some(arrival) = self.shared.arrival(now, since, ConnectionId(0))

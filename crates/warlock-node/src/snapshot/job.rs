@@ -1,11 +1,14 @@
 //! The jobs that the host gives to the snapshot worker, and the events that come back.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
 use warlock_store::{Replaced, Restore, Restored, SnapshotStream, Sweep, WriteBack};
 use warlock_wal::SnapshotMeta;
 
 use crate::api::worker::ConnectionId;
+use crate::snapshot::pace::SnapshotPace;
 use crate::snapshot::undo::order::{UndoOrder, UndoReport, UndoTerms};
 
 /// A peer or client that copies a snapshot of this node, part by part.
@@ -26,6 +29,8 @@ pub enum SnapshotJob {
         meta: SnapshotMeta,
         /// Its content.
         stream: Box<SnapshotStream>,
+        /// How it keeps up with the log.
+        pace: Arc<SnapshotPace>,
     },
     /// Have the engine hold the state, and then remove the snapshots that this makes superfluous.
     WriteBack {

@@ -1,14 +1,16 @@
 //! Decides when a node takes a snapshot, and publishes the history of its snapshots.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use warlock_paxos::{Ballot, Instant, Span};
 
 use crate::api::shared::{Shared, SnapshotHistory};
 use crate::limits::{
-    LOG_IN_MEMORY_SHARE, RECOVERED_BATCH_BYTES, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX,
-    SNAPSHOT_REST, WORK_REPEATED_MAX,
+    LOG_KEPT_FACTOR, REPEATED_NANOS_PER_BYTE, SHORT_REPEATED_MAX, SNAPSHOT_REST, SNAPSHOT_STAGGER,
+    WORK_REPEATED_MAX,
 };
+use crate::snapshot::pace::SnapshotPace;
 use crate::util::throttle::LogThrottle;
 
 /// The size of a node's log.
@@ -25,16 +27,15 @@ pub struct LogUse {
 pub(crate) struct SnapshotPolicy {
     /// The least growth of the log that makes a snapshot due, in bytes.
     after_bytes: u64,
-    memory_max: u64,
-    is_running: bool,
+    /// Thousandths by which this node's thresholds are lower than those of the first member.
+    earliness: u64,
+    running: Option<Arc<SnapshotPace>>,
     /// A peer or a client needs a snapshot.
     is_wanted: bool,
     /// Bytes in the log above the snapshot when the process started.
     recovered_bytes: u64,
     /// Bytes that this process had written to the log when the last snapshot began.
     written_before: u64,
-    /// Memory that a restart would need for the batches applied since then.
-    replay_bytes: u64,
     /// Time spent on long batches since then. A restart would spend it again.
     long_work: Span,
     /// The same for all other batches.
@@ -47,19 +48,20 @@ pub(crate) struct SnapshotPolicy {
 }
 
 impl SnapshotPolicy {
-    /// All arguments are in bytes.
-    pub(crate) fn new(after_bytes: u64, memory_max: u64, recovered_bytes: u64) -> Self {
-        Self { after_bytes, memory_max, recovered_bytes, ..Self::default() }
+    /// Both arguments are in bytes.
+    pub(crate) fn new(after_bytes: u64, recovered_bytes: u64) -> Self {
+        Self { after_bytes, recovered_bytes, ..Self::default() }
+    }
+
+    /// Gives each of the `members` another period between snapshots, by its `place` among them.
+    /// They have the same log, and would otherwise always take their snapshots together.
+    pub(crate) fn stagger(&mut self, place: usize, members: usize) {
+        self.earliness = SNAPSHOT_STAGGER * place as u64 / (members.max(2) as u64 - 1);
     }
 
     /// Requests a snapshot however little the log has grown.
     pub(crate) const fn want(&mut self) {
         self.is_wanted = true;
-    }
-
-    /// Records an applied batch of this length.
-    pub(crate) const fn note_batch(&mut self, bytes: usize) {
-        self.replay_bytes += bytes as u64 + RECOVERED_BATCH_BYTES;
     }
 
     /// Records the time that a batch took.
@@ -71,7 +73,6 @@ impl SnapshotPolicy {
     /// Records that a restart will not repeat the batches so far.
     pub(crate) const fn forget_work(&mut self) {
         (self.long_work, self.short_work) = (Span::ZERO, Span::ZERO);
-        self.replay_bytes = 0;
     }
 
     /// Postpones a check until the running batch ends. The next batch may follow at once, so a
@@ -85,8 +86,13 @@ impl SnapshotPolicy {
     }
 
     /// Records the start of a snapshot.
-    pub(crate) fn note_started(&mut self, now: Instant, log: LogUse, shared: &Shared) {
-        (self.is_running, self.is_wanted) = (true, false);
+    pub(crate) fn note_started(
+        &mut self,
+        now: Instant,
+        log: LogUse,
+        shared: &Shared,
+    ) -> Arc<SnapshotPace> {
+        self.is_wanted = false;
         (self.recovered_bytes, self.written_before) = (0, log.written);
         (self.postponed, self.retry_at) = (None, None);
         self.forget_work();
@@ -94,11 +100,12 @@ impl SnapshotPolicy {
         shared.counters.snapshot_running.store(1, Ordering::Relaxed);
         let commands = shared.counters.commands_applied.load(Ordering::Relaxed);
         shared.snapshots.lock().running = Some((now, commands));
+        Arc::clone(self.running.insert(Arc::default()))
     }
 
     /// Records that the snapshot is complete.
     pub(crate) fn note_taken(&mut self, now: Instant, shared: &Shared) {
-        self.is_running = false;
+        self.running = None;
         // With an engine, this snapshot also serves the peers that have asked in the meantime.
         self.is_wanted &= !shared.store.has_engine();
         self.failure_log.ends();
@@ -116,7 +123,7 @@ impl SnapshotPolicy {
         if self.failure_log.lasts(now) {
             tracing::error!(%error, "cannot write a snapshot; the log keeps growing");
         }
-        (self.is_running, self.is_wanted) = (false, true);
+        (self.running, self.is_wanted) = (None, true);
         self.retry_at = Some(now.after(SNAPSHOT_REST));
         shared.counters.snapshot_running.store(0, Ordering::Relaxed);
         let mut history = shared.snapshots.lock();
@@ -124,11 +131,18 @@ impl SnapshotPolicy {
     }
 
     pub(crate) const fn is_running(&self) -> bool {
-        self.is_running
+        self.running.is_some()
+    }
+
+    /// Has a running snapshot keep up with the log. Returns whether writes must wait for it.
+    pub(crate) fn follow_log(&self, log: LogUse, state_bytes: u64) -> bool {
+        self.running.as_ref().is_some_and(|pace| {
+            pace.follow(self.growth(log), self.after_bytes, self.is_due(log, state_bytes))
+        })
     }
 
     pub(crate) fn may_start(&self, now: Instant) -> bool {
-        !self.is_running && self.retry_at.is_none_or(|at| now >= at)
+        !self.is_running() && self.retry_at.is_none_or(|at| now >= at)
     }
 
     /// Whether a peer or a client has asked for a snapshot.
@@ -141,22 +155,26 @@ impl SnapshotPolicy {
         self.recovered_bytes + log.written - self.written_before
     }
 
+    /// Whether this log may be kept for lagging peers. The bound rises with the size of the state,
+    /// since a snapshot then costs more to send.
+    pub(crate) fn may_keep(&self, log: LogUse, state_bytes: u64) -> bool {
+        log.held / LOG_KEPT_FACTOR <= self.after_bytes.max(state_bytes)
+    }
+
     /// Whether the log has grown enough for a snapshot. The threshold rises with the size of the
     /// state, so that snapshots do not cost more than the log.
     pub(crate) fn is_due(&self, log: LogUse, state_bytes: u64) -> bool {
-        // A restart holds the batches in memory beside the state, so they must fit there.
-        let free = self.memory_max.saturating_sub(state_bytes);
-        let free = free.max(self.memory_max.max(state_bytes) / LOG_IN_MEMORY_SHARE);
-        self.growth(log) >= self.after_bytes.max(state_bytes)
-            || self.replay_bytes >= free
+        let bytes = self.after_bytes.max(state_bytes);
+        self.growth(log) >= bytes - bytes / 1000 * self.earliness
             || self.is_replay_slow(state_bytes)
     }
 
     /// Whether replaying the log would take too long, compared with restoring the state.
     pub(crate) fn is_replay_slow(&self, state_bytes: u64) -> bool {
         let restoring = Span::from_nanos(state_bytes.saturating_mul(REPEATED_NANOS_PER_BYTE));
-        self.long_work >= WORK_REPEATED_MAX.max(restoring)
-            || self.short_work >= SHORT_REPEATED_MAX.plus(restoring)
+        let own = |threshold: Span| threshold.per_mille(1000 - self.earliness);
+        self.long_work >= own(WORK_REPEATED_MAX.max(restoring))
+            || self.short_work >= own(SHORT_REPEATED_MAX.plus(restoring))
     }
 }
 
@@ -165,32 +183,23 @@ mod tests {
     use super::*;
 
     const MIB: u64 = 1024 * 1024;
-    const PAGE: u64 = 4096;
 
-    /// Batches of this length, each with a sync of its own, until a snapshot is due.
-    fn batches_until_due(memory_max: u64, state_bytes: u64, length: usize) -> u64 {
-        let mut policy = SnapshotPolicy::new(256 * MIB, memory_max, 0);
-        let is_due = |count: &u64| {
-            policy.note_batch(length);
-            let written = count * (length as u64).next_multiple_of(PAGE);
-            policy.is_due(LogUse { written, held: written }, state_bytes)
+    #[test]
+    fn a_snapshot_is_due_when_the_log_has_grown_by_the_size_of_the_state() {
+        let policy = SnapshotPolicy::new(256 * MIB, 0);
+        let is_due = |written, state| policy.is_due(LogUse { written, held: written }, state);
+        assert!(!is_due(256 * MIB - 1, MIB) && is_due(256 * MIB, MIB));
+        assert!(!is_due(1024 * MIB - 1, 1024 * MIB) && is_due(1024 * MIB, 1024 * MIB));
+    }
+
+    #[test]
+    fn members_take_their_snapshots_at_different_sizes_of_the_log() {
+        let due_at = |place| {
+            let mut policy = SnapshotPolicy::new(8000, 0);
+            policy.stagger(place, 3);
+            (0..=8000).find(|&written| policy.is_due(LogUse { written, held: written }, 0))
         };
-        (1..u64::MAX).find(is_due).unwrap()
-    }
-
-    #[test]
-    fn snapshots_of_a_full_node_add_at_most_a_page_to_a_small_write() {
-        // In the last case, `CONFIG SET maxmemory` has raised the limit.
-        for (limit, state) in [(32, 32), (1024, 1024), (32, 1024)] {
-            let each = state * MIB / batches_until_due(limit * MIB, state * MIB, 200);
-            assert!(each <= PAGE, "{each} bytes with {state} of {limit} MiB");
-        }
-    }
-
-    #[test]
-    fn the_log_is_bounded_in_memory_and_on_disk() {
-        assert_eq!(batches_until_due(64 * MIB, 64 * MIB, 1 << 20), 8);
-        assert_eq!(batches_until_due(u64::MAX, MIB, 200), 256 * MIB / PAGE);
+        assert_eq!([0, 1, 2].map(due_at), [8000, 7000, 6000].map(Some));
     }
 
     #[test]

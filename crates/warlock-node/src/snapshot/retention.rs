@@ -2,8 +2,6 @@
 
 use warlock_paxos::{Slot, mutant};
 
-use crate::limits::LOG_KEPT_FACTOR;
-
 /// The watermarks of the snapshots and of the log on disk.
 #[derive(Debug)]
 pub(crate) struct LogRetention {
@@ -16,26 +14,11 @@ pub(crate) struct LogRetention {
     spared: Option<Slot>,
     /// The first slot of the log.
     start: Slot,
-    /// The size in bytes that `bytes_max` is derived from while the state is smaller.
-    bytes_min: u64,
-    /// Beyond this size in bytes the log is truncated even if a peer needs it.
-    bytes_max: u64,
 }
 
 impl LogRetention {
-    pub(crate) const fn new(
-        covered: Slot,
-        fallback: Option<Slot>,
-        start: Slot,
-        bytes_min: u64,
-    ) -> Self {
-        let bytes_max = LOG_KEPT_FACTOR.saturating_mul(bytes_min);
-        Self { covered, fallback, spared: None, start, bytes_min, bytes_max }
-    }
-
-    /// Keeps more log for peers as the state grows, since a snapshot costs more to send.
-    pub(crate) fn note_state_size(&mut self, bytes: u64) {
-        self.bytes_max = LOG_KEPT_FACTOR.saturating_mul(bytes.max(self.bytes_min));
+    pub(crate) const fn new(covered: Slot, fallback: Option<Slot>, start: Slot) -> Self {
+        Self { covered, fallback, spared: None, start }
     }
 
     /// Records a complete snapshot of this node.
@@ -103,11 +86,6 @@ impl LogRetention {
         self.start
     }
 
-    /// Whether a log of this size may be kept for lagging peers.
-    pub(crate) const fn may_keep(&self, log_bytes: u64) -> bool {
-        log_bytes <= self.bytes_max
-    }
-
     /// Whether damage to the newest snapshot would leave nothing to recover from.
     pub(crate) fn lacks_fallback(&self) -> bool {
         self.covered > Slot::FIRST && self.fallback.is_none()
@@ -128,7 +106,7 @@ mod tests {
     #[test]
     fn a_damaged_snapshot_is_no_fallback() {
         let slot = Slot::new;
-        let mut log = LogRetention::new(slot(10), Some(Slot::FIRST), Slot::FIRST, 0);
+        let mut log = LogRetention::new(slot(10), Some(Slot::FIRST), Slot::FIRST);
         log.note_taken(slot(20));
         assert_eq!((log.covered, log.fallback), (slot(20), Some(slot(10))));
         log.note_damaged(slot(20));
@@ -145,7 +123,7 @@ mod tests {
     #[test]
     fn a_full_disk_keeps_what_the_newest_snapshot_lacks() {
         let slot = Slot::new;
-        let mut log = LogRetention::new(slot(20), Some(slot(10)), slot(10), 0);
+        let mut log = LogRetention::new(slot(20), Some(slot(10)), slot(10));
         assert_eq!((log.give_up_fallback(), log.give_up_fallback()), (Some(slot(20)), None));
         assert!(log.lacks_fallback());
         log.note_taken(slot(30));

@@ -72,6 +72,10 @@ impl Transfers {
         self.streams.values().filter_map(|stream| stream.slot).min()
     }
 
+    pub(crate) const fn is_receiving(&self) -> bool {
+        self.receiving.is_some()
+    }
+
     pub(crate) fn streams(&self) -> usize {
         self.streams.len()
     }

@@ -4,6 +4,7 @@
 //! is taking a snapshot therefore keeps serving the previous one.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 use warlock_paxos::limits::SNAPSHOT_CHUNK_BYTES;
 use warlock_paxos::{Batch, FeatureVersion, NodeId, Slot, SnapshotChunk};
@@ -16,6 +17,7 @@ use warlock_wal::{
 use crate::apply::runner::outdated;
 use crate::limits::{BACKUPS_MAX, SNAPSHOT_STREAMS_MAX};
 use crate::snapshot::job::{Downloader, SnapshotEvent, SnapshotJob, no_snapshot};
+use crate::snapshot::pace::SnapshotPace;
 use crate::snapshot::undo::keeper::UndoKeeper;
 use crate::snapshot::undo::order::UndoTerms;
 
@@ -50,6 +52,7 @@ struct Taking<D: Disk> {
     slot: Slot,
     stream: Box<SnapshotStream>,
     writer: SnapshotWriter<D>,
+    pace: Arc<SnapshotPace>,
 }
 
 /// The snapshot of a peer that comes.
@@ -113,7 +116,7 @@ impl<D: Disk> SnapshotWorker<D> {
     #[must_use]
     pub fn is_in_no_hurry(&self) -> bool {
         self.jobs.is_empty()
-            && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent())
+            && !self.taking.as_ref().is_some_and(|it| it.stream.is_urgent() || it.pace.is_late())
             && !self.is_copying()
     }
 
@@ -148,8 +151,8 @@ impl<D: Disk> SnapshotWorker<D> {
 
     fn begin(&mut self, job: SnapshotJob) -> Option<SnapshotEvent> {
         match job {
-            SnapshotJob::Take { meta, stream } => match self.snapshots.begin(&meta) {
-                Ok(writer) => self.taking = Some(Taking { slot: meta.slot, stream, writer }),
+            SnapshotJob::Take { meta, stream, pace } => match self.snapshots.begin(&meta) {
+                Ok(writer) => self.taking = Some(Taking { slot: meta.slot, stream, writer, pace }),
                 Err(error) => return Some(SnapshotEvent::Failed(error.to_string())),
             },
             SnapshotJob::WriteBack { slot, job, log_start } => {
@@ -244,7 +247,10 @@ impl<D: Disk> SnapshotWorker<D> {
         let outcome = match taking.stream.step() {
             SnapshotStep::More => return None,
             SnapshotStep::Chunk(chunk) => match taking.writer.write_chunk(&chunk) {
-                Ok(()) => return None,
+                Ok(()) => {
+                    taking.pace.note_written(chunk.len());
+                    return None;
+                }
                 Err(error) => Err(error.to_string()),
             },
             SnapshotStep::Inexact => {

@@ -29,6 +29,8 @@ pub struct UserActivity {
     pub(crate) waits: Counts,
     /// Connections and commands that were refused at a limit.
     pub(crate) refusals: Counts,
+    /// Costly requests that had to wait for their turn.
+    pub(crate) paced: Counts,
     pub(crate) log_times: Mutex<LogTimes>,
     apis: Mutex<Vec<Box<dyn ApiTables>>>,
 }

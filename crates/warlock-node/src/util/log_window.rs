@@ -130,6 +130,7 @@ impl LogWindow {
     }
 
     /// The shortest recent time from sending to the answer.
+    #[cfg(test)]
     pub(crate) const fn quickest(&self) -> Option<Span> {
         self.quickest
     }

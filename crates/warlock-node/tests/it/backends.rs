@@ -61,8 +61,7 @@ fn the_engine_takes_the_place_of_snapshots() {
     fill(&mut rig, 0..100);
     assert_eq!(rig.snapshots_begun, 0);
     let found = Recovery::run(rig.disk.restart(Outcome::Lost), &on(&engine)).unwrap();
-    assert!(found.log_start > Slot::new(80) && found.roles.replica.decided.len() < 20);
-    drop(found);
+    assert!(found.log_start > Slot::new(80) && found.replay.flatten().flatten().count() < 20);
     restart(rig, &on(&engine), 100);
 }
 

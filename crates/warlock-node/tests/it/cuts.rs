@@ -19,8 +19,8 @@ const INPUTS: &[&[u8]] = &[
 ];
 
 fn replies<'a>(has_lease: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> (String, bool) {
-    let mut desk = Desk::new(has_lease);
-    pieces.into_iter().for_each(|piece| desk.receive(piece));
+    let mut desk = Desk::serving(has_lease);
+    pieces.into_iter().for_each(|piece| desk.serve(piece));
     let (replies, is_done) = desk.end();
     (replies.escape_ascii().to_string(), is_done)
 }

@@ -1,68 +1,124 @@
-//! One client's connection, and a core that applies at once what it is asked to write.
+//! A worker with one connection and no socket. The unit tests of `client` include this file and
+//! step the worker themselves. For the others, a core applies at once what it is asked to write.
 
+use std::mem;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use warlock_node::Shared;
-use warlock_node::api::worker::{Answer, Chunk, ConnectionId, Replies, Undelivered, WorkerRequest};
-use warlock_node::client::limits::Limits;
-use warlock_node::client::{Connection, Front, Identity, ProcessFacts, Surroundings, Turn};
-use warlock_node::status::Status;
 use warlock_paxos::{Instant, LogTime};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::{Applier, entry};
 
-/// Time stands still.
-#[derive(Debug)]
-struct Still;
+// Whoever includes this file says what `warlock-node` is called there.
+use super::node_crate::Shared;
+use super::node_crate::api::worker::{
+    Answer, Chunk, ConnectionId, Replies, Undelivered, WorkerRequest,
+};
+use super::node_crate::client::limits::Limits;
+use super::node_crate::client::{
+    Connection, Front, Identity, Pose, ProcessFacts, Surroundings, Turn,
+};
+use super::node_crate::status::{LeaseStatus, Status};
 
 const NOW: Instant = Instant::from_nanos(1_000_000_000);
 /// Log time of every batch, in microseconds since the Unix epoch.
 const LOG_TIME_US: u64 = 1_700_000_000_000_000;
 
-impl Surroundings for Still {
+/// A clock, the nanoseconds that each reading adds (none, unless a test sets them), and the date.
+#[derive(Clone, Debug)]
+pub(crate) struct Clock(Arc<AtomicU64>, pub(crate) Arc<AtomicU64>, LogTime);
+
+impl Clock {
+    pub(crate) fn set(&self, nanos: u64) {
+        self.0.store(nanos, Ordering::Relaxed);
+    }
+}
+
+impl Surroundings for Clock {
     fn now(&self) -> Instant {
-        NOW
+        Instant::from_nanos(self.0.fetch_add(self.1.load(Ordering::Relaxed), Ordering::Relaxed))
     }
 
     fn wall(&self) -> LogTime {
-        LogTime::from_micros(LOG_TIME_US)
+        self.2
     }
 
     fn process(&self) -> ProcessFacts {
-        ProcessFacts::default()
+        ProcessFacts { id: 7, user_ticks: 250, ..ProcessFacts::default() }
     }
 }
 
-/// A worker with one connection, on a node that is master for ever, or sees one.
+/// A worker with one connection.
 pub(crate) struct Desk {
-    turn: Turn,
-    connection: Connection,
-    spans: RequestSpans,
-    applier: Applier,
-    replies: Vec<u8>,
+    pub(crate) clock: Clock,
+    pub(crate) turn: Turn,
+    pub(crate) connection: Connection,
+    pub(crate) spans: RequestSpans,
+    pub(crate) asks: Vec<WorkerRequest>,
+    pub(crate) applier: Applier,
+    sent: Vec<u8>,
 }
 
 impl Desk {
-    pub(crate) fn new(has_lease: bool) -> Self {
-        let (applier, reader) = warlock_store::new(4);
+    /// On a node that has applied nothing yet.
+    pub(crate) fn set_up(
+        node: u16,
+        pose: Pose,
+        limits: Limits,
+        shards: usize,
+        date: LogTime,
+    ) -> Self {
+        let clock = Clock(Arc::default(), Arc::default(), date);
+        let (applier, reader) = warlock_store::new(shards);
         let shared = Arc::new(Shared::new(reader, status()));
-        shared.recovered.store(true, Ordering::Release);
-        shared.log_clock.publish(LogTime::from_micros(LOG_TIME_US), NOW);
-        shared.lease.publish(has_lease.then_some(Instant::from_nanos(u64::MAX)));
-        let front = Arc::new(Front::new(Limits::DEFAULT, identity(), 6379, 1, Box::new(Still)));
+        shared.recovered.store(true, Ordering::Relaxed);
+        let started = Instant::from_nanos(0);
+        let identity = Identity {
+            cluster: "test".to_owned(),
+            node,
+            version: "0.0.1".to_owned(),
+            data_dir: PathBuf::from("/var/lib/warlock"),
+            settings_file: None,
+            run_id: "0".repeat(40),
+            started,
+            pose,
+        };
+        let front = Arc::new(Front::new(limits, identity, 6379, 1, Box::new(clock.clone())));
         let mut turn = Turn::new(0, Arc::clone(&front), shared);
         turn.begin();
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
-        let client = front.enter(address, address, 3, NOW);
+        let client = front.enter(address, address, 3, started);
         let connection = Connection::new(ConnectionId(1), client, &turn);
-        Self { turn, connection, spans: RequestSpans::default(), applier, replies: Vec::new() }
+        let (spans, asks, sent) = Default::default();
+        Self { clock, turn, connection, spans, asks, applier, sent }
+    }
+
+    /// On a node that is master for ever, or sees one. Time stands still.
+    pub(crate) fn serving(has_lease: bool) -> Self {
+        let date = LogTime::from_micros(LOG_TIME_US);
+        let desk = Self::set_up(1, Pose::Own, Limits::DEFAULT, 4, date);
+        desk.clock.set(NOW.nanos());
+        desk.turn.shared.log_clock.publish(date, NOW);
+        desk.turn.shared.lease.publish(has_lease.then_some(Instant::from_nanos(u64::MAX)));
+        desk
+    }
+
+    pub(crate) fn answer(&mut self, answer: Answer) {
+        self.turn.take_answer(answer, &mut self.connection);
+    }
+
+    /// Ends the turn, and gives what it asked.
+    pub(crate) fn finish(&mut self) -> &[WorkerRequest] {
+        let connection = &mut self.connection;
+        self.turn.finish(|_, ticket| connection.cover(ticket));
+        self.asks = self.turn.take_asks().collect();
+        &self.asks
     }
 
     /// One read of the socket brings `bytes`; returns when nothing is left to do.
-    pub(crate) fn receive(&mut self, bytes: &[u8]) {
+    pub(crate) fn serve(&mut self, bytes: &[u8]) {
         self.turn.begin();
         self.turn.note_memory(self.connection.memory());
         if !self.connection.wants_input(&self.turn) {
@@ -70,29 +126,26 @@ impl Desk {
         }
         self.connection.receive(bytes, &mut self.spans, &mut self.turn);
         loop {
-            self.connection.flush(&mut self.replies, &mut self.turn).expect("a vector takes all");
+            self.connection.flush(&mut self.sent, &mut self.turn).expect("a vector takes all");
             if self.connection.may_resume(&self.turn) {
                 self.connection.resume(&mut self.spans, &mut self.turn);
             }
-            let connection = &mut self.connection;
-            self.turn.finish(|_, ticket| connection.cover(ticket));
-            let asks: Vec<WorkerRequest> = self.turn.take_asks().collect();
-            if asks.is_empty() && self.connection.unsent() == 0 {
+            if self.finish().is_empty() && self.connection.unsent() == 0 {
                 return;
             }
-            asks.into_iter().for_each(|ask| self.answer(ask));
+            mem::take(&mut self.asks).into_iter().for_each(|ask| self.respond(ask));
         }
     }
 
     /// Everything that was sent to the client, and whether its connection is closed.
     pub(crate) fn end(self) -> (Vec<u8>, bool) {
         let is_done = self.connection.is_done(&self.turn);
-        (self.replies, is_done)
+        (self.sent, is_done)
     }
 
-    fn answer(&mut self, ask: WorkerRequest) {
+    fn respond(&mut self, ask: WorkerRequest) {
         let answer = match ask {
-            WorkerRequest::Write(chunk) => self.apply(&chunk),
+            WorkerRequest::Write(chunk) => self.apply_chunk(&chunk),
             WorkerRequest::Index { ticket, .. } => Answer::Indexed { ticket, allowed: true },
             WorkerRequest::Wait { connection, .. } => Answer::Held { connection, replicas: 0 },
             WorkerRequest::Operate { connection, operation, .. } => {
@@ -104,14 +157,14 @@ impl Desk {
             | WorkerRequest::Query { .. }
             | WorkerRequest::Served { .. }
             | WorkerRequest::Resume(_)
-            | WorkerRequest::ClearNext
+            | WorkerRequest::PermitUnused
             | WorkerRequest::Cancel(_) => return,
         };
-        self.turn.take_answer(answer, &mut self.connection);
+        self.answer(answer);
         self.connection.advance(&mut self.turn);
     }
 
-    fn apply(&mut self, chunk: &Chunk) -> Answer {
+    fn apply_chunk(&mut self, chunk: &Chunk) -> Answer {
         let slot = self.turn.shared.store.next_slot();
         self.applier.begin_batch(slot, LOG_TIME_US, slot);
         let mut entries = entry::Entries::new(&chunk.entries);
@@ -129,23 +182,10 @@ impl Desk {
     }
 }
 
-fn identity() -> Identity {
-    Identity {
-        cluster: "test".to_owned(),
-        node: 1,
-        version: "0.0.1".to_owned(),
-        data_dir: PathBuf::from("/var/lib/warlock"),
-        settings_file: None,
-        run_id: "0".repeat(40),
-        started: Instant::from_nanos(0),
-        pose: warlock_node::client::Pose::Own,
-    }
-}
-
-fn status() -> Status {
+pub(crate) fn status() -> Status {
     Status {
         feature_version: 1,
-        lease: warlock_node::status::LeaseStatus::default(),
+        lease: LeaseStatus::default(),
         unready: None,
         cluster: "test".to_owned(),
         view: 1,
@@ -153,6 +193,6 @@ fn status() -> Status {
         nodes: Vec::new(),
         local: 1,
         ballot: String::new(),
-        at: NOW,
+        at: Instant::from_nanos(0),
     }
 }

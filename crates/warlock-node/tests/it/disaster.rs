@@ -124,10 +124,8 @@ fn survivor() -> (FaultyDisk, Slot) {
     let mut rig = Rig::start(disk, 8, NEVER);
     rig.expect("SET key0 new\r\nSET last 1\r\n", "+OK\r\n+OK\r\n");
     let disk = rig.disk.restart(Outcome::Kept);
-    let Recovery { mut wal, recorded, roles, .. } =
+    let Recovery { mut wal, recorded, roles, last_time: log_time, .. } =
         Recovery::run(disk.clone(), &options(8)).expect("the disk works");
-    let last = roles.replica.decided.last_key_value();
-    let log_time = last.map_or(LogTime::ZERO, |(_, it)| it.stamp().log_time);
     let ballot = roles.acceptor.ballot;
     let accept = |slot, batch| Record::Accept(PValue { ballot, slot, batch });
     wal.append(&accept(recorded, batch(&[b"SET", b"lock", b"held"], log_time)));

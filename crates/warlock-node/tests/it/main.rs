@@ -15,3 +15,5 @@ mod starts;
 mod transfer;
 mod undo;
 mod upgrade;
+
+use warlock_node as node_crate;

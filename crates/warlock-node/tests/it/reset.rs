@@ -50,6 +50,7 @@ impl Follower {
             long_command: 300,
             long_batch: usize::MAX,
             memory_max: u64::MAX,
+            machine_memory: None,
             log_reserve_bytes: 0,
             undo: crate::rig::UNDO,
             snapshot_after_bytes: u64::MAX,

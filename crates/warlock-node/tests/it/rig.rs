@@ -20,7 +20,7 @@ use warlock_paxos::{
     NodeEffect, NodeId, Notice, Record, Slot, SnapshotChunk, Span, Timing, View,
 };
 use warlock_resp::RequestSpans;
-use warlock_wal::{FaultyDisk, Secret, Wal, WalError};
+use warlock_wal::{FaultyDisk, Replay, Secret, Wal, WalError};
 
 /// Inputs after which a test gives up.
 const STEPS_MAX: u32 = 100_000;
@@ -94,7 +94,7 @@ impl Rig {
         let Recovery { incarnation, log_start, fallback, kept, .. } = recovery;
         let membership = alone(incarnation);
         let overview = || overview(timing, &membership);
-        let Recovery { wal, snapshots, applier, reader, roles, log_time, .. } = recovery;
+        let Recovery { wal, snapshots, applier, reader, roles, replay, log_time, .. } = recovery;
         let (applied, ballot) = (roles.leader.applied, roles.leader.ballot);
         let shared = Arc::new(Shared::new(reader, overview().status(now, applied)));
         let support = warlock_paxos::Support { newest: options.feature_version, is_manual: false };
@@ -106,6 +106,7 @@ impl Rig {
                 long_command: 300,
                 long_batch: usize::MAX,
                 memory_max: u64::MAX,
+                machine_memory: None,
                 snapshot_after_bytes,
                 undo: UNDO,
                 log_reserve_bytes: 2 * SEGMENT_BYTES,
@@ -122,14 +123,13 @@ impl Rig {
             timing,
             now,
         );
-        let node = Node::new(NODE, roles, now);
+        let node = replayed(Node::new(NODE, roles, now), replay, now);
         let front = front(clock.clone());
         let mut turn = Turn::new(0, Arc::clone(&front), shared);
         turn.begin();
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let client = front.enter(address, address, 3, now);
         let connection = Connection::new(ConnectionId(1), client, &turn);
-        let (desk, spans) = (SnapshotWorker::new(snapshots), RequestSpans::default());
         let mut rig = Self {
             disk,
             incarnation,
@@ -139,13 +139,13 @@ impl Rig {
             fatal: None,
             clock,
             wal,
-            desk,
+            desk: SnapshotWorker::new(snapshots),
             node,
             host,
             ballot,
             turn,
             connection,
-            spans,
+            spans: RequestSpans::default(),
         };
         rig.settle();
         rig.host.handle_recovered(now);
@@ -401,4 +401,13 @@ fn front(clock: Clock) -> Arc<Front> {
         pose: warlock_node::client::Pose::Own,
     };
     Arc::new(Front::new(Limits::DEFAULT, identity, 6379, 1, Box::new(clock)))
+}
+
+/// Has `node` apply the log on its disk.
+fn replayed(mut node: Node, replay: Replay<FaultyDisk>, now: Instant) -> Node {
+    for part in replay {
+        let part = part.expect("the disk can be read");
+        node.with_replica(|replica, out| replica.start(now, part, out));
+    }
+    node
 }

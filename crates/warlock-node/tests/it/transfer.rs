@@ -42,7 +42,8 @@ fn begin(desk: &mut SnapshotWorker<FaultyDisk>, replica: &mut Replica) -> Checkp
         feature_version: RULES,
         membership: Vec::new(),
     };
-    desk.give(SnapshotJob::Take { meta, stream: Box::new(replica.applier.snapshot()) });
+    let (stream, pace) = (Box::new(replica.applier.snapshot()), std::sync::Arc::default());
+    desk.give(SnapshotJob::Take { meta, stream, pace });
     then
 }
 

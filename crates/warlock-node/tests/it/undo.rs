@@ -81,7 +81,7 @@ impl Node {
             true => ControlFlow::Break(it.outline.command),
             false => ControlFlow::Continue(()),
         });
-        assert_eq!(listed.break_value().as_deref(), Some(command));
+        assert_eq!(listed.expect("it can be read").break_value().as_deref(), Some(command));
         let survivor = Survivor::read_before(disk, &self.options, slot, Box::new(Untracked));
         let survivor = survivor.expect("the slot is within reach");
         assert!(survivor.slot.position() >= reach.oldest_slot, "no slot is used again");

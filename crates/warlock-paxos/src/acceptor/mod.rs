@@ -35,7 +35,7 @@ use self::recovery::Recovery;
 use self::watermarks::Watermarks;
 use crate::base::{Ballot, Fault, Incarnation, Instant, NodeId, Slot, SlotRange, Span, Timing};
 use crate::membership::Membership;
-use crate::role::{Emit, Input, Notice, Output, Outputs, Tell};
+use crate::role::{Emit, Input, Notice, Output, Outputs, Tell, misrouted};
 use crate::wire::{
     Ack, Batch, Heartbeat, Message, P1a, P1b, P2a, P2b, PValue, Reconfiguration, Record, Release,
 };
@@ -136,7 +136,7 @@ impl Acceptor {
                 Message::P2aView(p2a) => self.handle_p2a_view(now, from, p2a, out),
                 Message::InForce(it) => self.handle_in_force(now, it.record, out),
                 Message::Reminded(it) => self.handle_reminded(now, from, *it, out),
-                other => panic!("routing brought {other:?} to the acceptor"),
+                other => misrouted(&other, "acceptor"),
             },
             Input::Tell(Tell::Decided { slot, contents }) => {
                 self.handle_decided(now, slot, contents, out);
@@ -144,7 +144,7 @@ impl Acceptor {
             Input::Tell(Tell::Installed(slot)) => self.handle_snapshot_installed(slot),
             Input::Tell(Tell::Remind { to, ask, own }) => self.handle_remind(to, ask, *own, out),
             Input::Tell(Tell::Reminded(memory)) => self.handle_recovered(*memory, out),
-            Input::Tell(other) => panic!("routing brought {other:?} to the acceptor"),
+            Input::Tell(other) => misrouted(&other, "acceptor"),
         }
     }
 

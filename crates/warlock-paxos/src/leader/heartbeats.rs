@@ -102,6 +102,9 @@ impl Leader {
         if cx.membership.is_member(from) {
             cx.lease_length.note_heartbeat(now, from, heartbeat);
             cx.settle_lease(now, out);
+            if let Some(lead) = self.phase.leadership_mut() {
+                lead.note_member_applied(cx, now, from, heartbeat.applied);
+            }
         }
         cx.detector.note_heard(now, from, heartbeat.standing);
         cx.detector.note_support(from, Support::of(heartbeat));

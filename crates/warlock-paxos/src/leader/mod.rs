@@ -42,7 +42,7 @@ pub use self::upgrade::Support;
 use self::upgrade::Upgrade;
 use crate::base::{Ballot, Instant, LogTime, NodeId, Slot, Span, SplitMix64, Timing};
 use crate::membership::{ChangeRequest, Membership, Refusal, Verdict};
-use crate::role::{Emit, Input, Notice, Outputs, Tell};
+use crate::role::{Emit, Input, Notice, Outputs, Tell, misrouted};
 use crate::wire::{
     FeatureVersion, Memory, Message, P2b, P2bView, Propose, ReadIndex, Remind, Shortage,
 };
@@ -151,7 +151,7 @@ impl Leader {
                         lead.handle_holding(&self.context, now, from, &holding, out);
                     }
                 }
-                other => panic!("routing brought {other:?} to the leader"),
+                other => misrouted(&other, "leader"),
             },
             Input::Tell(tell) => match tell {
                 Tell::Applied { slot, log_time } => self.handle_applied(now, slot, log_time, out),
@@ -174,7 +174,7 @@ impl Leader {
                 Tell::InForce { membership, admitted } => {
                     self.handle_in_force(now, membership, admitted, out);
                 }
-                other => panic!("routing brought {other:?} to the leader"),
+                other => misrouted(&other, "leader"),
             },
         }
         self.assert_ballot();

@@ -25,14 +25,14 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 pub use self::awake::Awake;
-use crate::base::limits::{LEARNED_BYTES, PROMOTION_LAG_MAX};
+use crate::base::limits::PROMOTION_LAG_MAX;
 use crate::base::{Ballot, Incarnation, Instant, LogTime, NodeId, RoundTrips, Slot, Timing};
 use crate::replica::catch_up::CatchUp;
 use crate::replica::holding::HeldLease;
 use crate::replica::log::LogServer;
 use crate::replica::reads::Reads;
 use crate::replica::submissions::Submissions;
-use crate::role::{Emit, Event, Fate, Input, Mastership, Notice, Output, Outputs, Tell};
+use crate::role::{Emit, Event, Fate, Input, Mastership, Notice, Output, Outputs, Tell, misrouted};
 use crate::wire::{
     Batch, Decision, Declined, Heartbeat, Holder, Learn, Learned, Message, PValue, ReadIndex,
     ReadIndexed, SnapshotChunk, SnapshotFetch, Standing,
@@ -49,7 +49,7 @@ pub struct ReplicaState {
     pub snapshot: Slot,
     /// Log time of the restored snapshot.
     pub log_time: LogTime,
-    /// The recovered decided batches from `snapshot` on. Some slots may be missing.
+    /// Recovered decided batches, apart from those given to [`Replica::start`]. There may be gaps.
     pub decided: BTreeMap<Slot, Batch>,
 }
 
@@ -100,17 +100,10 @@ impl Replica {
         }
     }
 
-    /// Applies a part of the recovered log, and returns whether there is more. Call it until it
-    /// returns `false`, before anything else. Each part's memory is freed before the next.
-    pub fn start(&mut self, now: Instant, out: &mut Outputs) -> bool {
-        let (mut bytes, applied) = (0, self.applied);
-        let mut is_enough = |batch: &Batch| {
-            let before = bytes;
-            bytes += batch.as_bytes().len();
-            before >= LEARNED_BYTES
-        };
-        let end = self.chosen.iter().find(|(_, batch)| is_enough(batch)).map(|(slot, _)| *slot);
-        let mut rest = end.map_or_else(BTreeMap::new, |end| self.chosen.split_off(&end));
+    /// Applies the recovered log, which continues with `part`. Call it before anything else, once
+    /// for each part.
+    pub fn start(&mut self, now: Instant, part: Vec<Batch>, out: &mut Outputs) {
+        self.chosen.extend((self.applied.position()..).map(Slot::new).zip(part));
         self.advance(now, out);
         for output in out {
             // These batches came from the disk, and need not be written again.
@@ -118,9 +111,6 @@ impl Replica {
                 contents.clear();
             }
         }
-        self.chosen.append(&mut rest);
-        // The slots after a missing one wait for a peer.
-        end.is_some() && self.applied > applied
     }
 
     /// Handles an input that was routed to the replica.
@@ -140,7 +130,7 @@ impl Replica {
                     out.notify(Notice::ReadSnapshot { to: from, slot, offset });
                 }
                 Message::SnapshotChunk(chunk) => self.handle_snapshot_chunk(now, from, chunk, out),
-                other => panic!("routing brought {other:?} to the replica"),
+                other => misrouted(&other, "replica"),
             },
             Input::Tell(tell) => match tell {
                 Tell::Accepted(pvalue) => self.handle_accepted(now, pvalue, out),
@@ -159,7 +149,7 @@ impl Replica {
                 Tell::Mastership(mastership) => self.handle_mastership(now, mastership, out),
                 Tell::RoundTrips(round_trips) => self.note_round_trips(now, round_trips),
                 Tell::Heard { from, heartbeat } => self.handle_heard(now, from, &heartbeat, out),
-                other => panic!("routing brought {other:?} to the replica"),
+                other => misrouted(&other, "replica"),
             },
         }
     }

@@ -105,3 +105,11 @@ pub const fn addressee(tell: &Tell) -> RoleName {
         | Tell::Heard { .. } => RoleName::Leader,
     }
 }
+
+/// Panics because a message or a tell has reached a role that does not handle it. It is named by
+/// its number, because their `Debug` would add kilobytes to the module of rooms.
+#[track_caller]
+pub(crate) fn misrouted<T>(input: &T, role: &str) -> ! {
+    let (kind, variant) = (core::any::type_name::<T>(), core::mem::discriminant(input));
+    panic!("routing brought {variant:?} of {kind} to the {role}")
+}

@@ -1,15 +1,9 @@
 //! Three nodes on links that are long but lose nothing: everything works, and nothing is repeated.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use warlock_paxos::{
-    Acceptor, Instant, Leader, Membership, Message, Node, NodeEffect, NodeId, NodeState, Notice,
-    Replica, Span, Standing, Timing, View,
-};
+use warlock_paxos::{Message, Notice, Span, Standing};
 
-use crate::support::disk::{Disk, incarnation};
-use crate::support::{WALL_START, node};
+use crate::support::world::World;
 
 /// Milliseconds of the way from the first node to the second, from the first to the third, and from
 /// the second to the third; and those of the lease.
@@ -22,83 +16,7 @@ const PLACES: [([u64; 3], u64); 6] = [
     ([500, 500, 500], 4000),
 ];
 
-struct World {
-    nodes: BTreeMap<NodeId, Node>,
-    ways: [u64; 3],
-    milliseconds: u64,
-    stalled_until: u64,
-    /// By arrival and serial.
-    travelling: BTreeMap<(u64, usize), (NodeId, NodeId, Message)>,
-    sent: Vec<Message>,
-    notices: Vec<Notice>,
-}
-
 impl World {
-    fn new(ways: [u64; 3], lease: u64) -> Self {
-        let timing = Timing::new(Span::from_millis(lease), Span::from_millis(100), 50);
-        let (timing, now) = (timing.expect("it is valid"), Instant::from_nanos(0));
-        let membership = Membership::new(View::new(1), (1..=3).map(node));
-        let start = |id: NodeId| {
-            let mut found = Disk::default().recover(id, id.number().into());
-            found.acceptor.incarnation = incarnation(id);
-            found.replica.incarnation = incarnation(id);
-            let state = NodeState {
-                acceptor: Acceptor::new(id, membership.clone(), timing, found.acceptor, now),
-                leader: Leader::new(id, membership.clone(), timing, found.leader, now),
-                replica: Replica::new(id, timing, found.replica),
-            };
-            (id, Node::new(id, state, now))
-        };
-        let nodes = (1..=3).map(node).map(start).collect();
-        let (travelling, sent, notices) = Default::default();
-        Self { nodes, ways, milliseconds: 0, stalled_until: 0, travelling, sent, notices }
-    }
-
-    fn now(&self) -> Instant {
-        Instant::from_nanos(0).after(Span::from_millis(self.milliseconds))
-    }
-
-    fn pass(&mut self, milliseconds: u64) {
-        for _ in 0..milliseconds {
-            self.milliseconds += 1;
-            while let Some(first) = self.travelling.first_entry()
-                && first.key().0.max(self.stalled_until) <= self.milliseconds
-            {
-                let (from, to, message) = first.remove();
-                if let Some(node) = self.nodes.get_mut(&to) {
-                    node.receive(from, message);
-                }
-            }
-            self.work();
-        }
-    }
-
-    fn work(&mut self) {
-        let (now, wall) = (self.now(), WALL_START.after(Span::from_millis(self.milliseconds)));
-        for (&from, node) in &mut self.nodes {
-            node.handle_timeout(now, wall);
-            loop {
-                while node.deliver(now, 0) {}
-                let effects = node.take_effects();
-                if effects.is_empty() {
-                    break;
-                }
-                for effect in effects {
-                    match effect {
-                        NodeEffect::Persist { then, .. } => node.persisted(now, then),
-                        NodeEffect::Notify(notice) => self.notices.push(notice),
-                        NodeEffect::Send { to, message } => {
-                            let way = self.ways[usize::from(from.number() + to.number() - 3)];
-                            let arrival = (self.milliseconds + way, self.sent.len());
-                            self.sent.push(message.clone());
-                            self.travelling.insert(arrival, (from, to, message));
-                        }
-                    }
-                }
-            }
-        }
-    }
-
     /// Writes and reads through every node, without a repetition and without an election.
     fn expect_service(&mut self) {
         let (now, first) = (self.now(), self.sent.len());
@@ -126,11 +44,6 @@ impl World {
         ];
         let (all, ways) = (self.nodes.len(), self.ways);
         assert_eq!((written, read, requests), (all, all, [all - 1, all - 1, 0]), "{ways:?}");
-    }
-
-    fn master(&self) -> NodeId {
-        let serves = |node: &&Node| node.leader.serves_until() > Some(self.now());
-        self.nodes.values().find(serves).expect("there is a master").id()
     }
 }
 

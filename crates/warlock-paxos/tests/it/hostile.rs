@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::exploration::number;
+use warlock_support::seeds::{number, seeds};
+
 use crate::support::liar::live;
 use crate::support::random::Random;
 
@@ -13,11 +14,10 @@ const STEPS: u64 = 400;
 
 #[test]
 fn no_word_of_a_peer_aborts_a_node() {
-    let only = number("WARLOCK_SEED");
-    let seeds = only.map_or(0..number("WARLOCK_SEEDS").unwrap_or(LIVES), |seed| seed..seed + 1);
+    let lives = number("WARLOCK_SEEDS", LIVES);
     let mut led = 0_u64;
     let mut failures = BTreeMap::<String, u64>::new();
-    for seed in seeds {
+    for seed in seeds(0..lives) {
         match catch_unwind(AssertUnwindSafe(|| live(&mut Random::new(seed), STEPS))) {
             Ok(leads) => led += u64::from(leads),
             Err(panic) => {
@@ -28,5 +28,5 @@ fn no_word_of_a_peer_aborts_a_node() {
         }
     }
     assert!(failures.is_empty(), "peers aborted a node; by kind, the first seed: {failures:#?}");
-    assert!(only.is_some() || led > 0, "nobody ever led: the lies were too crude");
+    assert!(lives == 1 || led > 0, "nobody ever led: the lies were too crude");
 }

@@ -3,6 +3,7 @@
 mod acceptor;
 mod distance;
 mod exploration;
+mod full_load;
 mod hostile;
 mod membership;
 mod promises;

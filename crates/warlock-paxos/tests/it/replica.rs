@@ -100,7 +100,7 @@ fn pass(replica: &mut Replica, out: &mut Vec<Output>) -> Instant {
 fn answer_to_a_learner_is_cut_to_what_a_message_takes() {
     let (mut replica, mut out) = (with_log(), Vec::new());
     replica.handle_heard(NOW, node(3), &heartbeat(1, 1, None), &mut out);
-    replica.start(NOW, &mut out);
+    replica.start(NOW, Vec::new(), &mut out);
     let (learned, wanted) = learn(&mut replica, 1);
     assert_eq!((learned.from, learned.batches.len(), wanted), (Slot::FIRST, 2, false));
     assert_eq!((learned.decided, learned.snapshot), (Slot::new(BATCHES + 1), None));
@@ -114,7 +114,7 @@ fn answer_to_a_learner_is_cut_to_what_a_message_takes() {
 fn log_is_kept_for_a_node_that_lags_and_dropped_when_it_caught_up() {
     let (mut replica, mut out) = (with_log(), Vec::new());
     replica.handle_heard(NOW, node(3), &heartbeat(3, 1, None), &mut out);
-    replica.start(NOW, &mut out);
+    replica.start(NOW, Vec::new(), &mut out);
     assert_eq!(replica.log_start(), Slot::new(3), "n3 needs s3");
     assert_eq!(replica.decided(Slot::new(2)), None);
     assert!(replica.decided(Slot::new(3)).is_some());
@@ -132,7 +132,7 @@ fn log_is_kept_for_a_node_that_lags_and_dropped_when_it_caught_up() {
 #[test]
 fn learner_of_dropped_slots_gets_a_snapshot_as_soon_as_there_is_one() {
     let (mut replica, mut out) = (with_log(), Vec::new());
-    while replica.start(NOW, &mut out) {}
+    replica.start(NOW, Vec::new(), &mut out);
     assert!(replica.log_start() > Slot::FIRST);
     let (learned, wanted) = learn(&mut replica, 1);
     assert!(learned.batches.is_empty() && learned.snapshot.is_none());

@@ -2,8 +2,8 @@
 //! the voters change by many at once. Time stands still and leases are talked away, so that nothing
 //! but M1 to M3 keeps what is decided. Each run is short, and there are very many.
 //!
-//! `WARLOCK_RUNS=1000000 cargo test -p warlock-paxos --test it rivals` looks further, and
-//! `WARLOCK_SEED=17` repeats one run.
+//! `WARLOCK_SEEDS=1000000 cargo test -p warlock-paxos --test it rivals` looks further, and
+//! `WARLOCK_SEED=17 WARLOCK_SEEDS=1` repeats one run.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,8 +14,8 @@ use warlock_paxos::{
     MembershipRecord, Message, Node, NodeEffect, NodeId, NodeState, Notice, Release, Replica, Seat,
     Span, Timing, UsedIds, View,
 };
+use warlock_support::seeds::{number, seeds};
 
-use crate::exploration::number;
 use crate::support::checker::Checker;
 use crate::support::disk::{Disk, incarnation};
 use crate::support::node;
@@ -197,14 +197,12 @@ fn run(seed: u64) -> Result<(u64, u64), String> {
 
 #[test]
 fn nothing_decided_is_lost_while_everybody_wants_to_lead_in_every_view() {
-    let only = number("WARLOCK_SEED");
-    let runs = number("WARLOCK_RUNS").unwrap_or(RUNS);
-    let seeds = only.map_or(1..=runs, |seed| seed..=seed);
+    let runs = number("WARLOCK_SEEDS", RUNS);
     let (mut views, mut slots) = (0, 0);
-    for seed in seeds {
+    for seed in seeds(1..1 + runs) {
         let (entered, decided) = run(seed).unwrap_or_else(|failure| panic!("{failure}"));
         views += entered - 1;
         slots += decided - 1;
     }
-    assert!(only.is_some() || views > runs, "only {views} views and {slots} slots in {runs} runs");
+    assert!(runs == 1 || views > runs, "only {views} views and {slots} slots in {runs} runs");
 }

@@ -185,6 +185,3 @@ fn give_up(fault: RedisFault) -> ! {
     let _ = writeln!(io::stderr(), "warlockd: the backing Redis has failed: {reason}");
     std::process::exit(1)
 }
-
-#[cfg(test)]
-mod tests;

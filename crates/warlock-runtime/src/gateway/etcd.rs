@@ -142,8 +142,8 @@ impl Node for Host {
         user
     }
 
-    fn may_pace(&self, commands: &[u8]) -> bool {
-        may_be_paced(commands, &self.shared)
+    fn may_pace(&self, user: &str, commands: &[u8]) -> bool {
+        may_be_paced(user, commands, &self.shared)
     }
 
     fn is_behind(&self) -> bool {

@@ -15,7 +15,8 @@ use warlock_node::status::{
 use warlock_paxos::{Instant, NodeId};
 use warlock_store::Applier;
 use warlock_store::access::{Change, UsersChange};
-use warlock_support::reference;
+use warlock_support::ports::free_address;
+use warlock_support::{in_own_process, reference};
 
 use super::*;
 use crate::gateway::tables::EtcdTables;
@@ -81,7 +82,7 @@ impl Node {
         *shared.status.lock() = Arc::new(status());
         shared.counters.commands_total.store(41, Ordering::Relaxed);
         shared.counters.elections.store(2, Ordering::Relaxed);
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let listener = TcpListener::bind(free_address().unwrap()).unwrap();
         let (address, tls) = (listener.local_addr().unwrap(), Fixture::new(&shared, &[]));
         let server = start(listener, Arc::clone(&tls.certificates)).unwrap();
         Self { server, address, shared, applier, tls }
@@ -362,9 +363,12 @@ fn whoever_finishes_no_request_makes_room_for_others() {
 
 #[test]
 fn stopping_ends_the_thread_and_frees_the_port() {
-    let (server, address, _) = serve();
-    drop(server);
-    assert!(TcpListener::bind(address).is_ok());
+    // A process that another test starts has copies of all sockets for a moment.
+    in_own_process(|| {
+        let (server, address, _) = serve();
+        drop(server);
+        assert!(TcpListener::bind(address).is_ok());
+    });
 }
 
 #[test]

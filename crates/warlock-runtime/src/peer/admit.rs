@@ -17,7 +17,7 @@ use super::handshake::{
     self, Accept, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Lane, LocalIdentity,
     Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
 };
-use super::limits::{HANDSHAKE_TIME_MAX, STEP_TIME_MAX};
+use super::limits::{HANDSHAKE_TIME_MAX, SILENCE_MAX};
 use super::request::NO_WARRANT;
 use super::secure::{Session, Stream, Terms};
 use super::{death_notice, newcomer};
@@ -191,7 +191,7 @@ async fn await_membership(context: &Context, hello: &Hello) {
         }
     };
     // If it does not come, the refusal says so.
-    let _ = timeout(STEP_TIME_MAX / 4, learned).await;
+    let _ = timeout(SILENCE_MAX / 4, learned).await;
 }
 
 /// Reads up to the hello, revealing nothing. The dialer proves that it belongs to this cluster, or

@@ -16,7 +16,7 @@ use warlock_wal::ClusterKey;
 
 use super::BootBook;
 use super::handshake::{Lane, LocalIdentity};
-use super::limits::{KEEPALIVE, RENEWAL_TIME_MAX, UNACKNOWLEDGED_MAX};
+use super::limits::{KEEPALIVE, RETRANSMISSION_TIME_MAX, UNACKNOWLEDGED_MAX};
 use super::outbox::Outbox;
 use super::secure::{Credentials, Terms};
 use crate::metrics::PeerMetrics;
@@ -130,8 +130,6 @@ pub(super) struct Link {
     pub(super) metrics: PeerMetrics,
     /// How many lanes the peer accepts; zero while that is unknown.
     pub(super) lanes: watch::Sender<u8>,
-    /// How long the last handshake with the peer took, which is a few round trips.
-    pub(super) handshake: Mutex<Duration>,
 }
 
 /// Both directions of one lane.
@@ -171,13 +169,7 @@ impl Link {
             snapshots: lane(false),
             metrics: metrics.clone(),
             lanes: watch::Sender::new(0),
-            handshake: Mutex::default(),
         }
-    }
-
-    /// How long the renewal of two lanes may take. Each may be refused once for lack of TLS.
-    pub(super) fn renewal_time(&self) -> Duration {
-        RENEWAL_TIME_MAX + *self.handshake.lock() * 6
     }
 
     pub(super) const fn lane(&self, lane: Lane) -> &LaneLink {
@@ -201,6 +193,7 @@ pub(super) fn tune(stream: &TcpStream) -> io::Result<()> {
 
 /// Has the system end a connection whose bytes are not acknowledged. Its `handshake` took so long.
 pub(super) fn expect_acknowledgements(stream: &TcpStream, handshake: Duration) -> io::Result<()> {
-    let patience = u32::try_from((UNACKNOWLEDGED_MAX + handshake).as_millis()).unwrap_or(u32::MAX);
+    let patience = UNACKNOWLEDGED_MAX + handshake.min(RETRANSMISSION_TIME_MAX);
+    let patience = u32::try_from(patience.as_millis()).unwrap_or(u32::MAX);
     Ok(sockopt::set_tcp_user_timeout(stream, patience)?)
 }

@@ -14,12 +14,12 @@ use super::context::{Context, Link, PeerEvent, expect_acknowledgements, tune};
 use super::handshake::{
     Accept, HandshakeError, Hello, Lane, Mismatch, Purpose, Reply, check_member,
 };
-use super::limits::{HANDSHAKE_TIME_MAX, RETRY_MAX, STEP_TIME_MAX};
+use super::limits::{HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX, RETRY_MAX, SILENCE_MAX};
 use super::outbox::Outbox;
 use super::pump::pump;
 use super::request::{self, Introduced};
 use super::retry::{LogLimiter, backoff};
-use super::secure::{Credentials, Outgoing, Terms};
+use super::secure::{Credentials, Outgoing, Terms, Watched};
 
 /// The type of service "minimize delay" (RFC 1349), for which Linux has a separate queue.
 const LOW_DELAY: u8 = 0x10;
@@ -184,7 +184,7 @@ impl Dialer {
                 sleep(RETRY_MAX).await;
             }
         };
-        let connected = timeout(self.link.renewal_time(), connect).await;
+        let connected = timeout(RENEWAL_TIME_MAX, connect).await;
         let (streams, accept) = connected.map_err(|_| "it could not be renewed")?;
         let is_same = accept.boots.starts.newest() == accepted.boots.starts.newest();
         is_same.then_some(streams).ok_or("the peer has started again")
@@ -232,11 +232,13 @@ impl Dialer {
             worked_until: boots.worked_until(),
             ..Hello::new(&context.local, peer, lane, boots.report())
         };
-        let introduced =
-            request::introduce_member(|| socket(address, lane), &context.credentials, &key, hello);
+        let is_renewal = matches!(purpose(lane), Purpose::Renewal(_));
+        let watch = if is_renewal { Watched::patient } else { Watched::new };
+        let connect = || async { socket(address, lane).await.map(watch) };
+        let introduced = request::introduce_member(connect, &context.credentials, &key, hello);
         let introduced = match introduced.await {
             Err(HandshakeError::Connect(_, error)) => return Err(DialError::Connect(error)),
-            Err(HandshakeError::Silence) => return Err(DialError::Timeout(STEP_TIME_MAX)),
+            Err(HandshakeError::Silence) => return Err(DialError::Timeout(SILENCE_MAX)),
             other => other,
         };
         let Introduced { stream, terms, reply, version } = introduced.inspect_err(|error| {
@@ -247,14 +249,13 @@ impl Dialer {
         })?;
         match reply {
             Reply::Accept(accept) => {
-                let took = began.elapsed();
-                *self.link.handshake.lock() = took;
-                expect_acknowledgements(stream.socket(), took).map_err(DialError::Connect)?;
+                expect_acknowledgements(stream.socket(), began.elapsed())
+                    .map_err(DialError::Connect)?;
                 let record = async {
                     check_member(&context.membership.lock(), peer, accept.incarnation)?;
                     // A renewal is used only with the boot that the old connection has recorded.
-                    // It has little time, and the identity file may wait for a busy disk.
-                    if matches!(purpose(lane), Purpose::Renewal(_)) {
+                    // The identity file may wait for a disk that hangs.
+                    if is_renewal {
                         boots.note_renewal(peer);
                         return Ok(boots.meet(peer, &accept.boots, address, &before)?);
                     }
@@ -311,7 +312,7 @@ fn is_encrypted((own, content): &Streams) -> bool {
 }
 
 async fn socket(address: &str, lane: Lane) -> Result<TcpStream, HandshakeError> {
-    let socket = request::connect(address).await?;
+    let socket = request::connect_socket(address).await?;
     tune(&socket).map_err(|error| HandshakeError::Connect(address.to_owned(), error))?;
     if lane == Lane::Main {
         prioritize(&socket);

@@ -17,22 +17,20 @@ pub(super) const STRING_LENGTH_MAX: usize = 300;
 /// Fits the largest membership and boot list. Bounds the memory for an unauthenticated host.
 pub(super) const HANDSHAKE_LENGTH_MAX: usize = 24 * 1024;
 
-/// The timeout for each step of a handshake: connecting, TLS, and each message. A step takes one
-/// round trip, and none is measured yet.
-pub(super) const STEP_TIME_MAX: Duration = Duration::from_secs(2);
+/// How long connecting may take, and how long the other end of a handshake may be silent at first.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// Round trips by which the reply to a request may take longer. A member calls a joining node back,
-/// and has to ask others.
-pub(super) const REPLY_ROUND_TRIPS: u32 = 8;
+/// Later it may be silent for longer, by this multiple of what the handshake has taken so far. That
+/// covers a slow host, and a distant member that calls a joining node back and has to ask others.
+pub(super) const SILENCE_GROWTH: u32 = 8;
 
-/// The timeout of a whole handshake or request, however its steps proceed.
+/// The timeout of a whole handshake or request, however it proceeds.
 pub(super) const HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(30);
 
-/// How long a connection that has to be renewed may last, on a LAN. Its dialer may learn of that
-/// later than its listener. A new connection waits no longer for the end of the old one.
-pub(super) const RENEWAL_TIME_MAX: Duration = Duration::from_secs(4);
-
-const _: () = assert!(STEP_TIME_MAX.as_millis() < RENEWAL_TIME_MAX.as_millis());
+/// How long a connection that has to be renewed may last. It works meanwhile, and to close it
+/// before the new one stands may cost the master its lease. The new one waits no longer for the end
+/// of the old one.
+pub(super) const RENEWAL_TIME_MAX: Duration = HANDSHAKE_TIME_MAX;
 
 /// Most secrets that a dialer offers, and most warrants of a successor: one in force, and the next.
 pub(super) const SECRETS_MAX: usize = 2;
@@ -75,6 +73,9 @@ pub(super) const WRITE_STALL_MAX: Duration = Duration::from_secs(10);
 /// handshake took is added, which covers a retransmission at any distance.
 pub(super) const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(2);
 
+/// The most that is added: a handshake that takes longer has waited for a host, not for a link.
+pub(super) const RETRANSMISSION_TIME_MAX: Duration = Duration::from_secs(8);
+
 /// The receive buffer of an idle connection in bytes; it grows with the frames that arrive.
 pub(super) const READ_BUFFER_LENGTH: usize = 64 * 1024;
 
@@ -86,7 +87,7 @@ pub(super) const RETRY_MIN: Duration = Duration::from_millis(10);
 pub(super) const RETRY_MAX: Duration = Duration::from_millis(250);
 
 /// The longest time between two dials, so a listening node has heard every member that reaches it.
-pub const SEEK_TIME_MAX: Duration = STEP_TIME_MAX.saturating_add(RETRY_MAX);
+pub const SEEK_TIME_MAX: Duration = SILENCE_MAX.saturating_add(RETRY_MAX);
 
 /// The same if earlier dials were refused at once. It suffices for one of several initial members:
 /// a member would have to miss them all.

@@ -18,7 +18,7 @@ use super::admit::{Closed, Inbound, admit};
 use super::context::{Context, PeerEvent};
 use super::frame::FrameBuffer;
 use super::handshake::{HandshakeError, Lane, Mismatch};
-use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX};
+use super::limits::{ACKNOWLEDGED_MIN, HANDSHAKE_TIME_MAX, RENEWAL_TIME_MAX};
 use super::retry::LogLimiter;
 use super::secure::{Credentials, Incoming};
 use crate::process::files::HANDSHAKES_MAX;
@@ -106,7 +106,7 @@ impl Listener {
     async fn receive(self: &Arc<Self>, inbound: Inbound, stream: Incoming) -> io::Result<String> {
         let Inbound { lane, number, terms, .. } = inbound;
         let link = Arc::clone(&inbound.link);
-        let Ok(_turn) = timeout(link.renewal_time(), link.lane(lane).turn.lock()).await else {
+        let Ok(_turn) = timeout(RENEWAL_TIME_MAX, link.lane(lane).turn.lock()).await else {
             return Ok("the connection that it renews has not ended".to_owned());
         };
         let (stream, runtime) = match lane {
@@ -123,7 +123,7 @@ impl Listener {
         let replaced = async { _ = newest.wait_for(|newest| *newest != number).await };
         let overdue = async {
             self.context.outlived(terms, Credentials::requires_tls).await;
-            sleep(link.renewal_time()).await;
+            sleep(RENEWAL_TIME_MAX).await;
         };
         let reason = tokio::select! {
             Some(ended) = task.join_next() => return ended?,

@@ -43,7 +43,7 @@ pub use callers::{Callers, await_callers};
 pub use context::PeerEvent;
 pub use handshake::{Accept, Admission, FormerMember, HandshakeError, LocalIdentity, Mismatch};
 pub use limits::{SEEK_TIME, SEEK_TIME_MAX};
-pub use secure::{Chains, Credentials, Session, Stream};
+pub use secure::{Chains, Credentials, Session, Stream, Watched};
 pub use streams::{ChunkSender, Streams};
 pub use transport::Transport;
 pub(crate) use votes::Votes;

@@ -302,7 +302,7 @@ mod tests {
 
     use super::*;
     use crate::metrics::Metrics;
-    use crate::peer::secure::Stream;
+    use crate::peer::secure::{Stream, Watched};
 
     fn outbox() -> Outbox {
         let peer = warlock_paxos::NodeId::new(2);
@@ -370,9 +370,10 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn short_frames_are_written_at_once_and_pass_nothing() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        let socket = Arc::new(Outgoing::new(Stream::Plain(socket)));
+        let address = warlock_support::ports::free_address().unwrap();
+        let listener = std::net::TcpListener::bind(address).unwrap();
+        let socket = TcpStream::connect(address).await.unwrap();
+        let socket = Arc::new(Outgoing::new(Stream::Plain(Watched::new(socket))));
         let (mut peer, outbox) = (listener.accept().unwrap().0, outbox());
         socket.socket().writable().await.unwrap();
         outbox.open(&socket, 1);

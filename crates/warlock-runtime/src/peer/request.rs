@@ -1,7 +1,7 @@
 //! The dialer's side of the handshake, and the requests that consist of one handshake.
 
 use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use warlock_node::{BootstrapReply, Rejection, StartRejection, WRONG_CLUSTER};
 use warlock_wal::{ClusterKey, Secret};
 
@@ -9,8 +9,8 @@ use super::handshake::{
     self, Accept, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity, Preamble, Purpose,
     Reply, TLS_REQUIRED, Welcome,
 };
-use super::limits::{HANDSHAKE_TIME_MAX, STEP_TIME_MAX};
-use super::secure::{Credentials, Stream, Terms};
+use super::limits::{HANDSHAKE_TIME_MAX, SILENCE_MAX};
+use super::secure::{Credentials, Stream, Terms, Watched};
 use crate::keyring::Keys;
 
 /// Why a successor that has only a backup is not believed.
@@ -104,15 +104,14 @@ pub async fn probe_former(
 
 /// Runs a handshake without a proof, as a node that belongs to no cluster.
 pub(super) async fn introduce(stream: &mut Stream, hello: &Hello) -> Result<Reply, HandshakeError> {
-    let began = Instant::now();
     Welcome::decode(&begin(stream, &[]).await?.1)?;
     handshake::write(stream, &hello.encode()).await?;
-    Reply::decode(&handshake::read_reply(stream, began.elapsed()).await?)
+    Reply::decode(&handshake::read_body(stream).await?)
 }
 
 /// Runs a handshake as a member of the cluster whose identity files have `key`. It uses TLS if this
 /// node knows that it must, or if the listener says so: the state of this node may be behind.
-pub(super) async fn introduce_member<F: Future<Output = Result<TcpStream, HandshakeError>>>(
+pub(super) async fn introduce_member<F: Future<Output = Result<Watched, HandshakeError>>>(
     connect: impl Fn() -> F,
     credentials: &Credentials,
     key: &ClusterKey,
@@ -138,7 +137,7 @@ async fn prove(
     first: &ClusterKey,
     hello: impl FnOnce() -> Hello,
 ) -> Result<Introduced, HandshakeError> {
-    let (accepted, began) = (keys.accepted(first), Instant::now());
+    let accepted = keys.accepted(first);
     let (preamble, body) = begin(&mut stream, &accepted).await?;
     let open = |key: &ClusterKey| {
         let mut exchange = Exchange::on(&stream, Some(key), &preamble);
@@ -149,7 +148,7 @@ async fn prove(
     let (mut exchange, welcome, terms) = member.map_or_else(|| open(&first.ended()), Ok)?;
     let Welcome { version, .. } = Welcome::decode(&welcome)?;
     exchange.write(&mut stream, hello().encode()).await?;
-    let body = exchange.open(&handshake::read_reply(&mut stream, began.elapsed()).await?)?;
+    let body = exchange.open(&handshake::read_body(&mut stream).await?)?;
     let reply = match Reply::decode(&body)? {
         reply if !is_successor => reply,
         // A successor may say that this cluster has ended, and nothing else.
@@ -193,8 +192,12 @@ async fn ask_member(
     Ok(within(address, request).await?.reply)
 }
 
-pub(super) async fn connect(address: &str) -> Result<TcpStream, HandshakeError> {
-    let connected = timeout(STEP_TIME_MAX, TcpStream::connect(address)).await;
+pub(super) async fn connect(address: &str) -> Result<Watched, HandshakeError> {
+    connect_socket(address).await.map(Watched::new)
+}
+
+pub(super) async fn connect_socket(address: &str) -> Result<TcpStream, HandshakeError> {
+    let connected = timeout(SILENCE_MAX, TcpStream::connect(address)).await;
     let connected = connected.map_err(|_| HandshakeError::Silence)?;
     connected.map_err(|it| HandshakeError::Connect(address.to_owned(), it))
 }
@@ -206,7 +209,7 @@ pub(super) async fn within<T>(
 ) -> Result<T, HandshakeError> {
     let timed_out = |limit| Err(HandshakeError::Timeout(address.into(), limit));
     match timeout(HANDSHAKE_TIME_MAX, request).await {
-        Ok(Err(HandshakeError::Silence)) => timed_out(STEP_TIME_MAX),
+        Ok(Err(HandshakeError::Silence)) => timed_out(SILENCE_MAX),
         Ok(result) => result,
         Err(_) => timed_out(HANDSHAKE_TIME_MAX),
     }

@@ -10,8 +10,8 @@ use tokio::sync::oneshot;
 use warlock_paxos::{Message, NodeId, SnapshotChunk};
 
 use super::context::Link;
-use super::frame;
 use super::outbox::Outbox;
+use super::{frame, secure};
 
 /// The thread; it ends when this is dropped.
 pub struct Streams {
@@ -21,6 +21,8 @@ pub struct Streams {
 
 impl Streams {
     pub fn start() -> io::Result<Self> {
+        // If the new thread were the first to need that one, it would pass its low priority on.
+        secure::handshake_thread()?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel::<()>();

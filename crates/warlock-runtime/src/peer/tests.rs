@@ -15,6 +15,7 @@ use warlock_paxos::{
     BootReport, Boots, Durable, InForce, Incarnation, Learn, MESSAGE_LENGTH_MAX, MESSAGE_VERSION,
     Membership, Message, NodeId, Slot, SnapshotChunk, Span, View,
 };
+use warlock_support::ports::free_address;
 use warlock_wal::{ClusterId, ClusterKey, FsDisk, Identity, Secret};
 
 use super::handshake::{Exchange, Hello, Lane, Preamble, Purpose, Reply, Welcome};
@@ -26,6 +27,7 @@ use crate::process::files::HANDSHAKES_MAX;
 
 mod encryption;
 mod records;
+mod slowness;
 
 /// Nothing in these tests takes longer, unless it never happens.
 const DEADLINE: Duration = Duration::from_secs(20);
@@ -94,9 +96,9 @@ fn frames(positions: impl IntoIterator<Item = u64>) -> Vec<u8> {
     positions.into_iter().flat_map(frame).collect()
 }
 
-/// A port of this machine, and its address.
+/// A listener that no other test can reach, and its address.
 async fn port() -> (TcpListener, String) {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     (listener, address)
 }
@@ -180,8 +182,7 @@ impl Node {
 /// Node 1 with a dead end for its peer 2, whose part the test plays.
 async fn node_and_address() -> (Node, String) {
     let (listener, address) = port().await;
-    let (closed, dead_end) = port().await;
-    drop(closed);
+    let dead_end = free_address().unwrap().to_string();
     let members = BTreeMap::from([(node(1), address.clone()), (node(2), dead_end)]);
     (Node::start(1, listener, &members), address)
 }
@@ -606,8 +607,7 @@ async fn dialler_checks_who_answers() {
 #[tokio::test(flavor = "current_thread")]
 async fn a_member_is_found_at_the_address_of_the_settings_too() {
     let ((one, address), (two, moved)) = (port().await, port().await);
-    let (closed, old) = port().await;
-    drop(closed);
+    let old = free_address().unwrap().to_string();
     let members = BTreeMap::from([(node(1), address), (node(2), old)]);
     let mut one = Node::start(1, one, &members);
     let settings = BTreeMap::from([(node(2), moved)]);

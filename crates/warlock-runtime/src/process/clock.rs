@@ -1,6 +1,6 @@
 //! The only place of the daemon that reads clocks for the protocol.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
 use warlock_paxos::{Instant, LogTime};
@@ -9,6 +9,11 @@ use warlock_paxos::{Instant, LogTime};
 pub fn now() -> Instant {
     let time = clock_gettime(ClockId::Boottime);
     Instant::from_nanos(time.tv_sec.unsigned_abs() * 1_000_000_000 + time.tv_nsec.unsigned_abs())
+}
+
+/// The CPU time that the calling thread has used.
+pub(crate) fn of_thread() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 /// The wall clock, used only for the cluster's date. It goes through libc, so tests can fake it.

@@ -31,15 +31,19 @@ pub fn start_purging() {
     }
 }
 
-pub(crate) fn facts() -> Option<HeapFacts> {
+/// The allocator's present statistics.
+pub fn facts() -> Option<HeapFacts> {
     ALLOCATOR.get()?.facts()
 }
 
 /// The resident memory of the whole process; zero if unknown.
 pub(crate) fn resident_bytes() -> u64 {
-    let pages = || {
-        let text = std::fs::read_to_string("/proc/self/statm").ok()?;
-        text.split(' ').nth(1)?.parse::<u64>().ok()
-    };
-    pages().unwrap_or(0) * rustix::param::page_size() as u64
+    reported_bytes("/proc/self/status", "VmRSS:")
+}
+
+/// What the kernel says in `file` behind `name`, in bytes; zero if it does not say.
+pub(crate) fn reported_bytes(file: &str, name: &str) -> u64 {
+    let text = std::fs::read_to_string(file).unwrap_or_default();
+    let line = text.lines().find_map(|line| line.strip_prefix(name));
+    line.and_then(|it| it.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or(0) * 1024
 }

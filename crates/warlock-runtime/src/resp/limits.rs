@@ -11,9 +11,6 @@ pub(super) const READ_LENGTH: usize = 64 * 1024;
 /// Reads of one connection per turn. One that has more data waits for the next turn.
 pub(super) const READS_PER_TURN: usize = 4;
 
-/// Keys from the disk whose reads are answered in one turn: a few hundred microseconds of work.
-pub(super) const FETCHED_PER_TURN: usize = 48;
-
 /// How long a client may keep sending after it was told of a protocol error.
 pub(super) const FAREWELL: Span = Span::from_millis(5000);
 

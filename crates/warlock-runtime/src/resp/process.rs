@@ -42,24 +42,14 @@ impl Surroundings for Process {
         ProcessFacts {
             id: std::process::id(),
             executable: std::env::current_exe().unwrap_or_default(),
-            resident_bytes: kibibytes("/proc/self/status", "VmRSS:"),
-            resident_bytes_max: kibibytes("/proc/self/status", "VmHWM:"),
-            machine_bytes: kibibytes("/proc/meminfo", "MemTotal:"),
+            resident_bytes: heap::resident_bytes(),
+            resident_bytes_max: heap::reported_bytes("/proc/self/status", "VmHWM:"),
+            machine_bytes: heap::reported_bytes("/proc/meminfo", "MemTotal:"),
             user_ticks,
             system_ticks,
             core_ticks,
         }
     }
-}
-
-/// What the kernel says in `file` behind `name`, in bytes; zero if it does not say.
-fn kibibytes(file: &str, name: &str) -> u64 {
-    let parse = || {
-        let text = fs::read_to_string(file).ok()?;
-        let line = text.lines().find_map(|line| line.strip_prefix(name))?;
-        line.split_whitespace().next()?.parse::<u64>().ok()
-    };
-    parse().unwrap_or(0) * 1024
 }
 
 /// Processor time in user and kernel mode by this `stat` file, in ticks; zero if unknown.

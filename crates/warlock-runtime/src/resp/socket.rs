@@ -22,20 +22,9 @@ pub(super) struct Socket {
     leaves_at: Option<Instant>,
     /// Bytes that were read, and that the connection gets when their keys have come from the disk.
     deferred: Vec<u8>,
-    /// What they are, while their keys have not come, or they wait for admission.
-    pub(super) fetching: Option<Deferred>,
+    /// Their keys have not come.
+    pub(super) is_fetching: bool,
     pub(super) leash: CancelGuard,
-}
-
-/// The commands that wait for the disk.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Deferred {
-    /// They read one key, so a client waits for exactly that.
-    Single,
-    /// They read so many keys.
-    Reads(usize),
-    /// They have several writes, and so many bytes.
-    Writes(usize),
 }
 
 #[derive(Debug)]
@@ -62,7 +51,7 @@ impl Socket {
             hung_up: false,
             leaves_at: None,
             deferred: Vec::new(),
-            fetching: None,
+            is_fetching: false,
             leash: CancelGuard::default(),
         }
     }
@@ -96,7 +85,7 @@ impl Socket {
         }
         self.connection.resume(spans, turn);
         for _ in 0..READS_PER_TURN {
-            if !self.connection.wants_input(turn) || self.fetching.is_some() {
+            if !self.connection.wants_input(turn) || self.is_fetching {
                 return Served::Idle;
             }
             if !self.deferred.is_empty() {
@@ -119,11 +108,7 @@ impl Socket {
                     let bytes = &scratch[..length];
                     if let Some(fetch) = self.connection.fetch(bytes, spans, turn) {
                         self.deferred = bytes.to_vec();
-                        self.fetching = Some(match fetch.count() {
-                            _ if fetch.writes() > 1 => Deferred::Writes(length),
-                            1 => Deferred::Single,
-                            keys => Deferred::Reads(keys),
-                        });
+                        self.is_fetching = true;
                         return Served::Waits(fetch);
                     }
                     self.connection.receive(bytes, spans, turn);

@@ -17,15 +17,15 @@ use std::{mem, thread};
 use mio::{Events, Interest, Poll, Token, Waker};
 use tokio::sync::mpsc::UnboundedSender;
 use warlock_node::api::worker::{Answer, WorkerRequest};
-use warlock_node::client::{Admission, Awaited, Connection, Polling, Reads, Turn};
+use warlock_node::client::{Awaited, Connection, Polling, Reads, Turn};
 use warlock_paxos::{Instant, Span};
 use warlock_resp::RequestSpans;
 use warlock_wal::AnchoredPath;
 
 use super::answers::{AnswerQueue, Arrival};
 use super::gathering::Gathering;
-use super::limits::{FETCHED_PER_TURN, GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
-use super::socket::{Deferred, Served, Socket};
+use super::limits::{GATHERINGS_MAX, HANDSHAKES_PER_TURN, READ_LENGTH};
+use super::socket::{Served, Socket};
 use super::sockets::{Sockets, Work};
 use super::stream::Stream;
 use super::{Halt, nap, passer};
@@ -53,10 +53,6 @@ pub(super) struct Worker {
     turn: Turn,
     /// An empty list of places, kept for its memory.
     spare_list: Vec<usize>,
-    /// Connections whose keys were fetched from disk, and that wait for room in the log.
-    writers: Admission<usize>,
-    /// The same for room in a turn.
-    readers: Admission<usize>,
     /// The log was flooded, so connections may have stalled for that reason alone.
     was_flooded: bool,
     answers: Vec<Answer>,
@@ -96,8 +92,6 @@ impl Worker {
             sockets: Sockets::default(),
             turn,
             spare_list: Vec::new(),
-            writers: Admission::default(),
-            readers: Admission::default(),
             was_flooded: false,
             answers: Vec::new(),
             scratch: vec![0; READ_LENGTH],
@@ -215,14 +209,13 @@ impl Worker {
     fn patience(&self) -> Option<Duration> {
         let is_listed = |work| !self.sockets.listed(work).is_empty();
         let has_work = is_listed(Work::Serve) || is_listed(Work::Handshake);
-        if self.woken || has_work || self.readers.deadline().is_some() {
+        if self.woken || has_work {
             return Some(Duration::ZERO);
         }
         let deadline = self.halt.deadline();
         let held = self.turn.held_until();
         let paused = self.turn.paused_until();
-        let wakes = [deadline, self.next_sweep, held, paused, self.writers.deadline()];
-        let wake = Instant::earliest(wakes)?;
+        let wake = Instant::earliest([deadline, self.next_sweep, held, paused])?;
         // Rounded up: waking a moment before the deadline would only mean to sleep again.
         Some(Duration::from_nanos(wake.since(clock::now()).nanos()) + Duration::from_millis(1))
     }
@@ -297,20 +290,9 @@ impl Worker {
     /// Continues with the connections that have waited for the disk. One that has taken over the
     /// place of another may continue too early, and then reads from the disk by itself.
     fn take_fetched(&mut self) {
-        let (now, mut singles) = (self.turn.now, Vec::new());
         for place in self.queue.take_fetched() {
-            match self.sockets.get(place).and_then(|socket| socket.fetching) {
-                Some(Deferred::Single) => singles.push(place),
-                Some(Deferred::Reads(keys)) => self.readers.push(now, place, keys),
-                Some(Deferred::Writes(bytes)) => self.writers.push(now, place, bytes),
-                None => {}
-            }
-        }
-        let writers = self.writers.admit(now, self.turn.room_for_pipelines());
-        let readers = self.readers.admit(now, FETCHED_PER_TURN);
-        for place in singles.into_iter().chain(writers).chain(readers) {
             let Some(socket) = self.sockets.get(place) else { continue };
-            socket.fetching = None;
+            socket.is_fetching = false;
             self.sockets.list(Work::Serve, place);
         }
     }

@@ -21,9 +21,8 @@ use crate::metrics::SharedMetrics;
 use crate::peer::{BootBook, ChunkSender, Votes};
 use crate::process::clock;
 
-/// The pause after a snapshot step, as a multiple of the step's duration. A fast snapshot takes
-/// processor and disk time from clients; during a slow one, more of the state changes and must be
-/// kept twice.
+/// The pause after a snapshot step, as a multiple of its CPU time. A fast snapshot takes processor
+/// time from clients; during a slow one, more of the state changes and must be kept twice.
 const REST: u32 = 5;
 
 /// The pause between two steps that free the space of removed files.
@@ -267,7 +266,7 @@ fn run_desk(
     frees: Option<&FsDisk>,
 ) {
     while take_jobs(&mut desk, queue, frees) {
-        let (began, in_no_hurry) = (StdInstant::now(), desk.is_in_no_hurry());
+        let (began, in_no_hurry) = (clock::of_thread(), desk.is_in_no_hurry());
         match desk.step() {
             // The core need not carry the bytes.
             Some(SnapshotEvent::Read(Downloader::Peer(to), chunk)) => {
@@ -277,10 +276,10 @@ fn run_desk(
             Some(event) => _ = events.send(DiskEvent::Snapshot(event)),
             None => {}
         }
+        // Snapshots can follow each other closely; what they replace must not pile up.
+        let _ = frees.map(FsDisk::free_some);
         if in_no_hurry {
-            // Snapshots can follow each other closely; what they replace must not pile up.
-            let _ = frees.map(FsDisk::free_some);
-            match queue.recv_timeout(began.elapsed() * REST) {
+            match queue.recv_timeout((clock::of_thread() - began) * REST) {
                 Ok(job) => desk.give(job),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,

@@ -2,12 +2,14 @@
 //! outputs to the router. It makes no decision of its own.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use tokio::task::spawn_local;
-use warlock_node::{DryRun, ToLeader, assembly};
+use warlock_node::{DryRun, Fatal, ToLeader, assembly};
 use warlock_paxos::{
-    Acceptor, Change, ChangeRequest, Leader, NodeId, NodeState, P1b, Refusal, Replica, Scout,
+    Acceptor, Change, ChangeRequest, Leader, NodeId, NodeState, P1b, Refusal, Replica, Scout, Slot,
 };
+use warlock_wal::{FsDisk, Replay};
 
 use super::alarm::Alarm;
 use super::commanders;
@@ -17,8 +19,17 @@ use super::router::Router;
 use crate::process::clock;
 use crate::process::systemd::Reporter;
 
-pub fn spawn(router: &Rc<Router>, roles: NodeState, reporter: Reporter) {
-    spawn_local(run_replica(roles.replica, Rc::clone(router), reporter));
+/// The replay waits while a backing Redis has so many bytes left to apply.
+const REPLAYED_AHEAD_MAX: usize = 16 * 1024 * 1024;
+
+/// The pause before it looks again.
+const REPLAY_PAUSE: Duration = Duration::from_millis(5);
+
+/// The decided batches on disk, and the slot after them.
+type Log = (Replay<FsDisk>, Slot);
+
+pub fn spawn(router: &Rc<Router>, roles: NodeState, log: Log, reporter: Reporter) {
+    spawn_local(run_replica(roles.replica, log, Rc::clone(router), reporter));
     spawn_local(run_acceptor(roles.acceptor, Rc::clone(router)));
     spawn_local(run_leader(roles.leader, Rc::clone(router)));
     spawn_local(commanders::run(Rc::clone(router)));
@@ -99,13 +110,21 @@ async fn verify_address(router: Rc<Router>, ticket: u64, request: ChangeRequest,
     }
 }
 
-async fn run_replica(mut replica: Replica, router: Rc<Router>, mut reporter: Reporter) {
-    let mut out = Vec::new();
-    while replica.start(clock::now(), &mut out) {
+async fn run_replica(mut replica: Replica, log: Log, router: Rc<Router>, mut reporter: Reporter) {
+    let ((replay, end), mut out) = (log, Vec::new());
+    router.with_host(|host, now, _| host.handle_replayed(now, end));
+    for part in replay {
+        match part {
+            Ok(part) => replica.start(clock::now(), part, &mut out),
+            Err(error) => return router.fail(Fatal::Replay(error.into())),
+        }
         router.carry_out_in_turn(&mut out);
+        while router.unapplied_bytes() > REPLAYED_AHEAD_MAX {
+            reporter.turn(clock::now());
+            tokio::time::sleep(REPLAY_PAUSE).await;
+        }
     }
-    router.carry_out_in_turn(&mut out);
-    router.with_host(|host, now, _| host.handle_replayed(now, replica.applied()));
+    assert!(replica.applied() == end, "P5: the replay ends at {}", replica.applied());
     let (mut alarm, mut timeout) = (Alarm::new(), replica.next_timeout());
     while router.replica.wait_until(timeout, &mut alarm).await {
         let now = clock::now();

@@ -240,7 +240,7 @@ impl Router {
         self.log.borrow().ballot()
     }
 
-    fn unapplied_bytes(&self) -> usize {
+    pub(super) fn unapplied_bytes(&self) -> usize {
         self.applying.borrow().unapplied_bytes()
     }
 

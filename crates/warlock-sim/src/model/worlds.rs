@@ -173,8 +173,10 @@ mod tests {
         let heir = Bounds { restarts: 0, ..bounds_of("heir") };
         let worlds = [ballots, expiry, restart, bounds_of("hand-over"), heir];
         for bounds in worlds {
-            let found = explore(bounds, u64::MAX);
-            assert!(found.complete, "{:?}", found.violation);
+            let states_max = warlock_support::seeds::size(200_000, u64::MAX);
+            let found = explore(bounds, states_max);
+            assert!(found.violation.is_none(), "{:?}", found.violation);
+            assert!(found.complete || found.states >= states_max, "{bounds:?}");
             assert!(found.states > 1000, "{bounds:?} has only {} states", found.states);
         }
     }

@@ -37,7 +37,7 @@ pub(super) struct Cast {
     has_messages: bool,
     has_feed: bool,
     pub(super) has_locks: bool,
-    has_users: bool,
+    pub(super) has_users: bool,
     has_etcd: bool,
     /// The history of the etcd keys outgrows its budget.
     overflows: bool,
@@ -102,6 +102,11 @@ impl Cast {
         Self { has_etcd: true, overflows, think, stay, has_short_log, ..Self::default() }
     }
 
+    /// Whether a full memory would remove what the checkers expect to find.
+    pub(super) const fn has_history_or_cache(self) -> bool {
+        self.has_feed || self.has_etcd || self.has_eviction
+    }
+
     pub(super) const fn memory_max(self) -> u64 {
         if self.has_eviction { MEMORY_MAX } else { u64::MAX }
     }
@@ -155,7 +160,11 @@ impl ClientActors {
             ledger: Ledger::default(),
             lines: Vec::new(),
             journal: Journal {
-                hides_places: profile.slow.long_command < LONG_COMMAND,
+                // A pop has no place yet when the write before it is answered, if it goes in parts,
+                // is paused for a small budget, or waits for that reply under an old version.
+                hides_places: profile.slow.long_command < LONG_COMMAND
+                    || profile.has_local_limits
+                    || profile.weights.upgrade > 0,
                 has_close_reasons: true,
                 etcd: Calls::new(profile.cast.overflows),
                 ..Journal::default()
@@ -238,7 +247,11 @@ impl World {
 
     /// Actors know where the members are, more or less; in the end exactly.
     fn connect_actor(&mut self, actor: usize) {
-        let node = self.actors.random.index(self.nodes.len());
+        let wanted =
+            if let Player::Call(call) = &self.actors.seats[actor].actor { call.node } else { None };
+        let is_there = |it: &NodeIndex| self.nodes[*it].process.is_some() && self.is_member(*it);
+        let node =
+            wanted.filter(is_there).unwrap_or_else(|| self.actors.random.index(self.nodes.len()));
         let (sim_node, time) = (&self.nodes[node], self.time);
         let is_member = self.is_member(node) && !sim_node.is_replaced;
         let is_astray = !self.is_calm && self.actors.random.chance(100);

@@ -88,8 +88,14 @@ counters! {
     lease_set,
     /// Small values of `batch-budget` that were proposed.
     budget_set,
-    /// Costly requests that have waited for their turn.
+    /// Requests that have waited for the scheduler.
     paced,
+    /// Runs in which one user has sent slow commands beside another.
+    logs_shared,
+    /// Replies that a quota was full.
+    quota_refusals,
+    /// Limits of the memory that were proposed below the size of the data.
+    memory_limited,
     /// Starts with an edited lease in the settings.
     lease_edited,
     /// Records of another longest grant.

@@ -3,12 +3,14 @@
 
 mod contention;
 mod holders;
+mod neighbours;
 mod undo;
 
 use warlock_checkers::actors::Phase;
 use warlock_checkers::check::{Liveness, LivenessBounds, Violation};
 use warlock_paxos::NodeId;
 
+pub(super) use self::neighbours::Reports;
 use super::World;
 use super::profile::{MILLISECOND, SECOND};
 use super::queue::{Event, NodeIndex};
@@ -63,6 +65,8 @@ impl World {
         self.audit()?;
         self.close_actors(healthy)?;
         self.contend()?;
+        self.share_the_log()?;
+        self.settle_accounts()?;
         self.converge()?;
         self.recount();
         self.undo_flushes(calm)?;

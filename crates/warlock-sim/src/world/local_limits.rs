@@ -2,19 +2,20 @@
 //! a batch does, which the comparison of digests checks. The same runs have small budgets for their
 //! batches, so that commands are postponed, and entries seem slow, so that users are paced.
 
-use std::cell::Cell;
-
 use warlock_node::{Machine, ReplyLimits};
-use warlock_paxos::{Instant, LogTime, Span};
+use warlock_paxos::LogTime;
 use warlock_store::{Applier, Reader};
 
 use super::World;
 use super::queue::NodeIndex;
+use super::stopwatch::{self, EntryTracker};
 
 impl World {
     /// The state machine of a process that starts.
     pub(super) fn machine(&mut self, applier: Applier, store: &Reader, at: LogTime) -> Machine {
-        let mut machine = Machine::new(applier, at, 1);
+        let mut machine = Machine::new(applier, at, self.profile.workers);
+        machine.time_by(stopwatch::quick);
+        machine.track_by(Box::new(EntryTracker::default()));
         if !self.profile.has_local_limits || self.is_calm {
             return machine;
         }
@@ -26,7 +27,7 @@ impl World {
             store.limit_replies(self.random.pick(&[30, 1000, usize::MAX]));
         }
         machine.limit_replies(limits);
-        machine.time_by(slow_stopwatch);
+        machine.time_by(stopwatch::slow);
         machine
     }
 
@@ -55,11 +56,4 @@ impl World {
             process.shared.store.limit_replies(usize::MAX);
         }
     }
-}
-
-/// Advances by the same step at each reading. Only differences between readings count, so a run
-/// does not depend on earlier ones of its thread.
-fn slow_stopwatch() -> Instant {
-    thread_local!(static NOW: Cell<Instant> = const { Cell::new(Instant::from_nanos(0)) });
-    NOW.replace(NOW.get().after(Span::from_millis(12)))
 }

@@ -154,6 +154,12 @@ pub(super) struct FaultProfile {
     pub(super) has_priorities: bool,
     /// Operators set and delete quotas.
     pub(super) has_quotas: bool,
+    /// Until the faults end, clients reach those quotas, or the limit of the memory.
+    pub(super) lacks_room: bool,
+    /// The I/O workers of each node.
+    pub(super) workers: usize,
+    /// In the end, one user sends slow commands beside another.
+    pub(super) has_neighbours: bool,
     /// A larger promise is sent in parts.
     pub(super) promise_bytes_max: usize,
     /// Who holds read leases.
@@ -283,8 +289,16 @@ impl FaultProfile {
             profile.unreliable = 0;
             profile.weights = profile.weights.without_broken_promises();
         }
-        profile.has_quotas = Random::new(seed ^ QUOTAS).chance(150);
+        profile.draw_tenants(Random::new(seed ^ QUOTAS));
         profile.with_priorities(Random::new(seed ^ RANKS))
+    }
+
+    fn draw_tenants(&mut self, mut random: Random) {
+        self.has_quotas = random.chance(150);
+        self.lacks_room =
+            self.has_quotas && random.chance(600) && !self.cast.has_history_or_cache();
+        self.workers = random.pick(&[1, 1, 2, 3]);
+        self.has_neighbours = random.chance(60);
     }
 
     /// A priority takes effect only after ten quiet seconds, which an ordinary storm lacks.
@@ -415,6 +429,9 @@ impl FaultProfile {
             is_upgrade_manual: false,
             has_priorities: false,
             has_quotas: false,
+            lacks_room: false,
+            workers: 1,
+            has_neighbours: false,
             promise_bytes_max: PROMISE_BYTES_MAX,
             holders: Holders::default(),
             regions: Regions::default(),

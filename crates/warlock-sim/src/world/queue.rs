@@ -37,7 +37,7 @@ pub(super) enum Event {
     /// A node does what it does every tenth of a second.
     Tick { node: NodeIndex, start: u32 },
     /// The I/O worker of a node looks at its connections.
-    Turn { node: NodeIndex, start: u32 },
+    Turn { node: NodeIndex, worker: usize, start: u32 },
     /// The process of a node starts.
     Start { node: NodeIndex },
     /// A client acts, or gives up waiting.

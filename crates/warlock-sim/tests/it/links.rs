@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use warlock_paxos::{FeatureVersion, Span};
 use warlock_sim::links::{Links, Mesh, Reply, election_timeout};
+use warlock_support::seeds::size;
 
 /// Election timeouts within which a master must serve.
 const SOON: u64 = 4;
@@ -59,41 +60,23 @@ fn judge(links: &Links, first: u16, seed: u64) -> Result<(), String> {
     ))
 }
 
-fn judge_all(graphs: impl Iterator<Item = Links>, first: u16, expected: usize) {
-    let mut judged = 0;
-    for (number, links) in graphs.enumerate() {
-        if let Err(text) = judge(&links, first, number as u64) {
-            panic!("{text}");
-        }
-        judged += 1;
-    }
-    assert_eq!(judged, expected);
-}
-
 #[test]
 fn directed_graphs_of_three_nodes_have_a_master_iff_one_can_be() {
     for first in 0..=3 {
-        judge_all((0..64).map(|number| Links::directed(3, number)), first, 64);
+        for number in 0..64 {
+            judge(&Links::directed(3, number), first, number).unwrap();
+        }
     }
 }
 
-/// One test for each former master, so that they run at the same time.
-macro_rules! undirected_graphs_of_five_nodes {
-    ($($name:ident: $first:expr,)*) => {$(
-        #[test]
-        fn $name() {
-            judge_all((0..1024).map(|number| Links::undirected(5, number)), $first, 1024);
+#[test]
+fn undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be() {
+    for number in 0..1024 {
+        // The short form takes each graph from one of the masters.
+        for first in (0..=5).filter(|first| size(number % 6 == u64::from(*first), true)) {
+            judge(&Links::undirected(5, number), first, number).unwrap();
         }
-    )*};
-}
-
-undirected_graphs_of_five_nodes! {
-    undirected_graphs_of_five_new_nodes_have_a_master_iff_one_can_be: 0,
-    undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be_after_n1: 1,
-    undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be_after_n2: 2,
-    undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be_after_n3: 3,
-    undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be_after_n4: 4,
-    undirected_graphs_of_five_nodes_have_a_master_iff_one_can_be_after_n5: 5,
+    }
 }
 
 #[test]

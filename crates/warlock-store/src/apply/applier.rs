@@ -47,6 +47,7 @@ use super::transaction::transact;
 use super::{admin, rights};
 use crate::commands::executor::{CommandSet, Executor};
 use crate::commands::legacy::Legacy as _;
+use crate::commands::proxy::pipeline::Pipeline;
 use crate::commands::script_cache::ScriptCache;
 
 /// Applies batches. There is exactly one for each state; readers may run beside it.
@@ -203,7 +204,8 @@ impl Applier {
         self.raise_version(slot);
         self.executor.meter.is_on = self.keyspace.shared.has(Feature::Postponement);
         self.executor.scripts.begin_batch(self.keyspace.shared.version());
-        self.executor.pipeline.begin_batch(&mut self.keyspace);
+        self.executor.pipeline.begin_batch(&self.keyspace);
+        queues::serve_expiring(&mut self.keyspace, &mut self.executor, last);
         self.expire(EXPIRED_PER_BATCH);
         feeds::trim(&mut self.keyspace);
         if std::mem::take(&mut self.has_new_master) {
@@ -426,6 +428,7 @@ impl Applier {
             (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
             (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
             (Directive::Awaited(node), _) => clients::note_awaited(keyspace, node),
+            (Directive::Overdue(node), _) => clients::note_overdue(keyspace, node),
             (Directive::Evict(named), _) => {
                 self.chooser.note_applied(named);
                 let own = mutant!(VictimsOfNode).then(|| Chooser::default().choose(keyspace, true));
@@ -574,6 +577,7 @@ impl Applier {
 
     /// Removes due keys and fields in the order of their deadlines, about so many.
     fn expire(&mut self, most: usize) {
+        Pipeline::expire(&mut self.keyspace);
         let (clock, mut removed) = (self.keyspace.state.clock, 0);
         while removed < most
             && let Some((deadline, table, hash)) = self.keyspace.state.stats.first_deadline(clock)

@@ -12,7 +12,7 @@ use warlock_data::storage::disk::{Disk, Wanted};
 use warlock_resp::Request;
 
 use super::reader::Reader;
-use crate::commands::spec::{Class, Property};
+use crate::commands::spec::Property;
 use crate::commands::table::lookup;
 
 /// Keys that commands are about to need, and that are not in memory.
@@ -20,8 +20,6 @@ use crate::commands::table::lookup;
 pub struct Fetch {
     disk: Arc<Disk>,
     keys: Vec<Wanted>,
-    /// How many of the commands change keys.
-    writes: usize,
     /// The commands may have to be taken back, for which a stub is not enough.
     is_transaction: bool,
 }
@@ -31,7 +29,7 @@ impl Reader {
     #[must_use]
     pub fn fetch(&self) -> Option<Fetch> {
         let disk = self.shared.storage.disk()?;
-        Some(Fetch { disk, keys: Vec::new(), writes: 0, is_transaction: false })
+        Some(Fetch { disk, keys: Vec::new(), is_transaction: false })
     }
 }
 
@@ -45,7 +43,6 @@ impl Fetch {
         let (hasher, table) = (shared.hasher(), shared.order().table(db.into()));
         let room = self.disk.cache_capacity().saturating_sub(self.keys.len());
         self.is_transaction |= spec.is_some_and(|spec| spec.has(Property::BeginsTransaction));
-        self.writes += usize::from(spec.is_some_and(|spec| spec.class == Class::Write));
         let is_blind = !self.is_transaction && spec.is_some_and(|spec| (spec.is_blind)(*request));
         for key in spec.iter().flat_map(|spec| spec.keys_named(request)).take(room) {
             let hash = hasher.hash(key);
@@ -58,12 +55,6 @@ impl Fetch {
     /// Takes note that the next commands belong to a transaction.
     pub const fn note_transaction(&mut self) {
         self.is_transaction = true;
-    }
-
-    /// How many of the commands change keys.
-    #[must_use]
-    pub const fn writes(&self) -> usize {
-        self.writes
     }
 
     /// How many keys there are to read.

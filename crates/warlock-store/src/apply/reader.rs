@@ -11,7 +11,6 @@ use warlock_data::log::entry::{Entries, Kind, User};
 use warlock_data::log::transaction::Transaction;
 use warlock_data::storage::redis::exchange::Exchange;
 use warlock_data::storage::uses::Ranking;
-use warlock_data::value::item::Item;
 use warlock_keyspace::features::etcd::leases::Lessee;
 use warlock_keyspace::features::etcd::{ChangesQuery, Space, reply_changes};
 use warlock_keyspace::keyspace::clients::ClientCounts;
@@ -20,7 +19,7 @@ use warlock_keyspace::keyspace::pending::Outlook;
 use warlock_keyspace::keyspace::prefetch;
 use warlock_keyspace::keyspace::prefetch::hashed::HashedKeys;
 use warlock_keyspace::keyspace::scope::Scope;
-use warlock_keyspace::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Settings};
+use warlock_keyspace::keyspace::settings::{MODULE_COMMANDS, ModuleCommands, Policy, Settings};
 use warlock_keyspace::keyspace::shared::Shared;
 use warlock_keyspace::keyspace::shared::memory_use::MemoryUse;
 use warlock_keyspace::keyspace::shared::usage::{self, Sampler};
@@ -33,7 +32,7 @@ use crate::commands::legacy::Legacy as _;
 use crate::commands::listing::Listing;
 use crate::commands::proxy::lookups::Inquiry;
 use crate::commands::script_counts::ScriptCounts;
-use crate::commands::spec::{Class, CommandSpec, ScriptName, Stored, Work};
+use crate::commands::spec::{Class, CommandSpec, ScriptName};
 use crate::commands::step::{Retry, look};
 use crate::commands::{self, proxy};
 
@@ -274,6 +273,12 @@ impl Reader {
         usage::recall(&self.shared, position)
     }
 
+    /// Whether the cluster has an eviction policy.
+    #[must_use]
+    pub fn evicts(&self) -> bool {
+        self.shared.settings.read().eviction != Policy::None
+    }
+
     /// Whether the eviction policy is LRU or LFU.
     #[must_use]
     pub fn evicts_by_use(&self) -> bool {
@@ -366,38 +371,6 @@ impl Reader {
             }
             _ => spec.only_reads(request),
         }
-    }
-
-    /// The work that a [heavy](CommandSpec::is_heavy) request would do in database `db` now.
-    #[must_use]
-    pub fn work(&self, db: u8, spec: &CommandSpec, request: Request<'_>) -> Work {
-        spec.work(request, |key, measure| self.inspect(db, key, measure))
-    }
-
-    /// Whether any key of database `db` [is long](Self::is_long); takes no lock.
-    #[must_use]
-    pub fn has_long(&self, db: u8) -> bool {
-        self.shared.long(self.shared.order().table(db.into())) > 0
-    }
-
-    /// Whether the string at `key`, or one element there, may be longer than
-    /// [`SHORT_VALUE`](warlock_data::base::limits::SHORT_VALUE).
-    #[must_use]
-    pub fn is_long(&self, db: u8, key: &[u8]) -> bool {
-        self.inspect(db, key, |stored| stored.item.is_some_and(Item::is_long)).unwrap_or(false)
-    }
-
-    /// Looks at a key, expired or not. `None` if a backing Redis has the data.
-    fn inspect<T>(&self, db: u8, key: &[u8], look: impl FnOnce(Stored<'_>) -> T) -> Option<T> {
-        if self.has_redis() {
-            return None;
-        }
-        let hasher = self.shared.hasher();
-        let hashed = hasher.key(key);
-        let shard = self.shared.read(hasher.shard(hashed.hash));
-        let table = self.shared.order().table(usize::from(db));
-        let item = shard.tables[table].find(hasher, hashed);
-        Some(look(Stored { key, item: item.as_deref(), hasher }))
     }
 
     /// Has reads refused whose reply would be longer than so many bytes.

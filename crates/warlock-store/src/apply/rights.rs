@@ -57,6 +57,7 @@ pub(super) fn judge_directive(state: &State, directive: Directive<'_>) -> Result
         | Directive::Relayed
         | Directive::Alive(_)
         | Directive::Awaited(_)
+        | Directive::Overdue(_)
         | Directive::Absent(_)
         | Directive::Address(_)
         | Directive::Nothing => Ok(()),

@@ -8,18 +8,16 @@ use warlock_data::base::version::Feature;
 use warlock_data::value::Encoding;
 use warlock_data::value::string::{Text, value_of};
 use warlock_keyspace::keyspace::notification::Notification;
-use warlock_resp::Request;
 
 use super::args::Args;
 use super::effort::Effort;
 use super::step::Step;
 use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
-use crate::commands::spec::{CommandSpec, Counted, Extra, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Extra, read, write};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("setbit", 4, setbit, "denyoom", "bitmap")
-        .adds(added_by_setbit)
         .light_below::<2, 7>()
         .key("RW access update")
         .docs("2.2.0", "O(1)", "Set or clear a bit of a string")
@@ -37,7 +35,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.8.7", "O(N) for N bytes", "Find the first bit that is set, or clear")
         .usage("key bit [start [end [BYTE | BIT]]]"),
     write("bitop", -4, bitop, "denyoom", "bitmap")
-        .copies_all()
         .notifies("set")
         .key_at(2, "OW update")
         .keys(3, -1, 1, "RO access")
@@ -50,7 +47,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("bitfield", -2, bitfield, "denyoom", "bitmap")
         .counts(Counted::Sources)
         .requires(Extra::Bitfield)
-        .adds(added_by_bitfield)
         .notifies("setbit")
         .key("RW access update variable_flags")
         .docs(
@@ -95,11 +91,6 @@ fn getbit(step: &mut Step<'_, '_, '_>) -> Outcome {
     let (key, offset) = (step.key(1), parse_offset(step.arg(2))?);
     let byte = byte(step.scope.string(key)?.as_ref(), offset / BYTE);
     step.reply_integer(i64::from(byte >> (BYTE - 1 - offset % BYTE) & 1))
-}
-
-fn added_by_setbit(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let offset = parse_offset(Args::new(request, 2).next()?)?;
-    Ok((offset / BYTE).saturating_sub(stored.bytes()))
 }
 
 fn setbit(step: &mut Step<'_, '_, '_>) -> Outcome {
@@ -456,13 +447,6 @@ struct FieldStep {
     offset: usize,
     change: Change,
     overflow: Overflow,
-}
-
-fn added_by_bitfield(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let steps = parse_steps(Args::new(request, 2), false)?;
-    let changes = steps.iter().filter(|it| !matches!(it.change, Change::Get));
-    let length = changes.map(|it| it.offset / BYTE).max().unwrap_or(0);
-    Ok(length.saturating_sub(stored.bytes()))
 }
 
 fn bitfield(step: &mut Step<'_, '_, '_>) -> Outcome {

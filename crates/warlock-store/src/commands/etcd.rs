@@ -11,7 +11,6 @@ use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, tra
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 
 use super::etcd_syntax::{has_verb, puts_nothing};
-use super::spec::cost::nothing;
 use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
 use super::step::{Host, Step};
 use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse, to_usize};
@@ -26,7 +25,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .needs_no_room_if(puts_nothing)
         .requires(Extra::Etcd)
         .heavy_if(etcd_syntax::is_heavy)
-        .visits(nothing)
         .docs(SINCE, PER_KEY, "Read and change etcd keys in one revision")
         .usage("<GET | PUT | DEL | IF> arg [arg ...]"),
     read("etcd.txn_ro", -3, txn, ALONE, "etcd")
@@ -51,7 +49,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .renews(|request| if has_verb(request, "RENEW") { Renewal::Only } else { Renewal::Never })
         .needs_no_room_if(|request| !has_verb(request, "GRANT"))
         .heavy_if(|request| has_verb(request, "REVOKE"))
-        .visits(nothing)
         .docs(SINCE, PER_KEY, "Begin, renew or end a lease of etcd keys")
         .usage("<GRANT lease seconds [FROM address] | RENEW lease | REVOKE lease>"),
     read("etcd.lease_ro", -2, describe_leases, ALONE, "etcd")
@@ -64,7 +61,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("etcd.import", -3, import_step, GROWING, "etcd")
         .needs_no_room_if(|request| !has_verb(request, "KEYS"))
         .requires(Extra::AllKeys(Rights::WRITE))
-        .visits(nothing)
         .docs(SINCE, PER_KEY, "Take one step of an import of etcd keys")
         .usage("<BEGIN | KEYS | LEASE | END | ABORT> run [arg [arg ...]]"),
 ];

@@ -56,7 +56,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
     write("geosearchstore", -8, geosearchstore, "denyoom", "geo")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
         .docs("6.2.0", AREA_COST, "Find places in an area, and store them")
@@ -70,7 +69,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .grows(Growth::Unbounded)
         .stores(StoreOption::Radius(6))
         .requires(Extra::Radius(6))
-        .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")
         .docs("3.2.0", CIRCLE_COST, "Find places in a circle, and perhaps store them")
@@ -89,7 +87,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .grows(Growth::Unbounded)
         .stores(StoreOption::Radius(5))
         .requires(Extra::Radius(5))
-        .copies_with(&["STORE", "STOREDIST"])
         .notifies("georadiusstore")
         .key("RO access")
         .docs(

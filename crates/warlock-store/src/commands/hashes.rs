@@ -10,9 +10,7 @@ use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::step::Step;
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, reply_bytes, to_usize};
-use crate::commands::spec::{
-    Answer, CommandSpec, Listed, Property, Resp2, Rewrite, cost, read, write,
-};
+use crate::commands::spec::{Answer, CommandSpec, Listed, Property, Resp2, Rewrite, read, write};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("hset", -4, hset, "denyoom fast", "hash")
@@ -58,7 +56,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key field"),
     read("hkeys", 2, |step| list(step, true, false), "", "hash")
         .answers(Answer::Members)
-        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the names of all fields")
@@ -66,14 +63,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("hvals", 2, |step| list(step, false, true), "", "hash")
         .rewrites(Rewrite::HashValues)
         .answers(Answer::ValuesOfPairs)
-        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get the values of all fields")
         .usage("key"),
     read("hgetall", 2, |step| list(step, true, true), "", "hash")
         .answers(Answer::Pairs)
-        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("2.0.0", "O(N) for N fields", "Get all fields with their values")
@@ -84,7 +79,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("2.0.0", "O(1)", "Add to the integer in a field")
         .usage("key field increment"),
     write("hincrbyfloat", 4, hincrbyfloat, "denyoom fast", "hash")
-        .visits(cost::nothing)
         .always_notifies("hincrbyfloat")
         .heavy()
         .key("RW access update")

@@ -32,7 +32,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [key ...]"),
     write("pfmerge", -2, pfmerge, "denyoom", "hyperloglog")
         .counts(Counted::Named)
-        .copies_all()
         .notifies("pfadd")
         .key("RW access insert")
         .keys(2, -1, 1, "RO access")

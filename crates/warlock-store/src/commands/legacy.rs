@@ -114,6 +114,16 @@ static EARLIER: &[Differences] = &[
         lengths: &[],
         summaries: &[],
     },
+    // Release 0.4.0.
+    Differences {
+        version: 4,
+        missing_commands: &[],
+        missing_directives: &["OVERDUE"],
+        missing_settings: &[],
+        functions: &[],
+        lengths: &[],
+        summaries: &[],
+    },
 ];
 
 /// What a feature version makes of the names of commands, directives and settings.

@@ -5,18 +5,17 @@ use warlock_data::base::version::Feature;
 use warlock_data::value::list::{End, List};
 use warlock_keyspace::features::clients::blocked::BlockMode;
 use warlock_keyspace::keyspace::clients::blocked::Wanted;
-use warlock_resp::Request;
 
 use super::args::Args;
 use super::blocking::parse_seconds;
 use super::effort::Effort;
 use super::step::Step;
 use super::{
-    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, parse_count, parse_integer, positions, refuse,
-    reply_bytes, reply_number, to_usize,
+    CommandError, NO_SUCH_KEY, Outcome, SYNTAX, parse_count, positions, refuse, reply_bytes,
+    reply_number, to_usize,
 };
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, Stored, cost, read, write,
+    ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, read, write,
 };
 
 const EACH_COST: &str = "O(1) for each element";
@@ -46,7 +45,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key element [element ...]"),
     write("lpop", -2, |step| pop(step, End::Left), "fast", "list")
         .in_resp2(Resp2::NullArraysBeyond(2))
-        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -55,7 +53,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [count]"),
     write("rpop", -2, |step| pop(step, End::Right), "fast", "list")
         .in_resp2(Resp2::NullArraysBeyond(2))
-        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -77,7 +74,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(log(N))", "Replace the element at a position")
         .usage("key index element"),
     read("lrange", 4, lrange, "", "list")
-        .visits_all()
         .key("RO access")
         .docs(
             "1.0.0",
@@ -87,7 +83,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key start stop"),
     write("ltrim", 4, ltrim, "", "list")
         .change_sign(ChangeSign::Success)
-        .visits(trimmed_bytes)
         .always_notifies("ltrim")
         .key("RW delete")
         .docs(
@@ -98,12 +93,10 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key start stop"),
     write("lrem", 4, lrem, "", "list")
         .with(Property::ZeroIsUnchanged)
-        .searches(removal_bytes)
         .key("RW delete")
         .docs("1.0.0", "O(N)", "Remove elements that are equal to a value")
         .usage("key count element"),
     write("linsert", 5, linsert, "denyoom", "list")
-        .searches(|request, stored| Ok(searched_bytes(stored, &request[3], 1)))
         .key("RW insert")
         .offered(Offered::Kept)
         .docs("2.2.0", "O(N) to find the pivot", "Put an element before or behind another one")
@@ -131,7 +124,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("lmpop", -4, lmpop, "movablekeys", "list")
         .in_resp2(Resp2::NullArrays)
         .change_sign(ChangeSign::NamedInReply)
-        .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
@@ -180,7 +172,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .in_resp2(Resp2::NullArrays)
         .rewrites(Rewrite::CountedPop)
         .change_sign(ChangeSign::NamedInReply)
-        .visits(popped_bytes)
         .heavy_from(6)
         .waits("")
         .keys_counted(2, "RW access delete")
@@ -507,31 +498,4 @@ fn pop_many<'s>(
     step.reply.array(2);
     step.reply.bulk(key.bytes);
     step.reply_array(&taken)
-}
-
-fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let length = stored.view::<List<'_>>().map_or(0, |it| it.len());
-    Ok(stored.share(cost::final_count(request)?, length))
-}
-
-fn trimmed_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let mut args = Args::new(request, 2);
-    let length = stored.view::<List<'_>>().map_or(0, |list| list.len());
-    let kept = positions(args.next_integer()?, args.next_integer()?, length);
-    Ok(stored.share(length - (kept.end - kept.start), length))
-}
-
-fn removal_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    Ok(searched_bytes(stored, &request[3], parse_integer(&request[2])?))
-}
-
-/// The bytes of a search for `count` elements, from the end if that is negative. One that finds
-/// them near its start counts a share of the list, because another client may take them first.
-fn searched_bytes(stored: Stored<'_>, wanted: &[u8], count: i64) -> usize {
-    const NEAR: usize = 128;
-    const SHARE: usize = 64;
-    let most = to_usize(count.unsigned_abs());
-    let is_near = |list: List<'_>| find(&list, wanted, count < 0, NEAR).take(most).count() == most;
-    let is_short = count != 0 && stored.view().is_some_and(is_near);
-    if is_short { stored.bytes() / SHARE } else { stored.bytes() }
 }

@@ -6,7 +6,7 @@ use warlock_data::value::{Kind, Value};
 
 use super::step::Step;
 use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, parse_integer};
-use crate::commands::spec::{CommandSpec, cost, write};
+use crate::commands::spec::{CommandSpec, write};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("incr", 2, |step| add(step, 1), "denyoom fast", "string")
@@ -29,7 +29,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Decrement the integer value of a key by the given number")
         .usage("key decrement"),
     write("incrbyfloat", 3, incrbyfloat, "denyoom fast", "string")
-        .visits(cost::nothing)
         .heavy()
         .key("RW access update")
         .docs("2.6.0", "O(1)", "Increment the float value of a key by the given amount")

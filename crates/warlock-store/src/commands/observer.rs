@@ -66,7 +66,7 @@ pub(crate) struct Observation {
 pub(crate) struct Begun<'a>(Observed<'a>, usize);
 
 impl Observation {
-    /// Tells of the beginning of a command, if its entry is observed.
+    /// Tells of the beginning of a command, if its entry is observed or it may take long.
     #[inline]
     pub(crate) fn begin<'a>(
         &mut self,
@@ -76,7 +76,11 @@ impl Observation {
         reply: &ReplyWriter<'_>,
     ) -> Option<Begun<'a>> {
         let client = self.client;
-        let observer = self.observer.as_mut().filter(|_| client.is_some() || self.is_total)?;
+        let may_take_long =
+            || spec.runs_script() || spec.wrapper.is_some() || spec.is_heavy(&request);
+        let is_told =
+            client.is_some() || self.is_total || (may_take_long() && context != Context::Script);
+        let observer = self.observer.as_mut().filter(|_| is_told)?;
         let command = Observed { spec, request, db, context, client, is_sent_ahead };
         observer.begin(&command);
         Some(Begun(command, reply.position()))

@@ -28,7 +28,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("numkeys key [key ...] [LIMIT limit]"),
     write("sinterstore", -3, |step| store(step, Operation::Intersection), "denyoom", "set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("RW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", SMALLEST_COST, "Store the members that all sets share")
@@ -41,7 +40,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [key ...]"),
     write("sunionstore", -3, |step| store(step, Operation::Union), "denyoom", "set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", ALL_COST, "Store the members of any of the sets")
@@ -54,7 +52,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [key ...]"),
     write("sdiffstore", -3, |step| store(step, Operation::Difference), "denyoom", "set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .keys(2, -1, 1, "RO access")
         .docs("1.0.0", ALL_COST, "Store the members of the first set that no other one has")

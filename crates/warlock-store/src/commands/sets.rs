@@ -4,14 +4,14 @@ use std::borrow::Cow;
 
 use warlock_data::value::set::Set;
 use warlock_keyspace::features::objects::edit_members;
-use warlock_resp::{ReplyWriter, Request};
+use warlock_resp::ReplyWriter;
 
 use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::step::Step;
 use super::{CommandError, Outcome, parse_count, reply_bytes};
 use crate::commands::spec::{
-    Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, Stored, cost, read, write,
+    Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, read, write,
 };
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
@@ -43,14 +43,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key member [member ...]"),
     read("smembers", 2, smembers, "", "set")
         .answers(Answer::Members)
-        .visits_all()
         .key("RO access")
         .tips("nondeterministic_output_order")
         .docs("1.0.0", "O(N) for N members", "Get all members")
         .usage("key"),
     write("spop", -2, spop, "fast", "set")
         .proxying(Proxying::RefusedAsRandom)
-        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -202,9 +200,4 @@ impl Scanned for Set<'static> {
         begin(next, found.len(), reply);
         found.iter().for_each(|[member, _]| reply.bulk(member));
     }
-}
-
-fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let length = stored.view::<Set<'_>>().map_or(0, |it| it.len());
-    Ok(stored.share(cost::final_count(request)?, length))
 }

@@ -26,8 +26,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .stores(StoreOption::Sort)
         .judged_as("", "keyspace")
         .requires(Extra::Sort)
-        .copies_all()
-        .unbounded_with(&["BY", "GET"])
         .notifies_as("list", "sortstore")
         .key("RO access")
         .categories("set sortedset list dangerous")

@@ -5,7 +5,7 @@ use warlock_data::base::number::parse_double;
 use warlock_data::base::placement::Key;
 use warlock_data::value::sorted::{SortedSet, score_of};
 use warlock_keyspace::keyspace::clients::blocked::Wanted;
-use warlock_resp::{Protocol, ReplyWriter, Request};
+use warlock_resp::{Protocol, ReplyWriter};
 
 use super::args::Args;
 use super::blocking::parse_seconds;
@@ -15,8 +15,7 @@ use super::sets::REMOVED;
 use super::step::Step;
 use super::{NOT_FLOAT, Outcome, SYNTAX, parse_count, refuse};
 use crate::commands::spec::{
-    Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, Stored, cost, read,
-    write,
+    Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, read, write,
 };
 
 const EACH_COST: &str = "O(log(N)) for each member";
@@ -63,7 +62,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key member [WITHSCORE]"),
     write("zpopmin", -2, |step| pop(step, Extreme::Min), "fast", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
-        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -72,7 +70,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key [count]"),
     write("zpopmax", -2, |step| pop(step, Extreme::Max), "fast", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
-        .visits(popped_bytes)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")
@@ -82,7 +79,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("zmpop", -4, zmpop, "movablekeys", "sorted-set")
         .in_resp2(Resp2::NullArrays)
         .change_sign(ChangeSign::NamedInReply)
-        .visits(popped_bytes)
         .heavy_from(5)
         .returning_value("")
         .keys_counted(1, "RW access delete")
@@ -113,7 +109,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .in_resp2(Resp2::NullArrays)
         .rewrites(Rewrite::CountedPop)
         .change_sign(ChangeSign::NamedInReply)
-        .visits(popped_bytes)
         .heavy_from(6)
         .waits("")
         .keys_counted(2, "RW access delete")
@@ -508,9 +503,4 @@ impl Scanned for SortedSet<'static> {
             }
         }
     }
-}
-
-fn popped_bytes(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let length = stored.view::<SortedSet<'_>>().map_or(0, |it| it.len());
-    Ok(stored.share(cost::final_count(request)?, length))
 }

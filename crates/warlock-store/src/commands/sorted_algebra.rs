@@ -31,7 +31,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
     write("zunionstore", -4, |step| store(step, Union), "denyoom movablekeys", "sorted-set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs("2.0.0", ALL_SORTED_COST, "Store the members of any of the sorted sets")
@@ -49,7 +48,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         ),
     write("zinterstore", -4, |step| store(step, Intersection), "denyoom movablekeys", "sorted-set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs("2.0.0", ALL_SORTED_COST, "Store the members that all sorted sets share")
@@ -76,7 +74,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("numkeys key [key ...] [WITHSCORES]"),
     write("zdiffstore", -4, |step| store(step, Difference), "denyoom movablekeys", "sorted-set")
         .grows(Growth::Unbounded)
-        .copies_all()
         .key("OW update")
         .keys_counted(2, "RO access")
         .docs(

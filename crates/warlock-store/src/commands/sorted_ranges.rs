@@ -4,13 +4,12 @@ use std::ops::Range;
 
 use warlock_data::base::number::parse_double;
 use warlock_data::value::sorted::{SortedSet, collected};
-use warlock_resp::Request;
 
 use super::args::Args;
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, parse_integer, positions, refuse};
-use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, read, write};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
 const REMOVED_COST: &str = "O(log(N)+M) for M members removed";
@@ -19,14 +18,12 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("zrange", -4, zrange, "", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
         .name_range(NameRange::ByOption(1))
-        .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, score or name")
         .usage("key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]"),
     write("zrangestore", -5, zrangestore, "denyoom", "sorted-set")
         .grows(Growth::Unbounded)
         .name_range(NameRange::ByOption(2))
-        .copies_all()
         .key("OW update")
         .key_at(2, "RO access")
         .docs(
@@ -37,7 +34,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("dst src min max [BYSCORE | BYLEX] [REV] [LIMIT offset count]"),
     read("zrangebyscore", -4, |step| show_by(step, By::Score, false), "", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
-        .visits_all()
         .key("RO access")
         .docs("1.0.5", RETURNED_COST, "Get members by score")
         .usage("key min max [WITHSCORES] [LIMIT offset count]"),
@@ -58,23 +54,19 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key max min [LIMIT offset count]"),
     read("zrevrange", -4, |step| show_by(step, By::Rank, true), "", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
-        .visits_all()
         .key("RO access")
         .docs("1.2.0", RETURNED_COST, "Get members by position, the highest score first")
         .usage("key start stop [WITHSCORES]"),
     write("zremrangebyrank", 4, |step| remove(step, By::Rank), "", "sorted-set")
-        .visits(|request, stored| removed_bytes(request, stored, By::Rank))
         .key("RW delete")
         .docs("2.0.0", REMOVED_COST, "Remove members by position")
         .usage("key start stop"),
     write("zremrangebyscore", 4, |step| remove(step, By::Score), "", "sorted-set")
-        .visits(|request, stored| removed_bytes(request, stored, By::Score))
         .key("RW delete")
         .docs("1.2.0", REMOVED_COST, "Remove members by score")
         .usage("key min max"),
     write("zremrangebylex", 4, |step| remove(step, By::Name), "", "sorted-set")
         .name_range(NameRange::Always)
-        .visits(|request, stored| removed_bytes(request, stored, By::Name))
         .key("RW delete")
         .docs("2.8.9", REMOVED_COST, "Remove members by name")
         .usage("key min max"),
@@ -319,11 +311,4 @@ fn remove(step: &mut Step<'_, '_, '_>, by: By) -> Outcome {
         Ok(range.end - range.start)
     })?;
     step.reply_integer(removed.cast_signed())
-}
-
-fn removed_bytes(request: Request<'_>, stored: Stored<'_>, by: By) -> Outcome<usize> {
-    let selection = Selection::new(by, false, &mut Args::new(request, 2))?;
-    let Some(set) = stored.view::<SortedSet<'_>>() else { return Ok(0) };
-    let range = selection.range(&selection.parse()?, &set);
-    Ok(stored.share(range.end - range.start, set.len()))
 }

@@ -2,7 +2,6 @@
 
 mod claims;
 mod consumers;
-mod costs;
 mod delivery;
 pub(super) mod groups;
 mod idle;
@@ -47,7 +46,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key"),
     read("xrange", -4, |step| show_range(step, false), "", "stream")
         .in_resp2(Resp2::NullArrays)
-        .visits_all()
         .key("RO access")
         .docs("5.0.0", RETURNED_COST, "Get the entries between two IDs")
         .usage("key start end [COUNT count]"),
@@ -74,7 +72,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key id [id ...]"),
     write("xtrim", -4, xtrim, "", "stream")
         .rewrites(Rewrite::StreamTrim)
-        .visits(costs::trimmed_bytes)
         .key("RW delete")
         .tips("nondeterministic_output")
         .docs("5.0.0", "O(M) for M entries removed", "Remove the first entries")

@@ -8,13 +8,12 @@ use warlock_data::base::version::{Feature, Version};
 use warlock_data::value::string::Text;
 use warlock_keyspace::keyspace::prefetch;
 use warlock_keyspace::keyspace::scope::Scope;
-use warlock_resp::Request;
 use xxhash_rust::xxh3::Xxh3Default;
 
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, TOO_LONG, bits, positions, refuse, reply_string};
-use crate::commands::spec::{CommandSpec, Counted, Growth, Property, Stored, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Growth, Property, read, write};
 
 pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("get", 2, get, "fast", "string")
@@ -83,7 +82,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key start end"),
     write("setrange", 4, setrange, "denyoom", "string")
         .grows(Growth::Unbounded)
-        .adds(added_by_setrange)
         .always_notifies("setrange")
         .light_below::<2, 6>()
         .key("RW update")
@@ -181,11 +179,6 @@ pub(super) fn clamped_part(start: i64, end: i64, length: usize) -> Range<usize> 
 
 fn index(position: u64) -> usize {
     usize::try_from(position).expect("a string fits into memory")
-}
-
-fn added_by_setrange(request: Request<'_>, stored: Stored<'_>) -> Outcome<usize> {
-    let offset = usize::try_from(Args::new(request, 2).next_integer()?).unwrap_or(0);
-    Ok(offset.saturating_sub(stored.bytes()))
 }
 
 fn setrange(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -11,7 +11,7 @@ use super::Words;
 /// The commands and options of one server.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Dialect {
-    /// Redis 7.0, and any other server that is older than the next two.
+    /// Any server that is older than the next two, with the commands and options of Redis 7.0.
     Redis7,
     /// Redis 8.8.
     Redis8,
@@ -55,7 +55,8 @@ const OPTIONS: &[(&str, &str, &[Dialect])] = &[
 const OTHER_ERRORS: &[(&str, &[Dialect])] = &[
     (FIELD_COMMANDS, BOTH),
     ("delex", &[Redis8]),
-    ("bitcount bitpos getex xsetid", BOTH),
+    ("bitcount bitpos getex", BOTH),
+    ("xsetid", &[Redis7, Redis8, Valkey9]),
     ("georadiusbymember georadiusbymember_ro geosearch geosearchstore msetex", &[Valkey9]),
 ];
 
@@ -115,9 +116,8 @@ impl Dialect {
     #[must_use]
     pub fn notification(self, name: &str) -> Option<&str> {
         Some(match (self, name) {
-            // Redis 7.0 brings a consumer into its group later than the others.
             // Warlock does not tell of a field's deadline that is what it was.
-            (_, "xgroup-createconsumer" | "hexpire") => return None,
+            (_, "hexpire") => return None,
             // It tells of a deadline in the past as of one that has come.
             (Valkey9, "expired") => "del",
             (Valkey9, "hexpired") => "hdel",
@@ -140,13 +140,8 @@ impl Dialect {
     pub fn treats_groups_alike(self, words: &Words) -> bool {
         let has = |list: &str| words.iter().any(|word| is_in(list, word));
         let mut streams = words.iter().skip_while(|word| *word != b"STREAMS");
-        match self {
-            // It creates no consumer that is given nothing.
-            Redis7 => !has("createconsumer delconsumer"),
-            // It forgets `CLAIM` behind a stream whose history is read.
-            Redis8 => !has("CLAIM") || streams.nth(3).is_none(),
-            Valkey9 | Self::Warlock => true,
-        }
+        // It forgets `CLAIM` behind a stream whose history is read.
+        self != Redis8 || !has("CLAIM") || streams.nth(3).is_none()
     }
 
     /// Whether a command aborts the transactions that it aborts in Warlock.

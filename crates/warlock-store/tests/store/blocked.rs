@@ -141,8 +141,10 @@ fn a_node_that_does_not_answer_a_new_master_gives_its_places_up() {
     trio.direct(20, Directive::Present);
     trio.ask(32, "RPUSH q a");
     trio.pass(PRESENCE_PATIENCE_MS - 1);
-    assert_eq!(trio.told(), NOTHING);
+    trio.give_up(1);
     trio.pass(1);
+    assert_eq!(trio.told(), NOTHING);
+    trio.give_up(1);
     assert_eq!(trio.told(), ["11 -UNBLOCKED", "21 [q a]"]);
 }
 

@@ -3,7 +3,7 @@
 //! What may be said comes from the table of commands, so a new command is compared as soon as it is
 //! there. `WARLOCK_COMPARED=2000000` compares so many commands.
 //!
-//! The server is the `redis-server` on the path. [`Dialect`] has the differences between Redis 7.0,
+//! The server is that of [`redis::oracle`]. [`Dialect`] has the differences between Redis 7.2,
 //! Redis 8.8 and Valkey 9.1.
 #![expect(
     clippy::disallowed_methods,
@@ -12,6 +12,7 @@
     reason = "the server to compare with has a clock and a process, and a test may panic"
 )]
 
+mod arguments;
 mod values;
 
 use std::collections::BTreeSet;
@@ -27,10 +28,11 @@ use warlock_store::{
 };
 use warlock_support::ports::free_address;
 use warlock_support::process::OwnedProcess;
+use warlock_support::seeds::seed;
 use warlock_support::{needs, redis};
 
 use crate::oracle::{Oracle, own, parsed};
-use crate::transcripts::{Server as _, Warlock};
+use crate::transcripts::Warlock;
 
 /// One command, or several that make a transaction.
 type Item = Vec<Words>;
@@ -43,13 +45,13 @@ const REPORTED_MAX: usize = 20;
 
 #[test]
 fn random_commands_get_the_replies_of_redis() {
-    needs!("redis-server");
+    needs!(redis::oracle());
     let redis = Redis::start();
     let wanted: usize = env::var("WARLOCK_COMPARED").map_or(30_000, |text| text.parse().unwrap());
     let only = env::var("WARLOCK_COMPARED_ONLY").unwrap_or_default();
     let mut oracle = Witnesses::of(&redis);
     let dialect = oracle.dialect;
-    let mut draw = Draw(env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap()));
+    let mut draw = Draw(seed(1));
     let specs: Vec<&CommandSpec> = COMMANDS
         .iter()
         .filter(|spec| !matches!(spec.class, Class::Connection(_)))
@@ -82,7 +84,7 @@ fn random_commands_get_the_replies_of_redis() {
 /// Among all commands, too few find a stream with pending entries.
 #[test]
 fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
-    needs!("redis-server");
+    needs!(redis::oracle());
     const START: &str = "xadd S 1-1 f v,xadd S 2-1 f v,xadd S 3 f v,xadd S 4 f v,xadd S 5-5 f v,\
                          xgroup create S g1 0,xgroup create S g2 2-1,\
                          xreadgroup GROUP g1 alice COUNT 4 STREAMS S >,\
@@ -95,7 +97,7 @@ fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
     };
     let redis = Redis::start();
     let mut oracle = Witnesses::of(&redis);
-    let mut draw = Draw(env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap()));
+    let mut draw = Draw(seed(1));
     let dialect = oracle.dialect;
     let specs =
         COMMANDS.iter().filter(|it| it.group == Group::Stream && dialect.has_command(it.name));
@@ -123,8 +125,8 @@ fn random_commands_on_streams_with_groups_get_the_replies_of_redis() {
 
 #[test]
 fn keys_are_the_words_that_redis_takes_for_them() {
-    needs!("redis-server");
-    let (redis, mut warlock, mut draw) = (Redis::start(), Warlock::new(), Draw(1));
+    needs!(redis::oracle());
+    let (redis, mut warlock, mut draw) = (Redis::start(), Warlock::new(), Draw(seed(1)));
     let (mut oracle, dialect) = (redis.connect(), redis.dialect());
     let specs: Vec<&CommandSpec> = COMMANDS.iter().collect();
     for _ in 0..10_000 {
@@ -171,7 +173,7 @@ pub(crate) struct Redis {
 impl Redis {
     pub(crate) fn start() -> Self {
         let (address, directory) = (free_address().unwrap(), TempDir::new().unwrap());
-        let process = redis::start("redis-server", address, directory.path(), &[]).unwrap();
+        let process = redis::start(redis::oracle(), address, directory.path(), &[]).unwrap();
         Self { _process: process, _directory: directory, address: address.to_string() }
     }
 
@@ -262,7 +264,7 @@ fn first_difference(
         _ => None,
     });
     let both: [Vec<Value>; 2] = [told.collect(), oracle.heard()];
-    // Redis 7.0 sets a key whose date has passed, to expire it when it likes.
+    // Redis 7.2 sets a key whose date has passed, to expire it when it likes.
     let is_past = |pair: &[Vec<u8>]| pair[0].ends_with(b"XAT") && pair[1].len() < 12;
     let is_open = |words: &Words| words.windows(2).any(is_past) || !dialect.notifies_alike(words);
     let is_open = commands.iter().flatten().any(is_open);
@@ -384,18 +386,15 @@ fn is_same(dialect: Dialect, words: &Words, shown: &Value, expected: &Value) -> 
         {
             one.len() == two.len()
         }
-        // It tells of nodes, of times, and in 7.2 of more than in 7.0.
+        // It tells of nodes and of times.
         (Value::Array(_) | Value::Map(_), Value::Array(_) | Value::Map(_)) if name == "xinfo" => {
             true
         }
-        // Redis 7.2 names the command, and 7.0 does not.
-        (Value::Error(one), Value::Error(two)) if one.starts_with("ERR Unbalanced") => {
-            two.starts_with("ERR Unbalanced")
-        }
         // What has expired counts there until it is removed.
         (Value::Integer(one), Value::Integer(two)) if name == "dbsize" => one <= two,
+        // It has another encoding for the number that `INCRBYFLOAT` made.
         (Value::Bulk(one), Value::Bulk(two)) if name == "object" => {
-            one == two || is_newer_encoding(one, two)
+            one == two || (one == b"int" && two == b"embstr")
         }
         // Where a page ends is a matter of each.
         (Value::Array(one), Value::Array(two))
@@ -407,7 +406,7 @@ fn is_same(dialect: Dialect, words: &Words, shown: &Value, expected: &Value) -> 
             let order = if UNORDERED.contains(&name) { Order::None } else { Order::AsIs };
             let order = if name.starts_with("geo") { Order::None } else { order };
             let order = if name == "hgetall" || name == "hscan" { Order::Pairs } else { order };
-            equal(shown, expected, order, name.starts_with(['z', 'g']) || name.starts_with("bz"))
+            equal(shown, expected, order)
         }
     }
 }
@@ -444,23 +443,11 @@ enum Order {
 const UNORDERED: &[&str] =
     &["keys", "scan", "smembers", "sunion", "sinter", "sdiff", "hkeys", "hvals", "sscan", "zscan"];
 
-/// Redis 7.2 has this encoding where 7.0 has that one; and both have another one for the number
-/// that `INCRBYFLOAT` made.
-fn is_newer_encoding(new: &[u8], old: &[u8]) -> bool {
-    matches!((new, old), (b"listpack", b"quicklist" | b"hashtable") | (b"int", b"embstr"))
-}
-
-fn equal(one: &Value, two: &Value, order: Order, are_scores: bool) -> bool {
+fn equal(one: &Value, two: &Value, order: Order) -> bool {
     let all = |one: &[Value], two: &[Value]| {
-        one.len() == two.len()
-            && one.iter().zip(two).all(|(one, two)| equal(one, two, order, are_scores))
+        one.len() == two.len() && one.iter().zip(two).all(|(one, two)| equal(one, two, order))
     };
     match (one, two) {
-        // Redis 7.2 writes as few digits as are needed, 7.0 writes 17.
-        (Value::Bulk(one), Value::Bulk(two)) if are_scores => {
-            let number = |text: &[u8]| std::str::from_utf8(text).ok()?.parse::<f64>().ok();
-            one == two || number(one).is_some_and(|it| Some(it) == number(two))
-        }
         (Value::Double(one), Value::Double(two)) => one == two,
         (Value::Set(one), Value::Set(two)) | (Value::Array(one), Value::Array(two)) => {
             all(&sorted(one, order), &sorted(two, order))

@@ -8,6 +8,7 @@ mod users;
 
 use warlock_store::Directive;
 use warlock_store::limits::{CLAIMS_PER_NAME, LOCKS_EXPIRED_PER_BATCH, NAMES_PER_CLAIM};
+use warlock_support::seeds::seed;
 
 use crate::trio::{NOTHING, Trio};
 use warlock_store::conformance::{Draw, MapEngine, Replica};
@@ -61,7 +62,7 @@ fn acquire(trio: &mut Trio, draw: &mut Draw, owner: String, sessions: &[String])
 
 #[test]
 fn a_request_waits_behind_every_earlier_one_that_it_conflicts_with_and_no_other() {
-    let (mut trio, mut draw, mut requests) = (Trio::new(), Draw(1), Vec::<Request>::new());
+    let (mut trio, mut draw, mut requests) = (Trio::new(), Draw(seed(1)), Vec::<Request>::new());
     let mut sessions: Vec<String> = (0..3).map(|_| trio.ask(11, "SESSION.OPEN 900000")).collect();
     for round in 0..4000 {
         match draw.below(20) {

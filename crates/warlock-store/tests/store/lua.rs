@@ -7,7 +7,8 @@ use std::env;
 
 use warlock_resp::Value;
 use warlock_store::conformance::{Draw, Replica};
-use warlock_support::needs;
+use warlock_support::seeds::seed;
+use warlock_support::{needs, redis};
 
 use crate::differential::Redis;
 use crate::oracle::own;
@@ -40,9 +41,10 @@ fn expand(grammar: &Grammar, draw: &mut Draw, text: &str, depth: usize, out: &mu
 
 #[test]
 fn random_programs_do_what_they_do_in_redis() {
-    needs!("redis-server");
+    needs!(redis::oracle());
     let wanted: usize = env::var("WARLOCK_PROGRAMS").map_or(10_000, |text| text.parse().unwrap());
-    let (redis, mut replica, mut draw) = (Redis::start(), Replica::new(crate::small()), Draw(1));
+    let (redis, mut replica, mut draw) =
+        (Redis::start(), Replica::new(crate::small()), Draw(seed(1)));
     let (mut oracle, mut different, mut completed) = (redis.connect(), Vec::new(), 0);
     let grammar = grammar();
     for _ in 0..wanted {

@@ -7,6 +7,7 @@ use warlock_store::limits::{
     OBJECT_BYTES_MAX, OBJECT_CLIENT_MS_MAX, OBJECT_HISTORY_MS, OBJECT_MEMBER_LENGTH,
     OBJECT_OPERATIONS_MAX,
 };
+use warlock_support::seeds::{seeds, size};
 
 use crate::trio::Trio;
 
@@ -71,7 +72,7 @@ fn draw_history(draw: &mut Draw, clients: usize) -> Vec<Vec<Made>> {
 
 #[test]
 fn any_order_of_arrival_gives_the_set_of_the_definition() {
-    for seed in 0..150 {
+    for seed in seeds(0..150) {
         let (mut draw, mut trio) = (Draw(seed), Trio::new());
         let (made, mut arrived) = (draw_history(&mut draw, 3), [0; 3]);
         let ids = [0, 1, 2].map(|number| client(&trio, number));
@@ -211,7 +212,7 @@ fn metadata_does_not_grow_with_operations_and_ends_with_its_clients() {
     trio.ask(11, "SET other key");
     let (empty, ids) = (used_bytes(&trio), Vec::from_iter((0..100).map(|it| client(&trio, it))));
     let mut sizes = Vec::new();
-    for round in 0..100 {
+    for round in 0..size(6, 100) {
         for id in &ids {
             let pair = |serial: u64| {
                 format!(" ADD m{0} - REMOVE m{0} {id}:{1}", serial % 20, serial - serial % 3)
@@ -224,12 +225,7 @@ fn metadata_does_not_grow_with_operations_and_ends_with_its_clients() {
         }
         sizes.push(used_bytes(&trio) - empty);
     }
-    assert!(
-        sizes[99] <= 2 * sizes[0],
-        "{} bytes after 10,000 and {} after 1 M",
-        sizes[0],
-        sizes[99]
-    );
+    assert!(sizes.iter().all(|bytes| *bytes <= 2 * sizes[0]), "bytes after each round: {sizes:?}");
     trio.restore();
     trio.ask(11, "DEL s");
     trio.pass(2 * OBJECT_HISTORY_MS + 1);

@@ -2,15 +2,20 @@
 
 mod reservations;
 
-use warlock_store::Directive;
 use warlock_store::conformance::state_kinds_in;
 use warlock_store::limits::PRESENCE_PATIENCE_MS;
+use warlock_store::{Directive, FEATURE_VERSION};
 
 use crate::trio::{NOTHING, Trio, Who};
 
 /// These clients are blocked, and the second node answers no question by itself.
 fn waiting(commands: &[(Who, &str)]) -> Trio {
+    waiting_at(FEATURE_VERSION, commands)
+}
+
+fn waiting_at(version: u32, commands: &[(Who, &str)]) -> Trio {
     let mut trio = Trio::new();
+    trio.replicas.iter_mut().for_each(|it| it.applier.request_feature_version(version));
     trio.silent = vec![2];
     trio.ask(19, "XGROUP CREATE s g $ MKSTREAM");
     trio.ask(19, "LOCK.ACQUIRE l first PX 1000");
@@ -133,17 +138,51 @@ fn a_silent_node_holds_up_only_its_own_queues_and_not_for_ever() {
     trio.ask(22, "XREADGROUP GROUP g me BLOCK 0 STREAMS s >");
     trio.ask(33, "XREADGROUP GROUP h me BLOCK 0 STREAMS s >");
     trio.transact(11, &["RPUSH q a", "RPUSH other b", "XADD s 1 f c"]);
-    trio.pass(PRESENCE_PATIENCE_MS - 1);
+    trio.pass(100 * PRESENCE_PATIENCE_MS);
     assert_eq!(trio.told(), ["32 [other b]", "33 [[s [[1-0 [f c]]]]]"]);
-    trio.pass(1);
+    trio.give_up(2);
     assert_eq!(trio.told(), ["21 -UNBLOCKED", "22 -UNBLOCKED", "31 [q a]"]);
     assert!(!has_offers(&mut trio));
 }
 
 #[test]
-fn a_node_that_the_master_awaits_gets_its_full_time_again() {
+fn a_node_that_has_answered_is_not_given_up_for_a_later_question() {
+    let mut trio = waiting(&[(21, "BLPOP q 0"), (22, "BLPOP q 0")]);
+    trio.ask(11, "RPUSH q a");
+    trio.pass(100 * PRESENCE_PATIENCE_MS);
+    assert_eq!(answer(&mut trio), ["21 [q a]"]);
+    trio.give_up(2);
+    trio.ask(11, "RPUSH q b");
+    trio.give_up(2);
+    assert_eq!(answer(&mut trio), ["22 [q b]"]);
+}
+
+#[test]
+fn what_is_on_offer_is_handed_over_before_its_key_expires() {
+    for [wait, bring] in &TAKERS[..9] {
+        for has_new_master in [false, true] {
+            let mut trio = waiting(&[(21, wait)]);
+            let key = bring.split(' ').nth(1).unwrap();
+            trio.transact(11, &[bring, &format!("PEXPIRE {key} 50")]);
+            if has_new_master {
+                trio.change_master();
+            }
+            trio.restore();
+            trio.pass(49);
+            assert_eq!(trio.told(), NOTHING, "{wait}");
+            trio.pass(2);
+            let told = trio.told().concat();
+            assert!(told.starts_with("21 ") && told.contains('a'), "{wait}: {told}");
+            assert_eq!(trio.ask(11, &format!("EXISTS {key}")), "0", "{wait}");
+            assert!(!has_offers(&mut trio), "{wait}");
+        }
+    }
+}
+
+#[test]
+fn under_feature_version_4_a_node_that_the_master_awaits_gets_its_full_time_again() {
     for answers in [true, false] {
-        let mut trio = waiting(&[(21, "BLPOP q 0")]);
+        let mut trio = waiting_at(4, &[(21, "BLPOP q 0")]);
         trio.ask(11, "RPUSH q a");
         trio.pass(PRESENCE_PATIENCE_MS - 1);
         trio.direct(10, Directive::Awaited(&2_u16.to_le_bytes()));

@@ -5,11 +5,13 @@ mod pending;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::Reader;
 use warlock_store::conformance::{self, Replica, with_request};
 use warlock_store::entry::Head;
+use warlock_support::wait::poll;
 
 const ROUNDS: u64 = 3_000;
 /// A clock that stands still: only log time makes keys expire.
@@ -43,10 +45,13 @@ fn race(replica: &mut Replica, write: impl Fn(&mut Replica, u64), look: impl Fn(
 
 fn read(reader: &Reader, line: &str) -> String {
     let words: Vec<&[u8]> = line.split(' ').map(str::as_bytes).collect();
-    // A read that meets the writer several times in a row is sent to the log.
-    let reply = (0..1000).find_map(|_| conformance::read(reader, 0, &words, NOW_US));
-    let reply = reply.expect("not in limbo");
-    String::from_utf8(reply).unwrap()
+    String::from_utf8(read_words(reader, &words)).unwrap()
+}
+
+/// A read that meets the writer several times in a row has no reply, because it goes to the log.
+fn read_words(reader: &Reader, words: &[&[u8]]) -> Vec<u8> {
+    let read = || conformance::read(reader, 0, words, NOW_US).ok_or_else(String::new);
+    poll(Duration::from_secs(60), read).expect("not in limbo")
 }
 
 fn apply(replica: &mut Replica, line: &str) {
@@ -156,7 +161,7 @@ fn keys_with_one_deadline_go_in_one_moment_for_a_long_command() {
         thread::scope(|scope| {
             scope.spawn(|| {
                 loop {
-                    let reply = conformance::read(&reader, 0, &words, NOW_US).unwrap();
+                    let reply = read_words(&reader, &words);
                     looking.store(true, Ordering::Relaxed);
                     if reply == b":0\r\n" {
                         break;

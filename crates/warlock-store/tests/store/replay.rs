@@ -1,8 +1,8 @@
 //! Replays the log that each released feature version recorded: under that version, today's store
 //! must give the same reply and reach the same digest after every entry.
 //!
-//! A recording is never rewritten. A release with a new feature version adds one, with
-//! `RECORD_VERSION=N cargo test --package warlock-store --test store replay`.
+//! A recording is never rewritten. A release with a new feature version raises [`RELEASED`], and
+//! adds its recordings as `docs/internals/releases.md` describes.
 
 mod batches;
 mod clients;
@@ -16,6 +16,10 @@ use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive, FEATURE_VERSION, Transaction};
 use xxhash_rust::xxh3::xxh3_64;
+
+/// The newest feature version that a release has. All changes since then share the next one.
+const RELEASED: u32 = 4;
+const _: () = assert!(FEATURE_VERSION <= RELEASED + 1);
 
 const ADVICE: &str = "keep the released behaviour in legacy.rs; see docs/internals/versions.md";
 
@@ -43,9 +47,7 @@ fn recordings(name: &str, first: u32, record: fn(u32) -> String) -> Vec<(u32, St
         assert!(!path(version).exists(), "a recording is never rewritten");
         fs::write(path(version), record(version)).unwrap();
     }
-    // The newest version has a recording once it is released.
-    (first..=FEATURE_VERSION)
-        .filter(|version| *version < FEATURE_VERSION || path(*version).exists())
+    (first..=RELEASED)
         .map(|version| (version, fs::read_to_string(path(version)).unwrap()))
         .collect()
 }

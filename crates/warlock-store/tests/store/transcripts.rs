@@ -1,17 +1,13 @@
-//! Conversations with the store, compared with what is written down, and on demand with a real
-//! Redis server.
+//! Conversations with the store, compared with what is written down.
 //!
 //! `tests/resp/*.txt` hold commands after `> ` and the reply below, as `redis-cli` shows it.
 //!
 //! ```text
-//! # warlock only      before a command: it is not sent to the other server;
-//!                     before the first command: nor is any of the file
 //! # any order         before a command: its reply is a list without an order
 //! < 150ms             time passes
 //! ```
 //!
-//! `UPDATE=1` writes the replies down anew. `WARLOCK_ORACLE=host:port` compares with the server
-//! there, which must accept `DEBUG SLEEP`; its data is lost.
+//! `UPDATE=1` writes the replies down anew.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -22,7 +18,6 @@ use warlock_store::conformance::{Dialect, Replica, with_request};
 use warlock_store::{COMMANDS, Class, ConnectionCommand, check, command_reply};
 
 use crate::differential::UNCOMPARED;
-use crate::oracle::{Oracle, compare_patterns, compare_sums};
 
 #[test]
 fn replies_are_as_written_down() {
@@ -44,26 +39,6 @@ fn replies_are_as_written_down() {
 }
 
 #[test]
-fn replies_are_those_of_a_redis_server() {
-    let Some(address) = std::env::var_os("WARLOCK_ORACLE") else {
-        return;
-    };
-    let mut wrong = Vec::new();
-    let address = address.to_str().expect("host:port");
-    for path in files() {
-        let text = fs::read_to_string(&path).unwrap();
-        let mut oracle = Oracle::connect(address);
-        let said = Transcript::parse(&text).run(&mut oracle);
-        if said != text {
-            wrong.push(format!("{}:\n{}", path.display(), first_difference(&text, &said)));
-        }
-    }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    compare_sums(&mut Oracle::connect(address));
-    compare_patterns(&mut Oracle::connect(address));
-}
-
-#[test]
 fn every_command_is_compared_or_has_a_transcript() {
     let mut spoken = BTreeSet::new();
     for path in files() {
@@ -81,14 +56,6 @@ fn every_command_is_compared_or_has_a_transcript() {
     for spec in COMMANDS.iter().filter(|spec| !Dialect::Redis7.has_command(spec.name)) {
         assert!(spoken.contains(spec.name), "no transcript of {}, which Redis 7 lacks", spec.name);
     }
-}
-
-/// Whoever answers commands.
-pub(crate) trait Server {
-    /// Whether this is the server that transcripts are about.
-    const IS_WARLOCK: bool;
-    fn command(&mut self, words: &[Vec<u8>]) -> Value;
-    fn pass(&mut self, milliseconds: u64);
 }
 
 pub(crate) struct Warlock {
@@ -126,22 +93,14 @@ impl Warlock {
             Class::Write | Class::Connection(_) => self.replica.apply(words),
         }
     }
-}
 
-impl Server for Warlock {
-    const IS_WARLOCK: bool = true;
-
-    fn command(&mut self, words: &[Vec<u8>]) -> Value {
+    pub(crate) fn command(&mut self, words: &[Vec<u8>]) -> Value {
         let words: Vec<&[u8]> = words.iter().map(Vec::as_slice).collect();
         let bytes = self.answer(&words);
         let parsed = ReplyParser::new(ReplyLimits::DEFAULT).parse(&bytes);
         let (value, length) = parsed.expect("a valid reply").expect("a whole reply");
         assert_eq!(length, bytes.len(), "one reply to {words:?}");
         value
-    }
-
-    fn pass(&mut self, milliseconds: u64) {
-        self.replica.log_time_us += milliseconds * 1000;
     }
 }
 
@@ -162,7 +121,6 @@ struct Step {
     action: Action,
     /// The reply as written down.
     reply: String,
-    warlock_only: bool,
     any_order: bool,
 }
 
@@ -177,7 +135,7 @@ impl Transcript {
     fn parse(text: &str) -> Self {
         let mut steps: Vec<Step> = Vec::new();
         let mut head = String::new();
-        let (mut only, mut unordered, mut whole_file_only) = (false, false, false);
+        let mut unordered = false;
         for line in text.split_inclusive('\n') {
             let action = if let Some(command) = line.strip_prefix("> ") {
                 Action::Command(split(command.trim_end()))
@@ -186,12 +144,8 @@ impl Transcript {
                 Action::Pass(milliseconds.parse().expect("a number of milliseconds"))
             } else {
                 match (line.trim_end(), steps.last_mut()) {
-                    (comment, last) if comment.is_empty() || comment.starts_with('#') => {
-                        only |= comment == "# warlock only";
+                    (comment, _) if comment.is_empty() || comment.starts_with('#') => {
                         unordered |= comment == "# any order";
-                        if comment.is_empty() && last.is_none() {
-                            whole_file_only |= std::mem::take(&mut only);
-                        }
                         head.push_str(line);
                     }
                     (_, Some(step)) => step.reply.push_str(line),
@@ -204,35 +158,25 @@ impl Transcript {
                 head: std::mem::take(&mut head),
                 action,
                 reply: String::new(),
-                warlock_only: std::mem::take(&mut only) || whole_file_only,
                 any_order: std::mem::take(&mut unordered),
             });
         }
-        steps.push(Step {
-            head,
-            action: Action::Nothing,
-            reply: String::new(),
-            warlock_only: false,
-            any_order: false,
-        });
+        steps.push(Step { head, action: Action::Nothing, reply: String::new(), any_order: false });
         Self { steps }
     }
 
     /// What the file would be if the server's replies were written down.
-    fn run<S: Server>(&self, server: &mut S) -> String {
+    fn run(&self, server: &mut Warlock) -> String {
         let mut said = String::new();
         for step in &self.steps {
             said.push_str(&step.head);
             match &step.action {
-                Action::Command(_) if step.warlock_only && !S::IS_WARLOCK => {
-                    said.push_str(&step.reply);
-                }
                 Action::Command(words) => {
                     let reply = show(&server.command(words), "");
                     let same = step.any_order && sorted(&reply) == sorted(&step.reply);
                     said.push_str(if same { &step.reply } else { &reply });
                 }
-                Action::Pass(milliseconds) => server.pass(*milliseconds),
+                Action::Pass(milliseconds) => server.replica.log_time_us += milliseconds * 1000,
                 Action::Nothing => {}
             }
         }

@@ -112,6 +112,11 @@ impl Trio {
         self.answer_questions();
     }
 
+    /// Has the master give up a node that owes an answer.
+    pub(crate) fn give_up(&mut self, node: u16) {
+        self.direct(30, Directive::Overdue(&node.to_le_bytes()));
+    }
+
     /// The sign of life that a node would give now.
     pub(crate) fn sign(&self) -> [u8; 8] {
         self.replicas[0].reader.next_slot().to_le_bytes()

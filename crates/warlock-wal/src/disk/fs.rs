@@ -8,11 +8,13 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rustix::fs::{Advice, AtFlags, FallocateFlags, FlockOperation, OFlags, StatxFlags};
+use rustix::fs::{
+    Advice, AtFlags, FallocateFlags, FlockOperation, IFlags, StatxFlags, ioctl_getflags,
+    ioctl_setflags,
+};
 use rustix::io::{Errno, retry_on_intr};
 
 use crate::disk::anchored::AnchoredPath;
-use crate::disk::direct::{Part, is_misaligned, is_past_cache, use_cache};
 use crate::disk::page_writer::PageWriter;
 use crate::disk::reclaim::Reclaimer;
 use crate::disk::{Disk, DiskFile, removed};
@@ -46,8 +48,6 @@ struct Directory {
 #[derive(Debug)]
 pub struct FsFile {
     file: File,
-    /// Only of a file that is written past the cache.
-    part: Option<Mutex<Part>>,
     pages: Mutex<PageWriter>,
     bytes_read: Arc<AtomicU64>,
     freeing: Arc<Mutex<Reclaimer>>,
@@ -125,37 +125,15 @@ impl FsDisk {
         Ok(space.f_blocks.saturating_mul(space.f_frsize))
     }
 
-    /// Bytes of it that are free.
-    pub fn free(&self) -> io::Result<u64> {
-        crate::disk::reclaim::free_bytes(&self.directory.handle)
-    }
-
     /// Bytes read from all files so far, by every handle: the progress of a recovery.
     #[must_use]
     pub fn bytes_read(&self) -> u64 {
         self.bytes_read.load(Ordering::Relaxed)
     }
 
-    fn create_at(&self, path: &Path, options: &OpenOptions) -> io::Result<File> {
-        loop {
-            match options.open(path) {
-                Err(error) if is_full(&error) && locked(&self.freeing).make_room(0) => {}
-                other => return other,
-            }
-        }
-    }
-
-    fn created(&self, file: File, path: &Path, part: Option<Mutex<Part>>) -> FsFile {
-        if self.frees_slowly {
-            locked(&self.freeing).watch(&file, path);
-        }
-        FsFile { part, ..self.opened(file) }
-    }
-
     fn opened(&self, file: File) -> FsFile {
         FsFile {
             file,
-            part: None,
             pages: Mutex::default(),
             bytes_read: Arc::clone(&self.bytes_read),
             freeing: Arc::clone(&self.freeing),
@@ -172,17 +150,22 @@ impl Disk for FsDisk {
     type File = FsFile;
 
     fn create(&self, name: &str) -> io::Result<FsFile> {
-        let path = self.file_path(name);
-        Ok(self.created(self.create_at(&path, &creating())?, &path, None))
-    }
-
-    fn create_past_cache(&self, name: &str) -> io::Result<FsFile> {
-        let (path, direct) = (self.file_path(name), OFlags::DIRECT.bits().cast_signed());
-        let file = match self.create_at(&path, creating().custom_flags(direct)) {
-            Err(error) if is_misaligned(&error) => self.create_at(&path, &creating()),
-            other => other,
+        let mut options = OpenOptions::new();
+        // What clients store and what proves membership is for nobody else.
+        options.create(true).truncate(true).read(true).write(true).mode(0o600);
+        let file = loop {
+            match options.open(self.file_path(name)) {
+                Err(error) if is_full(&error) && locked(&self.freeing).make_room(0) => {}
+                other => break other?,
+            }
         };
-        Ok(self.created(file?, &path, Some(Mutex::new(Part::new()))))
+        // With copy-on-write, as on Btrfs, overwriting needs new space, and fails on a full disk.
+        // Other file systems refuse the flag.
+        let _ = ioctl_getflags(&file).and_then(|it| ioctl_setflags(&file, it | IFlags::NOCOW));
+        if self.frees_slowly {
+            locked(&self.freeing).watch(&file, &self.file_path(name));
+        }
+        Ok(self.opened(file))
     }
 
     fn open(&self, name: &str) -> io::Result<FsFile> {
@@ -202,8 +185,10 @@ impl Disk for FsDisk {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.file_path(name))?;
-        locked(&self.freeing).note_removed();
+        let path = self.file_path(name);
+        let inode = fs::symlink_metadata(&path)?.ino();
+        fs::remove_file(path)?;
+        locked(&self.freeing).note_removed(inode);
         Ok(())
     }
 
@@ -227,7 +212,7 @@ impl Disk for FsDisk {
     }
 
     fn spare_bytes(&self) -> io::Result<u64> {
-        self.free()
+        crate::disk::reclaim::free_bytes(&self.directory.handle)
     }
 
     fn sync_directory(&self) -> io::Result<()> {
@@ -257,18 +242,25 @@ impl DiskFile for FsFile {
         }
     }
 
-    fn write_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
+    fn write_at(&self, mut parts: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
         locked(&self.pages).pause(&self.file)?;
-        match &self.part {
-            Some(part) => locked(part).take(parts, offset, |part, at| self.write_part(part, at)),
-            None => self.write_all(parts, offset),
+        // Drops leading empty slices: a call that writes nothing means a full disk.
+        IoSlice::advance_slices(&mut parts, 0);
+        while !parts.is_empty() {
+            let some = &parts[..parts.len().min(SLICES_MAX)];
+            let written = self.with_space(0, || rustix::io::pwritev(&self.file, some, offset))?;
+            if written == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+            offset += written as u64;
+            IoSlice::advance_slices(&mut parts, written);
         }
+        Ok(())
     }
 
     fn write_pages_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
         // Without syncs, a direct write would be the only wait for the disk.
-        let tries_direct = self.syncs && self.part.is_none();
-        if tries_direct && locked(&self.pages).write(&self.file, parts, offset)? {
+        if self.syncs && locked(&self.pages).write(&self.file, parts, offset)? {
             return Ok(());
         }
         self.write_at(parts, offset)
@@ -290,12 +282,11 @@ impl DiskFile for FsFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        if let Some(part) = &self.part {
-            // What is left ends anywhere.
-            use_cache(&self.file)?;
-            locked(part).write_out(|part, at| self.write_all(&mut [IoSlice::new(part)], at))?;
+        if self.syncs {
+            self.file.sync_data()?;
         }
-        self.sync()
+        // Somebody may have removed it, or the whole directory, while this node runs.
+        if self.names()? == 0 { Err(removed()) } else { Ok(()) }
     }
 
     fn drop_cache(&self) -> io::Result<()> {
@@ -306,7 +297,7 @@ impl DiskFile for FsFile {
 impl From<File> for FsFile {
     fn from(file: File) -> Self {
         let (pages, bytes_read, freeing) = Default::default();
-        Self { file, part: None, pages, bytes_read, freeing, syncs: true }
+        Self { file, pages, bytes_read, freeing, syncs: true }
     }
 }
 
@@ -329,41 +320,6 @@ impl FsFile {
         }
     }
 
-    fn write_all(&self, mut parts: &mut [IoSlice<'_>], mut offset: u64) -> io::Result<()> {
-        // Drops leading empty slices: a call that writes nothing means a full disk.
-        IoSlice::advance_slices(&mut parts, 0);
-        while !parts.is_empty() {
-            let some = &parts[..parts.len().min(SLICES_MAX)];
-            let written = self.with_space(0, || rustix::io::pwritev(&self.file, some, offset))?;
-            if written == 0 {
-                return Err(io::ErrorKind::WriteZero.into());
-            }
-            offset += written as u64;
-            IoSlice::advance_slices(&mut parts, written);
-        }
-        Ok(())
-    }
-
-    /// Writes a part with direct I/O or, if that is unsupported, through the cache with a sync.
-    fn write_part(&self, part: &[u8], offset: u64) -> io::Result<()> {
-        match self.write_all(&mut [IoSlice::new(part)], offset) {
-            Err(error) if is_misaligned(&error) && is_past_cache(&self.file)? => {
-                use_cache(&self.file)?;
-                self.write_all(&mut [IoSlice::new(part)], offset)?;
-            }
-            other => other?,
-        }
-        if is_past_cache(&self.file)? { Ok(()) } else { self.sync() }
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        if self.syncs {
-            self.file.sync_data()?;
-        }
-        // Somebody may have removed it, or the whole directory, while this node runs.
-        if self.names()? == 0 { Err(removed()) } else { Ok(()) }
-    }
-
     /// How many names the file has. It asks for nothing else: once somebody has seen the times of a
     /// file, Linux gives it new ones with the next write, which costs an entry in the journal.
     fn names(&self) -> io::Result<u64> {
@@ -372,13 +328,6 @@ impl FsFile {
             Err(_) => Ok(self.file.metadata()?.nlink()),
         }
     }
-}
-
-fn creating() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    // What clients store and what proves membership is for nobody else.
-    options.create(true).truncate(true).read(true).write(true).mode(0o600);
-    options
 }
 
 fn is_full(error: &io::Error) -> bool {
@@ -406,20 +355,6 @@ fn sync_above(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn what_cannot_be_written_past_the_cache_is_written_by_way_of_it() {
-        let directory = tempfile::tempdir().unwrap();
-        let disk = FsDisk::open(directory.path()).unwrap();
-        let file = disk.create_past_cache("file").unwrap();
-        let content: Vec<u8> = (0..=250).cycle().take(10_000).collect();
-        // As on a disk of which the blocks are larger than the alignment.
-        file.write_part(&content[1..], 0).unwrap();
-        assert!(!is_past_cache(&file.file).unwrap());
-        let mut read = vec![0; content.len()];
-        assert_eq!(file.read_at(&mut read, 0).unwrap(), content.len() - 1);
-        assert_eq!(read[..content.len() - 1], content[1..]);
-    }
 
     #[test]
     fn pages_that_the_file_system_refuses_are_written_through_the_cache() {

@@ -2,7 +2,6 @@
 
 pub(crate) mod anchored;
 pub(crate) mod block;
-mod direct;
 #[cfg(feature = "faulty-disk")]
 pub(crate) mod faulty;
 pub(crate) mod fs;
@@ -24,10 +23,6 @@ pub trait Disk: Clone + Debug + Send + Sync + 'static {
 
     /// Creates an empty file, in the place of an old one of that name.
     fn create(&self, name: &str) -> io::Result<Self::File>;
-
-    /// Creates a file that is written once, sequentially, and not read before it is synced. Writes
-    /// bypass the cache, so that they delay other files' syncs little. They still need a sync.
-    fn create_past_cache(&self, name: &str) -> io::Result<Self::File>;
 
     /// Opens a file for reading and writing. Fails with `NotFound` if there is none.
     fn open(&self, name: &str) -> io::Result<Self::File>;
@@ -72,7 +67,7 @@ pub trait DiskFile: Debug + Send + 'static {
     fn write_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
 
     /// Like [`write_at`](Self::write_at), for whole [pages](crate::limits::PAGE_BYTES) that are
-    /// synced next and seldom read. They may bypass the cache, which saves processor time.
+    /// seldom read. They may bypass the cache, which saves processor time and shortens the sync.
     fn write_pages_at(&self, parts: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
 
     /// Reads from `offset` on until `buffer` is full or the file ends; returns how many bytes.

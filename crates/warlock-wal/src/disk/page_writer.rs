@@ -9,7 +9,6 @@ use std::io::{self, IoSlice};
 use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::io::{Errno, pwrite, retry_on_intr};
 
-use crate::disk::direct::use_cache;
 use crate::limits::{DIRECT_BYTES_MAX, PAGE};
 
 /// The direct writes of one file.
@@ -45,7 +44,7 @@ impl PageWriter {
     /// Prepares the descriptor for reads and writes of any alignment.
     pub(crate) fn pause(&mut self, file: &File) -> io::Result<()> {
         if self.mode == Mode::Direct {
-            use_cache(file)?;
+            fcntl_setfl(file, OFlags::empty())?;
             self.mode = Mode::Cached;
         }
         Ok(())
@@ -103,7 +102,6 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
-    use crate::disk::direct::is_past_cache;
 
     const CONTENT: [u8; 2 * PAGE] = [7; 2 * PAGE];
 
@@ -114,7 +112,7 @@ mod tests {
     }
 
     fn assert_is_refused(writer: &mut PageWriter, file: &File) {
-        assert!(!is_past_cache(file).unwrap());
+        assert!(!rustix::fs::fcntl_getfl(file).unwrap().contains(OFlags::DIRECT));
         let again = writer.write_with(file, &[IoSlice::new(&CONTENT)], |_| panic!("tried again"));
         assert!(!again.unwrap());
     }

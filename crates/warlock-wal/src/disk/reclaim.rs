@@ -1,7 +1,7 @@
 //! Frees the space of large files gradually, and keeps a reserve for a full disk.
 //!
 //! A file system that discards freed blocks keeps the disk busy: freeing 350 MiB at once delays the
-//! syncs of the log by 25 ms. A file that is removed while open keeps its space, and is then
+//! syncs of the log by 250 ms. A file that is removed while open keeps its space, and is then
 //! truncated step by step. If the process exits, the system frees the rest.
 //!
 //! Truncation would also affect other users of the file: a backup made of hard links, or a program
@@ -99,10 +99,12 @@ impl Reclaimer {
         Ok(self.signs.insert(signs))
     }
 
-    /// Takes over files that have no name any more, if they are large.
-    pub(crate) fn note_removed(&mut self) {
+    /// Takes over the file with this inode, which was just removed, if it is large. If it still has
+    /// a name, it is closed: on NFS, an open file always has one.
+    pub(crate) fn note_removed(&mut self, inode: u64) {
         self.heed_signs();
-        let removed = self.present.extract_if(.., |file| !file.has_name());
+        let is_it = |it: &mut Untouched| it.file.metadata().is_ok_and(|it| it.ino() == inode);
+        let removed = self.present.extract_if(.., is_it).filter(|it| !it.has_name());
         self.removed.extend(removed.filter(|it| length(&it.file) > SMALL_BYTES));
     }
 

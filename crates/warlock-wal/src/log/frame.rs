@@ -23,6 +23,9 @@ pub(crate) struct Entry {
     pub(crate) ballot: Option<Ballot>,
     /// `None` if the bytes do not match their checksum.
     pub(crate) batch: Option<Batch>,
+    /// Where the bytes of the batch begin in the frame.
+    pub(crate) start: usize,
+    pub(crate) checksum: u32,
 }
 
 /// Records that wait for the next sync.
@@ -213,7 +216,7 @@ pub(crate) fn entries(frame: &Bytes, mark: &Mark) -> Option<Vec<Entry>> {
         let batch = (end <= frame.len() && crc32c::crc32c(&frame[body_start..end]) == checksum)
             .then(|| Batch::from_bytes(body(frame, body_start..end)).ok())
             .flatten();
-        entries.push(Entry { slot, ballot, batch });
+        entries.push(Entry { slot, ballot, batch, start: body_start, checksum });
         body_start = end;
     }
     Some(entries)

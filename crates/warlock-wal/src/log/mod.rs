@@ -9,9 +9,11 @@ mod reader;
 mod recovered;
 mod recovery;
 mod segment;
+mod stored;
 mod writer;
 
 pub use open::FoundLog;
 pub use reader::LogReader;
-pub use recovered::{Note, Recovered, Tail};
+pub use recovered::{Note, Recovered, StoredPValue, Tail};
+pub use stored::{BatchReader, Replay, StoredBatch};
 pub use writer::{Wal, WalOptions, WalStats};

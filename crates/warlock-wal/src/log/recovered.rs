@@ -2,12 +2,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use warlock_paxos::{
-    Ballot, Batch, MembershipRecord, PValue, Reconfiguration, Slot, SlotRange, mutant,
-};
+use warlock_paxos::{Ballot, MembershipRecord, Reconfiguration, Slot, SlotRange, mutant};
 
 use crate::log::mark::Summary;
+use crate::log::stored::StoredBatch;
 use crate::snapshot::SnapshotMeta;
+
+/// A pvalue whose batch stays in the log files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredPValue {
+    /// The ballot under which it was accepted.
+    pub ballot: Ballot,
+    /// Its slot.
+    pub slot: Slot,
+    /// Its content.
+    pub batch: StoredBatch,
+}
 
 /// Everything that acceptor and replica start from.
 #[derive(Debug)]
@@ -26,14 +36,14 @@ pub struct Recovered {
     /// writing.
     pub logged: Slot,
     /// The newest accepted pvalue of each slot that the snapshot does not cover, by slot.
-    pub pvalues: Vec<PValue>,
+    pub pvalues: Vec<StoredPValue>,
     /// Slots that were accepted after their decision, so their pvalue may not be the decided one.
     pub late: BTreeSet<Slot>,
     /// What was accepted for slots that are not known to be decided, if `state_lost` is set. No
     /// vote may come of it, but clients may have been told that it is done.
-    pub forgotten: Vec<PValue>,
+    pub forgotten: Vec<StoredPValue>,
     /// Decided batches that were learned after what `pvalues` has for their slots, by slot.
-    pub learned: Vec<(Slot, Batch)>,
+    pub learned: Vec<(Slot, StoredBatch)>,
     /// Slots at or above `held` that this node may hold but cannot read (P6): the acceptor must
     /// abstain for them. Ascending and disjoint.
     pub unknown: Vec<SlotRange>,
@@ -55,31 +65,29 @@ pub struct Recovered {
 impl Recovered {
     /// The decided batches after the snapshot. Those beyond `held` count once the gap is filled.
     #[must_use]
-    pub fn decided_batches(&self) -> BTreeMap<Slot, Batch> {
-        let accepted = self.pvalues.iter().map(|pvalue| (pvalue.slot, &pvalue.batch));
-        let accepted =
-            accepted.filter(|(slot, _)| *slot < self.decided && !self.late.contains(slot));
-        let learned = self.learned.iter().map(|(slot, batch)| (*slot, batch));
-        accepted.chain(learned).map(|(slot, batch)| (slot, batch.clone())).collect()
+    pub fn decided_batches(&self) -> BTreeMap<Slot, StoredBatch> {
+        self.newest(|slot| slot < self.decided && !self.late.contains(&slot))
     }
 
     /// The newest batch of each slot that has one, decided or not, from the end of the snapshot on.
     #[must_use]
-    pub fn batches(&self) -> BTreeMap<Slot, &Batch> {
-        let mut newest: BTreeMap<Slot, &Batch> =
-            self.pvalues.iter().map(|pvalue| (pvalue.slot, &pvalue.batch)).collect();
-        newest.extend(self.learned.iter().map(|(slot, batch)| (*slot, batch)));
+    pub fn batches(&self) -> BTreeMap<Slot, StoredBatch> {
+        self.newest(|_| true)
+    }
+
+    /// The learned batches, and the accepted ones of the other slots that `count`.
+    fn newest(&self, count: impl Fn(Slot) -> bool) -> BTreeMap<Slot, StoredBatch> {
+        let accepted = self.pvalues.iter().filter(|pvalue| count(pvalue.slot));
+        let mut newest: BTreeMap<_, _> = accepted.map(|it| (it.slot, it.batch)).collect();
+        newest.extend(self.learned.iter().copied());
         newest
     }
 
     /// Every slot below has a record, accepted or learned, or is covered by the snapshot.
     #[must_use]
     pub fn recorded(&self) -> Slot {
-        let accepted = self.pvalues.iter().map(|pvalue| pvalue.slot);
-        let learned = self.learned.iter().map(|(slot, _)| *slot);
-        let slots: BTreeSet<Slot> = accepted.chain(learned).collect();
-        let mut recorded = self.held;
-        while slots.contains(&recorded) {
+        let (batches, mut recorded) = (self.batches(), self.held);
+        while batches.contains_key(&recorded) {
             recorded = recorded.next();
         }
         recorded
@@ -87,9 +95,9 @@ impl Recovered {
 
     /// The pvalues that an acceptor with the watermark `held` still needs.
     #[must_use]
-    pub fn undecided_pvalues(&self) -> Vec<PValue> {
+    pub fn undecided_pvalues(&self) -> Vec<StoredPValue> {
         let undecided = self.pvalues.iter().filter(|pvalue| pvalue.slot >= self.held);
-        undecided.cloned().collect()
+        undecided.copied().collect()
     }
 }
 
@@ -209,8 +217,8 @@ pub enum Note {
 pub(crate) struct Slots {
     /// Slots below are covered by a snapshot and not gathered.
     base: Slot,
-    accepted: BTreeMap<Slot, (Ballot, Batch)>,
-    learned: BTreeMap<Slot, Batch>,
+    accepted: BTreeMap<Slot, (Ballot, StoredBatch)>,
+    learned: BTreeMap<Slot, StoredBatch>,
     /// Accepted when their slots were known to be decided, so perhaps not what was decided.
     late: BTreeSet<Slot>,
     unknown: Ranges,
@@ -224,7 +232,7 @@ impl Slots {
 
     /// A slot below `decided`, the watermark on record before, says nothing of what is decided: the
     /// node has lost that, and may hear of a ballot that lost.
-    pub(crate) fn accept(&mut self, slot: Slot, ballot: Ballot, batch: Batch, decided: Slot) {
+    pub(crate) fn accept(&mut self, slot: Slot, ballot: Ballot, batch: StoredBatch, decided: Slot) {
         if slot >= self.base {
             if slot < decided {
                 self.late.insert(slot);
@@ -238,11 +246,9 @@ impl Slots {
     }
 
     /// What was accepted for slots from `first` on.
-    pub(crate) fn accepted_from(&self, first: Slot) -> Vec<PValue> {
+    pub(crate) fn accepted_from(&self, first: Slot) -> Vec<StoredPValue> {
         let accepted = self.accepted.range(first..);
-        accepted
-            .map(|(&slot, (ballot, batch))| PValue { ballot: *ballot, slot, batch: batch.clone() })
-            .collect()
+        accepted.map(|(&slot, &(ballot, batch))| StoredPValue { ballot, slot, batch }).collect()
     }
 
     /// Records so far for slots below `floor` count no more.
@@ -254,7 +260,7 @@ impl Slots {
 
     /// A learned batch tells what is decided, but not what a lost record had accepted: a slot that
     /// was unknown to the acceptor stays so until it is below the first slot not held.
-    pub(crate) fn learn(&mut self, slot: Slot, batch: Batch) {
+    pub(crate) fn learn(&mut self, slot: Slot, batch: StoredBatch) {
         if slot >= self.base {
             self.learned.insert(slot, batch);
         }
@@ -298,7 +304,7 @@ impl Slots {
             floor,
             logged,
             pvalues: pvalues
-                .map(|(slot, (ballot, batch))| PValue { ballot, slot, batch })
+                .map(|(slot, (ballot, batch))| StoredPValue { ballot, slot, batch })
                 .collect(),
             late: self.late,
             forgotten: Vec::new(),

@@ -19,6 +19,7 @@ use crate::log::frame::{self, Entry};
 use crate::log::mark::{Found, Kind, MARK_LENGTH, Mark, Summary};
 use crate::log::recovered::{Note, Slots, Tail};
 use crate::log::segment::{self, Closed, HeaderPage, SegmentHeader};
+use crate::log::stored::StoredBatch;
 
 /// What was read from all segments.
 pub(crate) struct Scan<F> {
@@ -277,7 +278,10 @@ impl Reading {
         self.hold(index, mark.slots);
         match entries {
             None => mark.slots.into_iter().for_each(|range| self.slots.damage(range)),
-            Some(entries) => entries.into_iter().for_each(|entry| self.take(entry, decided)),
+            Some(entries) => {
+                let frame = (self.segments[index].first, found.position);
+                entries.into_iter().for_each(|entry| self.take(entry, frame, decided));
+            }
         }
         if self.summary.floor > floor {
             // What it holds was written before it rose.
@@ -286,10 +290,12 @@ impl Reading {
         Ok(true)
     }
 
-    /// `decided` is the watermark on record before.
-    fn take(&mut self, entry: Entry, decided: Slot) {
-        let Entry { slot, ballot, batch } = entry;
-        match (batch, ballot) {
+    /// Takes an entry of the frame at this position. `decided` is the watermark on record before.
+    fn take(&mut self, entry: Entry, (segment, position): (u64, u64), decided: Slot) {
+        let Entry { slot, ballot, batch, start, checksum } = entry;
+        let offset = position + start as u64;
+        let stored = |length| StoredBatch { segment, offset, length, checksum };
+        match (batch.map(|batch| stored(batch.as_bytes().len())), ballot) {
             (Some(batch), Some(ballot)) => self.slots.accept(slot, ballot, batch, decided),
             (Some(batch), None) => self.slots.learn(slot, batch),
             (None, _) => self.slots.damage(SlotRange { first: slot, last: slot }),

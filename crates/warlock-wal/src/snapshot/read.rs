@@ -14,10 +14,16 @@ use crate::identity::lineage::Lineage;
 /// An open snapshot.
 #[derive(Debug)]
 pub struct SnapshotReader<F> {
+    input: Input<F>,
+    meta: SnapshotMeta,
+}
+
+/// A file whose bytes are verified as they are read.
+#[derive(Debug)]
+struct Input<F> {
     file: F,
     name: String,
     length: u64,
-    meta: SnapshotMeta,
     verifier: Verifier,
     /// How much the verifier was given, in bytes.
     read: u64,
@@ -58,22 +64,14 @@ pub enum AnySnapshot<F> {
 
 impl<F: SnapshotSource> AnySnapshot<F> {
     /// Like [`SnapshotReader::open`], but verifies a later format instead of refusing it.
-    pub fn open(mut file: F, name: &str) -> Result<Self, SnapshotError> {
-        let length = file.size().doing("look at", name)?;
-        let mut verifier = Verifier::of_backup(length);
-        let mut read = 0;
-        match read_header(&mut file, name, &mut verifier, &mut read) {
-            Ok(meta) => {
-                let name = name.to_owned();
-                let reader = SnapshotReader { file, name, length, meta, verifier, read };
-                Ok(Self::Known(Box::new(reader)))
-            }
+    pub fn open(file: F, name: &str) -> Result<Self, SnapshotError> {
+        let mut input = Input::new(file, name, Verifier::of_backup)?;
+        match input.header() {
+            Ok(meta) => Ok(Self::Known(Box::new(SnapshotReader { input, meta }))),
             Err(error) => {
-                let version = verifier.skip_newer_header().ok_or(error)?;
-                while !verifier.is_finished() {
-                    go_on(&mut file, name, &mut verifier, &mut read)?;
-                }
-                Ok(Self::Newer { version, length })
+                let version = input.verifier.skip_newer_header().ok_or(error)?;
+                while input.next_chunk()?.is_some() {}
+                Ok(Self::Newer { version, length: input.length })
             }
         }
     }
@@ -82,23 +80,14 @@ impl<F: SnapshotSource> AnySnapshot<F> {
 impl<F: SnapshotSource> SnapshotReader<F> {
     /// Reads and checks the header of a snapshot, which may be in any place; `name` is for errors.
     pub fn open(file: F, name: &str) -> Result<Self, SnapshotError> {
-        Self::open_with(file, name, Verifier::of_backup)
+        let mut input = Input::new(file, name, Verifier::of_backup)?;
+        Ok(Self { meta: input.header()?, input })
     }
 
     /// The same for one in a data directory, which has no trailer.
     pub(super) fn open_own(file: F, name: &str) -> Result<Self, SnapshotError> {
-        Self::open_with(file, name, Verifier::new)
-    }
-
-    fn open_with(
-        mut file: F,
-        name: &str,
-        verifier: fn(u64) -> Verifier,
-    ) -> Result<Self, SnapshotError> {
-        let length = file.size().doing("look at", name)?;
-        let (mut verifier, mut read) = (verifier(length), 0);
-        let meta = read_header(&mut file, name, &mut verifier, &mut read)?;
-        Ok(Self { file, name: name.to_owned(), length, meta, verifier, read })
+        let mut input = Input::new(file, name, Verifier::new)?;
+        Ok(Self { meta: input.header()?, input })
     }
 
     /// What the snapshot says about itself.
@@ -110,70 +99,70 @@ impl<F: SnapshotSource> SnapshotReader<F> {
     /// The [end](ClusterKey::ended) of the cluster whose state it is.
     #[must_use]
     pub const fn ended(&self) -> &ClusterKey {
-        &self.verifier.owner().expect("the header is verified").0
+        &self.input.verifier.owner().expect("the header is verified").0
     }
 
     /// What that cluster goes back to.
     #[must_use]
     pub const fn lineage(&self) -> &Lineage {
-        &self.verifier.owner().expect("the header is verified").1
+        &self.input.verifier.owner().expect("the header is verified").1
     }
 
     /// Length of the file in bytes.
     #[must_use]
     pub const fn length(&self) -> u64 {
-        self.length
+        self.input.length
     }
 
     /// The next chunk, verified; `None` after the last one, once the whole file is verified.
     pub fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
-        while !self.verifier.is_finished() {
-            let chunk = go_on(&mut self.file, &self.name, &mut self.verifier, &mut self.read)?;
-            if chunk.is_some() {
-                return Ok(chunk);
-            }
-        }
-        Ok(None)
+        self.input.next_chunk()
     }
 
     /// Reads raw bytes from `offset` on for a peer, and returns how many: fewer only at the end.
     ///
     /// Sequential reads are verified. To save time, only the peer verifies a resumed transfer.
     pub fn read_part(&mut self, buffer: &mut [u8], offset: u64) -> Result<usize, SnapshotError> {
-        let end = offset + buffer.len() as u64;
-        if offset <= self.read {
-            while self.read < end && self.next_chunk()?.is_some() {}
+        let (input, end) = (&mut self.input, offset + buffer.len() as u64);
+        if offset <= input.read {
+            while input.read < end && input.next_chunk()?.is_some() {}
         }
-        Ok(self.file.fill(buffer, offset).doing("read", &self.name)?)
+        Ok(input.file.fill(buffer, offset).doing("read", &input.name)?)
     }
 }
 
-fn read_header<F: SnapshotSource>(
-    file: &mut F,
-    name: &str,
-    verifier: &mut Verifier,
-    read: &mut u64,
-) -> Result<SnapshotMeta, SnapshotError> {
-    loop {
-        if let Some(meta) = verifier.meta() {
-            return Ok(meta.clone());
-        }
-        go_on(file, name, verifier, read)?;
+impl<F: SnapshotSource> Input<F> {
+    fn new(file: F, name: &str, verifier: fn(u64) -> Verifier) -> Result<Self, SnapshotError> {
+        let length = file.size().doing("look at", name)?;
+        Ok(Self { file, name: name.to_owned(), length, verifier: verifier(length), read: 0 })
     }
-}
 
-/// Reads what `verifier` needs next, which was given the bytes before `read`; gives back a chunk.
-fn go_on<F: SnapshotSource>(
-    file: &mut F,
-    name: &str,
-    verifier: &mut Verifier,
-    read: &mut u64,
-) -> Result<Option<Bytes>, SnapshotError> {
-    let mut bytes = vec![0; verifier.needs()];
-    let filled = file.fill(&mut bytes, *read).doing("read", name)?;
-    if filled < bytes.len() {
-        return Err(Flaw::Damaged(verifier.verified()).of(name));
+    fn header(&mut self) -> Result<SnapshotMeta, SnapshotError> {
+        loop {
+            if let Some(meta) = self.verifier.meta() {
+                return Ok(meta.clone());
+            }
+            self.step()?;
+        }
     }
-    *read += filled as u64;
-    verifier.take(bytes.into()).map_err(|flaw| flaw.of(name))
+
+    fn next_chunk(&mut self) -> Result<Option<Bytes>, SnapshotError> {
+        while !self.verifier.is_finished() {
+            if let Some(chunk) = self.step()? {
+                return Ok(Some(chunk));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads what the verifier needs next. Returns those bytes if they are a chunk.
+    fn step(&mut self) -> Result<Option<Bytes>, SnapshotError> {
+        let mut bytes = vec![0; self.verifier.needs()];
+        let filled = self.file.fill(&mut bytes, self.read).doing("read", &self.name)?;
+        if filled < bytes.len() {
+            return Err(Flaw::Damaged(self.verifier.verified()).of(&self.name));
+        }
+        self.read += filled as u64;
+        self.verifier.take(bytes.into()).map_err(|flaw| flaw.of(&self.name))
+    }
 }

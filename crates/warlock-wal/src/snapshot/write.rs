@@ -14,7 +14,7 @@ use crate::identity::Owner;
 use crate::identity::key::ClusterKey;
 use crate::identity::lineage::Lineage;
 use crate::layout::{INITIAL_STATE_FILE, TEMPORARY_SUFFIX, snapshot_name, undo_state_name};
-use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_SYNC_BYTES};
+use crate::limits::{SNAPSHOT_CHUNK_BYTES_MAX, SNAPSHOT_PART_BYTES};
 
 impl<D: Disk> Snapshots<D> {
     /// Begins a snapshot of this node's state.
@@ -23,8 +23,7 @@ impl<D: Disk> Snapshots<D> {
     /// If the membership is too long.
     pub fn begin(&self, meta: &SnapshotMeta) -> Result<SnapshotWriter<D>, SnapshotError> {
         let Owner { ended, lineage, .. } = Owner::load(self.disk())?;
-        let temporary = Temporary::create(self.clone(), Origin::Own, meta.slot)?;
-        SnapshotWriter::write_header(temporary, meta, &ended, &lineage)
+        self.begin_as(Origin::Own, meta, &ended, &lineage)
     }
 
     /// Like [`begin`](Self::begin), for the initial state of the new cluster with this `key`. It
@@ -35,16 +34,26 @@ impl<D: Disk> Snapshots<D> {
         key: &ClusterKey,
         lineage: &Lineage,
     ) -> Result<SnapshotWriter<D>, SnapshotError> {
-        let temporary = Temporary::create(self.clone(), Origin::InitialState, meta.slot)?;
-        SnapshotWriter::write_header(temporary, meta, &key.ended(), lineage)
+        self.begin_as(Origin::InitialState, meta, &key.ended(), lineage)
     }
 
-    /// Like [`begin`](Self::begin), for a state that only an undo point needs. It ends with
-    /// [`SnapshotWriter::finish_for_undo`].
+    /// Like [`begin`](Self::begin), for an undo point. No start and no peer will use the state.
     pub fn begin_for_undo(&self, meta: &SnapshotMeta) -> Result<SnapshotWriter<D>, SnapshotError> {
         let Owner { ended, lineage, .. } = Owner::load(self.disk())?;
-        let temporary = Temporary::create(self.clone(), Origin::Undo, meta.slot)?;
-        SnapshotWriter::write_header(temporary, meta, &ended, &lineage)
+        self.begin_as(Origin::Undo, meta, &ended, &lineage)
+    }
+
+    fn begin_as(
+        &self,
+        origin: Origin,
+        meta: &SnapshotMeta,
+        ended: &ClusterKey,
+        lineage: &Lineage,
+    ) -> Result<SnapshotWriter<D>, SnapshotError> {
+        let mut temporary = Temporary::create(self.clone(), origin, meta.slot)?;
+        let (header, tally) = format::encode_header(meta, ended, lineage);
+        temporary.append(&header)?;
+        Ok(SnapshotWriter { temporary, tally })
     }
 
     /// Begins to receive a peer's snapshot of `length` bytes. Fails if there is no space for it.
@@ -53,7 +62,7 @@ impl<D: Disk> Snapshots<D> {
         // The complete snapshot frees much of the log.
         temporary.file.allocate(length, true).doing("allocate", &temporary.name)?;
         let (verifier, bytes) = (Verifier::new(length), BytesMut::new());
-        Ok(SnapshotReceiver { temporary, slot, length, received: 0, verifier, bytes })
+        Ok(SnapshotReceiver { temporary, length, verifier, bytes })
     }
 }
 
@@ -61,24 +70,10 @@ impl<D: Disk> Snapshots<D> {
 #[derive(Debug)]
 pub struct SnapshotWriter<D: Disk> {
     temporary: Temporary<D>,
-    slot: Slot,
     tally: Tally,
-    /// How far it is synced, in bytes.
-    synced: u64,
 }
 
 impl<D: Disk> SnapshotWriter<D> {
-    fn write_header(
-        temporary: Temporary<D>,
-        meta: &SnapshotMeta,
-        ended: &ClusterKey,
-        lineage: &Lineage,
-    ) -> Result<Self, SnapshotError> {
-        let (header, tally) = format::encode_header(meta, ended, lineage);
-        temporary.write(&mut [IoSlice::new(&header)], 0)?;
-        Ok(Self { temporary, slot: meta.slot, tally, synced: 0 })
-    }
-
     /// Adds a part of the state, unless it is empty. After an error, drop the writer.
     ///
     /// # Panics
@@ -91,50 +86,21 @@ impl<D: Disk> SnapshotWriter<D> {
         if chunk.is_empty() {
             return Ok(());
         }
-        self.write_with_head(chunk)
+        Ok(self.write_with_head(chunk)?)
     }
 
-    /// Makes the snapshot durable and visible. After an error it is either absent or complete.
+    /// Makes the snapshot durable, and names it. After an error it is either absent or complete.
     pub fn finish(mut self) -> Result<(), SnapshotError> {
-        self.write_end()?;
-        self.temporary.install(self.slot)
-    }
-
-    /// Like [`finish`](Self::finish), but no start and no peer will use the state.
-    pub fn finish_for_undo(mut self) -> Result<(), SnapshotError> {
-        self.write_end()?;
-        self.temporary.sync()?;
-        let (disk, name) = (self.temporary.snapshots.disk(), &self.temporary.name);
-        disk.rename(name, &undo_state_name(self.slot)).doing("rename", name)?;
-        self.temporary.is_installed = true;
-        Ok(disk.sync_directory().doing("sync", ".")?)
-    }
-
-    /// Makes a state that was [laid](Snapshots::begin_initial) durable, and leaves it where it is.
-    pub fn leave(mut self) -> Result<(), SnapshotError> {
-        self.write_end()?;
-        self.temporary.sync()?;
-        self.temporary.is_installed = true;
-        Ok(())
-    }
-
-    fn write_end(&mut self) -> Result<(), SnapshotError> {
         self.write_with_head(&[])?;
-        let start = self.tally.length;
-        let footer = self.tally.footer();
-        Ok(self.temporary.write(&mut [IoSlice::new(&footer)], start)?)
+        self.temporary.append(&self.tally.footer())?;
+        self.temporary.finish()
     }
 
-    fn write_with_head(&mut self, chunk: &[u8]) -> Result<(), SnapshotError> {
-        let (head, next) = self.tally.chunk(chunk);
-        let parts = &mut [IoSlice::new(&head), IoSlice::new(chunk)];
-        self.temporary.write(parts, self.tally.length)?;
-        self.tally = next;
-        if next.length - self.synced >= SNAPSHOT_SYNC_BYTES {
-            self.temporary.sync()?;
-            self.synced = next.length;
-        }
-        Ok(())
+    fn write_with_head(&mut self, chunk: &[u8]) -> Result<(), IoError> {
+        let head;
+        (head, self.tally) = self.tally.chunk(chunk);
+        self.temporary.append(&head)?;
+        self.temporary.append(chunk)
     }
 }
 
@@ -142,9 +108,7 @@ impl<D: Disk> SnapshotWriter<D> {
 #[derive(Debug)]
 pub struct SnapshotReceiver<D: Disk> {
     temporary: Temporary<D>,
-    slot: Slot,
     length: u64,
-    received: u64,
     verifier: Verifier,
     /// What is written and not verified.
     bytes: BytesMut,
@@ -155,12 +119,11 @@ impl<D: Disk> SnapshotReceiver<D> {
     /// [`next_chunk`](Self::next_chunk) has returned them, so call that before writing more.
     pub fn write_at(&mut self, bytes: &[u8], offset: u64) -> Result<(), SnapshotError> {
         let end = offset.saturating_add(bytes.len() as u64);
-        if offset != self.received || end > self.length {
-            return Err(SnapshotError::OutOfOrder { due: self.received, came: offset });
+        if offset != self.received() || end > self.length {
+            return Err(SnapshotError::OutOfOrder { due: self.received(), came: offset });
         }
-        self.temporary.write(&mut [IoSlice::new(bytes)], offset)?;
+        self.temporary.append(bytes)?;
         self.bytes.extend_from_slice(bytes);
-        self.received = end;
         Ok(())
     }
 
@@ -174,7 +137,7 @@ impl<D: Disk> SnapshotReceiver<D> {
             }
             let taken = self.verifier.take(self.bytes.split_to(needed).freeze());
             let chunk = taken.map_err(|flaw| flaw.of(&self.temporary.name))?;
-            if self.verifier.meta().is_some_and(|meta| meta.slot != self.slot) {
+            if self.verifier.meta().is_some_and(|meta| meta.slot != self.slot()) {
                 return Err(self.damaged(0));
             }
             if chunk.is_some() {
@@ -186,7 +149,7 @@ impl<D: Disk> SnapshotReceiver<D> {
     /// Which slots the snapshot covers: those below.
     #[must_use]
     pub const fn slot(&self) -> Slot {
-        self.slot
+        self.temporary.slot
     }
 
     /// What the snapshot says of itself, once that came.
@@ -198,7 +161,7 @@ impl<D: Disk> SnapshotReceiver<D> {
     /// Position of the bytes that are due; the length of the file once all came.
     #[must_use]
     pub const fn received(&self) -> u64 {
-        self.received
+        self.temporary.written + self.temporary.part.len() as u64
     }
 
     /// Makes a complete, intact snapshot durable and visible. After an error it is absent, or, if
@@ -207,7 +170,7 @@ impl<D: Disk> SnapshotReceiver<D> {
         while self.next_chunk()?.is_some() {}
         let meta = self.verifier.meta().filter(|_| self.verifier.is_finished()).cloned();
         let meta = meta.ok_or_else(|| self.damaged(self.verifier.verified()))?;
-        self.temporary.install(self.slot)?;
+        self.temporary.finish()?;
         Ok(meta)
     }
 
@@ -217,15 +180,15 @@ impl<D: Disk> SnapshotReceiver<D> {
 }
 
 /// Whose state a snapshot is written from.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 enum Origin {
-    /// This node's, which serves meanwhile: its file is cached for those who are sent it.
+    /// This node's.
     Own,
     /// What a cluster shall be founded with.
     InitialState,
     /// This node's from before a flush.
     Undo,
-    /// A peer's: nobody will read the file soon, and it comes as fast as it can.
+    /// A peer's.
     Peer,
 }
 
@@ -235,6 +198,11 @@ struct Temporary<D: Disk> {
     snapshots: Snapshots<D>,
     file: D::File,
     name: String,
+    origin: Origin,
+    slot: Slot,
+    /// Bytes in the file, and those that follow.
+    written: u64,
+    part: Vec<u8>,
     is_installed: bool,
 }
 
@@ -248,25 +216,34 @@ impl<D: Disk> Temporary<D> {
             Origin::InitialState => INITIAL_STATE_FILE.to_owned(),
             Origin::Peer => format!("{name}.peer{TEMPORARY_SUFFIX}"),
         };
-        let created = match origin {
-            Origin::Own | Origin::InitialState | Origin::Undo => snapshots.disk.create(&name),
-            Origin::Peer => snapshots.disk.create_past_cache(&name),
-        };
-        let file = created.doing("create", &name)?;
-        Ok(Self { snapshots, file, name, is_installed: false })
+        let file = snapshots.disk.create(&name).doing("create", &name)?;
+        let (written, part) = (0, Vec::new());
+        Ok(Self { snapshots, file, name, origin, slot, written, part, is_installed: false })
     }
 
-    fn write(&self, parts: &mut [IoSlice<'_>], start: u64) -> Result<(), IoError> {
-        self.file.write_at(parts, start).doing("write", &self.name)
+    fn append(&mut self, mut bytes: &[u8]) -> Result<(), IoError> {
+        while let Some(some) = bytes.split_off(..SNAPSHOT_PART_BYTES - self.part.len()) {
+            let pages = &mut [IoSlice::new(&self.part), IoSlice::new(some)];
+            self.file.write_pages_at(pages, self.written).doing("write", &self.name)?;
+            self.written += SNAPSHOT_PART_BYTES as u64;
+            self.part.clear();
+        }
+        self.part.extend_from_slice(bytes);
+        Ok(())
     }
 
-    fn sync(&self) -> Result<(), IoError> {
-        self.file.sync_data().doing("sync", &self.name)
-    }
-
-    fn install(&mut self, slot: Slot) -> Result<(), SnapshotError> {
-        self.sync()?;
-        self.snapshots.install(&self.name, slot)?;
+    fn finish(&mut self) -> Result<(), SnapshotError> {
+        let (disk, name) = (self.snapshots.disk(), &self.name);
+        self.file.write_at(&mut [IoSlice::new(&self.part)], self.written).doing("write", name)?;
+        self.file.sync_data().doing("sync", name)?;
+        match self.origin {
+            Origin::Own | Origin::Peer => self.snapshots.install(name, self.slot)?,
+            Origin::InitialState => {}
+            Origin::Undo => {
+                disk.rename(name, &undo_state_name(self.slot)).doing("rename", name)?;
+                disk.sync_directory().doing("sync", ".")?;
+            }
+        }
         self.is_installed = true;
         Ok(())
     }

@@ -2,6 +2,7 @@
 
 use std::io::IoSlice;
 
+use warlock_support::seeds::{seeds, size};
 use warlock_wal::{Disk, DiskFile, FaultyDisk, Outcome, Tail};
 
 use crate::model::{FIRST_SEGMENT, Op, Run, accept, promise, start, workload};
@@ -28,9 +29,10 @@ fn crashed(ops: &[Op], step: u64, seed: u64) -> (FaultyDisk, Run) {
 fn nothing_acknowledged_is_lost_by_a_crash_at_any_step() {
     let ops = workload(4);
     let (mut torn, mut cases) = (0, 0);
+    let seeds = seeds(0..SEEDS);
     for step in 1..=steps_of(&ops) {
         for outcome in Outcome::ALL {
-            for seed in 0..SEEDS {
+            for seed in seeds.clone() {
                 let (disk, mut run) = crashed(&ops, step, seed);
                 let disk = disk.restart(outcome);
                 let story = format!("step {step} {outcome:?} seed {seed}");
@@ -61,7 +63,7 @@ fn nothing_acknowledged_is_lost_by_a_crash_at_any_step() {
 #[test]
 fn a_crash_during_recovery_changes_nothing() {
     let ops = workload(3);
-    for step in (1..=steps_of(&ops)).step_by(2) {
+    for step in (1..=steps_of(&ops)).step_by(size(5, 2)) {
         for outcome in Outcome::ALL {
             let (disk, run) = crashed(&ops, step, step);
             let image = disk.restart(outcome).image();
@@ -92,9 +94,10 @@ fn a_crash_while_many_segments_are_dropped_leaves_the_newer_ones() {
         (1..=40).flat_map(|slot| [Op::Append(accept(slot, 1, 3000)), Op::Sync]).collect();
     let before = steps_of(&ops);
     ops.push(Op::Snapshot(38));
+    let seeds = seeds(0..SEEDS);
     for step in before + 1..=steps_of(&ops) {
         for outcome in Outcome::ALL {
-            for seed in 0..SEEDS {
+            for seed in seeds.clone() {
                 let (disk, mut run) = crashed(&ops, step, seed);
                 let disk = disk.restart(outcome);
                 run.reopen(&disk, &format!("step {step} {outcome:?} seed {seed}"));

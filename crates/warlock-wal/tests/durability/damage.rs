@@ -2,12 +2,12 @@
 
 use warlock_paxos::{Slot, SlotRange};
 use warlock_wal::{
-    DiskImage, Failure, FaultyDisk, Note, Outcome, Recovered, Snapshots, Tail, Wal, snapshot_name,
+    BatchReader, DiskImage, Failure, FaultyDisk, Note, Outcome, Snapshots, Tail, Wal, snapshot_name,
 };
 
 use crate::model::{
-    FIRST_SEGMENT, OPTIONS, Op, Run, accept, ballot, decided, learn, open, promise, start,
-    write_snapshot,
+    FIRST_SEGMENT, OPTIONS, Op, Recovered, Run, accept, ballot, decided, learn, open, promise,
+    start, write_snapshot,
 };
 
 const PAGE: u64 = 4096;
@@ -62,7 +62,9 @@ fn unknown(first: u64, last: u64) -> SlotRange {
 fn flip_every_bit(last: Outcome) {
     let (image, run) = written(&short_log(), last);
     let (mut abstained, mut repaired) = (0, 0);
-    for bit in 0..bits(&image) {
+    // The short form flips a bit of each byte, and all eight positions in turn.
+    let step = warlock_support::seeds::size(7, 1);
+    for bit in (0..bits(&image)).step_by(step) {
         let (_, recovered) = damaged(&image, |disk| disk.flip_bit(FIRST_SEGMENT, bit));
         run.check_damaged(&recovered, &format!("bit {bit}"));
         // A bit in space that was never written looks like a write that had just begun.
@@ -78,8 +80,8 @@ fn flip_every_bit(last: Outcome) {
             })
             .count();
     }
-    assert!(abstained > 40_000, "{abstained} flips hit a record or the end");
-    assert!(repaired > 4_000, "{repaired} flips hit a header");
+    assert!(abstained > 40_000 / step as u64, "{abstained} flips hit a record or the end");
+    assert!(repaired > 4_000 / step, "{repaired} flips hit a header");
 }
 
 #[test]
@@ -273,7 +275,7 @@ fn an_unreadable_end_is_lost_for_ever() {
     let (image, _) = written(&short_log(), Outcome::Lost);
     let (disk, recovered) = damaged(&image, |disk| disk.garble(FIRST_SEGMENT, 4 * PAGE, 2 * PAGE));
     assert_eq!(recovered.tail, Tail::Lost { sequence: 4 });
-    let range = recovered.unknown;
+    let range = recovered.stored.unknown;
     assert_eq!(range, [unknown(2, u64::MAX)], "what is decided is on record");
     for _ in 0..3 {
         let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
@@ -359,4 +361,17 @@ fn a_value_that_looks_like_a_log_is_not_taken_for_one() {
 fn segments(disk: &FaultyDisk) -> Vec<String> {
     let names = warlock_wal::Disk::list(disk).unwrap();
     names.into_iter().filter(|name| name.starts_with("wal-")).collect()
+}
+
+#[test]
+fn a_batch_that_is_damaged_after_the_scan_is_not_replayed() {
+    let (image, _) = written(&short_log(), Outcome::Kept);
+    let (disk, recovered) = damaged(&image, |_| {});
+    let stored = Vec::from_iter(recovered.decided_batches().into_values());
+    let replay = || BatchReader::new(disk.clone()).replay(stored.clone());
+    let batches: Vec<_> = replay().flat_map(Result::unwrap).collect();
+    assert!(!batches.is_empty() && batches.iter().eq(recovered.decided_batches.values()));
+    disk.garble(FIRST_SEGMENT, 0, LOG_END);
+    let error = replay().next().unwrap().unwrap_err();
+    assert!(error.to_string().contains("has changed since it was verified"), "{error}");
 }

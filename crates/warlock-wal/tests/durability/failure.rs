@@ -138,7 +138,10 @@ fn a_membership_waits_for_room_like_the_log() {
     disk.set_full(false);
     wal.sync().unwrap();
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
-    assert_eq!((recovered.membership, recovered.ballot), (Some(membership_record(2)), ballot(2)));
+    assert_eq!(
+        (recovered.membership.clone(), recovered.ballot),
+        (Some(membership_record(2)), ballot(2))
+    );
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! From feature version 3 on, `log-end` stands in for the seal until the log is idle.
 
 use warlock_paxos::Record;
-use warlock_wal::{Disk, FaultyDisk, Outcome, Recovered, Tail, Wal};
+use warlock_wal::{Disk, FaultyDisk, Outcome, Tail, Wal};
 
-use crate::model::{FIRST_SEGMENT, accept, ballot, open};
+use crate::model::{FIRST_SEGMENT, Recovered, accept, ballot, open};
 
 const PAGE: u64 = 4096;
 
@@ -62,9 +62,8 @@ fn every_single_fault_after_a_kill_has_the_same_result_as_with_a_seal() {
                 let [sealed, noted] = [false, true].map(|seals_late| {
                     let disk = killed(seals_late, length);
                     fault(&disk, at);
-                    let Recovered { state_lost, tail, ballot, unknown, pvalues, .. } =
-                        open(&disk).unwrap().1;
-                    (!state_lost).then_some((tail, ballot, unknown, pvalues))
+                    let Recovered { stored: it, pvalues, .. } = open(&disk).unwrap().1;
+                    (!it.state_lost).then_some((it.tail, it.ballot, it.unknown, pvalues))
                 });
                 assert_eq!(noted, sealed, "fault {kind} at {at}, batch of {length}");
             }

@@ -3,16 +3,15 @@
 use std::io::IoSlice;
 
 use warlock_paxos::{Ballot, Batch, Slot};
-use warlock_wal::{
-    Disk, DiskFile, FaultyDisk, Outcome, Recovered, Tail, Wal, WalError, WalOptions,
-};
+use warlock_wal::{Disk, DiskFile, FaultyDisk, Outcome, Tail, Wal, WalError, WalOptions};
 
 use crate::model::{
-    FIRST_SEGMENT, OPTIONS, accept, ballot, batch, decided, learn, open, promise, write_snapshot,
+    FIRST_SEGMENT, OPTIONS, Recovered, accept, ballot, batch, decided, learn, open, promise,
+    write_snapshot,
 };
 
 fn batches_of(recovered: &Recovered) -> Vec<Batch> {
-    recovered.decided_batches().into_values().collect()
+    recovered.decided_batches.values().cloned().collect()
 }
 
 #[test]
@@ -133,7 +132,7 @@ fn truncation_keeps_what_is_not_below() {
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
     let slots: Vec<u64> = recovered.pvalues.iter().map(|it| it.slot.position()).collect();
     assert_eq!(slots, (25..=40).collect::<Vec<u64>>());
-    assert_eq!(recovered.snapshot.unwrap().slot, Slot::new(25));
+    assert_eq!(recovered.stored.snapshot.unwrap().slot, Slot::new(25));
 }
 
 #[test]
@@ -226,7 +225,7 @@ fn what_is_accepted_below_the_watermark_is_accepted_and_not_decided() {
     }
     let (_, recovered) = open(&disk.restart(Outcome::Lost)).unwrap();
     assert_eq!(recovered.held, Slot::new(3));
-    let decided = recovered.decided_batches();
+    let decided = &recovered.decided_batches;
     assert_eq!(decided[&Slot::new(1)], batch(1, 3, 100));
     assert!(!decided.contains_key(&Slot::new(6)), "it may be of a ballot that lost");
 }

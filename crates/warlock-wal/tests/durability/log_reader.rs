@@ -1,6 +1,7 @@
 //! What is decided can be read back while the log goes on.
 
 use warlock_paxos::{Batch, Slot};
+use warlock_support::seeds::seeds;
 use warlock_wal::{Disk, FaultyDisk, LogReader, Outcome, Tail, Wal};
 
 use crate::model::{FIRST_SEGMENT, accept, batch, decided, learn, open};
@@ -56,7 +57,7 @@ fn a_reader_goes_on_where_it_stopped_and_follows_the_log() {
 #[test]
 fn the_log_is_read_beyond_a_frame_that_was_never_finished() {
     let mut torn = 0;
-    for seed in 0..40 {
+    for seed in seeds(0..40) {
         let disk = FaultyDisk::new(seed);
         let (mut wal, _) = open(&disk).unwrap();
         write(&mut wal, 1..4);

@@ -3,11 +3,11 @@
 use std::io::IoSlice;
 
 use warlock_paxos::{Memory, Record, Slot, SlotRange};
-use warlock_wal::{Disk, DiskFile, DiskImage, FaultyDisk, Outcome, Recovered, Wal, WalOptions};
+use warlock_wal::{Disk, DiskFile, DiskImage, FaultyDisk, Outcome, Wal, WalOptions};
 
 use crate::model::{
-    OPTIONS, Op, Run, accept, ballot, decided, in_force, membership_record, open, promise, start,
-    write_snapshot,
+    OPTIONS, Op, Recovered, Run, accept, ballot, decided, in_force, membership_record, open,
+    promise, start, write_snapshot,
 };
 
 /// Several segments, of which the last promise is in the newest.

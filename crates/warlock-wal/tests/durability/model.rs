@@ -8,8 +8,8 @@ use warlock_paxos::{
     Origin, PValue, Proposal, Reconfiguration, Record, Slot, Span, Stamp, View, encode_membership,
 };
 use warlock_wal::{
-    Disk, FaultyDisk, Identity, Note, Recovered, Secret, SnapshotMeta, Snapshots, Wal, WalError,
-    WalOptions,
+    BatchReader, Disk, FaultyDisk, Identity, Note, Secret, SnapshotMeta, Snapshots, StoredPValue,
+    Wal, WalError, WalOptions,
 };
 
 /// Small enough that a workload fills many.
@@ -261,7 +261,7 @@ impl Run {
     /// Starts a node on `disk` and does everything in order until the first error.
     pub(crate) fn perform<D: Disk>(&mut self, disk: &D, ops: &[Op]) -> Option<Recovered> {
         let mut identity = load_or_create(disk)?;
-        let (mut wal, recovered) = Wal::open(disk.clone(), OPTIONS).ok()?;
+        let (mut wal, recovered) = open(disk).ok()?;
         self.has_counted = false;
         for op in ops {
             self.step(disk, &mut identity, &mut wal, op)?;
@@ -425,8 +425,43 @@ impl Run {
     }
 }
 
-pub(crate) fn open(disk: &FaultyDisk) -> Result<(Wal<FaultyDisk>, Recovered), WalError> {
-    Wal::open(disk.clone(), OPTIONS)
+/// What a start finds, with all batches read from the files.
+#[derive(Debug)]
+pub(crate) struct Recovered {
+    pub(crate) stored: warlock_wal::Recovered,
+    pub(crate) pvalues: Vec<PValue>,
+    pub(crate) learned: Vec<(Slot, Batch)>,
+    pub(crate) decided_batches: BTreeMap<Slot, Batch>,
+}
+
+impl std::ops::Deref for Recovered {
+    type Target = warlock_wal::Recovered;
+
+    fn deref(&self) -> &Self::Target {
+        &self.stored
+    }
+}
+
+pub(crate) fn open<D: Disk>(disk: &D) -> Result<(Wal<D>, Recovered), WalError> {
+    let (wal, stored) = Wal::open(disk.clone(), OPTIONS)?;
+    let (mut reader, mut batches) = (BatchReader::new(disk.clone()), BTreeMap::new());
+    let accepted = stored.pvalues.iter().map(|pvalue| pvalue.batch);
+    for batch in accepted.chain(stored.learned.iter().map(|(_, batch)| *batch)) {
+        batches.insert(batch, reader.read(batch)?);
+    }
+    let pvalue = |&StoredPValue { ballot, slot, batch }: &StoredPValue| PValue {
+        ballot,
+        slot,
+        batch: batches[&batch].clone(),
+    };
+    let with_slot = |(slot, batch)| (slot, batches[&batch].clone());
+    let recovered = Recovered {
+        pvalues: stored.pvalues.iter().map(pvalue).collect(),
+        learned: stored.learned.iter().copied().map(with_slot).collect(),
+        decided_batches: stored.decided_batches().into_iter().map(with_slot).collect(),
+        stored,
+    };
+    Ok((wal, recovered))
 }
 
 /// Opens identity and log, like a node does.

@@ -161,6 +161,6 @@ proptest! {
         let is_torn = matches!(recovered.tail, Tail::Torn { .. });
         prop_assert!(!is_torn, "nothing is unfinished");
         let (_, again) = open(&disk.restart(Outcome::Lost)).unwrap();
-        prop_assert_eq!(recovered.unknown, again.unknown);
+        prop_assert_eq!(recovered.stored.unknown, again.stored.unknown);
     }
 }

@@ -5,9 +5,11 @@ use std::io::{ErrorKind, IoSlice};
 use std::os::unix::fs::FileExt;
 
 use warlock_paxos::Slot;
-use warlock_wal::{Disk, DiskFile, Displaced, FsDisk, Tail, Wal, WalOptions};
+use warlock_wal::{Disk, DiskFile, Displaced, FsDisk, Snapshots, Tail, Wal, WalOptions};
 
-use crate::model::{OPTIONS, Run, accept, chunks, read_snapshot, workload, write_snapshot};
+use crate::model::{
+    OPTIONS, Run, accept, chunks, meta, open, read_snapshot, workload, write_snapshot,
+};
 
 #[test]
 fn a_workload_survives_reopening() {
@@ -18,12 +20,12 @@ fn a_workload_survives_reopening() {
         assert!(run.perform(&disk, &workload(5)).is_some());
     }
     let disk = FsDisk::open(directory.path()).unwrap();
-    let (_, recovered) = Wal::open(disk.clone(), OPTIONS).unwrap();
+    let (_, recovered) = open(&disk).unwrap();
     run.check_damaged(&recovered, "nothing is damaged");
     assert_eq!(recovered.unknown, []);
     assert_eq!(recovered.tail, Tail::Clean);
     assert_eq!(recovered.decided, run.acknowledged.decided);
-    let snapshot = recovered.snapshot.unwrap().slot;
+    let snapshot = recovered.snapshot.as_ref().unwrap().slot;
     assert_eq!(read_snapshot(&disk, snapshot), Some(chunks(snapshot.position())));
 }
 
@@ -58,10 +60,24 @@ fn truncation_frees_space() {
 }
 
 #[test]
+fn a_snapshot_is_whole_wherever_its_chunks_end() {
+    let directory = tempfile::tempdir().unwrap();
+    let snapshots = Snapshots::new(FsDisk::open(directory.path()).unwrap());
+    let content: Vec<u8> = (0..=250).cycle().take(700_000).collect();
+    for (slot, step) in (2..).zip([999, 4096, 262_144, 300_000, 700_000]) {
+        let mut writer = snapshots.begin(&meta(slot, 1)).unwrap();
+        content.chunks(step).for_each(|chunk| writer.write_chunk(chunk).unwrap());
+        writer.finish().unwrap();
+        let read = read_snapshot(snapshots.disk(), Slot::new(slot)).unwrap();
+        assert!(read.concat() == content, "in steps of {step}");
+    }
+}
+
+#[test]
 fn a_directory_that_takes_the_name_is_not_touched() {
     let directory = tempfile::tempdir().unwrap();
     let [path, moved] = ["data", "moved"].map(|name| directory.path().join(name));
-    let disk = FsDisk::open(&path).unwrap().freeing_slowly();
+    let disk = FsDisk::open(&path).unwrap();
     assert_eq!(disk.path().check(), Ok(()));
     fs::rename(&path, &moved).unwrap();
     assert_eq!(disk.path().check(), Err(Displaced::Gone));
@@ -192,7 +208,6 @@ fn disk_contract<D: Disk>(disk: &D) {
     assert_eq!(disk.open_for_parts("a").unwrap().read_at(&mut part, 4999).unwrap(), 4);
     assert_eq!(&part, b"netw");
     assert_eq!(file.read_at(&mut buffer, 9000).unwrap(), 0);
-    past_cache_contract(disk);
     pages_contract(disk);
     disk.create("c").unwrap();
     disk.rename("a", "b").unwrap();
@@ -203,27 +218,6 @@ fn disk_contract<D: Disk>(disk: &D) {
     assert_eq!(disk.open("b").unwrap().length().unwrap(), 0, "the old file is replaced");
     disk.remove("b").unwrap();
     assert_eq!(disk.list().unwrap(), Vec::<String>::new());
-}
-
-/// What is written past the cache is all there once it is synced, however it was cut.
-fn past_cache_contract<D: Disk>(disk: &D) {
-    let content: Vec<u8> = (0..=250).cycle().take(700_000).collect();
-    for step in [999, 4096, 262_144, 300_000, 700_000] {
-        let file = disk.create_past_cache("p").unwrap();
-        file.allocate(content.len() as u64, false).unwrap();
-        let mut offset = 0;
-        for part in content.chunks(step) {
-            let (one, two) = part.split_at(part.len() / 3);
-            file.write_at(&mut [IoSlice::new(one), IoSlice::new(two)], offset).unwrap();
-            offset += part.len() as u64;
-        }
-        file.sync_data().unwrap();
-        file.sync_data().unwrap();
-        let (file, mut read) = (disk.open("p").unwrap(), vec![0; content.len() + 1]);
-        assert_eq!(file.read_at(&mut read, 0).unwrap(), content.len(), "in steps of {step}");
-        assert!(read[..content.len()] == content, "in steps of {step}");
-    }
-    disk.remove("p").unwrap();
 }
 
 /// Whole pages mix with reads and writes of any alignment, and the last write counts.

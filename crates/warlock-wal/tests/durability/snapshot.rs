@@ -1,6 +1,7 @@
 //! Snapshots are complete or absent.
 
 use warlock_paxos::{Ballot, Slot};
+use warlock_support::seeds::seeds;
 use warlock_wal::{
     Disk as _, DiskImage, Failure, FaultyDisk, Outcome, SnapshotError, SnapshotMeta, Snapshots,
     Wal, WalError, limits,
@@ -297,9 +298,10 @@ fn a_crash_while_receiving_leaves_all_or_nothing() {
     let before = FaultyDisk::from_image(&image, 1).steps();
     let disk = FaultyDisk::from_image(&image, 1);
     receive(&disk).unwrap();
+    let seeds = seeds(0..5);
     for step in before + 1..=disk.steps() {
         for outcome in Outcome::ALL {
-            for seed in 0..5 {
+            for seed in seeds.clone() {
                 let disk = FaultyDisk::from_image(&image, seed);
                 disk.crash_at(step);
                 assert!(receive(&disk).is_err());

@@ -29,7 +29,7 @@ fn one_damaged_copy_costs_nothing_and_is_repaired() {
         disk.zero("membership", copy, 512);
         let (_, recovered) = open(&disk).unwrap();
         assert_eq!(recovered.membership, Some(membership_record(2)));
-        assert_eq!(recovered.reconfiguration.unwrap().record, membership_record(3));
+        assert_eq!(recovered.reconfiguration.as_ref().unwrap().record, membership_record(3));
         disk.zero("membership", 4096 - copy, 512);
         assert!(open(&disk).is_ok(), "the first start wrote both copies again");
     }
@@ -102,6 +102,6 @@ fn memberships_survive_truncation_and_restarts() {
     let disk = written(&workload(6)).restart(Outcome::Lost);
     let (_, recovered) = open(&disk).unwrap();
     assert_eq!(recovered.membership, Some(membership_record(6)));
-    assert_eq!(recovered.reconfiguration.unwrap().record, membership_record(7));
+    assert_eq!(recovered.reconfiguration.as_ref().unwrap().record, membership_record(7));
     assert!(recovered.snapshot.is_some());
 }

@@ -106,7 +106,6 @@ async function withTab(directory, work) {
  * @param {string} directory
  */
 async function servePackage(directory) {
-  if (!process.env.WARLOCK_TEST_ISOLATED) throw new Error('run this with scripts/web.sh');
   const site = createServer(async ({ url = '/' }, response) => {
     if (!url.endsWith('.js')) return response.setHeader('Content-Type', 'text/html').end();
     const file =

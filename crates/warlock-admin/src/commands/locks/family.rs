@@ -39,6 +39,12 @@ pub(super) fn own_id() -> i32 {
     getpid().as_raw_nonzero().get()
 }
 
+/// The group of a process. It has no id here if it was made outside this PID namespace, as under
+/// `unshare` or `nsenter`. rustix's `getpgid` and `getpgrp` must not be called then.
+pub(super) fn group_of(id: i32) -> Option<Pid> {
+    Pid::from_raw(Process::read(id)?.group)
+}
+
 /// Makes this process the parent of every descendant that loses its own, so that none escapes.
 pub(super) fn adopt_orphans() -> io::Result<()> {
     if fs::read_link("/proc/self")? != Path::new(&own_id().to_string()) {

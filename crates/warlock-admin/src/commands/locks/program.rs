@@ -5,13 +5,13 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, WaitOptions, getpgrp, kill_process_group, waitpid};
+use rustix::process::{Pid, Signal, WaitOptions, kill_process_group, waitpid};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use tokio::time::{sleep, timeout};
 use warlock_client::Guard;
 
 use super::channel::{Channel, Order, Report, now};
-use super::family::{adopt_orphans, descendants, kill_descendants, own_id};
+use super::family::{adopt_orphans, descendants, group_of, kill_descendants, own_id};
 use super::hold::Hold;
 use super::watchdog::{DYING_MAX, KILL_PAUSE, NAME};
 use crate::cli::LockRequest;
@@ -42,7 +42,9 @@ impl Program {
             .spawn()?;
         channel.receive::<Report>().await.ok_or(io::Error::other("its watchdog has ended"))?;
         // Only the group in the foreground can read the terminal. In a pipeline others may need it.
-        if io::stdout().is_terminal() && tcgetpgrp(io::stdin()) == Ok(getpgrp()) {
+        if io::stdout().is_terminal()
+            && group_of(own_id()).is_some_and(|own| tcgetpgrp(io::stdin()) == Ok(own))
+        {
             let _without = tcsetpgrp(io::stdin(), Pid::from_child(&watchdog));
         }
         Ok(Self { watchdog, channel, bystanders })

@@ -13,14 +13,14 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
-use rustix::process::{Signal, WaitOptions, getpgid, getpid, getppid, kill_process_group, wait};
+use rustix::process::{Signal, WaitOptions, getpid, getppid, kill_process_group, wait};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 use tokio::signal::unix::{self, SignalKind};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use super::channel::{Channel, Order, Report, now};
-use super::family::{Process, adopt_orphans, descendants, kill_descendants, own_id};
+use super::family::{Process, adopt_orphans, descendants, group_of, kill_descendants, own_id};
 use crate::commands::signals::{STOPPING, Signals, ended_by, is_ignored};
 
 /// Differs from the holder's name, so that `killall` and `pkill` miss the watchdog.
@@ -54,7 +54,7 @@ struct Job {
 pub(super) async fn serve() -> io::Result<ExitCode> {
     rustix::thread::set_name(NAME)?;
     adopt_orphans()?;
-    let holder = getpgid(getppid())?;
+    let holder = getppid().and_then(|parent| group_of(parent.as_raw_nonzero().get()));
     let mut signals =
         Signals::catch(&[&FORWARDED[..], &[Signal::TSTP, Signal::TTIN, Signal::TTOU]].concat())?;
     let mut exits = unix::signal(SignalKind::child())?;
@@ -74,7 +74,8 @@ pub(super) async fn serve() -> io::Result<ExitCode> {
         },
     };
     // Only the foreground may pass the terminal on.
-    if let Ok(terminal) = File::open("/dev/tty")
+    if let Some(holder) = holder
+        && let Ok(terminal) = File::open("/dev/tty")
         && tcgetpgrp(&terminal) == Ok(getpid())
     {
         let _gone = tcsetpgrp(&terminal, holder);

@@ -63,7 +63,7 @@ mod tests {
     #[test]
     fn an_honest_history_of_many_keys_passes_within_few_choices() {
         let plan = Plan {
-            operations: 100_000,
+            operations: warlock_support::seeds::size(30_000, 100_000),
             clients: 16,
             keys: 300,
             unknown_per_mille: 5,

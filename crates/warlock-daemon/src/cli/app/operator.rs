@@ -8,9 +8,9 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep, timeout_at};
 use warlock_client::{Client, Command, Credentials, Error, FromValue, Options};
 use warlock_errors::ErrorCode;
-use warlock_node::JoinToken;
 use warlock_node::limits::{TOKEN_TTL_MAX_S, TOKEN_USES_MAX};
-use warlock_node::status::{MembershipFacts, Role, State};
+use warlock_node::status::{MembershipFacts, NodeStatus, Role, State};
+use warlock_node::{JoinToken, split_address};
 use warlock_store::access::Token;
 
 use super::POLL;
@@ -79,7 +79,10 @@ impl Operator {
     pub(super) async fn readdress(&self, view: &View, address: &str) {
         let words = ["READDRESS", &view.node().to_string(), address];
         if view.is_master() && view.voters().count() > 1 {
-            _ = self.ask(&["TRANSFER"]).await;
+            // Two machines that have moved would otherwise pass the role back and forth for ever.
+            if !view.others().any(has_moved) {
+                _ = self.ask(&["TRANSFER"]).await;
+            }
         } else if view.is_master() {
             _ = self.ask(&words).await;
         } else {
@@ -266,6 +269,12 @@ impl Operator {
     async fn describe<T: DeserializeOwned>(&self, words: &[&str]) -> Result<T, Error> {
         serde_json::from_str(&self.ask(words).await?).map_err(|it| Error::Mismatch(it.to_string()))
     }
+}
+
+/// Whether a node runs on another host than the membership says.
+fn has_moved(node: &NodeStatus) -> bool {
+    let host = |address| split_address(address).0;
+    node.state != State::Down && !node.addr.is_empty() && host(&node.addr) != host(&node.peer)
 }
 
 fn connect(options: Options, credentials: &Credentials) -> Result<Client, Error> {

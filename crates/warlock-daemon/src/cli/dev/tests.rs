@@ -106,20 +106,16 @@ fn only_a_test_cluster_gives_up_durability_and_given_settings_win() {
 
 #[test]
 fn port_in_use_is_named_before_anything_starts() {
-    let (taken, base_port) = loop {
-        let taken = TcpListener::bind(loopback(0)).unwrap();
-        let port = taken.local_addr().unwrap().port();
-        // The taken port is to be the one of node 2 for peers.
-        if let Some(base) = port.checked_sub(PORT_SPAN + 1)
-            && (1024..=65_000).contains(&base)
-        {
-            break (taken, base);
-        }
-    };
+    // A process that another test starts has copies of all sockets for a moment.
+    warlock_support::in_own_process(name_a_port_in_use);
+}
+
+fn name_a_port_in_use() {
+    let ports = warlock_support::ports::reserve_base_port().unwrap();
+    let (base_port, port) = (ports.number, ports.number + PORT_SPAN + 1);
+    let _taken = TcpListener::bind(loopback(port)).unwrap();
     let text = refusal(&DevOptions { base_port, ..options() });
-    let port = taken.local_addr().unwrap().port();
-    let named = format!("port {port} (peers of node 2) cannot be used: ");
-    assert!(text.starts_with(&named) || text.starts_with("port "), "{text}");
+    assert!(text.starts_with(&format!("port {port} (peers of node 2) cannot be used: ")), "{text}");
     assert!(text.contains("choose another --base-port"), "{text}");
 }
 

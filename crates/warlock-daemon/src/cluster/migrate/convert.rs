@@ -152,6 +152,6 @@ fn write(
         }
     }
     let contents = audit.finish()?;
-    writer.leave()?;
+    writer.finish()?;
     Ok(contents.keys)
 }

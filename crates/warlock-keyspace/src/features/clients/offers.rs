@@ -21,6 +21,8 @@ use crate::keyspace::state::State;
 pub enum Living {
     /// All count as alive, because the feature version in force has no offers.
     All,
+    /// It does not matter, because the key expires with whatever is not taken now.
+    Irrelevant,
     /// The process that proposed it.
     Proposer(Process),
     /// The same for an entry that was postponed, and the nodes that have answered since this slot.
@@ -39,7 +41,7 @@ impl Living {
                     || state.clients.node(node).is_some_and(|it| it.reached_slot > slot)
             }
             Self::Proposer(_) | Self::Nobody => mutant!(DeadNodeServed),
-            Self::All => true,
+            Self::All | Self::Irrelevant => true,
         }
     }
 }

@@ -9,10 +9,13 @@ mod overtaking;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
+use std::mem;
 use std::sync::Arc;
 
+use warlock_data::base::deadline::Clock;
 use warlock_data::base::limits::{ASKED_AHEAD, CLIENTS};
 use warlock_data::base::placement::Key;
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::{Entries, User};
 use warlock_data::storage::redis::exchange::integer;
 use warlock_data::value::Kind;
@@ -102,6 +105,24 @@ pub fn serve(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, living: 
     }
 }
 
+/// Hands over what is on offer at keys that are due, without an answer. The clients were there
+/// before the deadline, so their commands run at the time of the `last` batch.
+pub fn serve_expiring(keyspace: &mut Keyspace, dispatcher: &mut impl Dispatcher, last: Clock) {
+    if keyspace.state.clients.offers.is_empty() || !keyspace.shared.has(Feature::ExpiringOffers) {
+        return;
+    }
+    for subject in Vec::from_iter(keyspace.state.clients.offers.subjects().cloned()) {
+        let Subject::Queue { db, key, wanted } = subject else { continue };
+        let key = keyspace.shared.hasher().key(&key);
+        if keyspace.scope(db.into()).editor().is_due(key) {
+            let now = mem::replace(&mut keyspace.state.clock, last);
+            let mut queues = Queues { keyspace, dispatcher, living: Living::Irrelevant };
+            queues.serve_queue(db.into(), key, wanted);
+            keyspace.state.clock = now;
+        }
+    }
+}
+
 /// Serves the queues of keys.
 struct Queues<'a, D> {
     keyspace: &'a mut Keyspace,
@@ -128,7 +149,8 @@ impl<D: Dispatcher> Queues<'_, D> {
                 continue;
             }
             // What is given to a client that may be gone may be lost.
-            let mut is_held = self.keyspace.state.clients.is_in_doubt(client.node);
+            let mut is_held = self.keyspace.state.clients.is_in_doubt(client.node)
+                && self.living != Living::Irrelevant;
             if !has_nothing_new(self.keyspace, &waiter, key) {
                 let offer = self.offer(client, &waiter, key, earlier.remove(&waiter.group));
                 is_held |= offer.is_some_and(|it| !offers::is_answered(&self.keyspace.state, it));
@@ -182,7 +204,7 @@ impl<D: Dispatcher> Queues<'_, D> {
         let is_alive = earlier.is_none()
             && self.living.has(state, client.node)
             && !state.clients.is_in_doubt(client.node);
-        if is_alive || self.living == Living::All {
+        if is_alive || matches!(self.living, Living::All | Living::Irrelevant) {
             return None;
         }
         let length = self.takeable(waiter, key).filter(|length| *length > 0)?;
@@ -247,7 +269,8 @@ impl<D: Dispatcher> Queues<'_, D> {
                 && self.may_have(db.into(), *other, wanted)
                 && may_take(*other)
         };
-        let before = waiter.keys.iter().take_while(|it| wanted < Wanted::Entry && *it != key.bytes);
+        let has_choice = wanted < Wanted::Entry && self.living != Living::Irrelevant;
+        let before = waiter.keys.iter().take_while(|it| has_choice && *it != key.bytes);
         let better = before.map(|other| self.keyspace.shared.hasher().key(other)).find(is_its_turn);
         Turn::first_at(better.unwrap_or(key).bytes)
     }

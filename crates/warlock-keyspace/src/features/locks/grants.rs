@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use warlock_data::base::deadline::MICROSECONDS;
 use warlock_data::base::error::{CommandError, Outcome};
 use warlock_data::base::limits::LOCKS;
+use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_resp::mutant;
 
@@ -157,12 +158,19 @@ impl Grants<'_, '_> {
             }
             self.withdraw(number, &old)?;
         }
-        self.require_memory()?;
+        let are_tries_free = self.locks.has(Feature::FreeTries);
+        if !are_tries_free {
+            self.require_memory()?;
+        }
         claim.names.iter().try_for_each(|name| self.locks.queues().require_room(name))?;
         let is_free = self.is_free_for(claim)?;
         if !is_free && !may_wait {
+            // Endings have a limit of their own.
             self.locks.endings().note(&claim.names[0], &claim.owner)?;
             return Ok(Acquired::Nothing);
+        }
+        if are_tries_free {
+            self.require_memory()?;
         }
         self.locks.endings().refuse_if_late(claim)?;
         let number = self.locks.counters().next_number();

@@ -122,7 +122,9 @@ impl Executor {
             }
             Directive::Nothing => reply.error(MALFORMED),
             // What a deposed master did not hear is ignored.
-            Directive::Absent(_) => return from.node != self.log_time.run().master.node,
+            Directive::Absent(_) | Directive::Overdue(_) => {
+                return from.node != self.log_time.run().master.node;
+            }
             Directive::Relayed => {
                 self.relayed.push(from.node);
                 return false;

@@ -11,9 +11,9 @@ use warlock_paxos::{Instant, NodeId, Span};
 use warlock_store::entry::ConnectionId;
 use warlock_store::{Context, Flag, Group, Lookups, Observed, Observer, Property};
 
-use crate::api::pacer::is_costly;
 use crate::api::worker::Bulletin;
 use crate::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
+use crate::scheduler::CostKey;
 use crate::statistics::tally::{Tally, is_same};
 use crate::statistics::words::{monitor_line, slow_words};
 use crate::statistics::{CommandReport, Remarks, SlowCommand, times_all};
@@ -41,8 +41,10 @@ pub(crate) struct Recorder {
     /// The last error that a script got. It counts unless it becomes the script's own reply.
     script_error: Option<Vec<u8>>,
     report: CommandReport,
-    /// The times of the scripts, transactions and heavy commands that were whole entries.
-    costly: Vec<Span>,
+    /// The scripts and heavy commands of the current entry, and when the first one began.
+    measured: Option<(CostKey, Instant)>,
+    /// The times of such entries, from whatever node.
+    costs: Vec<(CostKey, Span)>,
     /// While there is a monitor.
     lines: Option<Lines>,
 }
@@ -90,7 +92,8 @@ impl Default for Recorder {
             slow_before: 0,
             script_error: None,
             report: CommandReport::default(),
-            costly: Vec::new(),
+            measured: None,
+            costs: Vec::new(),
             lines: None,
         }
     }
@@ -105,8 +108,8 @@ impl Recorder {
         (self.clock)()
     }
 
-    pub(super) fn take_costly(&mut self) -> impl Iterator<Item = Span> {
-        self.costly.drain(..)
+    pub(super) fn take_costs(&mut self) -> impl Iterator<Item = (CostKey, Span)> {
+        self.costs.drain(..)
     }
 
     /// Sets whether the next batch gets lines.
@@ -132,7 +135,7 @@ impl Recorder {
         peer: Option<(ConnectionId, String)>,
     ) {
         self.remarks.slow_from = slow_from;
-        self.costly.clear();
+        self.costs.clear();
         self.lines = peer.map(|peer| {
             self.remarks.peers = [peer].into();
             Lines::default()
@@ -194,9 +197,7 @@ impl Recorder {
         let runs_others = spec.group == Group::Scripting
             || spec.wrapper.is_some()
             || spec.has(Property::ExecutesTransaction);
-        if runs_others || spec.is_heavy(&request) {
-            self.costly.extend((self.open.is_empty() && is_costly(spec, request)).then_some(took));
-        } else if !times_all(self.remarks.slow_from) {
+        if !(runs_others || spec.is_heavy(&request) || times_all(self.remarks.slow_from)) {
             let new = Sample { name, took, left: CALLS_PER_SAMPLE, calls: 0 };
             let old = match self.samples.iter().position(|it| is_same(it.name, name)) {
                 Some(place) => Some(mem::replace(&mut self.samples[place], new)),
@@ -256,6 +257,14 @@ impl Observer for Recorder {
         if command.context == Context::TopLevel {
             self.keep_entry();
         }
+        if let Some(key) = CostKey::of(command.spec, command.request)
+            && command.context != Context::Script
+        {
+            let (earlier, began) = self.measured.unzip();
+            let ahead = if command.is_sent_ahead { self.exchange.1 } else { Span::ZERO };
+            self.measured =
+                Some((key.after(earlier), began.unwrap_or_else(self.clock).before(ahead)));
+        }
         if let Some(lines) = &mut self.lines {
             lines.begin(command, &self.remarks);
         }
@@ -271,6 +280,9 @@ impl Observer for Recorder {
             self.lines.as_mut().filter(|_| command.spec.has(Property::ExecutesTransaction))
         {
             lines.end_transaction(command, &self.remarks);
+        }
+        if let Some((key, began)) = self.measured.take_if(|_| context == Context::TopLevel) {
+            self.costs.push((key, (self.clock)().since(began)));
         }
         match self.open.pop() {
             None => return,

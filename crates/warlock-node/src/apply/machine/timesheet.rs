@@ -8,6 +8,8 @@ use warlock_paxos::{Instant, Span};
 use warlock_store::entry::User;
 
 use super::recorder::Recorder;
+use crate::limits::HELD_UP;
+use crate::scheduler::CostKey;
 
 /// The times that the host has not taken yet.
 #[derive(Debug, Default)]
@@ -16,8 +18,10 @@ pub(crate) struct Timesheet {
     running: Option<(User, Instant)>,
     /// Of all entries, from whatever node.
     pub(crate) totals: BTreeMap<User, Span>,
-    /// Of each costly entry of this node's clients.
-    pub(crate) costly: Vec<(User, Span)>,
+    /// Of consecutive entries that have held the log up.
+    pub(crate) slow: Vec<(User, Span)>,
+    /// Of each entry with a script or a heavy command.
+    pub(crate) costs: Vec<(User, CostKey, Span)>,
 }
 
 impl Timesheet {
@@ -28,11 +32,13 @@ impl Timesheet {
 
     /// Ends the time of the present user, and begins that of the `next`.
     pub(super) fn switch(&mut self, next: Option<User>, recorder: &mut Recorder) {
-        let (now, costly) = (recorder.now(), recorder.take_costly());
-        if let Some((user, since)) = self.running {
-            let total = self.totals.entry(user.tenant()).or_insert(Span::ZERO);
-            *total = total.plus(now.since(since));
-            self.costly.extend(costly.map(|took| (user.tenant(), took)));
+        let (now, costs) = (recorder.now(), recorder.take_costs());
+        if let Some((user, took)) = self.running.map(|(it, since)| (it.tenant(), now.since(since)))
+        {
+            let total = self.totals.entry(user).or_insert(Span::ZERO);
+            *total = total.plus(took);
+            self.slow.extend((took > HELD_UP).then_some((user, took)));
+            self.costs.extend(costs.map(|(key, took)| (user, key, took)));
         }
         self.running = next.map(|user| (user, now));
     }

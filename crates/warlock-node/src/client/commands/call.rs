@@ -20,12 +20,12 @@ use crate::client::front::orders::Pause;
 use crate::client::front::{Front, Pose};
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Agenda;
-use crate::client::state::load::Load;
 use crate::client::state::tracking::Tracking;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
 use crate::client::worker::batcher::Batcher;
 use crate::client::worker::subscribers::Subscribers;
+use crate::scheduler::Demand;
 use crate::status::Status;
 
 /// One call of a connection command. The number of its arguments has been checked.
@@ -163,7 +163,7 @@ pub(crate) enum Next {
     /// Registers these encoded keys of a `WATCH`. The log gives the reply.
     Watch(Vec<u8>),
     /// Executes a transaction. The log gives the reply.
-    Execute { transaction: Transaction, agenda: Agenda, load: Load },
+    Execute { transaction: Transaction, agenda: Agenda, demand: Demand },
     /// Waits until so many followers hold the writes, then replies.
     AwaitReplicas { replicas: u64, deadline: Option<Instant>, reply: ReplicasReply },
     /// Has the host carry out an operation, then replies. A success is put on `record`.

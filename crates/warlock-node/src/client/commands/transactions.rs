@@ -53,12 +53,13 @@ fn multi(call: &mut Call<'_>) -> Outcome {
 }
 
 fn exec(call: &mut Call<'_>) -> Outcome {
-    let (transaction, agenda, load) = call.connection.transaction.end(call.connection.database)?;
+    let (transaction, agenda, demand) =
+        call.connection.transaction.end(call.connection.database)?;
     if transaction.is_empty() && agenda.is_empty() {
         call.reply.array(0);
         return DONE;
     }
-    Ok(Next::Execute { transaction, agenda, load })
+    Ok(Next::Execute { transaction, agenda, demand })
 }
 
 fn exec_once(call: &mut Call<'_>) -> Outcome {
@@ -68,9 +69,9 @@ fn exec_once(call: &mut Call<'_>) -> Outcome {
         serial => serial,
     };
     let serial = serial.inspect_err(|_| state.discard())?;
-    let (mut transaction, agenda, load) = state.end(call.connection.database)?;
+    let (mut transaction, agenda, demand) = state.end(call.connection.database)?;
     transaction.execute_once(serial);
-    Ok(Next::Execute { transaction, agenda, load })
+    Ok(Next::Execute { transaction, agenda, demand })
 }
 
 fn discard(call: &mut Call<'_>) -> Outcome {

@@ -55,10 +55,10 @@ impl Turn {
                 courier.invalidate_gathered(&mut gathered, None);
             }
             Answer::Postponed(queues) => courier.postponed(queues),
-            Answer::Cleared(id, clearance) => {
+            Answer::Permitted(id, permit) => {
                 let connection = courier.connections.touch(id, true);
-                if !connection.is_some_and(|it| it.pipeline.on_cleared(clearance, courier.turn)) {
-                    courier.turn.batcher.ask(|_| WorkerRequest::ClearNext);
+                if !connection.is_some_and(|it| it.pipeline.on_permitted(permit, courier.turn)) {
+                    courier.turn.batcher.ask(|_| WorkerRequest::PermitUnused);
                 }
             }
             Answer::Asked { id, query, at } => courier.turn.serve((id, &query, at), configure_node),

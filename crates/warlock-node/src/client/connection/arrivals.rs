@@ -5,8 +5,8 @@ use warlock_paxos::{Instant, Span};
 use warlock_resp::{Progress, RequestLimits, RequestParser, RequestSpans};
 use warlock_store::Renewal;
 
-use crate::api::stalls::LastStall;
 use crate::client::limits::{RENEWAL_SEARCH_LENGTH, RENEWAL_SEARCH_REQUESTS};
+use crate::scheduler::stalls::LastStall;
 
 /// The last bytes of a client that has hung up count as at most so old.
 const ABANDONED_MAX: Span = Span::from_millis(30_000);

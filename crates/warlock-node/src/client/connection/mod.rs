@@ -32,7 +32,7 @@ pub use self::answers::Connections;
 use self::arrivals::has_renewal;
 use self::closing::Fault;
 use self::pipeline::Pipeline;
-pub use self::pipeline::pacing::may_be_paced;
+pub use self::pipeline::scheduling::may_be_paced;
 use super::front::registry::{Client, Mark, Usage};
 use super::limits::{BUFFER_RETAINED, CONNECTIONS_SPARE, DISMISSAL_MAX, SPARE_IDLE_MAX, SPARE_MAX};
 use super::state::login::{Bar, Login};
@@ -231,7 +231,7 @@ impl Connection {
         let deferred = deferred.as_ref().map_or(&[][..], |deferred| deferred.encoded());
         !wait.is_waiting()
             && !wait.is_paused()
-            && !self.pipeline.is_paced()
+            && !self.pipeline.awaits_permit()
             && [deferred, &self.input, unreceived].into_iter().any(|it| has_renewal(it, spans))
     }
 
@@ -240,8 +240,8 @@ impl Connection {
         self.pipeline.output.check_progress(turn.now);
     }
 
-    /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it at
-    /// least once in [`CHECK_GAP_MAX`](super::limits::CHECK_GAP_MAX) while commands await the log.
+    /// Answers overdue commands with `-UNKNOWN`, and returns whether there were any. Call it
+    /// periodically while commands await the log.
     pub fn give_up(&mut self, turn: &mut Turn) -> bool {
         self.pipeline.give_up(turn)
     }

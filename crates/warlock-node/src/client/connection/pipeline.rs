@@ -10,11 +10,11 @@ mod exec;
 mod jobs;
 mod local;
 mod order;
-pub(super) mod pacing;
 mod postponement;
 mod replies;
 mod request;
 mod rights;
+pub(super) mod scheduling;
 mod seating;
 mod shared_link;
 
@@ -24,7 +24,7 @@ use warlock_paxos::{Instant, mutant};
 use warlock_resp::ReplyWriter;
 use warlock_store::Class;
 
-use self::pacing::Pace;
+use self::scheduling::Standing;
 use super::arrivals::Arrivals;
 use super::closing::{Closing, Fault};
 use super::ongoing::Ongoing;
@@ -58,7 +58,7 @@ pub(crate) struct Pipeline {
     in_flight: InFlight,
     postponed: Postponed,
     tentative: Tentative,
-    pace: Pace,
+    standing: Standing,
     /// Allocated on first use, and taken out while its requests run.
     pub(super) deferred: Option<Box<Deferred>>,
     pub(super) read_grant: ReadGrant,
@@ -85,7 +85,7 @@ impl Pipeline {
             in_flight: InFlight::new(now),
             postponed: Postponed::default(),
             tentative: Tentative::new(),
-            pace: Pace::Unasked,
+            standing: Standing::Unasked,
             deferred: None,
             read_grant: ReadGrant::new(connected),
             scripts_following: 0,
@@ -140,7 +140,7 @@ impl Pipeline {
             deferred.clear();
         }
         self.tentative.drop_requests();
-        self.pace = Pace::Unasked;
+        self.standing = Standing::Unasked;
         self.ongoing.end_listing();
         self.read_grant.revoke();
     }
@@ -165,13 +165,13 @@ impl Pipeline {
     }
 
     /// Handles the end of the client's stream. Returns whether its requests were dropped, because
-    /// `CLIENT PAUSE` or pacing holds them and the client may have given up.
+    /// `CLIENT PAUSE` or the scheduler holds them and the client may have given up.
     pub(super) fn hang_up(&mut self, turn: &mut Turn) -> bool {
         self.report_hang_up(turn);
         let has_writes = self.deferred.as_ref().is_some_and(|deferred| deferred.has_barrier());
         let will_pause = turn.orders.pauses(if has_writes { Class::Write } else { Class::Read });
         let is_paused = self.wait.is_paused()
-            || self.is_paced_for_long()
+            || self.has_waited_long(turn.now)
             || (will_pause && !self.wait.is_for_host());
         if is_paused {
             self.drop_deferred_and_close();
@@ -186,15 +186,12 @@ impl Pipeline {
             self.report_hang_up(turn);
         }
         let connection = self.state.id;
-        if self.wait.is_for_host() {
-            turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
-        }
-        if self.in_flight.is_long() {
+        if self.wait.is_for_host() || self.in_flight.is_long() {
             turn.batcher.ask(|worker| WorkerRequest::Forget { worker, connection });
         }
         self.wait.end(&turn.front);
         self.wait.note_paused(false, &turn.front);
-        self.in_flight.abandon(&mut turn.batcher);
+        self.in_flight.abandon(&mut turn.batcher.window);
         self.with_pushes(|it| it.unsubscribe_all(turn));
         turn.subscribers.remove(connection, &turn.shared);
     }
@@ -219,9 +216,8 @@ impl Pipeline {
             // The login that waits decides which limits the next request has.
             || ((!self.state.login.is_let_in() || self.state.is_spare) && self.unanswered() > 0)
             || turn.stopping
-            || turn.flooded()
             || depth >= turn.front.limits.pipeline_depth
-            || turn.batcher.shares.is_used_up(self.in_flight.shared_bytes(), waiting_bytes)
+            || turn.batcher.window.is_full(self.in_flight.shared_bytes(), waiting_bytes)
             || self.output.is_full(&self.state.login, turn)
     }
 

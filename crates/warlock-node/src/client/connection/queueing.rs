@@ -7,9 +7,9 @@ use warlock_store::{Class, CommandSpec, ConnectionCommand, Feature, Group, Stop,
 use crate::client::commands::{Command, Kind, Next};
 use crate::client::state::ConnectionState;
 use crate::client::state::agenda::Share;
-use crate::client::state::load::Load;
 use crate::client::state::transaction::Occasion;
 use crate::client::worker::Turn;
+use crate::scheduler::Demand;
 
 const NOT_UPGRADED: &str = "ERR Command not allowed inside a transaction: that needs a newer \
                             feature version. See `warlock-admin upgrade status`";
@@ -55,8 +55,7 @@ fn queue_for_log(
         return Err(CommandSpec::ONCE_QUEUED);
     }
     let transaction = &mut state.transaction;
-    let database = transaction.database().unwrap_or(state.database);
-    transaction.note_load(Load::of_queued(spec, request, database, store));
+    transaction.note_demand(Demand::of(spec, request, store));
     transaction.note_suitability(|| turn.compounds.admits(spec, request));
     if spec.class == Class::Read || spec.group == Group::Scripting {
         transaction

@@ -10,9 +10,9 @@ use super::queues::in_flight::{Entry, InFlight};
 use super::queues::tentative::Tentative;
 use super::read_grant::ReadGrant;
 use super::subscriptions::{Pending, Subscriptions};
-use crate::client::state::load::{Effect, Load};
 use crate::client::state::{ConnectionState, ReadLevel};
 use crate::client::worker::Turn;
+use crate::scheduler::Demand;
 
 /// The parts of a connection that submitting a request needs. The pipeline has decided that the
 /// request may start.
@@ -55,7 +55,7 @@ impl Sender<'_> {
         }
         // Both an arrival and the directive need feature version 2.
         let is_audited = || spec.innermost(&request).map_or(spec, |it| it.0).has(Property::Audited);
-        if head.arrival.is_some() && entry.weight == 0 && is_audited() {
+        if head.arrival.is_some() && !entry.has_parts && is_audited() {
             let address = self.state.client.peer().to_string();
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }
@@ -68,14 +68,14 @@ impl Sender<'_> {
         &mut self,
         spec: &'static CommandSpec,
         transaction: &Transaction,
-        load: Load,
+        demand: Demand,
         has_agenda: bool,
         turn: &mut Turn,
     ) {
         let head = self.head(Kind::Transaction, has_agenda, turn);
         let head = Head { arrival: self.arrival(turn), ..head };
         self.note_peer(turn);
-        self.submit(spec, head, transaction.words(), &self.in_flight.entry(load, turn), turn);
+        self.submit(spec, head, transaction.words(), &self.in_flight.entry(demand, turn), turn);
         turn.stats.submitted(spec);
     }
 
@@ -88,7 +88,7 @@ impl Sender<'_> {
     ) {
         let head = self.head(Kind::Directive, true, turn);
         let words = directive.words();
-        let entry = self.in_flight.entry(Load::of_length(words[1].len()), turn);
+        let entry = self.in_flight.entry(Demand::of_length(words[1].len(), false), turn);
         self.submit(spec, head, words.into_iter(), &entry, turn);
         turn.stats.submitted(spec);
     }
@@ -102,9 +102,8 @@ impl Sender<'_> {
         turn: &mut Turn,
     ) {
         let head = self.head(kind, kind == Kind::Directive, turn);
-        let load = Load::of_length(words.iter().map(|word| word.len()).sum());
-        let entry =
-            self.in_flight.entry(Load { heavy_commands: 1, effect: Effect::Unknown, ..load }, turn);
+        let length = words.iter().map(|word| word.len()).sum();
+        let entry = self.in_flight.entry(Demand::of_length(length, true), turn);
         self.note_peer(turn);
         self.submit(spec, head, words.iter().copied(), &entry, turn);
     }
@@ -148,8 +147,8 @@ impl Sender<'_> {
             it.push(caller, (login.user(), database), (named.name, request), needs_lease)
         });
         self.in_flight.note_proxied(batch);
-        let load = Load { heavy_commands: spec.is_heavy(&request).into(), ..Load::default() };
-        self.in_flight.push(named, length, &Entry { load, weight: 0 }, turn);
+        let demand = Demand::of_length(length, spec.is_heavy(&request));
+        self.in_flight.push(named, length, &Entry { demand, has_parts: false }, turn);
         turn.stats.submitted(named);
         turn.stats.count_leased(is_leased);
         true
@@ -171,7 +170,8 @@ impl Sender<'_> {
         entry: &Entry,
         turn: &mut Turn,
     ) {
-        let length = turn.batcher.submit(self.state.caller(), head, words, entry.weight, turn.now);
+        let length =
+            turn.batcher.submit(self.state.caller(), head, words, entry.has_parts, turn.now);
         self.in_flight.push(spec, length, entry, turn);
         // A later read must see this command, so an earlier read index proves nothing for it.
         self.read_grant.revoke();

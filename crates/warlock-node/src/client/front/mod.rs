@@ -26,6 +26,7 @@ use self::slow_log::SlowLog;
 use self::tuning::{LogLevel, Tuning};
 use super::limits::{Limits, REQUEST_LENGTH_MAX};
 use crate::api::queries::client_id;
+pub use crate::health::heap::HeapFacts;
 use crate::statistics::totals::Totals;
 
 /// The state that the workers and connections of a node share.
@@ -202,19 +203,6 @@ pub struct ProcessFacts {
     pub system_ticks: u64,
     /// The part of both that the thread of the roles has used: in user mode, and in kernel mode.
     pub core_ticks: (u64, u64),
-}
-
-/// What the allocator reports, for `INFO` and the metrics.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HeapFacts {
-    /// Its name and version.
-    pub allocator: String,
-    /// The blocks in use, rounded up to their size classes.
-    pub allocated_bytes: u64,
-    /// The pages that hold them.
-    pub active_bytes: u64,
-    /// Those pages, the allocator's own records, and free pages that it has not returned yet.
-    pub resident_bytes: u64,
 }
 
 /// How a node describes itself in `INFO`, `HELLO`, `CONFIG GET` and `WARLOCK`.

@@ -1,7 +1,6 @@
 //! The settings of one connection, which connection commands read and change.
 
 pub(super) mod agenda;
-pub(super) mod load;
 pub(super) mod login;
 pub(super) mod origin;
 pub(super) mod tracking;

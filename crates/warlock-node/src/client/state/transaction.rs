@@ -11,8 +11,8 @@ use warlock_store::{
 };
 
 use super::agenda::{Agenda, Queued, Share, Task};
-use super::load::Load;
 use crate::client::limits::QUEUED_HERE_MAX;
+use crate::scheduler::Demand;
 
 const OPEN: &str = "commands are queued only after MULTI";
 const TOO_LONG: &str = "ERR the transaction is longer than client.request_bytes_max";
@@ -70,7 +70,7 @@ struct Open {
     /// The protocol of the next reply, if a queued command has chosen one.
     protocol: Option<Protocol>,
     /// That of the queued commands.
-    load: Load,
+    demand: Demand,
 }
 
 /// What the queued commands may do to blocked clients.
@@ -221,21 +221,23 @@ impl TransactionState {
         }
     }
 
-    /// Adds the load of a command to that of the open transaction.
-    pub(crate) fn note_load(&mut self, load: Load) {
-        self.open.iter_mut().for_each(|open| open.load.add(load));
+    /// Adds the demand of a command to that of the open transaction.
+    pub(crate) fn note_demand(&mut self, demand: Demand) {
+        self.open.iter_mut().for_each(|open| open.demand.add(demand));
     }
 
-    /// The load of the open transaction, if `EXEC` would only send it to the log, and nothing that
-    /// is there now could change how. The connection has selected `database`.
-    pub(crate) fn plain_load(&self, database: u8) -> Option<Load> {
-        let open = self.open.as_ref()?;
-        let is_plain = open.replies > 0
-            && !open.is_doomed
-            && open.database == database
+    pub(crate) fn demand(&self) -> Demand {
+        self.open
+            .map(|open| Demand { length: self.next.length(), ..open.demand })
+            .unwrap_or_default()
+    }
+
+    /// Whether `EXEC` would only send the open transaction to the log, and nothing that is there
+    /// now could change how. The connection has selected `database`.
+    pub(crate) fn is_plain(&self, database: u8) -> bool {
+        self.open.is_some_and(|it| it.replies > 0 && !it.is_doomed && it.database == database)
             && self.agenda.is_empty()
-            && self.next.watched_count() == 0;
-        is_plain.then(|| Load { length: self.next.length(), ..open.load })
+            && self.next.watched_count() == 0
     }
 
     /// Records that a request was refused, which dooms an open transaction, and returns the error
@@ -253,22 +255,22 @@ impl TransactionState {
     }
 
     /// Ends the transaction of a connection that has selected `database`. Returns it with its
-    /// agenda and its load.
+    /// agenda and its demand.
     ///
     /// # Errors
     /// The error reply.
     pub(crate) fn end(
         &mut self,
         database: u8,
-    ) -> Result<(Transaction, Agenda, Load), &'static str> {
+    ) -> Result<(Transaction, Agenda, Demand), &'static str> {
+        let demand = self.demand();
         let open = self.open.take().ok_or("ERR EXEC without MULTI")?;
         let (transaction, agenda) = (mem::take(&mut self.next), mem::take(&mut self.agenda));
         if open.is_doomed {
             return Err("EXECABORT Transaction discarded because of previous errors.");
         }
         self.selects = Some(open.database).filter(|it| *it != database);
-        let load = Load { length: transaction.length(), ..open.load };
-        Ok((transaction, agenda, load))
+        Ok((transaction, agenda, demand))
     }
 
     /// Takes a reply from the log. Returns the database to select if it completes an `EXEC`.

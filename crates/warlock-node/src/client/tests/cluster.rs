@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use warlock_paxos::{Membership, NodeId, SplitMix64, View};
+use warlock_support::seeds::seeds;
 
 use super::*;
 use crate::api::notes::NOTE_BODY_MAX;
@@ -236,7 +237,7 @@ fn commands_reach_members_at_any_distance() {
 
 #[test]
 fn a_kill_counts_each_client_once_although_notes_are_lost_and_repeated() {
-    for seed in 0..20 {
+    for seed in seeds(0..20) {
         let mut cluster = Cluster { chance: Some(SplitMix64::new(seed)), ..Cluster::new() };
         let victims = [0, 1, 2, 2].map(|index| cluster.connect(index, 7));
         assert_eq!(cluster.ask(0, "CLIENT KILL IP 192.0.2.1"), ":4\r\n", "seed {seed}");

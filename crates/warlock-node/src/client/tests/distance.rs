@@ -1,7 +1,7 @@
 //! Pipelines on a node that is far from the others.
 
 use super::*;
-use crate::client::limits::PIPELINE_BYTES;
+use crate::scheduler::window::FIRST_BYTES;
 
 fn far(version: u32, long_bytes_ahead: usize) -> Desk {
     let mut desk = Desk::at_version(Limits::DEFAULT, version);
@@ -20,7 +20,7 @@ impl Desk {
         self.turn.batcher.flush(self.turn.now);
         let of_chunk = |ask: &WorkerRequest| {
             let WorkerRequest::Write(chunk) = ask else { panic!("{ask:?}") };
-            vec![chunk.weight > 0; chunk.calls.len()]
+            vec![chunk.has_parts; chunk.calls.len()]
         };
         self.finish().iter().flat_map(of_chunk).collect()
     }
@@ -36,7 +36,7 @@ impl Desk {
 #[test]
 fn each_reply_makes_room_for_the_next_command() {
     let mut desk = far(2, 0);
-    desk.receive(set(PIPELINE_BYTES / 8).repeat(10));
+    desk.receive(set(FIRST_BYTES / 8).repeat(10));
     assert_eq!(desk.sent_in_parts(), [false; 8]);
     desk.answer_oldest();
     assert!(!desk.sent_in_parts().is_empty(), "seven commands are still in flight");
@@ -46,7 +46,7 @@ fn each_reply_makes_room_for_the_next_command() {
 fn a_long_command_that_fits_the_window_goes_whole() {
     for (mut desk, length, in_parts) in [
         (far(2, 0), 100 * KIB, false),
-        (far(2, 0), PIPELINE_BYTES / 2, true),
+        (far(2, 0), FIRST_BYTES / 2, true),
         (far(1, 0), 100 * KIB, true),
         (Desk::new(), 100 * KIB, true),
     ] {

@@ -147,6 +147,7 @@ fn an_element_that_was_taken_before_a_pause_is_delivered_after_it() {
     let mut desk = Desk::after("RPUSH q a");
     desk.receive("BLPOP q 0\r\n");
     desk.finish();
+    desk.turn.shared.stalls.note_tick(desk.turn.now);
     desk.clock.set(Span::from_millis(3_600_000).nanos());
     desk.turn.begin();
     assert!(!desk.connection.give_up(&mut desk.turn));

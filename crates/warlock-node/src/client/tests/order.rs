@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use warlock_support::seeds::{seeds, size};
+
 use super::transactions::{apply, master};
 use super::*;
 use crate::api::worker::Chunk;
@@ -23,7 +25,7 @@ struct Dice(u64);
 /// A connection, and the rest of a node that answers it at random times.
 struct Scene {
     desk: Desk,
-    /// Chunks without and with a weight. Each of the two ways keeps only its own order.
+    /// Chunks without and with parts. Each of the two ways keeps only its own order.
     chunks: [VecDeque<Chunk>; 2],
     tickets: VecDeque<u64>,
     replies: String,
@@ -67,7 +69,7 @@ impl Scene {
         desk.finish();
         for ask in mem::take(&mut desk.asks) {
             if let WorkerRequest::Write(chunk) = ask {
-                self.chunks[usize::from(chunk.weight > 0)].push_back(chunk);
+                self.chunks[usize::from(chunk.has_parts)].push_back(chunk);
             } else if let WorkerRequest::Index { ticket, .. } = ask {
                 self.tickets.push_back(ticket);
             }
@@ -107,7 +109,7 @@ impl Scene {
 
 #[test]
 fn a_random_pipeline_has_the_replies_of_its_commands_one_by_one() {
-    for seed in 0..400 {
+    for seed in seeds(0..size(40, 400)) {
         let dice = &mut Dice(seed);
         let lines = Vec::from_iter((0..80).map(|_| dice.line()));
         let mut alone = Scene::new();

@@ -12,16 +12,16 @@ use warlock_store::entry::{self, Head};
 
 use super::polling::Awaited;
 use super::reads::Reads;
-use super::shares::Shares;
-use crate::api::pacer::Clearance;
 use crate::api::worker::{Caller, Chunk, ConnectionId, WorkerRequest};
 use crate::client::limits::{
-    ADMITTED_BYTES_MIN, ADMITTED_BYTES_PER_MICRO, CHUNK_COMMANDS, CHUNK_HELD_LENGTH,
-    CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits, POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
+    CHUNK_COMMANDS, CHUNK_HELD_LENGTH, CHUNK_HELD_MAX, CHUNK_LENGTH, CHUNK_RESERVED, Limits,
+    POLLED_COMMANDS_MAX, UNHURRIED_HELD_MAX,
 };
+use crate::scheduler::Permit;
+use crate::scheduler::window::Window;
 use crate::statistics::Remarks;
 
-/// Decides when the commands that a worker has gathered leave, and how many may be in flight.
+/// Decides when the commands that a worker has gathered leave.
 #[derive(Debug)]
 pub(crate) struct Batcher {
     worker: usize,
@@ -31,7 +31,7 @@ pub(crate) struct Batcher {
     entries: Vec<u8>,
     calls: Vec<Caller>,
     remarks: Remarks,
-    clearances: Vec<Clearance>,
+    permits: Vec<Permit>,
     /// The address of the caller of the next command, while there is a monitor.
     peer: Option<String>,
     /// How many commands of the chunk are not urgent.
@@ -42,8 +42,6 @@ pub(crate) struct Batcher {
     /// The reads gathered for the backing Redis, and the number of that batch.
     proxied: Option<Reads>,
     proxied_batch: u64,
-    /// Bytes of the commands that are gathered or in the log.
-    bytes_in_flight: usize,
     /// Commands that were sent and have no answer yet.
     unanswered: usize,
     /// When the last chunk left.
@@ -51,44 +49,43 @@ pub(crate) struct Batcher {
     /// What the worker waits for if a single client is writing, and since when.
     awaited: Option<(Awaited, Instant)>,
     /// The bytes that the connections may have in flight.
-    pub(crate) shares: Shares,
+    pub(crate) window: Window,
 }
 
 impl Batcher {
-    pub(super) fn new(worker: usize, limits: &Limits) -> Self {
+    pub(super) fn new(worker: usize, workers: usize, limits: &Limits) -> Self {
         Self {
             worker,
             asks: Vec::new(),
             entries: Vec::new(),
             calls: Vec::new(),
             remarks: Remarks::default(),
-            clearances: Vec::new(),
+            permits: Vec::new(),
             peer: None,
             unhurried: 0,
             long_command: limits.long_command,
             whole_bytes: 0,
             proxied: None,
             proxied_batch: 0,
-            bytes_in_flight: 0,
             unanswered: 0,
             sent: Instant::from_nanos(0),
             awaited: None,
-            shares: Shares::new(limits.pipeline_bytes),
+            window: Window::new(limits.pipeline_bytes, limits.in_flight_total / workers),
         }
     }
 
-    /// Adds a command to the chunk and returns its encoded length. A command with a
-    /// [weight](Chunk::weight) gets a chunk of its own.
+    /// Adds a command to the chunk and returns its encoded length. A command that `has_parts`
+    /// gets a chunk of its own.
     #[inline(always)]
     pub(crate) fn submit<'a>(
         &mut self,
         caller: Caller,
         head: Head,
         words: impl ExactSizeIterator<Item = &'a [u8]>,
-        weight: usize,
+        has_parts: bool,
         now: Instant,
     ) -> usize {
-        if weight > 0 {
+        if has_parts {
             self.flush(now);
         }
         let before = self.entries.len();
@@ -98,25 +95,24 @@ impl Batcher {
             self.remarks.peers.insert(caller.connection, peer);
         }
         let length = self.entries.len() - before;
-        self.bytes_in_flight += length;
-        if weight == 0 {
-            self.shares.add(length);
+        self.window.add(length, !has_parts);
+        if !has_parts {
             self.whole_bytes += if length >= self.long_command { length } else { 0 };
         }
-        let is_full = self.entries.len() >= self.shares.window().piece(CHUNK_LENGTH);
-        if weight > 0 || is_full || self.calls.len() >= CHUNK_COMMANDS {
-            self.send_chunk(weight, now);
+        let is_full = self.entries.len() >= self.window.piece(CHUNK_LENGTH);
+        if has_parts || is_full || self.calls.len() >= CHUNK_COMMANDS {
+            self.send_chunk(has_parts, now);
         }
         length
     }
 
-    /// Has the chunk of the command that was just submitted carry its clearance.
-    pub(crate) fn attach(&mut self, clearance: Clearance) {
-        let clearances = match self.asks.last_mut() {
-            Some(WorkerRequest::Write(sent)) if self.calls.is_empty() => &mut sent.clearances,
-            Some(_) | None => &mut self.clearances,
+    /// Has the chunk of the command that was just submitted carry its permit.
+    pub(crate) fn attach(&mut self, permit: Permit) {
+        let permits = match self.asks.last_mut() {
+            Some(WorkerRequest::Write(sent)) if self.calls.is_empty() => &mut sent.permits,
+            Some(_) | None => &mut self.permits,
         };
-        clearances.push(clearance);
+        permits.push(permit);
     }
 
     /// Gives the monitors the address of the caller of the next command that is submitted.
@@ -142,7 +138,7 @@ impl Batcher {
     pub(crate) fn proxy(&mut self, now_us: u64, push: impl FnOnce(&mut Reads) -> usize) -> usize {
         let begin = || Reads::new(self.worker, now_us, self.remarks.slow_from);
         let length = push(self.proxied.get_or_insert_with(begin));
-        self.bytes_in_flight += length;
+        self.window.add(length, false);
         length
     }
 
@@ -156,7 +152,7 @@ impl Batcher {
     /// Sends the chunk now, unless it is empty. Whatever is asked next cannot overtake it.
     pub(crate) fn flush(&mut self, now: Instant) {
         if !self.calls.is_empty() {
-            self.send_chunk(0, now);
+            self.send_chunk(false, now);
         }
     }
 
@@ -183,26 +179,6 @@ impl Batcher {
         }
     }
 
-    /// Stops counting a command that was answered. `is_shared`: it counts in the window.
-    #[inline]
-    pub(crate) fn release(&mut self, bytes: usize, is_shared: bool, now: Instant) {
-        self.bytes_in_flight -= bytes;
-        if is_shared {
-            self.shares.note_answer(bytes, now);
-        }
-    }
-
-    /// Stops counting commands whose answers nobody will take; `shared` bytes count in the window.
-    pub(crate) fn abandon(&mut self, bytes: usize, shared: usize) {
-        self.bytes_in_flight -= bytes;
-        self.shares.abandon(shared);
-    }
-
-    /// Bytes in flight that do not count in the window.
-    pub(crate) const fn unshared_bytes(&self) -> usize {
-        self.bytes_in_flight - self.shares.in_flight()
-    }
-
     /// Until when the chunk waits for the answers to earlier chunks, if it does.
     ///
     /// A slot costs the same for one command as for a hundred, and the clients that wait for its
@@ -224,23 +200,13 @@ impl Batcher {
         holds.then_some(until)
     }
 
-    pub(super) fn bytes_to_keep_log_busy(&self) -> usize {
-        let round_us = self.shares.window().quickest().map_or(0, |round| round.nanos() / 1000);
-        let busy = usize::try_from(round_us * ADMITTED_BYTES_PER_MICRO).unwrap_or(usize::MAX);
-        busy.max(ADMITTED_BYTES_MIN)
-    }
-
-    pub(super) const fn bytes_in_flight(&self) -> usize {
-        self.bytes_in_flight
-    }
-
     /// Whether the next command is the first of its chunk, and has much ahead of it. Its arrival
     /// then shows the log how long the renewals behind it have to wait.
     pub(crate) const fn opens_chunk_behind_backlog(&self) -> bool {
-        self.calls.is_empty() && self.bytes_in_flight >= BATCH_BYTES
+        self.calls.is_empty() && self.window.all() >= BATCH_BYTES
     }
 
-    /// Whether a command without a weight would stand directly behind the last one of this
+    /// Whether a command without parts would stand directly behind the last one of this
     /// connection, in the same proposal. B4 relies on that, so a chunk is never split.
     pub(crate) fn ends_with(&self, connection: ConnectionId) -> bool {
         self.calls.last().is_some_and(|call| call.connection == connection)
@@ -264,7 +230,7 @@ impl Batcher {
         self.proxied_batch
     }
 
-    fn send_chunk(&mut self, weight: usize, now: Instant) {
+    fn send_chunk(&mut self, has_parts: bool, now: Instant) {
         // Sized like this chunk: two allocations per turn, however many commands it has.
         let entries = Vec::with_capacity(self.entries.len().min(CHUNK_RESERVED));
         let calls = Vec::with_capacity(self.calls.len());
@@ -272,18 +238,18 @@ impl Batcher {
             worker: self.worker,
             entries: mem::replace(&mut self.entries, entries),
             calls: mem::replace(&mut self.calls, calls),
-            weight,
+            has_parts,
             whole_bytes: mem::take(&mut self.whole_bytes),
             cancelled: Vec::new(),
-            clearances: mem::take(&mut self.clearances),
+            permits: mem::take(&mut self.permits),
             remarks: Remarks { peers: mem::take(&mut self.remarks.peers), ..self.remarks },
         };
         self.unanswered += chunk.calls.len();
         let is_lone = self.unanswered <= POLLED_COMMANDS_MAX && self.unhurried < chunk.calls.len();
         self.awaited = is_lone.then_some((Awaited::Answer, now));
         (self.sent, self.unhurried) = (now, 0);
-        if weight == 0 {
-            self.shares.note_chunk(now);
+        if !has_parts {
+            self.window.note_chunk(now);
         }
         self.asks.push(WorkerRequest::Write(chunk));
     }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use warlock_paxos::Instant;
 
-use crate::api::stalls::{LagCell, SETTLING, SLOW_TURN};
 use crate::api::worker::ConnectionId;
 use crate::client::limits::RENEWAL_HELD_TURNS;
+use crate::scheduler::stalls::{LagCell, SETTLING, SLOW_TURN};
 
 /// How far a worker is behind its clients.
 #[derive(Debug)]
@@ -76,7 +76,7 @@ impl Lag {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::stalls::Stalls;
+    use crate::scheduler::stalls::Stalls;
 
     const fn at(milliseconds: u64) -> Instant {
         Instant::from_nanos(milliseconds * 1_000_000)
@@ -88,7 +88,7 @@ mod tests {
         let mut lag = Lag::new(stalls.add_worker(), at(0));
         let turns = (100..).step_by(100).zip(holds).map(|(began, holds)| {
             lag.begin_turn(at(began));
-            let report = stalls.note_tick(at(began + 90));
+            let report = stalls.renewals_wait_since(at(began + 90));
             lag.note_held(holds.then_some(ConnectionId(1)).into_iter());
             lag.end_turn(at(began), at(began + 100));
             report.unwrap()
@@ -120,6 +120,6 @@ mod tests {
             lag.begin_turn(at(began));
             lag.end_turn(at(began), at(ended));
         }
-        assert_eq!([910, 1010].map(|ms| stalls.note_tick(at(ms))), [Some(at(100)), None]);
+        assert_eq!([910, 1010].map(|ms| stalls.renewals_wait_since(at(ms))), [Some(at(100)), None]);
     }
 }

@@ -1,6 +1,5 @@
 //! What the connections of one I/O worker share. Each concern is a part of [`Turn`].
 
-pub(super) mod admission;
 pub(super) mod batcher;
 mod compounds;
 pub(super) mod conditions;
@@ -11,7 +10,6 @@ pub(super) mod polling;
 mod queries;
 mod read_indexes;
 pub(super) mod reads;
-mod shares;
 pub(super) mod subscribers;
 mod time_slice;
 pub(super) mod tracked_keys;
@@ -39,8 +37,8 @@ use super::front::Front;
 use super::front::orders::WorkerOrders;
 use crate::api::queries::QueryId;
 use crate::api::shared::Shared;
-use crate::api::stalls::{LastStall, SLOW_TURN};
 use crate::api::worker::{Bulletin, ConnectionId, WorkerRequest};
+use crate::scheduler::stalls::{LastStall, SLOW_TURN};
 use crate::statistics::times_all;
 use crate::statistics::turn::Stats;
 use crate::util::throttle::LogThrottle;
@@ -92,7 +90,7 @@ impl Turn {
         Self {
             now: front.now(),
             stopping: false,
-            batcher: Batcher::new(worker, &front.limits),
+            batcher: Batcher::new(worker, front.workers, &front.limits),
             read_indexes: ReadIndexes::default(),
             compounds: Compounds::new(&shared.store, &front),
             memory: MemoryBudget::new(&front.limits, front.workers),
@@ -121,7 +119,7 @@ impl Turn {
         self.lag.begin_turn(self.now);
         self.log_time_us = None;
         self.time_slice = TimeSlice::default();
-        self.batcher.shares.begin_turn(self.now, self.shared.pace.distance());
+        self.batcher.window.begin_turn(self.now, self.shared.pace.distance());
         self.follow_slow_log();
         self.conditions = Conditions::read(&self.shared);
     }
@@ -252,16 +250,10 @@ impl Turn {
         self.batcher.awaited()
     }
 
-    /// How many more bytes of commands would keep the log of a disk back end busy.
-    #[must_use]
-    pub fn room_for_pipelines(&self) -> usize {
-        self.batcher.bytes_to_keep_log_busy().saturating_sub(self.batcher.bytes_in_flight())
-    }
-
     /// Whether this worker has used up its share of the bytes that may wait for the log.
     #[must_use]
     pub fn flooded(&self) -> bool {
-        self.batcher.bytes_in_flight() * self.front.workers >= self.front.limits.in_flight_total
+        self.batcher.window.is_flooded()
     }
 
     /// The estimated log time, in microseconds, by which the reads of this turn see keys expire.

@@ -82,8 +82,8 @@ impl Turn {
         let how =
             if is_error { Directive::Unblock(&blocked) } else { Directive::TimeOut(&blocked) };
         let head = Head { user, caller: Some(SENDER), ..Head::of(Kind::Directive) };
-        let length = self.batcher.submit(SENDER, head, how.words().into_iter(), 0, self.now);
-        self.batcher.abandon(length, length);
+        let length = self.batcher.submit(SENDER, head, how.words().into_iter(), false, self.now);
+        self.batcher.window.abandon(length, length);
         self.unblocks.push_back(id);
     }
 

@@ -41,7 +41,7 @@ impl<D: Disk> EngineCopy<D> {
                     break;
                 }
                 SnapshotStep::End => {
-                    self.writer.finish_for_undo().map_err(|error| error.to_string())?;
+                    self.writer.finish().map_err(|error| error.to_string())?;
                     return Ok(None);
                 }
                 SnapshotStep::Inexact => return Err("it does not match its digest".to_owned()),

@@ -68,6 +68,10 @@ impl Gate {
         self.withheld.range(first..).map(|(slot, it)| (*slot, &it.batch))
     }
 
+    pub(super) fn withholds(&self, slot: Slot) -> bool {
+        self.withheld.contains_key(&slot)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.withheld.is_empty()
     }

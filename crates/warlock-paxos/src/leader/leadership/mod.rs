@@ -3,7 +3,7 @@
 //! | part | owns | driven by |
 //! |---|---|---|
 //! | [`ProposalQueue`] | proposals that have no slot yet | [`proposing`] |
-//! | [`Window`] | the slots in flight (W1), and their [`pace`] | [`proposing`] |
+//! | [`Window`] | the slots in flight (W1), their [`pace`], and the [`rest`] | [`proposing`] |
 //! | [`Replication`] | how much of the log each node holds (M3, M6) | [`proposing`] |
 //! | [`History`] | how far the log was decided a moment ago (M6) | [`change`] |
 //! | [`MasterLease`] | the grants of the lease (L1) | this module |
@@ -24,6 +24,7 @@ mod queue;
 mod read_leases;
 mod reconfigurer;
 mod replication;
+mod rest;
 mod transfer;
 mod window;
 

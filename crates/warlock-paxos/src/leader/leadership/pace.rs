@@ -45,11 +45,16 @@ impl Pace {
         let Some(round) = self.long_round() else { return true };
         let gap = Span::from_nanos(round.nanos() / WINDOW_MAX);
         let due_at = self.opened_at.filter(|_| in_flight >= WINDOW_MIN).map(|at| at.after(gap));
-        self.due_at = due_at.filter(|&at| now < at);
-        if self.due_at.is_none() {
+        if !self.awaits(now, due_at) {
             self.opened_at = Some(now);
         }
         self.due_at.is_none()
+    }
+
+    /// Whether `due_at` is still to come. If so, a timeout follows.
+    pub(super) fn awaits(&mut self, now: Instant, due_at: Option<Instant>) -> bool {
+        self.due_at = due_at.filter(|&at| now < at);
+        self.due_at.is_some()
     }
 
     /// Cancels the timeout.

@@ -103,6 +103,7 @@ impl Leadership {
     ) -> Option<StepDown> {
         let mut waiting = BTreeSet::new();
         let slots = self.window.complete(now, cx.progress.applied(), &mut waiting);
+        self.note_busy(now);
         if !slots.is_empty() {
             self.publish_held(out);
             let is_peer = |node: &NodeId| *node != cx.node && cx.membership.is_member(*node);
@@ -127,6 +128,24 @@ impl Leadership {
         }
         self.consider_change(cx, now, out);
         self.advance_transfer(cx, now, out)
+    }
+
+    /// Handles the heartbeat of a member that has `applied` every slot below.
+    pub(in crate::leader) fn note_member_applied(
+        &mut self,
+        cx: &Context,
+        now: Instant,
+        node: NodeId,
+        applied: Slot,
+    ) {
+        let member = (node, cx.detector.distances.to(node));
+        self.window.rest.note_member(now, member, applied, cx.progress.applied());
+    }
+
+    /// Records whether the replica has a slot to apply. One that waits for holders is no work.
+    pub(super) fn note_busy(&mut self, now: Instant) {
+        let is_busy = self.window.first_chosen().is_some_and(|slot| !self.gate.withholds(slot));
+        self.window.rest.note_busy(now, is_busy);
     }
 
     /// Proposes for each slot below the barrier the pvalue that phase 1 found, or a no-op (P3).

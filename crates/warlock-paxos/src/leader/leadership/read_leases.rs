@@ -59,6 +59,7 @@ impl Leadership {
         {
             out.tell(Tell::Chosen(PValue { ballot: self.ballot, slot, batch }));
         }
+        self.note_busy(now);
     }
 
     /// Lists the holders that heartbeat round `round` names.

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::pace::Pace;
+use super::rest::Rest;
 use crate::base::limits::{WINDOW_MAX, WINDOW_MIN};
 use crate::base::{Instant, NodeId, Slot};
 
@@ -19,6 +20,7 @@ pub(crate) struct Window {
     /// The moving average of local syncs, with weight 1/8 for the newest sample.
     sync_nanos: Option<u64>,
     pub(super) pace: Pace,
+    pub(super) rest: Rest,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -35,8 +37,8 @@ struct InFlight {
 
 impl Window {
     pub(super) fn new(next_slot: Slot) -> Self {
-        let (in_flight, pace) = (VecDeque::new(), Pace::default());
-        Self { in_flight, next_slot, round_nanos: None, sync_nanos: None, pace }
+        let (in_flight, pace, rest) = (VecDeque::new(), Pace::default(), Rest::default());
+        Self { in_flight, next_slot, round_nanos: None, sync_nanos: None, pace, rest }
     }
 
     /// Puts the next slot in flight and returns it.
@@ -103,7 +105,9 @@ impl Window {
 
     /// Whether another slot may be put in flight, and its time has come.
     pub(super) fn admits(&mut self, now: Instant) -> bool {
-        self.has_room() && self.pace.admits(now, self.in_flight.len() as u64)
+        self.has_room()
+            && !self.pace.awaits(now, self.rest.end())
+            && self.pace.admits(now, self.in_flight.len() as u64)
     }
 
     /// The bytes after which a batch is full if slots are spread, while so many are `queued`.
@@ -113,6 +117,11 @@ impl Window {
 
     pub(super) fn is_empty(&self) -> bool {
         self.in_flight.is_empty()
+    }
+
+    /// The first slot in flight, if it is chosen.
+    pub(super) fn first_chosen(&self) -> Option<Slot> {
+        self.in_flight.front().filter(|it| it.chosen).map(|it| it.slot)
     }
 
     pub(super) fn slots(&self) -> impl Iterator<Item = Slot> {

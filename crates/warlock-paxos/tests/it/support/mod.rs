@@ -7,6 +7,7 @@ pub(crate) mod disk;
 pub(crate) mod liar;
 pub(crate) mod random;
 pub(crate) mod scene;
+pub(crate) mod world;
 
 use warlock_paxos::{LogTime, NodeId};
 

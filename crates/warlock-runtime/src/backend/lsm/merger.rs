@@ -7,6 +7,7 @@ use std::{io, thread};
 
 use lsm_tree::AbstractTree;
 use lsm_tree::compaction::Leveled;
+use warlock_wal::Disk as _;
 
 use super::list::Sentry;
 use super::{LOOK, Lsm, damage, plain};
@@ -91,12 +92,12 @@ impl Merger {
             lsm.fresh_bytes.load(Ordering::Relaxed) > bytes / MERGED_SHARE + lsm.room / 2;
         // Another merge frees nothing while the files before the last one are still held.
         let is_hollow = oldest >= self.merged && self.is_hollow(lsm, bytes, stale);
-        let is_whole = (is_fresh || is_hollow) && lsm.disk.free()? > bytes / 2;
+        let is_whole = (is_fresh || is_hollow) && lsm.disk.spare_bytes()? > bytes / 2;
         if is_whole {
             lsm.fresh_bytes.store(0, Ordering::Relaxed);
             tree.major_compact(TABLE_BYTES, oldest).map_err(plain)?;
             (self.stale, self.merged) = (stale, lsm.visible.get());
-        } else if lsm.disk.free()? >= lsm.room / 4 {
+        } else if lsm.disk.spare_bytes()? >= lsm.room / 4 {
             let levels = Leveled::default().with_table_target_size(TABLE_BYTES);
             tree.compact(Arc::new(levels), oldest).map_err(plain)?;
         }

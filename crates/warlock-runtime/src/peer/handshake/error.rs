@@ -7,7 +7,7 @@ use warlock_node::{NO_CLUSTER, WRONG_CLUSTER};
 use warlock_wal::ClusterId;
 
 use super::Mismatch;
-use crate::peer::limits::{STEP_TIME_MAX, VERSION_MAX, VERSION_MIN};
+use crate::peer::limits::{SILENCE_MAX, VERSION_MAX, VERSION_MIN};
 
 /// The refusal of a running node to one that was restored or recovered from the same state later.
 pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
@@ -24,7 +24,7 @@ pub enum HandshakeError {
     Connect(String, io::Error),
     #[error("{0} gave no answer within {1:?}")]
     Timeout(String, Duration),
-    #[error("no answer within {STEP_TIME_MAX:?}")]
+    #[error("no answer within {SILENCE_MAX:?}")]
     Silence,
     #[error("connection lost in the handshake: {0}")]
     Io(io::Error),

@@ -5,16 +5,14 @@
 //! ```
 
 use std::io;
-use std::time::Duration;
 
 use bytes::BufMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::timeout;
 use warlock_node::Transcript;
 use warlock_wal::ClusterKey;
 
 use super::{HandshakeError, Nonce, Reply};
-use crate::peer::limits::{HANDSHAKE_LENGTH_MAX, REPLY_ROUND_TRIPS, STEP_TIME_MAX};
+use crate::peer::limits::HANDSHAKE_LENGTH_MAX;
 use crate::peer::secure::Stream;
 
 const MAGIC: [u8; 8] = *b"WLCKPEER";
@@ -84,24 +82,10 @@ pub(in crate::peer) fn nonce() -> Result<Nonce, HandshakeError> {
     Ok(nonce)
 }
 
-/// Reads one body, as one step of a handshake.
+/// Reads one body. Checks the length before allocating, and stops at the first wrong magic byte.
 pub(in crate::peer) async fn read_body(
     stream: &mut (impl AsyncRead + Unpin),
 ) -> Result<Vec<u8>, HandshakeError> {
-    read_reply(stream, Duration::ZERO).await
-}
-
-/// Reads the reply of a listener that is a `round_trip` away, and may have to ask other nodes.
-pub(in crate::peer) async fn read_reply(
-    stream: &mut (impl AsyncRead + Unpin),
-    round_trip: Duration,
-) -> Result<Vec<u8>, HandshakeError> {
-    let patience = STEP_TIME_MAX + round_trip * REPLY_ROUND_TRIPS;
-    timeout(patience, read_envelope(stream)).await.unwrap_or(Err(HandshakeError::Silence))
-}
-
-/// Checks the length before allocating, and stops at the first wrong magic byte.
-async fn read_envelope(stream: &mut (impl AsyncRead + Unpin)) -> Result<Vec<u8>, HandshakeError> {
     let mut magic = [0; MAGIC.len()];
     let mut length = 0;
     while length < magic.len() {

@@ -24,7 +24,7 @@ use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
 pub use self::error::HandshakeError;
 pub(super) use self::error::{GIVES_WAY, TLS_REQUIRED};
-pub(super) use self::io::{Exchange, envelope, nonce, read_body, read_reply, write};
+pub(super) use self::io::{Exchange, envelope, nonce, read_body, write};
 pub use self::policy::Mismatch;
 pub(super) use self::policy::check_member;
 pub(super) use self::wire::{ending, warrants};

@@ -8,6 +8,7 @@
 mod socket;
 mod stream;
 mod tls;
+mod watched;
 
 use std::io;
 use std::sync::Arc;
@@ -19,7 +20,9 @@ use warlock_wal::{ClusterId, ClusterKey, Secret};
 pub(super) use self::socket::{Incoming, Outgoing};
 pub use self::stream::{Session, Stream};
 pub use self::tls::Chains;
-use super::limits::STEP_TIME_MAX;
+pub(super) use self::tls::handshake_thread;
+pub use self::watched::Watched;
+use super::limits::SILENCE_MAX;
 use crate::keyring::{Fingerprint, Keyring, Keys, fingerprint};
 use crate::tls::FIRST_BYTE;
 
@@ -92,21 +95,20 @@ impl Credentials {
     }
 
     /// Begins TLS on a connection that this node dialed.
-    pub(crate) async fn encrypt(&self, socket: TcpStream) -> io::Result<Stream> {
+    pub(crate) async fn encrypt(&self, socket: Watched) -> io::Result<Stream> {
         let chains = Arc::clone(&self.chains);
-        timeout(STEP_TIME_MAX, tls::aside(async move { tls::connect(chains(), socket).await }))
-            .await?
+        tls::aside(async move { tls::connect(chains(), socket).await }).await
     }
 
     /// Takes an incoming connection, with TLS if its first byte says so.
     pub async fn accept(&self, socket: TcpStream) -> io::Result<Stream> {
-        let mut first = [0];
-        if timeout(STEP_TIME_MAX, socket.peek(&mut first)).await?? == 0 || first != [FIRST_BYTE] {
+        let (socket, mut first) = (Watched::new(socket), [0]);
+        timeout(SILENCE_MAX, socket.socket.peek(&mut first)).await??;
+        if first != [FIRST_BYTE] {
             return Ok(Stream::Plain(socket));
         }
         let chains = Arc::clone(&self.chains);
-        timeout(STEP_TIME_MAX, tls::aside(async move { tls::accept(chains(), socket).await }))
-            .await?
+        tls::aside(async move { tls::accept(chains(), socket).await }).await
     }
 
     /// Returns when a connection with these `terms` should be replaced: its secret is retired, or

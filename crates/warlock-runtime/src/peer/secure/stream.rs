@@ -10,10 +10,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsStream;
 
+use super::Watched;
+
 #[derive(Debug)]
 pub enum Stream {
-    Plain(TcpStream),
-    Tls(Box<(TlsStream<TcpStream>, Session)>),
+    Plain(Watched),
+    Tls(Box<(TlsStream<Watched>, Session)>),
 }
 
 /// What a TLS handshake has established.
@@ -39,22 +41,22 @@ impl Stream {
 
     pub fn socket(&self) -> &TcpStream {
         match self {
-            Self::Plain(socket) => socket,
-            Self::Tls(tls) => tls.0.get_ref().0,
+            Self::Plain(watched) => &watched.socket,
+            Self::Tls(tls) => &tls.0.get_ref().0.socket,
         }
     }
 
     pub(super) fn into_parts(self) -> (TcpStream, Option<Connection>) {
         match self {
-            Self::Plain(socket) => (socket, None),
+            Self::Plain(watched) => (watched.socket, None),
             Self::Tls(tls) => match tls.0 {
                 TlsStream::Client(stream) => {
-                    let (socket, connection) = stream.into_inner();
-                    (socket, Some(connection.into()))
+                    let (watched, connection) = stream.into_inner();
+                    (watched.socket, Some(connection.into()))
                 }
                 TlsStream::Server(stream) => {
-                    let (socket, connection) = stream.into_inner();
-                    (socket, Some(connection.into()))
+                    let (watched, connection) = stream.into_inner();
+                    (watched.socket, Some(connection.into()))
                 }
             },
         }

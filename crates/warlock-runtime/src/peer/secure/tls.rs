@@ -16,12 +16,11 @@ use rustls::{
     ClientConfig, ConnectionCommon, DigitallySignedStruct, DistinguishedName, Error,
     PeerIncompatible, RootCertStore, ServerConfig, SignatureScheme,
 };
-use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinSet;
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
-use super::{Session, Stream};
+use super::{Session, Stream, Watched};
 use crate::tls::{Current, provider};
 
 /// The server names by which a dialer says which chain it can verify: a joining node knows the
@@ -70,7 +69,7 @@ impl Chains {
     }
 }
 
-pub(super) async fn connect(chains: Chains, socket: TcpStream) -> io::Result<Stream> {
+pub(super) async fn connect(chains: Chains, socket: Watched) -> io::Result<Stream> {
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])
         .map_err(io::Error::other)?
@@ -85,7 +84,7 @@ pub(super) async fn connect(chains: Chains, socket: TcpStream) -> io::Result<Str
     Ok(Stream::Tls(Box::new((stream.into(), session))))
 }
 
-pub(super) async fn accept(chains: Chains, socket: TcpStream) -> io::Result<Stream> {
+pub(super) async fn accept(chains: Chains, socket: Watched) -> io::Result<Stream> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let shown = chains.shown(start.client_hello().server_name() == Some(OWN_NAME))?;
     let mut config = ServerConfig::builder_with_provider(provider())
@@ -106,12 +105,13 @@ pub(super) async fn aside(
     handshake: impl Future<Output = io::Result<Stream>> + Send + 'static,
 ) -> io::Result<Stream> {
     let mut tasks = JoinSet::new();
-    tasks.spawn_on(handshake, &thread()?);
+    tasks.spawn_on(handshake, &handshake_thread()?);
     tasks.join_next().await.ok_or(io::ErrorKind::Interrupted)??
 }
 
-/// Starts the thread when it is first needed. The sockets stay with the runtimes that made them.
-fn thread() -> io::Result<Handle> {
+/// The first call starts the thread, which inherits the caller's priority. The sockets stay with
+/// the runtimes that made them.
+pub(in crate::peer) fn handshake_thread() -> io::Result<Handle> {
     static THREAD: Mutex<Option<Handle>> = Mutex::new(None);
     let mut thread = THREAD.lock();
     if let Some(handle) = &*thread {
@@ -119,7 +119,7 @@ fn thread() -> io::Result<Handle> {
     }
     let (started, handle) = std::sync::mpsc::channel();
     std::thread::Builder::new().name("peer-handshakes".to_owned()).spawn(move || {
-        match Builder::new_current_thread().build() {
+        match Builder::new_current_thread().enable_time().build() {
             Ok(runtime) => {
                 let _ = started.send(Ok(runtime.handle().clone()));
                 runtime.block_on(std::future::pending::<()>());

@@ -16,7 +16,7 @@ fn secret(number: u8) -> Secret {
 }
 
 /// Has a keyring follow a state with these secrets, where 0 stands for none.
-fn follow(keyring: &Keyring, current: u8, next: u8, is_required: bool) {
+pub(super) fn follow(keyring: &Keyring, current: u8, next: u8, is_required: bool) {
     let add = |number| (number > 0).then(|| keyring.add_secret(secret(number)).unwrap());
     let standing = Standing {
         cluster: Some(key().id),
@@ -32,7 +32,7 @@ fn follow(keyring: &Keyring, current: u8, next: u8, is_required: bool) {
 
 /// The credentials of a node that the test plays. It dials with TLS if it has a secret, and the
 /// secret 5 is that of the identity files.
-fn credentials(current: u8, chains: Chains) -> (Credentials, TempDir) {
+pub(super) fn credentials(current: u8, chains: Chains) -> (Credentials, TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let keyring =
         Keyring::open(&warlock_wal::AnchoredPath::plain(directory.path()), Some(key().id)).unwrap();
@@ -43,7 +43,10 @@ fn credentials(current: u8, chains: Chains) -> (Credentials, TempDir) {
 }
 
 /// Opens the main lane as node 2.
-async fn dial(address: &str, credentials: &Credentials) -> Result<Stream, HandshakeError> {
+pub(super) async fn dial(
+    address: &str,
+    credentials: &Credentials,
+) -> Result<Stream, HandshakeError> {
     let (hello, key) = (|| Hello::new(&identity(2), node(1), Lane::Main, life(2)), key());
     let dialed = request::introduce_member(|| request::connect(address), credentials, &key, hello);
     let dialed = soon("the handshake", dialed).await?;
@@ -126,10 +129,10 @@ async fn a_renewal_does_not_wait_for_the_identity_file() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn a_retired_secret_opens_nothing_and_its_connections_end() {
+async fn a_retired_secret_opens_nothing() {
     let (mut one, address) = node_and_address().await;
     let (of_plain, of_tls) = (credentials(0, Chains::default()), credentials(5, Chains::default()));
-    let mut open = dial(&address, &of_tls.0).await.unwrap();
+    dial(&address, &of_tls.0).await.unwrap();
     follow(&one.keyring, 0, 1, false);
     let keys = request::keys(&address, &identity(2), &of_plain.0, &key()).await.unwrap();
     assert!(keys.secret(&fingerprint(&secret(1))).is_some(), "a member that lags gets the next");
@@ -143,7 +146,6 @@ async fn a_retired_secret_opens_nothing_and_its_connections_end() {
         let refused = request::keys(&address, &identity(2), old, &key()).await.unwrap_err();
         assert!(refused.is_secret_replaced(), "{refused}");
     }
-    let _ = soon("the end of the connection", open.read(&mut [0])).await;
 
     // The watcher speaks no TLS. It is heard under the secret in force, and under no other.
     follow(&one.keyring, 1, 0, true);
@@ -182,7 +184,7 @@ async fn a_relay_that_ends_tls_gets_no_connection() {
         let (port, relay_address) = port().await;
         let relay = async {
             let mut near = relay.0.accept(port.accept().await.unwrap().0).await.unwrap();
-            let far = TcpStream::connect(&address).await.unwrap();
+            let far = request::connect(&address).await.unwrap();
             let mut far = match encrypts_again {
                 true => relay.0.encrypt(far).await.unwrap(),
                 false => Stream::Plain(far),
@@ -214,7 +216,7 @@ fn own_certificates<const COUNT: usize>(years: [i32; COUNT]) -> [Chains; COUNT] 
 }
 
 async fn node_with(chains: Chains) -> (Node, String) {
-    let ((listener, address), (_, dead_end)) = (port().await, port().await);
+    let ((listener, address), dead_end) = (port().await, free_address().unwrap().to_string());
     let members = BTreeMap::from([(node(1), address.clone()), (node(2), dead_end)]);
     (Node::start_with(1, listener, &members, chains), address)
 }
@@ -269,7 +271,7 @@ async fn a_backup_ends_a_stalled_cluster_only_until_its_secret_is_replaced() {
 #[tokio::test(flavor = "current_thread")]
 async fn sealed_bytes_that_the_socket_did_not_take_are_sent_later() {
     let ((port, address), (any, _directory)) = (port().await, credentials(0, Chains::default()));
-    let dialer = async { any.encrypt(TcpStream::connect(address).await.unwrap()).await.unwrap() };
+    let dialer = async { any.encrypt(request::connect(&address).await.unwrap()).await.unwrap() };
     let listener = async { any.accept(port.accept().await.unwrap().0).await.unwrap() };
     let (dialer, listener) = tokio::join!(dialer, listener);
     let (outgoing, mut incoming) = (Arc::new(Outgoing::new(dialer)), Incoming::new(listener));

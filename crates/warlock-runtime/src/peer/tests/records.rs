@@ -6,12 +6,13 @@ use bytes::BytesMut;
 use rustls::version::TLS13;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use warlock_support::ports::free_address;
 
-use super::super::secure::{Incoming, Outgoing, Session, Stream};
+use super::super::secure::{Incoming, Outgoing, Session, Stream, Watched};
 use super::soon;
 use crate::tls::testing::{RECORDS_PER_KEY, with_short_keys};
 
-fn stream(tls: TlsStream<TcpStream>) -> Stream {
+fn stream(tls: TlsStream<Watched>) -> Stream {
     let session = Session { binding: [0; 32], chain: Vec::new(), is_verified: false };
     Stream::Tls(Box::new((tls, session)))
 }
@@ -19,11 +20,12 @@ fn stream(tls: TlsStream<TcpStream>) -> Stream {
 #[tokio::test(flavor = "current_thread")]
 async fn a_lane_changes_its_tls_keys_although_its_listener_never_writes() {
     let (server, client) = with_short_keys(&TLS13);
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).await.unwrap();
     let socket = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
     socket.set_nodelay(true).unwrap();
+    let (socket, other) = (Watched::new(socket), Watched::new(listener.accept().await.unwrap().0));
     let dialed = TlsConnector::from(client).connect("localhost".try_into().unwrap(), socket);
-    let accepted = TlsAcceptor::from(server).accept(listener.accept().await.unwrap().0);
+    let accepted = TlsAcceptor::from(server).accept(other);
     let (dialed, accepted) = tokio::try_join!(dialed, accepted).unwrap();
     let outgoing = Outgoing::new(stream(dialed.into()));
     let mut incoming = Incoming::new(stream(accepted.into()));

@@ -16,15 +16,14 @@ fn resident_bytes() -> usize {
 /// CVE-2021-32675: announcing much costs nothing.
 #[test]
 fn announced_lengths_take_no_memory() {
-    // It takes nearly all files of its process, and measures the memory of the whole process.
+    // It measures the memory of the whole process.
     warlock_support::in_own_process(announce_lengths);
 }
 
 fn announce_lengths() {
     let node = Node::master();
-    let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
-    // Both ends of each connection are files of this process.
-    let many = files.map_or(10_000, |files| files.saturating_sub(512) / 2).clamp(50, 10_000);
+    // Both ends of each connection are files of this process, which may have only 1,024.
+    let many = 400;
     let before = resident_bytes();
     let mut clients = Vec::new();
     for _ in 0..many {
@@ -169,11 +168,11 @@ fn http_behind_held_reads_is_cut_off_as_well() {
     node.client().send(pipeline(&["GET k"])).expect("$-1\r\n");
 }
 
-/// Bytes without sense, from a fixed sequence: an answer or the end, never a hang or a crash.
+/// Bytes without sense, from a seed: an answer or the end, never a hang or a crash.
 #[test]
 fn noise_is_refused() {
     let node = Node::master();
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
+    let mut state = 0x9e37_79b9_7f4a_7c15 ^ warlock_support::seeds::seed(0);
     for length in 1..200 {
         let mut noise = Vec::new();
         for _ in 0..length {

@@ -235,14 +235,14 @@ fn a_stalled_client_is_closed_after_a_while() {
 #[test]
 fn an_idle_client_is_closed_if_the_limit_says_so() {
     let node = Node::with_limits(Limits { idle: Some(Span::from_millis(100)), ..Limits::DEFAULT });
-    let mut idle = node.client();
-    idle.send("PING\r\n").expect("+PONG\r\n").expect_end();
+    node.client().expect_end();
     // One that waits for a reply is not idle.
+    let node = Node::master();
     node.core(|core| core.hold_waits = true);
     let mut waiting = node.client();
     waiting.send(pipeline(&["WAIT 1 0"]));
     node.wait_for("the wait", |core| core.waits == 1);
-    node.client().expect_end();
+    node.client().send("CONFIG SET timeout 1\r\n").expect("+OK\r\n").expect_end();
     node.release();
     waiting.expect(":1\r\n");
 }

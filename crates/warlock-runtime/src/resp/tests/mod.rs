@@ -14,7 +14,7 @@ mod tls;
 mod unix;
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,6 +31,7 @@ use warlock_node::status::{NodePlacement, NodeStatus, Role, State, Status};
 use warlock_paxos::{LogTime, Span};
 use warlock_resp::{ReplyWriter, RequestSpans};
 use warlock_store::{Applier, Reader, entry};
+use warlock_support::ports::free_address;
 use warlock_wal::AnchoredPath;
 
 use super::{FrontHandle, Listeners, SocketFile, start};
@@ -78,7 +79,7 @@ impl Core {
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
-            | WorkerRequest::ClearNext
+            | WorkerRequest::PermitUnused
             | WorkerRequest::Served { .. } => {}
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) | WorkerRequest::Forget { .. } => {
                 self.forgotten += 1;
@@ -92,7 +93,7 @@ impl Core {
             | WorkerRequest::HungUp { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
-            | WorkerRequest::ClearNext
+            | WorkerRequest::PermitUnused
             | WorkerRequest::Served { .. }
             | WorkerRequest::Forget { .. } => false,
             WorkerRequest::Cancel(_) | WorkerRequest::Tell(_) => false,
@@ -121,7 +122,7 @@ impl Core {
             | WorkerRequest::Forget { .. }
             | WorkerRequest::Query { .. }
             | WorkerRequest::Resume(_)
-            | WorkerRequest::ClearNext
+            | WorkerRequest::PermitUnused
             | WorkerRequest::Served { .. }
             | WorkerRequest::Cancel(_)
             | WorkerRequest::Tell(_) => {}
@@ -182,7 +183,7 @@ impl Node {
         applier.end_batch();
         let shared = Arc::new(Shared::new(reader, status(Some(1))));
         shared.recovered.store(true, Ordering::Relaxed);
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let listener = TcpListener::bind(free_address().unwrap()).unwrap();
         let listener = Listeners::new(vec![listener], unix).unwrap();
         let identity = Identity {
             cluster: "test".to_owned(),

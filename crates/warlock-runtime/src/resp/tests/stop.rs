@@ -4,6 +4,11 @@ use super::*;
 
 #[test]
 fn replies_in_flight_go_out_before_the_end() {
+    // A process that another test starts has copies of all sockets for a moment.
+    warlock_support::in_own_process(stop_with_a_reply_in_flight);
+}
+
+fn stop_with_a_reply_in_flight() {
     let mut node = Node::master();
     node.core(|core| core.hold_writes = true);
     let (mut busy, mut quiet) = (node.client(), node.client());

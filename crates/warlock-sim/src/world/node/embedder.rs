@@ -82,8 +82,8 @@ impl Embedder for Embedded<'_> {
         process.node.with_replica(|replica, out| request.deliver(replica, now, out));
     }
 
-    fn answer(&mut self, _worker: usize, answer: Answer) {
-        self.world.answer(self.index, answer);
+    fn answer(&mut self, worker: usize, answer: Answer) {
+        self.world.answer(self.index, worker, answer);
     }
 
     fn apply(&mut self, work: Box<Work>) {
@@ -129,7 +129,9 @@ impl Embedder for Embedded<'_> {
     fn stop(&mut self, fatal: Fatal) {
         match fatal {
             Fatal::Outdated(reason) => self.world.left_behind(self.index, &reason),
-            Fatal::Disk(_) | Fatal::Engine(_) => self.world.stop_by_disk(self.index),
+            Fatal::Disk(_) | Fatal::Replay(_) | Fatal::Engine(_) => {
+                self.world.stop_by_disk(self.index);
+            }
             Fatal::Reset(below) => self.world.reset_node(self.index, below),
             Fatal::Recompute => self.world.recompute(self.index),
             // Only the daemon's own tasks find these.

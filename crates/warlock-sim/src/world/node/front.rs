@@ -1,5 +1,5 @@
-//! The I/O worker of a node without its sockets: bytes of clients in, replies out, in turns as the
-//! daemon's worker takes them. What a command means is decided by the sessions of `warlock-node`.
+//! The I/O workers of a node without their sockets: bytes of clients in, replies out, in turns as
+//! the daemon's worker takes them. `warlock-node` decides what a command means.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -50,8 +50,10 @@ enum Arrived {
     End,
 }
 
-/// The worker.
-pub(in super::super) struct Front {
+/// The workers. Connections are dealt to them by their names.
+pub(in super::super) struct Front(Vec<Worker>);
+
+struct Worker {
     watch: Watch,
     turn: Turn,
     spans: RequestSpans,
@@ -61,8 +63,11 @@ pub(in super::super) struct Front {
     /// Connections that clients closed in this turn.
     ended: Vec<ConnectionId>,
     answers: Vec<Answer>,
+    /// The id of its next connection. No other worker has the same remainder.
     next: u64,
     has_turn: bool,
+    /// The next turn times out the commands that the log has not answered.
+    is_sweep_due: bool,
 }
 
 /// What a turn led to.
@@ -76,8 +81,14 @@ struct Done {
 }
 
 impl Front {
-    /// A worker without connections.
-    pub(super) fn new(shared: Arc<Shared>, node: u16, limits: Limits, now: Instant) -> Self {
+    /// Workers without connections.
+    pub(super) fn new(
+        shared: &Arc<Shared>,
+        node: u16,
+        workers: usize,
+        limits: Limits,
+        now: Instant,
+    ) -> Self {
         let watch = Watch::default();
         watch.0.store(now.nanos(), Ordering::Relaxed);
         let identity = Identity {
@@ -91,32 +102,41 @@ impl Front {
             pose: warlock_node::client::Pose::Own,
         };
         let surroundings = Box::new(watch.clone());
-        let sessions = Sessions::new(limits, identity, 0, 1, surroundings);
-        Self {
-            watch,
-            turn: Turn::new(0, Arc::new(sessions), shared),
+        let sessions = Arc::new(Sessions::new(limits, identity, 0, workers, surroundings));
+        let worker = |index: usize| Worker {
+            watch: watch.clone(),
+            turn: Turn::new(index, Arc::clone(&sessions), Arc::clone(shared)),
             spans: RequestSpans::default(),
             connections: BTreeMap::new(),
             ids: BTreeMap::new(),
             arrived: Vec::new(),
             ended: Vec::new(),
             answers: Vec::new(),
-            next: 1,
+            next: index as u64 + 1,
             has_turn: false,
-        }
+            is_sweep_due: false,
+        };
+        Self((0..workers).map(worker).collect())
     }
 
     /// The open connections.
     pub(super) fn clients(&self) -> Vec<Name> {
-        self.ids.keys().copied().collect()
+        self.0.iter().flat_map(|worker| worker.ids.keys().copied()).collect()
     }
+}
 
+impl Worker {
     /// One turn: answers of the core first, then what clients sent, then what follows from both.
     fn turn(&mut self, now: Instant) -> Done {
         self.watch.0.store(now.nanos(), Ordering::Relaxed);
         self.has_turn = false;
         self.turn.begin();
         let mut touched = self.take_answers();
+        if std::mem::take(&mut self.is_sweep_due) {
+            for (id, (_, connection)) in &mut self.connections {
+                touched.extend(connection.give_up(&mut self.turn).then_some(*id));
+            }
+        }
         for id in &touched {
             if let Some((_, connection)) = self.connections.get_mut(id) {
                 connection.advance(&mut self.turn);
@@ -191,7 +211,7 @@ impl Front {
             return *id;
         }
         let id = ConnectionId(self.next);
-        self.next += 1;
+        self.next += self.turn.front.workers as u64;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let client = self.turn.front.enter(address, address, 0, self.turn.now);
         self.connections.insert(id, (name, Connection::new(id, client, &self.turn)));
@@ -227,48 +247,62 @@ impl World {
     fn arrive(&mut self, client: usize, connection: u32, arrived: Arrived) {
         let Some(index) = self.connected_node(client, connection) else { return };
         let Some(process) = &mut self.nodes[index].process else { return };
-        process.front.arrived.push(((client, connection), arrived));
-        self.turn_soon(index);
+        let worker = (client + connection as usize) % self.profile.workers;
+        process.front.0[worker].arrived.push(((client, connection), arrived));
+        self.turn_soon(index, worker);
     }
 
-    /// The core answers the worker.
-    pub(super) fn answer(&mut self, index: NodeIndex, answer: Answer) {
+    /// The core answers a worker.
+    pub(super) fn answer(&mut self, index: NodeIndex, worker: usize, answer: Answer) {
         let Some(process) = &mut self.nodes[index].process else { return };
-        self.counters.paced += u64::from(matches!(answer, Answer::Cleared(..)));
-        process.front.answers.push(answer);
-        self.turn_soon(index);
+        self.counters.paced += u64::from(matches!(answer, Answer::Permitted(..)));
+        process.front.0[worker].answers.push(answer);
+        self.turn_soon(index, worker);
     }
 
-    fn turn_soon(&mut self, index: NodeIndex) {
+    /// Has the workers of a node look for commands that are overdue.
+    pub(super) fn sweep(&mut self, index: NodeIndex) {
+        for worker in 0..self.profile.workers {
+            let Some(process) = &mut self.nodes[index].process else { return };
+            let Worker { connections, is_sweep_due, .. } = &mut process.front.0[worker];
+            *is_sweep_due = connections.values().any(|(_, connection)| connection.awaits_log());
+            if *is_sweep_due {
+                self.turn_soon(index, worker);
+            }
+        }
+    }
+
+    fn turn_soon(&mut self, index: NodeIndex, worker: usize) {
         let span =
             self.random.between(1, 20) * MICROSECOND + self.random.below(self.profile.step + 1);
         let Some(process) = &mut self.nodes[index].process else { return };
-        if !process.front.has_turn {
-            process.front.has_turn = true;
-            self.turn_at(index, self.time + span);
+        if !process.front.0[worker].has_turn {
+            process.front.0[worker].has_turn = true;
+            self.turn_at(index, worker, self.time + span);
         }
     }
 
     /// Plans a turn, beside those that are planned.
-    fn turn_at(&mut self, index: NodeIndex, at: u64) {
+    fn turn_at(&mut self, index: NodeIndex, worker: usize, at: u64) {
         let start = self.nodes[index].start;
-        self.queue.push(at.max(self.time), Event::Turn { node: index, start });
+        self.queue.push(at.max(self.time), Event::Turn { node: index, worker, start });
     }
 
-    /// The worker of a node takes its turn.
-    pub(in super::super) fn turn(&mut self, index: NodeIndex) {
+    /// A worker of a node takes its turn.
+    pub(in super::super) fn turn(&mut self, index: NodeIndex, worker: usize) {
         self.observe_turn(index);
         let now = self.now(index).boot;
         let Some(process) = &mut self.nodes[index].process else { return };
-        let Done { asks, replies, closed, compound_reads } = process.front.turn(now);
+        let Done { asks, replies, closed, compound_reads } = process.front.0[worker].turn(now);
         let counted = &process.shared.counters;
         self.counters.local_reads += counted.reads_leased.swap(0, Ordering::Relaxed);
         self.counters.local_waits += counted.reads_waited.swap(0, Ordering::Relaxed);
         self.counters.compound_reads += compound_reads;
-        if let Some(until) = process.front.turn.held_until() {
-            self.turn_at(index, self.nodes[index].clock.when(until));
+        if let Some(until) = process.front.0[worker].turn.held_until() {
+            self.turn_at(index, worker, self.nodes[index].clock.when(until));
         }
         for ((client, connection), bytes) in replies {
+            self.counters.quota_refusals += u64::from(bytes.starts_with(b"-OOM the quota"));
             self.send_to_client(client, connection, &bytes);
         }
         for (client, connection) in closed {
@@ -279,7 +313,7 @@ impl World {
             self.queue.push(at, Event::ClientClosed { client, connection });
         }
         for ask in asks {
-            let is_long = matches!(&ask, WorkerRequest::Write(chunk) if chunk.weight > 0);
+            let is_long = matches!(&ask, WorkerRequest::Write(chunk) if chunk.has_parts);
             self.counters.long_commands += u64::from(is_long);
             if self.nodes[index].process.is_none() {
                 return;

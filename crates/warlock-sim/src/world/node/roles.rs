@@ -122,6 +122,9 @@ impl World {
         self.counters.elections += u64::from(began);
         self.counters.masterships += u64::from(leads);
         let applied = if let Notice::Apply { slot, .. } = &notice { Some(*slot) } else { None };
+        if let Notice::Apply { batch, .. } = &notice {
+            self.reports.note_batch(index, self.time, batch);
+        }
         let given = self.corrupted(index, notice);
         assembly::handle_notice(&mut self.embedded(index).applying(applied), given);
         if applied.is_some() {
@@ -144,7 +147,7 @@ impl World {
     pub(super) fn begin_work(&mut self, index: NodeIndex, mut work: Box<Work>) {
         // What clients then wait for must not be that.
         let most = if self.is_calm { MILLISECOND } else { self.profile.applying };
-        let at = self.time + self.random.below(most) + 1;
+        let at = self.time + self.random.below(most) + 1 + self.reports.extra;
         let start = self.nodes[index].start;
         // The state may have all of it long before the roles hear that.
         let is_early = self.random.below(2) == 0;

@@ -10,9 +10,9 @@ use warlock_node::{
     SnapshotWorker, StartRegister,
 };
 use warlock_paxos::limits::ACCEPTED_BYTES_MAX;
-use warlock_paxos::{Membership, Node, NodeId, Span, Timing};
+use warlock_paxos::{Instant, Membership, Node, NodeId, Span, Timing};
 use warlock_store::Backend;
-use warlock_wal::{FaultyDisk, Outcome, Secret};
+use warlock_wal::{FaultyDisk, Outcome, Replay, Secret};
 
 use super::super::World;
 use super::super::profile::MILLISECOND;
@@ -116,7 +116,8 @@ impl World {
         let status = overview.status(now, recovery.roles.leader.applied);
         let long_batch = self.long_batch();
         let options = self.host_options(index, &recovery, overview, long_batch);
-        let Recovery { wal, snapshots, applier, reader, roles, identity, life, .. } = recovery;
+        let Recovery { wal, snapshots, applier, reader, roles, replay, identity, life, .. } =
+            recovery;
         let timing = self.timing_of(index);
         let mut starts = StartRegister::new(node, life, identity.notes(), timing.patience(), now);
         starts.enter(now, &membership);
@@ -133,13 +134,13 @@ impl World {
         if self.stays_newest() {
             roles.acceptor.limit_promise(self.profile.promise_bytes_max);
         }
-        let started = Node::new(node, roles, now);
+        let started = replayed(Node::new(node, roles, now), replay, now);
         let (listed, is_founded) =
             (self.nodes[index].listed.clone(), recovery.membership.is_some());
         let founding = Bootstrap::resumed(node, listed, &identity, is_founded);
         self.nodes[index].process = Some(Box::new(Process {
             node: started,
-            front: Front::new(Arc::clone(&shared), node.number(), limits, now),
+            front: Front::new(&shared, node.number(), self.profile.workers, limits, now),
             host,
             shared,
             wal,
@@ -188,6 +189,7 @@ impl World {
             long_command: self.profile.slow.long_command,
             long_batch,
             memory_max: self.profile.cast.memory_max(),
+            machine_memory: None,
             snapshot_after_bytes: self.profile.snapshot_after,
             undo: Self::undo_limits(index),
             log_reserve_bytes: 2 * self.profile.segment_bytes,
@@ -232,6 +234,8 @@ impl World {
         self.settle(index);
         self.found(index);
         self.vary_batch_budget(index);
+        self.make_room(index);
+        self.sweep(index);
         let at = self.time + warlock_node::TICK.nanos();
         self.queue.push(at, Event::Tick { node: index, start });
     }
@@ -393,4 +397,13 @@ fn client_limits(long_command: usize) -> Limits {
     let limits = Limits { long_command, ..Limits::DEFAULT };
     // The links would carry all such short commands whole, and leave their parts untested.
     if long_command <= 200 { Limits { whole_command_time: Span::ZERO, ..limits } } else { limits }
+}
+
+/// Has `node` apply the log on its disk.
+fn replayed(mut node: Node, replay: Replay<FaultyDisk>, now: Instant) -> Node {
+    for part in replay {
+        let part = part.expect("no fault strikes between the recovery and the replay");
+        node.with_replica(|replica, out| replica.start(now, part, out));
+    }
+    node
 }

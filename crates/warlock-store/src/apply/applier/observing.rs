@@ -6,7 +6,8 @@ use super::Applier;
 use crate::commands::observer::Observer;
 
 impl Applier {
-    /// Tells `observer` of the commands of [this node's clients](Self::begin_entry) from now on.
+    /// Tells `observer` of the commands of [this node's clients](Self::begin_entry) from now on,
+    /// and of those of other clients that may take long.
     pub fn set_observer(&mut self, observer: Box<dyn Observer>) {
         self.executor.observation.observer = Some(observer);
     }

@@ -102,6 +102,7 @@ impl<'a> Footprint<'a> {
             | Directive::Alive(_)
             | Directive::Absent(_)
             | Directive::Awaited(_)
+            | Directive::Overdue(_)
             | Directive::Nothing => {}
         }
     }

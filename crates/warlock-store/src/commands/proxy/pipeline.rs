@@ -196,11 +196,17 @@ impl Run {
 }
 
 impl Pipeline {
-    /// Begins a batch. It removes all keys that are due, since the backing Redis would show them.
-    pub(crate) fn begin_batch(&mut self, keyspace: &mut Keyspace) {
+    pub(crate) fn begin_batch(&mut self, keyspace: &Keyspace) {
         let Some(redis) = &keyspace.shared.redis else { return };
         self.gate = Some(redis.close_gate());
         (self.values_sent, self.longest_reply) = (0, 0);
+    }
+
+    /// Removes all keys that are due, since a backing Redis would show them.
+    pub(crate) fn expire(keyspace: &mut Keyspace) {
+        if keyspace.shared.redis.is_none() {
+            return;
+        }
         let clock = keyspace.state.clock;
         let (first, is_due) = (|all: &Deadlines| all.first(clock), |it| clock.is_due(it));
         while shadows::expire(&mut keyspace.scope(0), RUN_COMMANDS, first, is_due) > 0 {}

@@ -5,7 +5,7 @@
 
 mod access;
 mod backing;
-pub(super) mod cost;
+mod cost;
 mod help;
 mod need;
 mod offers;
@@ -23,8 +23,6 @@ use crate::commands::step::{Function, HostedFunction};
 
 pub(crate) use access::Extra;
 pub(crate) use backing::{Answer, ChangeSign, NameRange, Proxying, Rewrite};
-pub(crate) use cost::Stored;
-pub use cost::Work;
 pub(crate) use help::help_in;
 pub(crate) use need::replaces_in_place;
 pub(crate) use offers::Offered;

@@ -5,9 +5,9 @@ use warlock_keyspace::features::clients::reservations;
 use warlock_keyspace::keyspace::clients::Clients;
 use warlock_keyspace::keyspace::clients::blocked::Wanted;
 use warlock_keyspace::keyspace::clients::postponed::{ALL_KEYS, Patience};
-use warlock_resp::Request;
+use warlock_resp::{Request, decimal};
 
-use super::{Bond, Class, CommandSpec, cost};
+use super::{Bond, Class, CommandSpec};
 
 /// What a command may do to an offered element or lock.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -71,7 +71,8 @@ impl CommandSpec {
         if self.offered != Offered::Popped {
             return self.offered != Offered::Lock && self.bond(&request) == Some(Bond::Waits);
         }
-        let count = cost::final_count(request).ok().filter(|_| request.len() > 2).unwrap_or(1);
+        let last = request.args().skip(2).last().and_then(decimal::parse);
+        let count = last.and_then(|it| u64::try_from(it).ok()).unwrap_or(1);
         let has_enough = |key: Key<'_>| {
             let surplus = |wanted| reservations::surplus(clients, db, key, wanted);
             !clients.is_contested(db, key)

@@ -4,7 +4,6 @@ use warlock_data::base::placement::Key;
 use warlock_data::value::stream::{Id, Pending, Stream};
 
 use super::consumers::{checked, given, introduce, no_group, see, text};
-use super::costs;
 use super::delivery::reply_given;
 use super::ids::{parse_end, parse_id, reply_id};
 use crate::commands::args::Args;
@@ -12,6 +11,12 @@ use crate::commands::effort::Effort;
 use crate::commands::step::Step;
 use crate::commands::streams::idle::Ages;
 use crate::commands::{Outcome, SYNTAX, parse_integer, refuse};
+
+/// `XAUTOCLAIM` looks at so many pending entries for each that it may claim.
+const CLAIM_ATTEMPTS: usize = 10;
+
+/// It claims at most so many without `COUNT`.
+const CLAIM_COUNT: usize = 100;
 
 /// What stands behind the ids of `XCLAIM`.
 #[derive(Debug, Default)]
@@ -136,7 +141,7 @@ pub(super) fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
     let stream = step.scope.view::<Stream<'_>>(key)?.filter(|it| it.group(group).is_some());
     let pending = stream.ok_or_else(|| no_group(key.bytes, group))?.pending_count(group, None);
     // So that a call ends, however much is not to be claimed.
-    let attempts = count.saturating_mul(costs::CLAIM_ATTEMPTS);
+    let attempts = count.saturating_mul(CLAIM_ATTEMPTS);
     let (looked_at, claimed) = (pending.min(attempts as u64), pending.min(count as u64));
     let each = given(group, consumer);
     let effort = Effort::begin(step.scope, looked_at + claimed.saturating_mul(each), 1)?;
@@ -189,7 +194,7 @@ pub(super) fn xautoclaim(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// The `COUNT` of `XAUTOCLAIM`, and whether it has `JUSTID`.
 fn parse_autoclaim(mut args: Args<'_>) -> Outcome<(usize, bool)> {
-    let (mut count, mut only_ids) = (costs::CLAIM_COUNT, false);
+    let (mut count, mut only_ids) = (CLAIM_COUNT, false);
     while !args.is_empty() {
         match () {
             () if args.takes_option("COUNT") => {

@@ -6,7 +6,6 @@ use warlock_data::value::stream::{Group, Head, Id, Stream};
 
 use super::claims::{xautoclaim, xclaim};
 use super::consumers::{checked, given, group_notification, no_group_in, see, text};
-use super::costs;
 use super::delivery::xreadgroup;
 use super::ids::{parse_id, parse_ids};
 use super::info::xpending;
@@ -20,7 +19,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     write("xgroup", -2, xgroup, "", "stream")
         .with(Property::ChangesOnlyGroups)
         .change_sign(ChangeSign::Creation)
-        .visits(costs::forgotten_bytes)
         .docs("5.0.0", "Depends on the subcommand", "Manage the consumer groups of a stream")
         .subcommands(&[
             write("xgroup|create", -5, xgroup, "denyoom", "stream")
@@ -55,7 +53,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .in_resp2(Resp2::Streams)
         .rewrites(Rewrite::StreamRead)
         .change_sign(ChangeSign::Never)
-        .visits(costs::delivered_bytes)
         .returning_value("")
         .silent()
         .keys_behind("STREAMS", "RO access")
@@ -108,7 +105,6 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .grows(Growth::Unbounded)
         .counts(Counted::Named)
         .change_sign(ChangeSign::Never)
-        .visits(costs::claimed_bytes)
         .returning_value("")
         .silent()
         .heavy_from(6)

@@ -161,12 +161,6 @@ impl Trim {
         }
     }
 
-    /// How many entries it looks at, at most.
-    pub(super) fn visited(self, stream: &Stream<'_>) -> u64 {
-        let pending = if self.references == References::Kept { 0 } else { stream.all_pending() };
-        self.excess(stream).min(self.most.unwrap_or(u64::MAX)).saturating_add(pending)
-    }
-
     /// Removes entries; returns how many.
     pub(super) fn run(self, stream: &mut Stream<'_>) -> u64 {
         if self.references == References::Kept {

@@ -2,11 +2,11 @@
 
 use warlock_resp::Value;
 use warlock_store::conformance::{Dialect, Draw, Replica, Words};
-use warlock_support::needs;
+use warlock_support::seeds::seed;
+use warlock_support::{needs, redis};
 
 use super::{Redis, is_same};
 use crate::oracle::own;
-use crate::transcripts::Server as _;
 
 fn words(line: &str) -> Words {
     line.split(' ').map(|word| word.as_bytes().to_vec()).collect()
@@ -14,8 +14,8 @@ fn words(line: &str) -> Words {
 
 #[test]
 fn a_rough_trim_stops_where_it_stops_in_redis() {
-    needs!("redis-server");
-    let (redis, mut draw) = (Redis::start(), Draw(3));
+    needs!(redis::oracle());
+    let (redis, mut draw) = (Redis::start(), Draw(seed(3)));
     for (case, longest) in [1, 20, 40, 70, 200, 1500, 6000].into_iter().enumerate() {
         let (mut oracle, mut replica) = (redis.connect(), Replica::new(crate::small_on(case)));
         let (mut commands, mut ms) = (Vec::new(), 1_700_000_000_000);
@@ -58,7 +58,7 @@ const VALUES: &[(&str, &str)] = &[
 
 #[test]
 fn what_the_server_dumps_is_restored() {
-    needs!("redis-server");
+    needs!(redis::oracle());
     let redis = Redis::start();
     let dialect = redis.dialect();
     for (case, (making, showing)) in VALUES.iter().enumerate() {
@@ -83,7 +83,7 @@ fn what_the_server_dumps_is_restored() {
 
 #[test]
 fn the_libraries_that_the_server_dumps_are_restored() {
-    needs!("redis-server");
+    needs!(redis::oracle());
     let (redis, mut replica) = (Redis::start(), Replica::new(crate::small()));
     let mut oracle = redis.connect();
     let source = b"#!lua name=l\nredis.register_function('f', function() return 7 end)".to_vec();

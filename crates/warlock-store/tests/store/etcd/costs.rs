@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use warlock_store::conformance::{Draw, Replica};
+use warlock_support::seeds::seed;
 
 use super::pages::{ask, events, put_all};
 use crate::counting::Counting;
@@ -88,7 +89,7 @@ fn a_write_back_leaves_what_is_known_of_other_nodes() {
 /// Keys that begin with each other, or share more bytes than a separator has.
 #[test]
 fn keys_of_any_length_are_found_through_the_cache() {
-    let (mut draw, mut memory) = (Draw(5), Replica::new(crate::small()));
+    let (mut draw, mut memory) = (Draw(seed(5)), Replica::new(crate::small()));
     put_all(&mut memory, (0..9).map(pod), "v");
     let mut cold = Cold::new(|replica| put_all(replica, (0..9).map(pod), "v"));
     for step in 0..1500 {

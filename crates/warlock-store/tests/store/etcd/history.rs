@@ -4,6 +4,7 @@ use warlock_store::Directive;
 use warlock_store::access::Change;
 use warlock_store::conformance::Draw;
 use warlock_store::limits::{ETCD_GRACE_US, ETCD_HISTORY_LEAST};
+use warlock_support::seeds::seed;
 
 use super::{counts, txn};
 use crate::trio::Trio;
@@ -19,7 +20,7 @@ fn keys_at(trio: &mut Trio, revision: usize) -> String {
 #[test]
 fn a_revision_keeps_its_keys_until_it_is_compacted() {
     let keys = ["\0", "a", "a\0", "a\0\0", "a\0b", "ab", "b", "c"];
-    let (mut trio, mut draw, mut seen) = (Trio::new(), Draw(7), vec![String::new(); 2]);
+    let (mut trio, mut draw, mut seen) = (Trio::new(), Draw(seed(7)), vec![String::new(); 2]);
     let mut floor = 2;
     txn(&mut trio, "PUT a first");
     seen.push(keys_at(&mut trio, 2));
@@ -50,7 +51,7 @@ fn a_revision_keeps_its_keys_until_it_is_compacted() {
 /// Only a read at the newest revision picks its keys without sorting them all.
 #[test]
 fn the_first_keys_by_a_number_are_the_same_at_the_next_revision() {
-    let (mut trio, mut draw) = (Trio::new(), Draw(2));
+    let (mut trio, mut draw) = (Trio::new(), Draw(seed(2)));
     for _ in 0..100 {
         let [one, other] = [draw.below(30), 30 + draw.below(30)];
         txn(&mut trio, &format!("IF THEN PUT k{one} v PUT k{other} w ELSE END"));
@@ -127,7 +128,7 @@ fn a_restore_with_a_wrong_date_passes_the_revisions_of_the_time_since() {
 #[test]
 fn the_revision_rises_in_every_order_of_restores() {
     const YEAR_2030_MS: u64 = 1_893_456_000_000;
-    let (mut trio, mut draw, mut backups) = (Trio::new(), Draw(3), Vec::new());
+    let (mut trio, mut draw, mut backups) = (Trio::new(), Draw(seed(3)), Vec::new());
     trio.pass(YEAR_2030_MS - trio.now_us() / 1000);
     for _ in 0..20 {
         backups.push(Vec::from_iter(trio.replicas[0].applier.snapshot()));

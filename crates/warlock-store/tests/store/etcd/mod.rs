@@ -8,6 +8,7 @@ mod rights;
 use warlock_store::EtcdCounts;
 use warlock_store::conformance::Draw;
 use warlock_store::limits::{ETCD_KEYS_AT_ONCE, ETCD_NESTING_MAX, ETCD_OPERATIONS_MAX};
+use warlock_support::seeds::seed;
 
 use crate::trio::Trio;
 
@@ -183,7 +184,7 @@ fn damaged_commands_stop_no_replica() {
     ];
     let odd = ["", "0", "-1", "9223372036854775807", "-9223372036854775808"].repeat(15);
     let words = Vec::from_iter(LINES.iter().flat_map(|line| line.split(' ')).chain(odd));
-    let (mut draw, mut revisions) = (Draw(1), 0);
+    let (mut draw, mut revisions) = (Draw(seed(1)), 0);
     for _ in 0..40 {
         let mut trio = Trio::new();
         for _ in 0..100 {

@@ -3,6 +3,7 @@
 use warlock_resp::Value;
 use warlock_store::conformance::{Draw, Replica};
 use warlock_store::limits::ETCD_GRACE_US;
+use warlock_support::seeds::seeds;
 
 use crate::oracle::parsed;
 
@@ -81,8 +82,8 @@ fn change(replica: &mut Replica, draw: &mut Draw) {
 #[test]
 fn a_span_has_the_events_that_all_keys_have_in_it() {
     let mut compared = 0;
-    for seed in 0..3 {
-        let (mut replica, mut draw) = (Replica::new(crate::small_on(seed)), Draw(1 + seed as u64));
+    for (backend, seed) in seeds(1..4).enumerate() {
+        let (mut replica, mut draw) = (Replica::new(crate::small_on(backend)), Draw(seed));
         for _ in 0..8 {
             (0..40).for_each(|_| change(&mut replica, &mut draw));
             let counts = replica.reader.etcd_counts();

@@ -9,6 +9,7 @@ use warlock_store::entry::{Caller, ConnectionId, Head, Kind, User};
 use warlock_store::{
     COMMANDS, Class, CommandSpec, Directive, Event, Group, Lookups, Process, Transaction, check,
 };
+use warlock_support::seeds::seed;
 
 use crate::oracle::parsed;
 
@@ -47,7 +48,7 @@ fn bytes(value: &Value) -> Vec<u8> {
 
 /// Random requests for each command, in which each word in turn is `name`.
 fn naming(name: &str) -> Vec<Words> {
-    let (mut draw, mut all) = (Draw(5), Vec::new());
+    let (mut draw, mut all) = (Draw(seed(5)), Vec::new());
     for spec in specs().into_iter().filter(|it| !it.name.starts_with("flush")) {
         for _ in 0..if spec.usage.contains('[') || spec.usage.is_empty() { 16 } else { 3 } {
             let words = draw.command_in(&[spec], Dialect::Warlock);
@@ -169,7 +170,7 @@ fn notified(replica: &mut Replica) -> Vec<(Vec<u8>, Vec<u8>)> {
 /// Random writes, and then each write on keys that are absent. Before them come some that change
 /// a key although they fail.
 fn writes() -> Vec<Words> {
-    let (mut draw, mut specs) = (Draw(3), specs());
+    let (mut draw, mut specs) = (Draw(seed(3)), specs());
     specs.retain(|it| it.class == Class::Write);
     let failing = |at| split(&format!("BITFIELD bits OVERFLOW FAIL INCRBY u2 {at} 9"));
     let mut all = Vec::from([10, 30, 50, 70, 90, 90].map(failing));

@@ -8,6 +8,7 @@ use warlock_store::{
     Applier, Class, Directive, FEATURE_VERSION, Forecast, Lookups, Pending, ReadOutcome, Reader,
 };
 use warlock_support::needs;
+use warlock_support::seeds::seed;
 
 use super::backing;
 use super::node::{Log, Node};
@@ -174,7 +175,7 @@ fn check_write(holder: &mut Holder, wrappers: &[Wrapper], mut write: impl FnMut(
 }
 
 fn check_all_writes(store: (Applier, Reader), wrappers: &[Wrapper]) {
-    let mut draw = Draw(workload::seed());
+    let mut draw = Draw(seed(1));
     let commands = workload::commands(&store.1);
     let mut holder = Holder::new(store);
     for spec in commands.into_iter().filter(|spec| spec.class == Class::Write) {
@@ -190,7 +191,7 @@ fn check_all_writes(store: (Applier, Reader), wrappers: &[Wrapper]) {
 
 /// Checks all reads against a change of each key, and of each other part of the state.
 fn check_all_reads(store: (Applier, Reader)) {
-    let mut draw = Draw(workload::seed());
+    let mut draw = Draw(seed(1));
     let mut commands = workload::commands(&store.1);
     commands.retain(|spec| spec.class == Class::Read);
     let drawn: Vec<Words> =

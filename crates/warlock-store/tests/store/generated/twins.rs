@@ -7,6 +7,7 @@ use warlock_store::entry::{Caller, ConnectionId, User};
 use warlock_store::limits::KEPT_REPLY_LENGTH;
 use warlock_store::{Class, Directive, FEATURE_VERSION};
 use warlock_support::needs;
+use warlock_support::seeds::seed;
 
 use super::backing;
 use super::node::{Log, Twins};
@@ -88,13 +89,13 @@ fn apply_with_local_limits(twins: &mut Twins, entry: &[u8], draw: &mut Draw) -> 
 #[test]
 fn nodes_agree_on_every_command_user_and_wrapper() {
     let users = [User::ANONYMOUS, WITHOUT_FEED, User(3), User(4)];
-    compare(Twins::new(crate::small, FEATURE_VERSION), &users, Draw(workload::seed()));
+    compare(Twins::new(crate::small, FEATURE_VERSION), &users, Draw(seed(1)));
 }
 
 /// Only long strings add to the cost of a write.
 #[test]
 fn nodes_agree_on_the_cost_of_writes_that_reply_with_long_strings() {
-    let (mut twins, mut draw) = (Twins::new(crate::small, FEATURE_VERSION), Draw(workload::seed()));
+    let (mut twins, mut draw) = (Twins::new(crate::small, FEATURE_VERSION), Draw(seed(1)));
     let long = "x".repeat(100);
     let lengthening = [
         "SET string# ~",
@@ -122,14 +123,14 @@ fn nodes_agree_on_the_cost_of_writes_that_reply_with_long_strings() {
 #[test]
 fn nodes_with_an_engine_agree_under_version_2() {
     let store = || warlock_store::with_backend(crate::SHARDS, MapEngine::backend(200_000));
-    compare(Twins::new(store, 2), &[WITHOUT_FEED], Draw(workload::seed()));
+    compare(Twins::new(store, 2), &[WITHOUT_FEED], Draw(seed(1)));
 }
 
 #[test]
 fn nodes_with_a_backing_redis_agree_on_every_command_and_wrapper() {
     needs!("redis-server");
     let twins = Twins::new(backing::plain, FEATURE_VERSION);
-    compare(twins, &[WITHOUT_FEED], Draw(workload::seed()));
+    compare(twins, &[WITHOUT_FEED], Draw(seed(1)));
 }
 
 /// Sends `line` under a serial, after `setup`. Returns the reply, and whether the serial is used.

@@ -242,8 +242,3 @@ pub(super) fn slices(words: &Words) -> Vec<&[u8]> {
 pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
-
-/// The seed of the random requests: `WARLOCK_GENERATED_SEED`, or 1.
-pub(super) fn seed() -> u64 {
-    std::env::var("WARLOCK_GENERATED_SEED").map_or(1, |seed| seed.parse().unwrap())
-}

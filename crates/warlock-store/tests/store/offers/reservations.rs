@@ -48,6 +48,7 @@ fn an_extended_wait_ends_with_its_element_or_its_node() {
     trio.pass(100);
     assert_eq!(trio.told(), ["21 nil"]);
     trio.pass(PRESENCE_PATIENCE_MS);
+    trio.give_up(2);
     assert_eq!(trio.told(), ["22 -UNBLOCKED"]);
 }
 

@@ -3,6 +3,7 @@
 
 use warlock_store::conformance::Draw;
 use warlock_support::needs;
+use warlock_support::seeds::seed;
 
 use super::cluster::Cluster;
 use crate::generated::backing;
@@ -41,7 +42,7 @@ const UNDONE: &[&str] = &[
 const WAITS: &[&str] = &["BRPOP @a 0", "BLPOP @b @a 0", "BRPOPLPUSH @a @c 0", "BZPOPMIN @z 0"];
 
 fn compare(mut batched: Cluster, mut single: Cluster, lines: &[&str], rounds: u64) {
-    let (mut draw, mut postponing) = (Draw(7), 0);
+    let (mut draw, mut postponing) = (Draw(seed(7)), 0);
     for round in 0..rounds {
         let mut pipelines: Vec<(Who, String)> = Vec::new();
         let line = |draw: &mut Draw, lines: &[&str], owner: Who| {

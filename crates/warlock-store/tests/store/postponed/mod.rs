@@ -9,6 +9,9 @@ use warlock_store::limits::{OFFER_WAIT_MS, PRESENCE_LATE_MS, PRESENCE_PATIENCE_M
 use self::cluster::Cluster;
 use crate::trio::NOTHING;
 
+/// The master gives up the second node.
+const GIVEN_UP: Directive<'_> = Directive::Overdue(&2_u16.to_le_bytes());
+
 /// A cluster in which `q` has these elements, and a client of the silent second node waits there.
 fn with_offer(elements: &str) -> Cluster {
     let mut cluster = Cluster::new();
@@ -72,16 +75,16 @@ fn a_dead_waiter_delays_commands_for_a_bounded_time_and_takes_nothing() {
     cluster.pass(1);
     assert_eq!(cluster.replies(11), ["2"]);
     cluster.pass(PRESENCE_PATIENCE_MS - PRESENCE_LATE_MS);
+    cluster.direct(1, GIVEN_UP);
     assert_eq!(cluster.replies(11), ["OK", "[a b]"]);
 }
 
 #[test]
-fn the_wait_ends_although_the_time_of_a_node_is_extended() {
+fn the_wait_ends_although_the_master_still_awaits_the_node() {
     let mut cluster = with_offer("a");
     cluster.send(&[(11, "DEL q")]);
     for _ in 0..OFFER_WAIT_MS / 1000 {
         assert_eq!(cluster.replies(11), NOTHING);
-        cluster.direct(1, Directive::Awaited(&2_u16.to_le_bytes()));
         cluster.pass(1000);
     }
     assert_eq!(cluster.replies(11), ["1"]);
@@ -166,6 +169,7 @@ fn a_postponed_renewal_keeps_its_lease() {
     let renewal = format!("LOCK.EXTEND l {} 500", cluster.replies(11)[0]);
     cluster.send(&[(11, "DEL q"), (11, &renewal)]);
     (0..PRESENCE_PATIENCE_MS / 100).for_each(|_| cluster.pass(100));
+    cluster.direct(1, GIVEN_UP);
     assert_eq!(cluster.replies(11), ["1", "OK"]);
 }
 
@@ -180,6 +184,7 @@ fn a_postponed_pop_takes_nothing_for_a_client_that_is_gone() {
         cluster.settle();
         cluster.direct(from, end);
         cluster.pass(PRESENCE_PATIENCE_MS);
+        cluster.direct(1, Directive::Overdue(&node));
         cluster.send(&[(11, "LLEN other")]);
         assert_eq!(cluster.replies(31), ["0", "dropped"]);
         assert_eq!(cluster.replies(11), ["1", "1"]);

@@ -12,6 +12,7 @@ use warlock_store::{
     Addressee, Asking, COMMANDS, Class, CommandSpec, Compound, CompoundReader, Group, Lookups,
     Observed, Observer, ReadOutcome, Reader, Transaction,
 };
+use warlock_support::seeds::seed;
 
 use super::{NOW_US, apply, wide};
 
@@ -195,7 +196,7 @@ fn every_read_replies_as_in_the_log() {
     let specs = COMMANDS.iter().filter(|spec| !matches!(spec.class, Class::Connection(_)));
     let specs: Vec<_> = specs.filter(|spec| spec.group != Group::Scripting).collect();
     for turn in 0..3 {
-        let (mut replica, mut draw) = (Replica::new(crate::small_on(turn)), Draw(43));
+        let (mut replica, mut draw) = (Replica::new(crate::small_on(turn)), Draw(seed(43)));
         let (mut side, mut compared) = (Side::of(&replica.reader), 0);
         load(&mut replica, SOURCE);
         for _ in 0..4000 {

@@ -1,12 +1,14 @@
 //! Replays recorded batches of several entries: commands on keys with open offers, the budgets of
-//! scripts and transactions, etcd commands, and values that outgrow their compact forms.
+//! scripts and transactions, etcd commands, values that outgrow their compact forms, and quotas.
 //!
 //! A recorded line has a batch and, after a tab, checksums of the replies and the state, and how
 //! the replies begin. ` | ` separates the entries of a batch. An entry is a client and a command,
-//! `ALIVE`, or `MULTI` and commands with `; ` between them. `N*` repeats an entry or a command of a
-//! transaction, with its number in place of `#`. Client 21 is on node 2, and node 1 replays.
+//! a directive such as `ALIVE`, or `MULTI` and commands with `; ` between them. `N*` repeats an
+//! entry or a command of a transaction, with its number in place of `#`. Client 21 is on node 2,
+//! and node 1 replays.
 
 use warlock_resp::{Protocol, ReplyWriter};
+use warlock_store::access::{Act, Change};
 use warlock_store::conformance::{Replica, Words, with_request};
 use warlock_store::entry::{Caller, ConnectionId, Head, Kind};
 use warlock_store::{Addressee, Applier, Directive, Event, Process, Transaction};
@@ -89,6 +91,21 @@ const COMPACT_FORMS: &str = "
     11 HSET k1 more v | 11 SADD k2 more | 11 ZADD k3 0 more | 11 SADD k4 0 | 11 SADD k7 text
     11 XADD k5 17-1 more v | 60*11 HEXPIRE k6 #000 FIELDS 1 f# | 7*11 MEMORY USAGE k#";
 
+const TENANTS: &str = "
+    11 FLUSHALL | 300*11 SET r:# v | 11 SET r:lease a NX PX 900000 | 10 QUOTA r: 40000
+    PASS 100
+    PASS 100
+    11 RPUSH r:queue a b c | 900*21 SET r:more# v | 11 SET other v
+    11 SET r:new v | 11 SET r:lease b PX 900000 | 11 RENAME other r:other | 11 LPOP r:queue 9
+    11 LOCK.ACQUIRE r:lock o PX 9000 | 11 MULTI DEL r:1; SET r:new v
+    10 QUOTA r: none | 11 SET r:new v
+    11 ETCD.LEASE GRANT 9 60 FROM 127.0.0.7 | 11 ETCD.TXN PUT job/9 % LEASE 9
+    11 ETCD.LEASE_RO LOCKS j*
+    10 FULL 1000
+    11 SET data v | 11 SET r:lease c PX 900000 | 11 SET small o NX PX 9000 | 11 SESSION.OPEN 9000
+    11 LOCK.ACQUIRE l o PX 9000 | 11 ETCD.LEASE GRANT 10 60 | 11 ETCD.TXN PUT job/a % LEASE 10
+    1500*11 SET f:# LARGE NX PX 9000 | 11 LOCK.ACQUIRE late o PX 9000 | 11 ETCD.LEASE RENEW 9";
+
 #[test]
 fn batches_of_released_feature_versions_replay_unchanged() {
     for (version, recording) in recordings("batches", FIRST_VERSION, record) {
@@ -105,7 +122,8 @@ fn record(version: u32) -> String {
     let budgets = BUDGETS
         .replace("BURN", &format!("EVAL {} 0", escaped(BURNING.as_bytes())))
         .replace("FILL", &escaped(FILLING.as_bytes()));
-    let script = [&offers(), &budgets, ETCD, COMPACT_FORMS].concat();
+    let tenants = TENANTS.replace("LARGE", &"v".repeat(500));
+    let script = [&offers(), &budgets, ETCD, COMPACT_FORMS, &tenants].concat();
     let mut replica = replica(version, 0);
     let line = |batch| [batch, "\t", &execute(&mut replica, batch), "\n"].concat();
     script.lines().map(str::trim).map(line).collect()
@@ -159,7 +177,17 @@ fn apply(applier: &mut Applier, slot: u64, entry: &str) -> Vec<u8> {
     let direct = |it: Directive<'_>| (Kind::Directive, it.words().map(<[u8]>::to_vec).to_vec());
     let (kind, words) = match action.split_once(' ').unwrap_or((action, "")) {
         ("ALIVE", _) => direct(Directive::Alive(&slot.to_le_bytes())),
+        ("OVERDUE", id) => direct(Directive::Overdue(&id.parse::<u16>().unwrap().to_le_bytes())),
         ("CANCEL", _) => direct(Directive::Cancel(&connection.0.to_le_bytes())),
+        ("FULL", limit) => {
+            let limit = limit.parse::<u64>().unwrap().to_le_bytes();
+            direct(Directive::Limit(&[&limit[..], &[1]].concat()))
+        }
+        ("QUOTA", quota) => {
+            let (prefix, bytes) = quota.split_once(' ').unwrap();
+            let change = Change::Quota { prefix: prefix.into(), max_bytes: bytes.parse().ok() };
+            direct(Directive::Admin(&Act::of_node("", vec![change]).encode()))
+        }
         ("MULTI", commands) => (Kind::Transaction, transaction(commands)),
         _ => (Kind::Command(0), words(action)),
     };

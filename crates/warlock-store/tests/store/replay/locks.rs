@@ -67,10 +67,11 @@ fn locks_and_sessions_carry_over_to_the_newest_version() {
             assert_eq!(kept, restarted, "version {version}, line {number}: `{batch}`");
         }
         replicas.iter().for_each(|replica| replica.applier.assert_counts());
-        // Everything ends with time, whichever version has made it.
+        // Everything ends with time and its node, whichever version has made it.
         for _ in 0..200 {
             if !replicas[0].applier.lock_claims().is_empty() {
                 execute(&mut replicas[0], "PASS 1000");
+                execute(&mut replicas[0], "10 OVERDUE 2");
             }
         }
         assert_eq!(replicas[0].applier.lock_claims(), []);

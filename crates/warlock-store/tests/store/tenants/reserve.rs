@@ -88,6 +88,26 @@ fn a_leak_of_one_kind_leaves_room_for_the_kinds_above_it_and_for_other_users() {
 }
 
 #[test]
+fn tries_that_get_nil_take_nothing_from_the_reserve() {
+    let leak = format!("LOCK.ACQUIRE {}@ web PX 30000", text(1000));
+    let [after_few, after_many] = [1, 300].map(|tries| {
+        let mut trio = full();
+        assert_taken(&mut trio, BILLING, &LOCKS[..1]);
+        for number in 0..tries {
+            assert_eq!(trio.ask(BILLING, &format!("LOCK.ACQUIRE native w{number} PX 9000")), "nil");
+            trio.ask(BILLING, &format!("LOCK.ACQUIRE native b{number} PX 9000 BLOCK 1"));
+            trio.pass(2);
+            assert_eq!(trio.told(), [format!("{BILLING} nil")]);
+        }
+        trio.restore();
+        let taken = flood(&mut trio, BILLING, &leak, "-OOM");
+        assert_eq!(trio.ask(BILLING, "LOCK.ACQUIRE native late PX 9000"), "nil");
+        taken
+    });
+    assert!(after_few > 100 && after_many == after_few, "{after_few} and {after_many}");
+}
+
+#[test]
 fn locks_that_end_refill_the_reserve() {
     let mut trio = full();
     let line = format!("SET {}@ token NX PX 30000", text(50_000));

@@ -7,7 +7,8 @@ use warlock_store::conformance::{Draw, Replica, Words, with_request};
 use warlock_store::entry::{ConnectionId, Head, Kind};
 use warlock_store::limits::{EXPIRED_PER_BATCH, WATCH_KEPT_LONG_MS};
 use warlock_store::{COMMANDS, Class, Directive, Group, Transaction, check};
-use warlock_support::needs;
+use warlock_support::seeds::seed;
+use warlock_support::{needs, redis};
 
 use super::{apply, push, run};
 use crate::differential::{Redis, UNCOMPARED};
@@ -26,8 +27,8 @@ fn watching(replica: &mut Replica, connection: u64, key: &str) -> Transaction {
 #[test]
 #[expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "Redis has a clock")]
 fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
-    needs!("redis-server");
-    let (redis, mut draw) = (Redis::start(), Draw(5));
+    needs!(redis::oracle());
+    let (redis, mut draw) = (Redis::start(), Draw(seed(5)));
     let (mut watcher, mut writer, dialect) = (redis.connect(), redis.connect(), redis.dialect());
     let specs = COMMANDS.iter().filter(|it| it.class == Class::Write);
     let specs = specs.filter(|it| {
@@ -46,7 +47,7 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
         for _ in 0..200 {
             let command = draw.command_in(&few, dialect);
             let parts: Vec<&[u8]> = command.iter().map(Vec::as_slice).collect();
-            // Redis 7.0 sets a key whose date has passed, to expire it when it likes.
+            // Redis 7.2 sets a key whose date has passed, to expire it when it likes.
             let is_past = |pair: &[&[u8]]| pair[0].ends_with(b"XAT") && pair[1].len() < 12;
             if parts.windows(2).any(is_past) || with_request(&parts, check).is_err() {
                 continue;
@@ -68,7 +69,7 @@ fn random_commands_abort_the_transactions_that_they_abort_in_redis() {
     assert!(aborted > 1000, "only {aborted} were aborted");
 }
 
-/// Redis 7.0 lacks these commands. The results are those of Redis 8.8.
+/// Redis 7.2 lacks these commands. The results are those of Redis 8.8.
 #[test]
 fn a_deadline_of_a_field_counts_even_if_it_is_what_it_was() {
     let mut replica = Replica::new(small());

@@ -201,10 +201,6 @@ impl Disk for FaultyDisk {
         Ok(self.handle(name, file))
     }
 
-    fn create_past_cache(&self, name: &str) -> io::Result<FaultyFile> {
-        self.create(name)
-    }
-
     fn open(&self, name: &str) -> io::Result<FaultyFile> {
         let file = self.running()?.open(name)?;
         Ok(self.handle(name, file))

@@ -1,3 +1,5 @@
+use warlock_support::seeds::size;
+
 use super::*;
 use crate::check::Severity;
 use crate::check::history::oracle::{Plan, has_order, honest, mutated};
@@ -180,19 +182,20 @@ fn compare(plan: Plan, seeds: u64) -> u64 {
 
 #[test]
 fn tiny_histories_are_judged_as_by_trying_everything() {
+    let seeds = size(1000, 4000);
     let plan = Plan { operations: 7, clients: 3, keys: 2, unknown_per_mille: 300, mixed: true };
-    assert!(compare(plan, 4000) > 800, "most changes must be noticed");
+    assert!(compare(plan, seeds) > seeds / 5, "most changes must be noticed");
     let plan = Plan { mixed: false, keys: 3, ..plan };
-    assert!(compare(plan, 4000) > 800, "most changes must be noticed");
+    assert!(compare(plan, seeds) > seeds / 5, "most changes must be noticed");
     let plan = Plan { mixed: true, keys: 1, clients: 6, unknown_per_mille: 100, ..plan };
-    assert!(compare(plan, 4000) > 800, "most changes must be noticed");
+    assert!(compare(plan, seeds) > seeds / 5, "most changes must be noticed");
 }
 
 #[test]
 fn long_histories_with_many_clients_are_judged_within_the_budget() {
     for (mixed, keys, clients) in [(true, 1, 5), (true, 3, 8), (false, 6, 16)] {
         let plan = Plan { operations: 3000, clients, keys, unknown_per_mille: 10, mixed };
-        for seed in 0..10 {
+        for seed in 0..size(2, 10) {
             let history = honest(seed, plan);
             let found = verdict(&history);
             assert!(found.violations.is_empty(), "{plan:?} {seed}: {:?}", found.violations);

@@ -1,3 +1,5 @@
+use warlock_support::seeds::size;
+
 use super::*;
 use crate::check::history::linearizable::{Budget, linearizability};
 use crate::check::history::oracle::{Plan, honest, mutated};
@@ -94,7 +96,8 @@ fn keys_without_versions_are_counted() {
 #[test]
 fn versions_agree_with_the_search() {
     let (mut both, mut search_only) = (0, 0);
-    for seed in 0..6000 {
+    let seeds = size(1500, 6000);
+    for seed in 0..seeds {
         let operations = 8 + seed % 40;
         let plan = Plan { operations, clients: 4, keys: 3, unknown_per_mille: 80, mixed: false };
         let good = honest(seed, plan);
@@ -111,6 +114,6 @@ fn versions_agree_with_the_search() {
             both += 1;
         }
     }
-    assert!(both > 3000, "only {both} found by both");
+    assert!(both > seeds / 2, "only {both} found by both");
     assert!(search_only * 10 < both, "{search_only} of {both} escape the versions");
 }

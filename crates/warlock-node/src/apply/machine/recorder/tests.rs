@@ -123,7 +123,7 @@ fn short_commands_are_sampled_and_those_of_other_nodes_cost_no_reading() {
     let mut node = Node::new(false);
     let told = node.apply(2, &["SET,k,v", "GETDEL,k", LONG]);
     assert!(told.tally.is_empty() && told.lines.is_empty());
-    assert_eq!(READINGS.take(), 2, "only the start and the end of their user's time");
+    assert_eq!(READINGS.take(), 4, "only the start and the end of their user and their script");
     let told = node.apply(1, &["SET,k,v"; 160]);
     assert_eq!((told.timed("set"), told.count("set").nanos), (160, 160_000));
     assert_eq!(

@@ -2,7 +2,7 @@
 
 use warlock_paxos::mutant;
 use warlock_resp::Request;
-use warlock_store::{Class, CommandSpec, Compound, Property};
+use warlock_store::{Class, CommandSpec, Compound, Property, Renewal};
 
 use super::Pipeline;
 use super::order::Start;
@@ -14,8 +14,8 @@ use crate::client::connection::step::Step;
 use crate::client::front::registry::Mark;
 use crate::client::limits::SCRIPTS_FOLLOWING;
 use crate::client::state::ReadLevel;
-use crate::client::state::load::Load;
 use crate::client::worker::Turn;
+use crate::scheduler::Demand;
 
 impl Pipeline {
     /// Sends a data command to the log, unless it must wait for those in flight.
@@ -25,20 +25,18 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> Step {
-        let load = Load::of(spec, request, self.state.database, &turn.shared.store);
-        let entry = self.in_flight.entry(load, turn);
+        let entry = self.in_flight.entry(Demand::of(spec, request, &turn.shared.store), turn);
         let start =
             if spec.is_subscription() { Start::Subscription(&entry) } else { Start::Log(&entry) };
         if !self.may_start(start, turn) && !self.may_try((spec, request), &entry, turn) {
             return Step::Blocked;
         }
-        let clearance = match if load.is_costly() { self.clearance(turn) } else { Ok(None) } {
-            Ok(clearance) => clearance,
-            Err(step) => return step,
-        };
+        if !self.may_enter(&entry.demand, || spec.renewal(&request) == Renewal::Only, turn) {
+            return Step::Blocked;
+        }
         self.sender().submit_command(spec, request, &entry, turn);
-        if let Some(clearance) = clearance {
-            turn.batcher.attach(clearance);
+        if let Some(permit) = self.standing.take_permit() {
+            turn.batcher.attach(permit);
         }
         Step::Done
     }
@@ -56,7 +54,7 @@ impl Pipeline {
             Verdict::Unanswered(step) => step,
             Verdict::NeedsLog => {
                 let step = self.write(spec, request, turn);
-                let has_started = step != Step::Blocked || self.is_paced();
+                let has_started = step != Step::Blocked || self.awaits_permit();
                 assert!(has_started || mutant!(RepliesOutOfOrder), "a read runs alone");
                 step
             }
@@ -71,7 +69,7 @@ impl Pipeline {
         request: Request<'_>,
         turn: &mut Turn,
     ) -> bool {
-        if !spec.runs_script() || self.is_cleared() || !turn.compounds.admits(spec, request) {
+        if !spec.runs_script() || self.has_permit() || !turn.compounds.admits(spec, request) {
             return false;
         }
         let follows = self.scripts_following > 0 && self.awaits_log();
@@ -125,10 +123,10 @@ impl Pipeline {
             |it| turn.shared.store.transaction_meets_offer(it) && self.waits_for_offers();
         // A serial is used in the log, also by a transaction of reads.
         let is_read = exec.spec.has(Property::ExecutesTransaction)
-            && !self.is_cleared()
+            && !self.has_permit()
             && transaction.as_read().is_some_and(|it| !meets_offer(it));
-        let load = transaction.plain_load(self.state.database).filter(|_| !is_read);
-        let entry = load.map(|load| self.in_flight.entry(load, turn));
+        let is_plain = !is_read && transaction.is_plain(self.state.database);
+        let entry = is_plain.then(|| self.in_flight.entry(transaction.demand(), turn));
         if !self.may_start(entry.as_ref().map_or(Start::Alone, Start::Log), turn) {
             Step::Blocked
         } else if is_read {
@@ -139,16 +137,16 @@ impl Pipeline {
     }
 
     fn write_transaction(&mut self, exec: Command, request: Request<'_>, turn: &mut Turn) -> Step {
-        let is_costly = !self.state.transaction.only_renews();
-        let clearance = match if is_costly { self.clearance(turn) } else { Ok(None) } {
-            Ok(clearance) => clearance,
-            Err(step) => return step,
-        };
+        let (demand, is_renewal) =
+            (self.state.transaction.demand(), self.state.transaction.only_renews());
+        if !self.may_enter(&demand, || is_renewal, turn) {
+            return Step::Blocked;
+        }
         let sent = self.in_flight.sent();
         let step = self.run_here(exec, Needs::Transaction, request, turn);
-        match clearance {
-            Some(clearance) if self.in_flight.sent() > sent => turn.batcher.attach(clearance),
-            Some(_) => turn.batcher.ask(|_| WorkerRequest::ClearNext),
+        match self.standing.take_permit() {
+            Some(permit) if self.in_flight.sent() > sent => turn.batcher.attach(permit),
+            Some(_) => turn.batcher.ask(|_| WorkerRequest::PermitUnused),
             None => {}
         }
         step

@@ -61,7 +61,7 @@ impl Pipeline {
     }
 
     fn run_deferred(&mut self, turn: &mut Turn) {
-        if self.is_paced() {
+        if self.awaits_permit() {
             return;
         }
         let Some(mut deferred) = self.deferred.take() else { return };

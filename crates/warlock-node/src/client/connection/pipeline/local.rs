@@ -99,9 +99,9 @@ impl Pipeline {
                 self.sender().submit_act(spec, &act, turn);
             }
             Next::Watch(keys) => self.sender().direct(spec, Directive::Watch(&keys), turn),
-            Next::Execute { transaction, agenda, load } => {
+            Next::Execute { transaction, agenda, demand } => {
                 let has_agenda = self.expect_execution(agenda, turn);
-                self.sender().submit_transaction(spec, &transaction, load, has_agenda, turn);
+                self.sender().submit_transaction(spec, &transaction, demand, has_agenda, turn);
             }
             Next::AwaitReplicas { replicas, deadline, reply } => {
                 turn.batcher.ask(|worker| WorkerRequest::Wait {

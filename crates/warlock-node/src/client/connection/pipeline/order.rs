@@ -69,9 +69,7 @@ impl Pipeline {
             (Awaited::Nothing, _) | (Awaited::BackingRedis, Start::Proxy) => true,
             (Awaited::Log, Start::Immediate) => self.may_queue_reply(turn),
             (Awaited::Log, Start::Log(entry) | Start::Subscription(entry))
-            | (Awaited::Subscriptions, Start::Subscription(entry)) => {
-                self.in_flight.admits(entry, turn)
-            }
+            | (Awaited::Subscriptions, Start::Subscription(entry)) => self.may_follow(entry, turn),
             (Awaited::Log, Start::Alone) => mutant!(RepliesOutOfOrder),
             (Awaited::Log, Start::Proxy)
             | (
@@ -84,6 +82,14 @@ impl Pipeline {
             )
             | (Awaited::Outcome | Awaited::Completion, _) => false,
         }
+    }
+
+    /// Whether an entry may enter the log behind those in flight.
+    #[inline(always)]
+    fn may_follow(&self, entry: &Entry, turn: &Turn) -> bool {
+        let (user, has_redis) = (self.state.login.user().tenant(), turn.shared.store.has_redis());
+        self.in_flight.admits(entry, turn)
+            && !turn.shared.scheduler.runs_alone(user, &entry.demand, has_redis)
     }
 
     /// Whether a command that may not start may be sent as a tentative one (B4). It is sent again
@@ -99,9 +105,9 @@ impl Pipeline {
             && self.tentative.has_room()
             && spec.bond(&request) == Some(Bond::Waits)
             && turn.shared.store.has(Feature::Postponement)
-            && entry.weight == 0
+            && !entry.has_parts
             && turn.batcher.ends_with(self.state.id)
-            && self.in_flight.admits(entry, turn)
+            && self.may_follow(entry, turn)
             && self.may_queue_reply(turn)
             // Its user may be another one by then.
             && !self.state.login.origin().is_shared

@@ -26,11 +26,14 @@ impl Pipeline {
         self.end_postponement(id, error.as_bytes(), turn);
     }
 
-    /// Records that the state still keeps commands of this connection. Returns whether there is
-    /// room for their replies.
+    /// Records that the state still keeps commands of this connection. Returns whether they need
+    /// not rest, and there is room for their replies.
     pub(crate) fn has_room_for_postponed(&mut self, turn: &Turn) -> bool {
         self.in_flight.note_heard(turn.now);
         let login = &self.state.login;
+        if turn.shared.scheduler.rests(login.user().tenant(), self.in_flight.cost_key(), turn.now) {
+            return false;
+        }
         // A client that sends its whole pipeline first would wait for the node, and this for it.
         let has_room = !self.output.is_over_soft_limit(login, turn)
             || (!self.output.is_full(login, turn) && self.is_stalled(turn));

@@ -34,8 +34,7 @@ impl Pipeline {
 
     /// Answers all commands in flight with `-UNKNOWN` if the log is overdue. Returns whether it is.
     pub(crate) fn give_up(&mut self, turn: &mut Turn) -> bool {
-        self.in_flight.note_check(turn.now);
-        let is_over = |patience| self.in_flight.is_overdue(patience, turn.now);
+        let is_over = |patience| self.in_flight.is_overdue(patience, turn);
         let configured = turn.front.limits.answer;
         if !is_over(configured) || !is_over(turn.shared.status.lock().request_timeout(configured)) {
             return false;

@@ -7,6 +7,7 @@
 //! A request that must wait for an earlier one is deferred, and later takes the same path again.
 //! [`order`](super::order) decides that.
 
+use warlock_paxos::mutant;
 use warlock_resp::{Request, looks_like_http};
 use warlock_store::{Class, CommandSpec, Property, Renewal};
 
@@ -42,7 +43,7 @@ impl Pipeline {
             self.count_refusal(turn);
             return self.fail(Fault::Told(TOO_MANY_CONNECTIONS.to_owned()));
         }
-        if self.deferred_count() > 0 {
+        if self.deferred_count() > 0 && !(mutant!(DelayedOvertaken) && self.awaits_permit()) {
             return self.defer(request, turn);
         }
         match self.step(request, false, turn) {

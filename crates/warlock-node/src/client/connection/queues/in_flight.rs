@@ -6,26 +6,20 @@
 use std::collections::VecDeque;
 
 use warlock_paxos::{Instant, Span};
-use warlock_store::limits::SHORT_VALUE;
 use warlock_store::{Class, CommandSpec, Feature};
 
 use crate::client::limits::{
-    BUFFER_RETAINED, CHECK_GAP_MAX, HEAVY_COMMAND_BYTES, HEAVY_PATIENCE, LATE_ANSWER,
-    QUEUED_REPLIES_MAX, VISITED_IN_FLIGHT_MAX,
+    BUFFER_RETAINED, HEAVY_PATIENCE, LATE_ANSWER, QUEUED_REPLIES_MAX, WHOLE_COMMAND_MAX,
 };
-use crate::client::state::load::{Effect, Load, ReplySize};
 use crate::client::worker::Turn;
-use crate::client::worker::batcher::Batcher;
-
-/// Visiting a byte of a value is this many times cheaper than logging a byte of a command.
-const VALUES_PER_COMMAND: usize = 4;
+use crate::scheduler::window::Window;
+use crate::scheduler::{CostKey, Demand};
 
 /// An entry that is about to be sent to the log.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Entry {
-    pub(crate) load: Load,
-    /// Its [weight](crate::api::worker::Chunk::weight).
-    pub(crate) weight: usize,
+    pub(crate) demand: Demand,
+    pub(crate) has_parts: bool,
 }
 
 /// The commands that were sent to the log or the backing Redis. They are answered in order.
@@ -43,15 +37,16 @@ pub(crate) struct InFlight {
     /// Bytes of all commands, and of those that count in the worker's window.
     bytes: usize,
     shared_bytes: usize,
-    burden: Burden,
-    /// The last one has a weight: it waits for its turn, and only a long one may follow it.
+    /// The key of the last script or heavy command, and whether there is any heavy one. Both are
+    /// reset only when all have their replies.
+    cost_key: Option<CostKey>,
+    is_heavy: bool,
+    /// The last one goes in parts, and only another such may follow it.
     is_long: bool,
     /// They are reads of this batch for the backing Redis.
     proxied_batch: Option<u64>,
     /// When the log last answered, or the first command was sent.
     heard: Instant,
-    /// When they were last checked for being overdue.
-    checked: Instant,
     /// The replies that stand in for the `OK` of commands, by how many were sent before those.
     revealed: VecDeque<(u64, Vec<u8>)>,
 }
@@ -63,8 +58,6 @@ struct Sent {
     bytes: usize,
     /// It counts in the worker's window.
     is_shared: bool,
-    /// Its part of [`Burden::charged`].
-    charge: u32,
     followers: Followers,
 }
 
@@ -73,18 +66,6 @@ struct Sent {
 pub(crate) struct Followers {
     pub(crate) count: usize,
     bytes: usize,
-}
-
-/// What the commands do that the local state does not show yet. Except for `charged`, it is reset
-/// only when all have their replies.
-#[derive(Clone, Copy, Debug, Default)]
-struct Burden {
-    /// Bytes of values that the heavy ones visit.
-    charged: usize,
-    /// Bytes that they add to values, beyond their own.
-    stored: usize,
-    effect: Effect,
-    is_heavy: bool,
 }
 
 /// A command whose reply is due.
@@ -104,11 +85,11 @@ impl InFlight {
             answered: 0,
             bytes: 0,
             shared_bytes: 0,
-            burden: Burden::default(),
+            cost_key: None,
+            is_heavy: false,
             is_long: false,
             proxied_batch: None,
             heard: now,
-            checked: now,
             revealed: VecDeque::new(),
         }
     }
@@ -155,73 +136,46 @@ impl InFlight {
         self.is_long
     }
 
+    pub(crate) fn has_heavy(&self) -> bool {
+        self.is_heavy && self.unanswered() > 0
+    }
+
     pub(crate) const fn proxied_batch(&self) -> Option<u64> {
         self.proxied_batch
     }
 
-    /// Decides how a load enters the log. It gets a weight if it is long, or visits much.
-    #[inline]
-    pub(crate) fn entry(&self, load: Load, turn: &Turn) -> Entry {
-        let long_command = turn.front.limits.long_command;
-        let is_long = load.length >= long_command && !self.fits_whole(load.length, turn);
-        let is_weighty = is_long || load.work.visited >= long_command * VALUES_PER_COMMAND;
-        let weight = if is_weighty { load.length.saturating_add(load.work.visited) } else { 0 };
-        Entry { load, weight }
+    pub(crate) const fn cost_key(&self) -> Option<CostKey> {
+        self.cost_key
     }
 
-    /// Whether a long command needs no parts, which would cost it a second round.
-    fn fits_whole(&self, length: usize, turn: &Turn) -> bool {
-        let whole_time = turn.front.limits.whole_command_time;
-        !self.is_long
-            && length <= turn.batcher.shares.whole_length(whole_time, &turn.shared.pace)
-            && turn.shared.store.has(Feature::LargeBatches)
+    /// Decides how an entry enters the log. Parts cost a long one a second round.
+    #[inline]
+    pub(crate) fn entry(&self, demand: Demand, turn: &Turn) -> Entry {
+        let (limits, shared) = (&turn.front.limits, &turn.shared);
+        let whole = || turn.batcher.window.whole_length(limits.whole_command_time, &shared.pace);
+        let has_parts = demand.length >= limits.long_command
+            && (self.is_long
+                || demand.length > whole().min(WHOLE_COMMAND_MAX)
+                || !shared.store.has(Feature::LargeBatches));
+        Entry { demand, has_parts }
     }
 
-    /// Whether an entry may follow these commands into the log, without waiting for their replies.
+    /// Whether an entry would keep its place behind these commands. Entries with and without parts
+    /// take different ways, and each way keeps its own order.
     #[inline]
-    pub(crate) fn admits(&self, Entry { load, weight }: &Entry, turn: &Turn) -> bool {
-        // Entries with and without a weight take different ways, and each way keeps its own order.
-        let keeps_order = match (self.is_long, *weight > 0) {
-            (false, false) => true,
-            (true, true) => load.heavy_commands == 0 && self.has_room_for_long(turn),
-            (true, false) | (false, true) => false,
-        };
-        let has_short_reply = match load.reply {
-            ReplySize::Short => true,
-            ReplySize::OfValue => {
-                self.added_bytes() <= SHORT_VALUE && self.burden.effect != Effect::Unknown
-            }
-            ReplySize::Long => false,
-        };
-        keeps_order && has_short_reply && (load.heavy_commands == 0 || self.has_time_for(load))
+    pub(crate) fn admits(&self, entry: &Entry, turn: &Turn) -> bool {
+        self.is_long == entry.has_parts && (!self.is_long || self.has_room_for_long(turn))
     }
 
     /// Whether another long command may follow the long ones in flight. Far from the other nodes,
     /// the links would otherwise be idle for two rounds after each.
     pub(crate) fn has_room_for_long(&self, turn: &Turn) -> bool {
         let oldest = self.commands.front().map_or(0, |it| it.bytes);
-        turn.batcher.unshared_bytes().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
+        turn.batcher.window.unshared().saturating_sub(oldest) < turn.shared.pace.long_bytes_ahead()
     }
 
     pub(crate) fn has_room_for_reply(&self) -> bool {
         self.queued.len() < QUEUED_REPLIES_MAX
-    }
-
-    /// All other clients wait while heavy commands are executed, so their work has a budget.
-    fn has_time_for(&self, load: &Load) -> bool {
-        let is_estimated = load.work.scans == 0 || self.burden.effect == Effect::Known;
-        let charged = self.burden.charged.saturating_add(self.charge(load));
-        is_estimated && !load.work.is_unbounded && charged <= VISITED_IN_FLIGHT_MAX
-    }
-
-    fn charge(&self, Load { work, heavy_commands, .. }: &Load) -> usize {
-        let unseen = self.added_bytes().saturating_mul(work.scans);
-        work.visited.saturating_add(unseen).max(heavy_commands * HEAVY_COMMAND_BYTES)
-    }
-
-    /// By how much these commands may make values larger than the local state shows.
-    const fn added_bytes(&self) -> usize {
-        self.bytes.saturating_add(self.burden.stored)
     }
 
     pub(crate) const fn note_proxied(&mut self, batch: u64) {
@@ -234,30 +188,23 @@ impl InFlight {
         &mut self,
         spec: &'static CommandSpec,
         bytes: usize,
-        Entry { load, weight }: &Entry,
+        Entry { demand, has_parts }: &Entry,
         turn: &mut Turn,
     ) {
         if self.unanswered() == 0 {
-            self.heard = turn.now;
-            self.burden = Burden { charged: self.burden.charged, ..Burden::default() };
+            (self.heard, self.cost_key, self.is_heavy) = (turn.now, None, false);
         }
-        let mut charge = 0;
-        if load.heavy_commands > 0 {
-            charge = u32::try_from(self.charge(load)).unwrap_or(u32::MAX);
-            self.burden.charged += charge as usize;
-            self.burden.stored = self.burden.stored.saturating_add(load.work.stored);
-            self.burden.is_heavy = true;
-        }
-        self.burden.effect = self.burden.effect.max(load.effect);
-        self.is_long = *weight > 0;
+        self.cost_key = demand.cost_key.or(self.cost_key);
+        self.is_heavy |= demand.is_heavy;
+        self.is_long = *has_parts;
         self.bytes += bytes;
         let is_shared = !self.is_long && self.proxied_batch.is_none();
         self.shared_bytes += if is_shared { bytes } else { 0 };
         if self.commands.is_empty() {
-            turn.batcher.shares.note_connection(true);
+            turn.batcher.window.note_connection(true);
         }
         let followers = Followers::default();
-        self.commands.push_back(Sent { spec, at: turn.now, bytes, is_shared, charge, followers });
+        self.commands.push_back(Sent { spec, at: turn.now, bytes, is_shared, followers });
     }
 
     /// Keeps a reply until all commands in flight have theirs.
@@ -299,24 +246,23 @@ impl InFlight {
 
     /// Removes the oldest command, which must exist. Returns it, and whether its client waits.
     pub(crate) fn pop(&mut self, turn: &mut Turn) -> (Due, bool) {
-        let Sent { spec, at, bytes, is_shared, charge, followers } =
+        let Sent { spec, at, bytes, is_shared, followers } =
             self.commands.pop_front().expect("a reply to a command that was not sent to the log");
         self.answered += 1;
         let took = turn.now.since(at);
         turn.stats.note_latency(spec, took);
         if bytes >= turn.front.limits.long_command && self.proxied_batch.is_none() {
-            turn.batcher.shares.note_long_command(bytes, took, turn.now);
+            turn.batcher.window.note_long_command(bytes, took, turn.now);
         }
         let is_awaited = self.given_up == 0;
         self.heard = turn.now;
         self.given_up = self.given_up.saturating_sub(1);
-        self.burden.charged -= charge as usize;
         self.bytes -= bytes;
         self.shared_bytes -= if is_shared { bytes } else { 0 };
-        turn.batcher.release(bytes, is_shared, turn.now);
+        turn.batcher.window.release(bytes, is_shared, turn.now);
         if self.commands.is_empty() {
             (self.is_long, self.proxied_batch) = (false, None);
-            turn.batcher.shares.note_connection(false);
+            turn.batcher.window.note_connection(false);
         }
         (Due { spec, followers }, is_awaited)
     }
@@ -328,7 +274,7 @@ impl InFlight {
         let sent = &mut self.commands[index];
         if std::mem::take(&mut sent.is_shared) {
             self.shared_bytes -= sent.bytes;
-            turn.batcher.shares.note_answer(sent.bytes, turn.now);
+            turn.batcher.window.leave(sent.bytes, turn.now);
         }
         sent.bytes
     }
@@ -339,10 +285,10 @@ impl InFlight {
     }
 
     /// Takes the commands of a closed connection out of the worker's accounts.
-    pub(crate) fn abandon(&self, batcher: &mut Batcher) {
-        batcher.abandon(self.bytes, self.shared_bytes);
+    pub(crate) fn abandon(&self, window: &mut Window) {
+        window.abandon(self.bytes, self.shared_bytes);
         if !self.commands.is_empty() {
-            batcher.shares.note_connection(false);
+            window.note_connection(false);
         }
     }
 
@@ -353,17 +299,15 @@ impl InFlight {
         Some(Due { spec, followers })
     }
 
-    /// Records a periodic check. If it is very late, this process was paused, not the log silent.
-    pub(crate) fn note_check(&mut self, now: Instant) {
-        let pause = now.since(self.checked.max(self.heard).after(CHECK_GAP_MAX));
-        (self.heard, self.checked) = (self.heard.after(pause), now);
-    }
-
-    /// Whether the log has been silent for much longer than a command may take. The host times a
-    /// long command out by itself.
-    pub(crate) fn is_overdue(&self, most: Span, now: Instant) -> bool {
-        let factor = if self.burden.is_heavy { HEAVY_PATIENCE } else { 1 };
-        let patience = most.per_mille(1000 * factor).plus(LATE_ANSWER);
-        !self.is_long && self.unanswered() > 0 && now.since(self.heard) > patience
+    /// Whether the log has been silent for much longer than a command may take, since the last
+    /// pause of this process. The host times a long command out by itself.
+    pub(crate) fn is_overdue(&self, most: Span, turn: &Turn) -> bool {
+        let heavy = HEAVY_PATIENCE[usize::from(turn.shared.store.has_redis())];
+        let patience = most.per_mille(1000 * if self.is_heavy { heavy } else { 1 });
+        let is_over = |since| turn.now.since(since) > patience.plus(LATE_ANSWER);
+        !self.is_long
+            && self.unanswered() > 0
+            && is_over(self.heard)
+            && turn.shared.stalls.pause(turn.now).end().is_none_or(is_over)
     }
 }

@@ -42,7 +42,7 @@ impl Worker {
             self.arrivals.pop();
             let caller = Caller { connection: ConnectionId(1), protocol: Protocol::Resp2 };
             let words: [&[u8]; 3] = [b"SET", b"key:000000000000", b"value"];
-            self.batcher.submit(caller, Head::command(0), words.into_iter(), 0, now);
+            self.batcher.submit(caller, Head::command(0), words.into_iter(), false, now);
             self.busy_until = time + READ;
         } else if self.replies > 0 {
             self.busy_until = time;
@@ -89,7 +89,7 @@ impl Log {
 /// The log after 100 ms of writes.
 fn run(clients: u64, workers: usize) -> Log {
     let worker = |index| Worker {
-        batcher: Batcher::new(index, &Limits::DEFAULT),
+        batcher: Batcher::new(index, 1, &Limits::DEFAULT),
         arrivals: (0..clients).skip(index).step_by(workers).map(|it| Reverse(4 * it)).collect(),
         answers: 0,
         replies: 0,

@@ -1,6 +1,7 @@
 mod fuzzed;
 
 use warlock_data::access::{CommandKind, Users, UsersChange};
+use warlock_support::seeds::seed;
 
 use super::*;
 use crate::commands::spec::Class;
@@ -219,7 +220,7 @@ fn the_seeds_of_the_fuzzer_and_their_mutations_pass() {
         include_bytes!("../../../../../../tests/fuzz/corpus-seed/acl/rules"),
     ];
     assert_eq!(seeds.map(fuzzed::check), [3, 3]);
-    let mut draw = Draw(1);
+    let mut draw = Draw(seed(1));
     for _ in 0..3000 {
         let mut data = draw.one(&seeds).to_vec();
         for _ in 0..=draw.below(4) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use warlock_store::conformance::{Dialect, Draw, Words};
 use warlock_store::entry::Kind;
 use warlock_store::{COMMANDS, Class, CommandSpec, Directive};
+use warlock_support::seeds::{number, seeds};
 
 use super::{CALL, Holder, Way, command, directive, entry_of, fill, transaction, words};
 
@@ -212,10 +213,10 @@ fn slices(words: &Words) -> Vec<&[u8]> {
 
 #[test]
 fn a_read_that_does_not_wait_gives_the_reply_of_every_later_state() {
-    let seeds = std::env::var("WARLOCK_PENDING_SEEDS").map_or(12, |it| it.parse().unwrap());
     let policies = ["allkeys-random", "volatile-ttl", "allkeys-lru", "volatile-lfu"];
     let mut answered = BTreeSet::new();
-    for seed in 0..seeds {
+    for seed in seeds(0..number("WARLOCK_PENDING_SEEDS", 12)) {
+        let seed = usize::try_from(seed).unwrap();
         let mut trial = Trial::new(seed);
         (0..400).for_each(|_| trial.round());
         fill(&mut trial.holder, policies[seed % policies.len()]);

@@ -1,0 +1,88 @@
+//! The work that one user has in the log, and its requests that wait.
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use warlock_paxos::{Instant, Span, mutant};
+use warlock_store::Addressee;
+
+use super::{CostKey, WORK_MAX};
+
+/// The longest rest. The time of a slow entry may include a pause of the process.
+pub(super) const REST_MAX: Span = Span::from_millis(3000);
+
+#[derive(Debug, Default)]
+pub(super) struct Account {
+    /// The nanoseconds that all its permits expect.
+    work: Arc<AtomicU64>,
+    rests_until: Option<Instant>,
+    pub(super) waiting: VecDeque<Waiter>,
+}
+
+/// A request that waits.
+#[derive(Debug)]
+pub(super) struct Waiter {
+    pub(super) client: Addressee,
+    pub(super) cost_key: Option<CostKey>,
+    pub(super) is_first_heavy: bool,
+    pub(super) obeys_brake: bool,
+    /// The queue is sorted by this number. A round has one request for each cost key.
+    pub(super) round: u64,
+    /// Its connection holds the other end for as long as it wants the permit.
+    pub(super) interest: Weak<()>,
+}
+
+/// Lets one entry into the log, and counts for its user until it is dropped. It travels with the
+/// entry's chunk, and so outlasts a connection that closes.
+#[derive(Debug)]
+pub struct Permit {
+    work: Arc<AtomicU64>,
+    expected: Span,
+}
+
+impl Account {
+    pub(super) fn permit(&self, expected: Span) -> Permit {
+        self.work.fetch_add(expected.nanos(), Ordering::Relaxed);
+        Permit { work: Arc::clone(&self.work), expected }
+    }
+
+    /// Queues a request. Cost keys take turns, so that many calls of one script do not hold up the
+    /// first call of another one.
+    pub(super) fn enqueue(&mut self, mut waiter: Waiter) {
+        let same = self.waiting.iter().rfind(|it| it.cost_key == waiter.cost_key);
+        waiter.round = same.or(self.waiting.front()).map_or(0, |it| it.round + 1);
+        self.waiting.insert(self.waiting.partition_point(|it| it.round <= waiter.round), waiter);
+    }
+
+    /// Whether a further entry fits. One always does.
+    pub(super) fn has_room(&self, expected: Span) -> bool {
+        let work = self.work.load(Ordering::Relaxed);
+        work == 0 || work + expected.nanos() <= WORK_MAX.nanos() || mutant!(WorkUnbounded)
+    }
+
+    /// Whether a request has to rest. One that fits into the user's share of the log never does.
+    pub(super) fn rests(&self, expected: Span, now: Instant) -> bool {
+        expected > WORK_MAX && self.rests_until > Some(now)
+    }
+
+    /// Adds a rest as long as the entries that have just ended. A rest does not elapse while they
+    /// run, so the entries from all nodes together take half of the time.
+    pub(super) fn charge(&mut self, now: Instant, took: Span) {
+        let left = self.rests_until.map_or(Span::ZERO, |it| it.since(now.before(took)));
+        self.rests_until = Some(now.after(left.plus(took).min(REST_MAX)));
+    }
+
+    pub(super) fn is_settled(&self, now: Instant) -> bool {
+        let work = self.work.load(Ordering::Relaxed);
+        work == 0 && self.waiting.is_empty() && self.rests_until <= Some(now)
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        if !mutant!(PermitLeaks) {
+            self.work.fetch_sub(self.expected.nanos(), Ordering::Relaxed);
+        }
+    }
+}
