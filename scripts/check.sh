@@ -23,13 +23,11 @@ step() {
 step cargo fmt --all --check
 if command -v shellcheck >/dev/null; then
     mapfile -t shell < <(grep --files-with-matches --recursive --extended-regexp \
-        '^(#!.*sh$|# shellcheck shell=bash)' scripts .ci config/debian crates/warlock-web/tests)
+        '^(#!.*sh$|# shellcheck shell=bash)' scripts .ci config/debian)
     step shellcheck "${shell[@]}"
 else
     echo "SKIPPED shellcheck: it is not installed"
 fi
 step cargo clippy --workspace --all-targets --locked -- --deny warnings
-# The packages of scripts/test, so that its build is used.
-step cargo test --workspace --exclude=warlock-{sim,benches,checkers,support} --test it \
-    --locked --quiet -- tidy::
+step cargo test --workspace --test tidy --locked --quiet
 printf '\ncheck: all good\n'

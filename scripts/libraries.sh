@@ -12,7 +12,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 place=$target/clients/libraries
-export PYTHONDONTWRITEBYTECODE=1
+export PYTHONPATH=$PWD/tests:$PWD/crates/warlock-python/src PYTHONDONTWRITEBYTECODE=1
 run=(tests/libraries/run.py --programs "$target/debug" --installed "$place" "$@")
 case " $* " in *" --list "* | *" --help "* | *" -h "*) exec python3 "${run[@]}" ;; esac
 needs=node

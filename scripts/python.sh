@@ -5,7 +5,7 @@
 #   scripts/python.sh                     ruff and mypy
 #   scripts/python.sh --test [OPTION...]  the tests of the installed wheel, with options of pytest
 #   scripts/python.sh --full              their long forms, also with the oldest redis-py
-#   scripts/python.sh --install           only installs the tools and the wheel
+#   scripts/python.sh --install           installs all that the other forms need from the network
 #   scripts/python.sh --record COMMIT     records a release: see docs/internals/releases.md
 #
 # WARLOCKD names the program to test; the default is a debug build. The tests need Node 20, because
@@ -20,6 +20,7 @@ readonly PACKAGE=crates/warlock-python OLDEST_REDIS=5.0.0
 readonly UNTYPED=(':!tests/clients' ':!tests/libraries' ':!tests/src/machine/hold_thread.py')
 
 tools=${CARGO_TARGET_DIR:-target}/tools/python
+readonly OFFLINE=(--no-index --find-links "$tools/wheels")
 scratch=$(mktemp --directory)
 trap 'rm --recursive --force "$scratch"' EXIT
 
@@ -28,7 +29,11 @@ pip() { "$tools/bin/python" -m pip --quiet --disable-pip-version-check "$@"; }
 install_tools() {
     [[ -x $tools/bin/python ]] || python3 -m venv "$tools"
     pip install mypy==2.5.0 ruff==0.17.8 pytest==9.2.0 redis==8.2.1 gevent==26.9.0 eventlet==0.41.4
+    # What the builds and tests of the package install later, without a network.
+    pip download --dest "$tools/wheels" 'flit_core>=3.11,<5' redis==$OLDEST_REDIS
 }
+
+tools() { refresh python-tools "scripts/python.sh $tools/pyvenv.cfg" install_tools; }
 
 lint() {
     local sources
@@ -39,8 +44,13 @@ lint() {
 }
 
 install_wheel() {
-    pip wheel --no-deps --wheel-dir "$scratch" ./$PACKAGE
-    pip install --no-deps --force-reinstall "$scratch"/*.whl
+    pip wheel "${OFFLINE[@]}" --no-deps --wheel-dir "$scratch" ./$PACKAGE
+    pip install --no-index --no-deps --force-reinstall "$scratch"/*.whl
+}
+
+wheel() {
+    local installed="$tools/lib/*/site-packages/warlock_client-*/METADATA"
+    refresh python-wheel "$PACKAGE/pyproject.toml $PACKAGE/src $installed" install_wheel
 }
 
 # The repository is a new one, so that it has the changes that are not committed.
@@ -49,7 +59,7 @@ install_from_git() { # directory, other requirements...
     local git=(git --git-dir="$scratch/repository/.git" -c user.name=test -c user.email=test@test)
     "${git[@]}" --work-tree=. add $PACKAGE
     "${git[@]}" commit --quiet --no-gpg-sign --message=test
-    pip install --target "$@" "git+file://$scratch/repository#subdirectory=$PACKAGE"
+    pip install "${OFFLINE[@]}" --target "$@" "git+file://$scratch/repository#subdirectory=$PACKAGE"
 }
 
 record() { # commit
@@ -62,13 +72,18 @@ record() { # commit
     cp "$scratch/list" "tests/releases/$1/python.list"
 }
 
-pytest() { timeout --foreground 1800 "$tools/bin/pytest" --quiet $PACKAGE/tests "$@"; }
+pytest() {
+    timeout --foreground 1800 "$tools/bin/pytest" --quiet --basetemp="$scratch/tests" \
+        $PACKAGE/tests "$@"
+}
 
 run_tests() { # the tests to repeat with the oldest redis-py, options of pytest...
-    build_warlockd deep --workspace --bins --profile deep
-    npm_install crates/warlock-web
-    npm run --silent --prefix crates/warlock-web build
-    install_wheel
+    if [[ -z ${WARLOCKD:-} ]]; then
+        cargo build --locked --package warlock-server --package warlock-tests --bin warlock-actor
+    fi
+    build_warlockd
+    build_web_package
+    wheel
     pytest "${@:2}"
     if (($# > 1)); then return; fi
     "$tools/bin/pytest" --quiet -p no:cacheprovider tests/soak
@@ -77,14 +92,14 @@ run_tests() { # the tests to repeat with the oldest redis-py, options of pytest.
 }
 
 case "${1:-}:$#" in
-    :0) install_tools; lint ;;
-    --install:1) install_tools; install_wheel ;;
+    :0) tools; lint ;;
+    --install:1) tools; wheel ;;
     --test:*)
-        install_tools
+        tools
         run_tests "redis_py or awaited or without_channels or test_releases" "${@:2}"
         ;;
-    --record:2) install_tools; record "$2" ;;
-    --full:1) install_tools; FULL=1 run_tests test_ ;;
+    --record:2) tools; record "$2" ;;
+    --full:1) tools; FULL=1 run_tests test_ ;;
     *)
         echo "usage: scripts/python.sh [--test [OPTION...] | --full | --install | ...]" >&2
         exit 2

@@ -3,6 +3,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # For a tag, release.yml runs this first.
+  workflow_call:
 permissions:
   contents: read
 jobs:

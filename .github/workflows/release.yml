@@ -5,6 +5,8 @@ on:
 permissions:
   contents: read
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
   build:
     strategy:
       matrix:
@@ -40,7 +42,8 @@ jobs:
           name: dist-${{ matrix.architecture }}
           path: dist
   image:
-    needs: build
+    # This job is the first that publishes.
+    needs: [test, build]
     strategy:
       matrix:
         include:

@@ -24,6 +24,8 @@ install_patroni() {
         export PATRONI_BIN=$etcd_tools/bin
         packages+=('patroni[etcd3]==4.1.6' psycopg2-binary==2.9.13)
     fi
+    if cmp --silent <(echo "${packages[*]}") "$etcd_tools/pins"; then return; fi
     [[ -x $etcd_tools/bin/python ]] || python3 -m venv "$etcd_tools"
     "$etcd_tools/bin/python" -m pip --quiet --disable-pip-version-check install "${packages[@]}"
+    echo "${packages[*]}" >"$etcd_tools/pins"
 }

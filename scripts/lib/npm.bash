@@ -1,23 +1,61 @@
 # shellcheck shell=bash
 # What the scripts that run JavaScript share.
 
-# Installs the packages of a directory with a package-lock.json, unless they are current.
+# Runs a command, unless the files that it reads and writes are as it has left them. Of several
+# scripts that call it at once, one runs the command and the others wait.
+refresh() { # a name, the paths of those files in one word, command...
+    local stamp=${CARGO_TARGET_DIR:-target}/javascript/${1//\//-}.stamp
+    mkdir --parents "${stamp%/*}"
+    (
+        flock 9
+        if [[ $(fingerprint "$2") != "$(cat "$stamp" 2>/dev/null)" ]]; then
+            "${@:3}"
+            fingerprint "$2" >"$stamp"
+        fi
+    ) 9>"$stamp.lock"
+}
+
+fingerprint() { # paths in one word, which need not exist
+    # shellcheck disable=SC2086 # they are split
+    { find $1 -type f -exec cksum {} + 2>/dev/null || true; } | sort | cksum
+}
+
+# Installs the packages of a directory with a package-lock.json.
 npm_install() { # directory
     if ! command -v npm >/dev/null; then
         echo "there is no npm: install Node 20 or later, or run scripts/setup" >&2
         exit 1
-    elif ! cmp --silent "$1/package-lock.json" "$1/node_modules/installed.json"; then
-        echo "installing the packages of $1" >&2
-        npm ci --silent --no-audit --no-fund --prefix "$1"
-        cp "$1/package-lock.json" "$1/node_modules/installed.json"
     fi
+    refresh "$1" "$1/package-lock.json $1/node_modules/.package-lock.json" \
+        npm ci --silent --no-audit --no-fund --prefix "$1"
 }
 
-# Sets WARLOCKD to a program that it builds, unless it is set.
-build_warlockd() { # the directory of the profile, options of cargo...
+# Builds crates/warlock-web/dist, except for the WebAssembly module.
+build_web_package() {
+    local it=crates/warlock-web
+    npm_install $it
+    refresh package "$it/src $it/*.json $it/dist/*.js $it/dist/*/*.js" \
+        npm run --silent --prefix $it build
+}
+
+# Runs one file of tests. It builds nothing.
+run_test_file() { # file, optionally a command that runs Node...
+    local program=${WARLOCKD:-${CARGO_TARGET_DIR:-target}/debug/warlockd}
+    program=$(realpath --canonicalize-existing "$program") || return
+    WARLOCKD=$program "${@:2}" node --test-reporter=spec "$1"
+}
+
+# Sets WARLOCKD to a program that it builds, unless it is set. The default shares the tests' build.
+# shellcheck disable=SC2120 # the argument is optional
+build_warlockd() { # optionally the profile: release or dist
+    local profile=${1:-debug} packages=(--locked --package warlock-server --package warlock-admin)
     if [[ -z ${WARLOCKD:-} ]]; then
-        if [[ $1 == dist ]]; then scripts/dist; else cargo build --locked "${@:2}"; fi
-        WARLOCKD=${CARGO_TARGET_DIR:-target}/$1/warlockd
+        case $profile in
+            debug) cargo build "${packages[@]}" --bins --examples ;;
+            dist) scripts/dist ;;
+            *) cargo build "${packages[@]}" --profile "$profile" ;;
+        esac
+        WARLOCKD=${CARGO_TARGET_DIR:-target}/$profile/warlockd
     fi
     WARLOCKD=$(realpath "$WARLOCKD")
     export WARLOCKD

@@ -9,15 +9,17 @@
 # README.txt says how to look at it), 2 usage, 3 could not run. Ctrl-C cleans up.
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# shellcheck source=scripts/lib/build.bash
+source scripts/lib/build.bash
 
 target="${CARGO_TARGET_DIR:-target}"
 # The daemon as it ships. The runner must unwind to clean up, which release builds do not.
 build() {
     scripts/dist &&
-        cargo build --quiet --locked --workspace --profile deep --bin warlock-chaos
+        optimised_cargo build --quiet --locked --workspace --bin warlock-chaos
 }
 if ! build; then
     echo "chaos: cannot be built" >&2
     exit 3
 fi
-exec "$target/deep/warlock-chaos" --programs "$target/dist" "$@"
+exec "$OPTIMISED_PROGRAMS/warlock-chaos" --programs "$target/dist" "$@"

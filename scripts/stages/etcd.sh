@@ -4,6 +4,7 @@
 #
 #   scripts/stages/etcd.sh [OPTION...]  runs tests/etcd with options of pytest, such as -k import
 #   scripts/stages/etcd.sh --patroni    only Patroni, for which Kubernetes is not installed
+#   scripts/stages/etcd.sh --install    installs what --patroni needs, which then uses no network
 #
 # WARLOCKD names the program to test, with warlock-admin beside it; the default is a debug build.
 # ETCD_SERVER names another etcd. KUBERNETES_BIN, POSTGRES_BIN and PATRONI_BIN name directories
@@ -22,9 +23,13 @@ source scripts/lib/npm.bash
 require_root etcd.sh
 etcd_server
 use_newer_servers
-if [[ $* == --patroni ]]; then set -- -k patroni; else install_kubernetes; fi
 install_patroni
-build_warlockd deep --workspace --bins --profile deep
+case $* in
+    --install) exit ;;
+    --patroni) set -- -k patroni ;;
+    *) install_kubernetes ;;
+esac
+build_warlockd
 
 # In these namespaces all ports are free, and no process outlives the tests.
 unshare --net --pid --fork --kill-child --mount-proc sh -ec 'ip link set lo up; "$@"; exit' sh \

@@ -4,10 +4,12 @@
 set -o errexit -o nounset -o pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-cargo build --quiet --locked --workspace --bins --profile deep
+# shellcheck source=scripts/lib/build.bash
+source scripts/lib/build.bash
+optimised_cargo build --quiet --locked "${PROGRAMS[@]}"
 # shellcheck source=scripts/lib/pods.bash
 source scripts/lib/pods.bash
-prepare "$(realpath "${CARGO_TARGET_DIR:-target}/deep")"
+prepare "$(realpath "$OPTIMISED_PROGRAMS")"
 readonly VOLUME=/var/lib/warlock
 readonly ADMIN="warlock-admin --timeout 60s --credentials /etc/warlock/backup/credentials"
 

@@ -49,5 +49,5 @@ fi
 flags=(--remap-path-prefix={"$PWD","${CARGO_HOME:-$HOME/.cargo}"}'=')
 flags+=(--codegen=link-arg=--compress-relocations --codegen=link-arg=--strip-debug)
 RUSTFLAGS=${flags[*]} cargo build "${options[@]}" --release --target $TARGET
-install -D --mode=644 "$built/wasm/$TARGET/release/warlock_room_wasm.wasm" \
+install -D --compare --mode=644 "$built/wasm/$TARGET/release/warlock_room_wasm.wasm" \
     $PACKAGE/dist/room/room.wasm

@@ -7,6 +7,7 @@ nothing with the benchmarks, which would otherwise measure their own training.
 import argparse
 import asyncio
 import hashlib
+import os
 import shutil
 import ssl
 import sys
@@ -17,10 +18,14 @@ from pathlib import Path
 from random import Random
 from typing import TypeVar
 
+sys.path.append(str(Path(__file__).resolve().parents[2] / "tests"))
+
 import dialogues
 import etcd_api
 import http_api
 import mixes
+from harness.network import PORTS
+from harness.processes import supervised
 from nodes import Cluster
 from wire import Client, Connection, Failure
 
@@ -53,7 +58,7 @@ class Training:
 
         async def one(place: int, chance: Random) -> None:
             node = self.cluster.nodes[max(0, place % 5 - 2)]
-            with await kind.open(node.ports[port], self.tls) as connection:
+            with await kind.open(node.host, PORTS[port], self.tls) as connection:
                 if isinstance(connection, Client):
                     await connection.pipeline(self.greeting)
                 await role(connection, chance, count)
@@ -187,13 +192,14 @@ def main() -> None:
     arguments = parser.parse_args()
     folder = arguments.folder.resolve()
     folder.mkdir(parents=True)
-    cluster = Cluster(arguments.warlockd.resolve(), folder, arguments.profiles)
+    profiles = arguments.profiles and arguments.profiles.resolve()
+    cluster = Cluster(arguments.warlockd.resolve(), profiles)
+    os.chdir(folder)
     try:
-        asyncio.run(Training(cluster).all())
-    except (Failure, OSError, EOFError) as error:
+        with supervised():
+            asyncio.run(Training(cluster).all())
+    except (AssertionError, Failure, OSError, EOFError) as error:
         sys.exit(f"training: {error!r}\ntraining: the logs of the nodes are in {folder}")
-    finally:
-        cluster.kill()
     shutil.rmtree(folder)
 
 

@@ -34,8 +34,8 @@ class Connection:
         self.reader, self.writer = reader, writer
 
     @classmethod
-    async def open(cls, port: int, tls: ssl.SSLContext | None = None) -> Self:
-        return cls(*await asyncio.open_connection(HOST, port, ssl=tls))
+    async def open(cls, host: str, port: int, tls: ssl.SSLContext | None = None) -> Self:
+        return cls(*await asyncio.open_connection(host, port, ssl=tls))
 
     def __enter__(self) -> Self:
         return self

@@ -5,17 +5,7 @@ import { readFileSync } from 'node:fs';
 import { after, before, test } from 'node:test';
 import { once } from 'node:events';
 import { createServer, get, request } from 'node:http';
-import {
-  Cluster,
-  confirm,
-  eventually,
-  launch,
-  logIn,
-  open,
-  press,
-  sees,
-  visit,
-} from './harness.js';
+import { Cluster, confirm, launch, logIn, open, press, sees, visit } from './harness.js';
 
 let cluster, browser;
 
@@ -169,6 +159,6 @@ test('a user who has logged in sees the cluster without a master', async () => {
   [master, other].forEach((it) => cluster.signal(it, 'SIGKILL'));
   await sees(page, '2 of 3 voters are needed');
   await press(page, 'Log out');
-  await eventually(() => logIn(page, 'root', 'root-password'));
+  await logIn(page, 'root', 'root-password');
   await sees(page, '2 of 3 voters are needed');
 });

@@ -70,6 +70,7 @@ async function writeLatency(port) {
   return Number(values[titles.indexOf('p99_latency_ms')]);
 }
 
+Cluster.useDefaults();
 const [cluster, browser] = await Promise.all([Cluster.start(), launch()]);
 try {
   console.log('writing 1,000,000 keys, 100,000 locks and a value of 100 MiB');

@@ -28,11 +28,13 @@ test('the successor of a killed master is shown, and Live loses nothing silently
     sees(live, /^Watching$/),
     sees(own, /^Watching$/),
   ]);
-  const write = (key) => eventually(() => cluster.ask(`SET ${key} v NX`, { node: other }));
   const keys = Array.from({ length: 30 }, (_, place) => `k${place}`);
   for (const key of keys) {
-    if (key === 'k10') cluster.signal(master, 'SIGKILL');
-    await write(key);
+    if (key === 'k10') {
+      cluster.signal(master, 'SIGKILL');
+      await eventually(async () => assert.notEqual((await cluster.roles(other))[0], master));
+    }
+    await cluster.ask(`SET ${key} v`, { node: other });
   }
   const [successor] = await cluster.roles(node);
   await sees(page, `n${successor} is the master. The cluster stops if one more voter fails.`);
@@ -67,7 +69,7 @@ test('a change of the membership on any node shows its dry run, and names its vi
   await sees(page, 'is taking a snapshot');
   await press(page, `Remove: n${third}`);
   await sees(page, /Survives/);
-  await eventually(() => cluster.admin(master, 'remove', `n${fourth}`, '--yes'));
+  cluster.admin(master, 'remove', `n${fourth}`, '--yes');
   await confirm(page, 'Remove');
   await sees(page, /Refused: it has changed|Nothing was done/);
   await page.keyboard.press('Escape');
@@ -98,7 +100,7 @@ test('a change of the membership on any node shows its dry run, and names its vi
 
 test('the stuck lock of the demo is found and freed', async (t) => {
   const [cluster] = await start(t, '--demo');
-  const page = await open(browser, /^console (\S+)\/ui\//m.exec(cluster.output)[1], 'cluster');
+  const page = await open(browser, cluster.console, 'cluster');
   await sees(page, 'Long waits for locks');
   await page.getByRole('link', { name: 'demo:report' }).first().click();
   await sees(page, 'If the holder hangs, force it to release');

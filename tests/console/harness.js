@@ -1,14 +1,11 @@
 // A browser on the console, for the tests, the screenshots and the benchmark.
 
 import { chromium } from 'playwright-core';
-import { PATIENCE_MS, windowlessChromiumPath } from '../src/cluster.mjs';
+import { chromiumOptions, PATIENCE_MS } from '../harness/cluster.mjs';
 
-export { Cluster, eventually, PATIENCE_MS } from '../src/cluster.mjs';
+export * from '../harness/cluster.mjs';
 
-export function launch() {
-  const args = ['--disable-gpu', '--disable-quic'];
-  return chromium.launch({ executablePath: windowlessChromiumPath(), args });
-}
+export const launch = () => chromium.launch(chromiumOptions());
 
 /**
  * Opens a view in a new browser context. `page.faults` collects uncaught errors, violations of the

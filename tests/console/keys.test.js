@@ -2,7 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { Cluster, confirm, eventually, fill, launch, open, press, sees, visit } from './harness.js';
+import {
+  Cluster,
+  confirm,
+  eventually,
+  fill,
+  launch,
+  open,
+  PATIENCE_MS,
+  press,
+  sees,
+  size,
+  visit,
+} from './harness.js';
 
 let browser;
 before(async () => (browser = await launch()));
@@ -22,7 +34,8 @@ async function edit(page, button, value) {
   await page.getByLabel('Afterwards').fill(value);
 }
 
-for (const backend of ['memory', 'ordered', 'disk', 'redis']) {
+// The other tests use the backend memory.
+for (const backend of size(['disk', 'redis'], ['memory', 'ordered', 'disk', 'redis'])) {
   test(`values of every type are shown and changed on the backend ${backend}`, async (t) => {
     const cluster = await Cluster.start('--nodes', 1, '--backend.kind', backend);
     t.after(() => cluster.stop());
@@ -115,10 +128,12 @@ test('other databases, patterns, and the way back in a list', async (t) => {
   await page.context().close();
 });
 
-test('with 1 M keys, 100,000 locks and a value of 100 MiB, every reply is small', async (t) => {
-  const cluster = await Cluster.start('--nodes', 1);
+test('with many keys and locks and a large value, every reply is small', async (t) => {
+  const cluster = await Cluster.start('--nodes', 1, '--client.request_timeout_ms', PATIENCE_MS);
   t.after(() => cluster.stop());
-  await fill(cluster, { keys: 1_000_000, locks: 100_000, mebibytes: 100 });
+  const [keys, locks, mebibytes] = size([10_000, 2000, 2], [1_000_000, 100_000, 100]);
+  const [bytes, job] = [mebibytes * 2 ** 20, size(777, 77_777)];
+  await fill(cluster, { keys, locks, mebibytes });
   // JSON needs six bytes for each zero.
   await cluster.send(['SETRANGE', 'large', 0, 'x'.repeat(100_000)]);
   const page = await open(browser, cluster.gateway(1), 'cluster');
@@ -129,11 +144,11 @@ test('with 1 M keys, 100,000 locks and a value of 100 MiB, every reply is small'
   );
   const views = [
     ['keys', 'The scan has not finished'],
-    ['keys?prefix=user:7:', 'of the database'],
-    ['keys/large?as=hex', 'of 104,857,600'],
-    ['keys/large?from=104857597', 'end'],
+    [`keys?prefix=${size('user:', 'user:7:')}`, 'of the database'],
+    ['keys/large?as=hex', `of ${bytes.toLocaleString('en')}`],
+    [`keys/large?from=${bytes - 3}`, 'end'],
     ['locks', 'The scan has not finished'],
-    ['locks?q=job:77777', 'worker-77777'],
+    [`locks?q=job:${job}`, `worker-${job}`],
     ['sessions', 'No session is open'],
   ];
   for (const [view, text] of views) {

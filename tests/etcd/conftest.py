@@ -2,8 +2,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from harness.processes import PROCESSES, kill, print_logs
 
-from .processes import PROCESSES, kill
 from .servers import Warlock
 
 
@@ -15,5 +15,4 @@ def warlock(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Warlock
         yield Warlock()
     finally:
         kill(*PROCESSES)
-        for log in sorted(tmp_path.glob("*.log")):
-            print(log, *log.read_text(errors="replace").splitlines()[-8:], sep="\n  ")
+        print_logs()

@@ -7,7 +7,8 @@ from http.client import HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any
 
-from .processes import PATIENCE_S, run, start, wait_for
+from harness.processes import run, start
+from harness.waiting import LONG_PATIENCE, wait_for
 
 MAPS = "/api/v1/namespaces/default/configmaps"
 
@@ -17,7 +18,7 @@ def make_certificates() -> None:
     new = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
     run("openssl", f"{new} -subj /CN=own -out own.crt -keyout own.key")
     new += " -CA own.crt -CAkey own.key -addext basicConstraints=CA:FALSE"
-    new += " -addext subjectAltName=IP:127.0.0.1"
+    new += " -addext subjectAltName=IP:127.0.0.1,IP:127.0.0.2,IP:127.0.0.3"
     for name in ("server", "kubernetes"):
         run("openssl", f"{new} -subj /CN={name} -out {name}.crt -keyout {name}.key")
 
@@ -39,7 +40,7 @@ def start_apiserver(hosts: list[str], ca: str, certificate: str, key: str, more:
 def request(method: str, path: str, body: object = None) -> HTTPResponse:
     trust = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     trust.load_verify_locations("own.crt")
-    connection = HTTPSConnection("127.0.0.1", 31800, context=trust, timeout=PATIENCE_S)
+    connection = HTTPSConnection("127.0.0.1", 31800, context=trust, timeout=LONG_PATIENCE)
     headers = {"Authorization": "Bearer secret", "Content-Type": "application/json"}
     connection.request(method, path, json.dumps(body) if body else None, headers)
     return connection.getresponse()

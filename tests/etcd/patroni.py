@@ -4,7 +4,7 @@ import json
 import os
 from pathlib import Path
 
-from .processes import run, start
+from harness.processes import run, start
 
 PATRONI, POSTGRES = Path(os.environ["PATRONI_BIN"]), Path(os.environ["POSTGRES_BIN"])
 TTL_S = 30

@@ -1,20 +1,18 @@
 """What happens to either side in the middle of an import."""
 
 import json
-import select
 import signal
-import socket
 import subprocess
-import threading
 from collections.abc import Callable
-from contextlib import suppress
-from socketserver import BaseRequestHandler, ThreadingTCPServer
+from contextlib import closing
 from typing import Any
 
 import pytest
+from harness import ADMIN
+from harness.relay import Relay
+from harness.waiting import wait_for
 
-from .processes import PATIENCE_S, wait_for
-from .servers import ADDRESSES, ADMIN, NEW, OLD, Warlock, etcdctl, start_etcd
+from .servers import NETWORK, NEW, OLD, Warlock, etcdctl, start_etcd
 
 Import = subprocess.Popen[str]
 LONG = 1_570_000
@@ -35,31 +33,20 @@ def pairs(endpoint: str, flags: str = "") -> Any:
 
 def import_with(midway: Callable[[Import], object], login: str = "") -> tuple[int, Any]:
     """Holds back the first long value during `midway`. Returns the status and the last object."""
-    held, released = threading.Event(), threading.Event()
-
-    class Relay(BaseRequestHandler):
-        def handle(self) -> None:
-            with suppress(OSError), socket.create_connection(("127.0.0.1", 31500)) as etcd:
-                other, passed = {etcd: self.request, self.request: etcd}, 0
-                while data := (side := select.select(other, [], [])[0][0]).recv(65536):
-                    if (passed := passed + len(data)) > LONG / 2:
-                        held.set()
-                        released.wait(PATIENCE_S)
-                    other[side].sendall(data)
-
-    with ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
-        threading.Thread(target=relay.serve_forever, daemon=True).start()
+    with closing(Relay(31500)) as relay:
+        relay.allowance = LONG / 2
         # Nothing listens at the first endpoint.
-        url = f"etcd://{login}127.0.0.1:31599,127.0.0.1:{relay.server_address[1]}"
-        command = [str(ADMIN), "--json", "--timeout=2m", "--addr", ADDRESSES, "import", url]
+        url = f"etcd://{login}127.0.0.1:31599,127.0.0.1:{relay.port}"
+        nodes = ",".join(NETWORK.addresses())
+        command = [str(ADMIN), "--json", "--timeout=2m", "--addr", nodes, "import", url]
         process = subprocess.Popen(
             command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )
-        assert held.wait(PATIENCE_S), process.communicate()
+        wait_for(lambda: relay.is_holding or process.poll() is not None)
+        assert relay.is_holding, process.communicate()
         midway(process)
-        released.set()
+        relay.resume()
         output, _ = process.communicate()
-        relay.shutdown()
     return process.returncode, json.loads(output.splitlines()[-1])
 
 

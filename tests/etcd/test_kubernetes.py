@@ -5,9 +5,13 @@ import shutil
 from pathlib import Path
 from typing import Any
 
+from harness import WARLOCKD
+from harness.network import MACHINES
+from harness.processes import kill, run
+from harness.waiting import wait_for
+
 from .kubernetes import MAPS, create, get, make_certificates, request, start_apiserver
-from .processes import kill, run, wait_for
-from .servers import NEW, NODES, OLD, WARLOCKD, Warlock, start_etcd
+from .servers import NEW, OLD, Warlock, start_etcd
 
 
 def objects() -> dict[str, Any]:
@@ -61,9 +65,10 @@ def cached_names() -> list[str]:
 def test_a_running_apiserver_shows_the_restored_state(warlock: Warlock) -> None:
     # A restore replaces the built-in CA, and kube-apiserver reads its CA only once.
     make_certificates()
-    warlock.flags = "--tls.cert_file=server.crt --tls.key_file=server.key --tls.ca_file=own.crt"
-    for node in NODES:
-        kill(f"n{node}")
+    tls = {"tls.cert_file": "server.crt", "tls.key_file": "server.key", "tls.ca_file": "own.crt"}
+    for node in MACHINES:
+        kill(f"m{node}")
+        warlock.settings[node] |= tls
         warlock.start(node)
     warlock.wait_until_healthy()
     warlock.admin("exec ACL SETUSER kubernetes on ~* +@etcd")
@@ -77,10 +82,10 @@ def test_a_running_apiserver_shows_the_restored_state(warlock: Warlock) -> None:
     wait_for(lambda: request("DELETE", f"{MAPS}/saved").status in (200, 404))
     wait_for(lambda: cached_names() == ["lost"])
 
-    for node in NODES:
-        kill(f"n{node}")
-        shutil.rmtree(f"n{node}")
-    run(WARLOCKD, f"restore all.backup {warlock.settings(1)}")
+    for node in MACHINES:
+        kill(f"m{node}")
+        shutil.rmtree(f"m{node}")
+    run(WARLOCKD, f"restore all.backup {warlock.write_settings(1)}")
     warlock.start(1)
     wait_for(lambda: cached_names() == ["saved"])
     assert wait_for(lambda: get(MAPS))["items"] == saved

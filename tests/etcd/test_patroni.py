@@ -4,9 +4,10 @@ import time
 from pathlib import Path
 
 import pytest
+from harness.processes import PROCESSES
+from harness.waiting import wait_for
 
 from .patroni import TTL_S, patronictl, roles, sql, start_patroni
-from .processes import PROCESSES, wait_for
 from .servers import NEW, OLD, Warlock, start_etcd
 
 

@@ -8,6 +8,7 @@ mod disk;
 mod displaced;
 mod distance;
 mod exactly_once;
+mod growth;
 mod lease_length;
 mod lifetimes;
 mod memory;

@@ -19,13 +19,13 @@ mod token;
 mod transient;
 
 use std::collections::BTreeSet;
-use std::env;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use warlock_store::conformance::{Draw, state_kinds, state_kinds_in};
-use warlock_store::limits::SHARDS;
+use warlock_store::limits::{ENDING_KEPT_MS, SHARDS};
 use warlock_support::needs;
+use warlock_support::seeds::{number, seeds};
 use warlock_tests::eventually;
 use warlock_wal::{FsFile, SnapshotReader};
 
@@ -59,9 +59,7 @@ fn all_state_survives_every_step_on_redis() {
 }
 
 fn run_seeds(backend: &'static str) {
-    let number = |name| env::var(name).map_or(1, |text| text.parse::<u64>().expect("a number"));
-    let first = number("WARLOCK_SEED");
-    for seed in first..first + number("WARLOCK_LIFECYCLE_RUNS") {
+    for seed in seeds(1..1 + number("WARLOCK_LIFECYCLE_RUNS", 1)) {
         println!("back end {backend}, WARLOCK_SEED={seed}");
         Lifecycle::start(backend, seed).run();
     }
@@ -102,9 +100,14 @@ impl Lifecycle {
         let mut steps = Step::ALL.to_vec();
         while !steps.is_empty() {
             let step = steps.swap_remove(self.draw.below(steps.len()));
+            let began = Instant::now();
             let kinds = self.take(step);
             let mut missing: Vec<_> = lasting.difference(&kinds).map(String::as_str).collect();
             missing.retain(|it| !(step.founds_cluster() && EtcdDump::HISTORY_KINDS.contains(it)));
+            // These records expire during a slow step. Some step must still bring them through.
+            if began.elapsed() >= Duration::from_millis(ENDING_KEPT_MS) {
+                missing.retain(|it| *it != "ended lock requests");
+            }
             assert!(missing.is_empty(), "absent after {step:?}: {missing:?}; see samples.rs");
             self.unseen.retain(|kind| !kinds.contains(kind));
         }

@@ -11,4 +11,3 @@ mod mutants;
 mod operations;
 mod releases;
 mod rolling;
-mod tidy;

@@ -2,5 +2,6 @@
 //! no program of a release.
 
 mod data;
+mod enrolment;
 mod interfaces;
 mod layout;

@@ -1,5 +1,8 @@
 //! Clusters in which the real programs of a release and the current ones work together. The first
 //! test that runs builds the release from git.
+//!
+//! The release may have the same feature version as the current programs. Tests ask
+//! [`version_rises`] what to expect.
 
 mod admin;
 mod clients;
@@ -11,15 +14,20 @@ mod tls_and_leases;
 mod upgrade;
 mod workers;
 
-use std::env;
 use std::process::{Command, Output};
+use std::time::Duration;
+use std::{env, fs};
 
 use serde_json::Value as Json;
-use warlock_tests::releases::{MANUAL_UPGRADE, Release};
+use warlock_tests::releases::state::Kinds;
+use warlock_tests::releases::{MANUAL_UPGRADE, Release, data};
 use warlock_tests::{Builder, Cluster, Node, Programs, eventually};
 
 /// The feature version that the current programs support.
 const NEWEST: u32 = warlock_store::FEATURE_VERSION;
+
+/// The pause of a client between two requests, which leaves the processors to the nodes.
+const PACE: Duration = Duration::from_millis(20);
 
 /// What a node runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,11 +78,16 @@ impl Version {
 
 /// The last release, unless `scripts/stages/test-releases --from` has chosen another.
 fn old_release() -> Release {
-    Release::at(env::var("WARLOCK_TEST_RELEASE").as_deref().unwrap_or("585a555a"))
+    env::var("WARLOCK_TEST_RELEASE").map_or_else(|_| Release::last(), |it| Release::at(&it))
 }
 
 fn old_feature_version() -> u32 {
     old_release().feature_version().expect("the first release has no rolling upgrade")
+}
+
+/// Whether the current programs have a feature version that the old release lacks.
+fn version_rises() -> bool {
+    old_feature_version() < NEWEST
 }
 
 /// Three nodes of the old release.
@@ -82,9 +95,30 @@ fn old_cluster(backend: &str) -> Builder {
     Cluster::builder()
         .programs(&Version::Old.programs())
         .set("backend.kind", &format!("\"{backend}\""))
+        .set("client.request_timeout_ms", data::REQUEST_TIMEOUT_MS)
         .set("backend.cache_max", "4194304")
         .set("wal.segment_bytes", "1048576")
         .set("wal.snapshot_after_bytes", "2097152")
+}
+
+/// Starts three nodes of the old release, on `memory`, `disk` and `ordered`.
+fn mixed_cluster() -> Cluster {
+    let mut cluster = old_cluster("memory").prepare();
+    for (node, backend) in cluster.nodes.iter_mut().zip(["memory", "disk", "ordered"]) {
+        let settings = fs::read_to_string(&node.settings).expect("it was written");
+        let settings = settings.replace("\"memory\"", &format!("\"{backend}\""));
+        fs::write(&node.settings, settings).expect("it can be written");
+        node.start();
+    }
+    cluster.await_ready();
+    cluster.await_company();
+    cluster
+}
+
+/// The kinds of state that a [`mixed_cluster`] can hold. Release 0.1.0 cannot start on `disk` from
+/// a snapshot with field expiry, so it gets the state of `redis`, which has none.
+fn mixed_kinds() -> Kinds {
+    Kinds::of(&old_release(), if old_feature_version() == 1 { "redis" } else { "disk" })
 }
 
 /// Stops a node and starts it with another version, as an operator does.

@@ -6,35 +6,19 @@ clients of Sentinel, so that they are the same for Warlock and for Redis.
 """
 
 import json
-import os
-import signal
 import subprocess
 import sys
-from contextlib import ExitStack
 from pathlib import Path
 
-from servers import Host, Processes, Redis, Warlock, ask, end_in_order_on_signals, wait_for
+from harness.network import MACHINES, Switched
+from harness.nodes import Nodes
+from harness.processes import crash, supervised
+from harness.waiting import eventually
+from servers import PORT, SENTINEL_PORT, SETTINGS, Redis, ask, whole_master
 
 CONTENDERS = 8
 SECTIONS_PER_PHASE = 100
-
-
-def ip(line):
-    subprocess.run(["ip", *line.split()], check=True)
-
-
-def machines(stack):
-    ip("link add switch up type bridge")
-    ip("address add 10.0.0.254/24 dev switch")
-    for node in range(3):
-        name = f"warlock-libraries-{os.getpid()}-{node}"
-        ip(f"netns add {name}")
-        stack.callback(ip, f"netns delete {name}")
-        ip(f"link add port{node} up master switch type veth peer name eth0 netns {name}")
-        ip(f"-n {name} address add 10.0.0.{node + 1}/24 dev eth0")
-        ip(f"-n {name} link set eth0 up")
-        ip(f"-n {name} link set lo up")
-        yield Host(f"10.0.0.{node + 1}", ["ip", "netns", "exec", name])
+NETWORK = Switched()
 
 
 def sections(contenders=range(CONTENDERS)):
@@ -49,21 +33,22 @@ def go_on(what, contenders=range(CONTENDERS)):
 
     print(what, flush=True)
     goal = acknowledged() + SECTIONS_PER_PHASE
-    wait_for(f"sections {what}", lambda: acknowledged() >= goal)
+    eventually(lambda: acknowledged() >= goal, f"sections {what}")
 
 
 def make_faults(servers):
     go_on("before any fault")
-    master = servers.master()
-    servers.stop(master, signal.SIGKILL)
+    master = whole_master(servers)
+    crash(f"m{master}")
     go_on("after the master was killed")
     servers.start(master)
-    master = servers.master()
-    ip(f"link set port{master} nomaster")
-    go_on("while the master is cut off", [it for it in range(CONTENDERS) if it % 3 != master])
-    ip(f"link set port{master} master switch")
-    servers.master()
-    go_on("of those who were cut off", range(master, CONTENDERS, 3))
+    master = whole_master(servers)
+    beside = range(master - 1, CONTENDERS, 3)
+    NETWORK.unplug(master)
+    go_on("while the master is cut off", [it for it in range(CONTENDERS) if it not in beside])
+    NETWORK.plug(master)
+    whole_master(servers)
+    go_on("of those who were cut off", beside)
 
 
 def judge(counter):
@@ -89,24 +74,26 @@ def judge(counter):
 def main(name):
     on_redis = name == "lock-test-on-redis"
     library = "redis-py" if on_redis or name == "lock-test" else name.removeprefix("lock-test-")
-    end_in_order_on_signals()
-    with ExitStack() as stack:
-        hosts = list(machines(stack))
-        processes = stack.enter_context(Processes())
-        servers = (Redis if on_redis else Warlock)(processes, hosts, Path.cwd()).start_all()
+    NETWORK.build()
+    servers = Redis(NETWORK) if on_redis else Nodes(NETWORK, SETTINGS)
+    with supervised():
+        for machine in MACHINES:
+            servers.start(machine)
+        whole_master(servers)
         contenders = []
         for number in range(CONTENDERS):
             Path(f"sections-{number}").touch()
-            contenders.append(processes.start([
-                *hosts[number % 3].enter, sys.executable, Path(__file__).with_name("contender.py"),
-                library, f"sections-{number}", servers.sentinel_port, *servers.ips,
+            contenders.append(subprocess.Popen([
+                *NETWORK.enter(MACHINES[number % 3]), sys.executable,
+                Path(__file__).with_name("contender.py"), library, f"sections-{number}",
+                str(SENTINEL_PORT if on_redis else PORT), *map(NETWORK.host, MACHINES),
             ]))
-        wait_for("a section of each", lambda: all(sections([it]) for it in range(CONTENDERS)))
+        eventually(lambda: all(sections([it]) for it in range(CONTENDERS)), "a section of each")
         make_faults(servers)
         Path("stop").touch()
         assert [contender.wait(60) for contender in contenders] == [0] * CONTENDERS
-        master = servers.ips[servers.master()]
-        exact = judge(int(wait_for("the counter", lambda: ask(master, "GET", "counter"))))
+        master = NETWORK.host(whole_master(servers))
+        exact = judge(int(eventually(lambda: ask(master, "GET", "counter"), "the counter")))
     # With Redis the test shows that it can find something.
     assert exact != on_redis, "Redis has lost nothing" if on_redis else "the lock has failed"
 

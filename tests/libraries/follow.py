@@ -4,45 +4,49 @@ Clients have the settings that they come with. No command may fail, and none may
 than its client has sent it.
 """
 
-import signal
+import subprocess
 import sys
 from pathlib import Path
 
-from servers import PORT, Processes, Warlock, ask, end_in_order_on_signals, loopback_hosts, wait_for
+from harness.network import MACHINES, Loopback
+from harness.nodes import Nodes
+from harness.processes import stop, supervised
+from harness.waiting import eventually
+from servers import PORT, SETTINGS, ask, whole_master
 
 MODES = ("plain", "sentinel", "cluster")
 
 
 def main(library):
-    end_in_order_on_signals()
     driver = [sys.executable, Path(__file__).with_name("follower.py")]
     if library != "redis-py":
         driver = ["node", Path(__file__).with_name("follower.js"), library]
-    with Processes() as processes:
-        cluster = Warlock(processes, loopback_hosts(), Path.cwd()).start_all()
-        clients = {mode: processes.start([*driver, mode, PORT, *cluster.ips]) for mode in MODES}
+    cluster = Nodes(network := Loopback(), SETTINGS)
+    with supervised():
+        cluster.start_all()
+        ips = [network.host(it) for it in MACHINES]
+        clients = {mode: subprocess.Popen([*driver, mode, str(PORT), *ips]) for mode in MODES}
 
         def count(node, mode):
             assert clients[mode].poll() is None, f"the {mode} client has ended"
-            return int(ask(cluster.ips[node], "GET", mode) or 0)
+            return int(ask(network.host(node), "GET", mode) or 0)
 
         def go_on(what):
-            master = cluster.master()
+            master = whole_master(cluster)
             goals = {mode: count(master, mode) + 20 for mode in MODES}
             for mode, goal in goals.items():
-                wait_for(f"the {mode} client {what}", lambda: count(master, mode) >= goal)
+                eventually(lambda: count(master, mode) >= goal, f"the {mode} client {what}")
             print(f"all count {what}", flush=True)
             return master
 
         master = go_on("at first")
         for _ in range(3):
-            done = cluster.admin(master, "transfer-master", f"n{(master + 1) % 3 + 1}")
-            assert done.returncode == 0, done
+            cluster.admin(f"transfer-master n{master % 3 + 1}")
             master = go_on("after a hand-over")
-        for node in [(master + step) % 3 for step in range(3)]:
-            assert cluster.stop(node, signal.SIGTERM) == 0
+        for node in MACHINES[master - 1 :] + MACHINES[: master - 1]:
+            stop(f"m{node}")
             cluster.start(node)
-            go_on(f"after the restart of n{node + 1}")
+            go_on(f"after the restart of n{node}")
         Path("stop").touch()
         failed = [mode for mode, client in clients.items() if client.wait(60) != 0]
         assert not failed, f"not without an error: {failed}"

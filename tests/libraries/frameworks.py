@@ -1,12 +1,13 @@
 """Queues, caches and rate limits for Python, as they are, through different nodes."""
 
 import os
+import subprocess
 import sys
 from datetime import timedelta
 from pathlib import Path
 
 from common import URLS, clients, count_under, raises, run_named, together
-from servers import Processes, wait_for
+from harness.waiting import eventually
 
 
 def celery_app(url):
@@ -41,16 +42,15 @@ def test_celery():
     from celery import chord
 
     app = celery_app(URLS[0])
-    with Processes() as processes:
-        processes.start([sys.executable, __file__, "celery-worker", *sys.argv[2:]])
-        square, total = app.tasks["square"], app.tasks["total"]
-        assert (square.s(3) | square.s()).delay().get(timeout=60) == 81
-        assert chord(square.s(it) for it in range(20))(total.s()).get(timeout=60) == 2470
-        with raises(KeyError, "the second try"):
-            app.tasks["again"].delay().get(timeout=60)
-        assert app.control.ping(timeout=60, limit=1)
-        broker = clients(db=1)[1]
-        wait_for("all to be acknowledged", lambda: not broker.exists("celery", "unacked"))
+    subprocess.Popen([sys.executable, __file__, "celery-worker", *sys.argv[2:]])
+    square, total = app.tasks["square"], app.tasks["total"]
+    assert (square.s(3) | square.s()).delay().get(timeout=60) == 81
+    assert chord(square.s(it) for it in range(20))(total.s()).get(timeout=60) == 2470
+    with raises(KeyError, "the second try"):
+        app.tasks["again"].delay().get(timeout=60)
+    assert app.control.ping(timeout=60, limit=1)
+    broker = clients(db=1)[1]
+    eventually(lambda: not broker.exists("celery", "unacked"), "all to be acknowledged")
 
 
 def test_rq():
@@ -59,23 +59,22 @@ def test_rq():
 
     a, b, _ = clients()
     queue = Queue(connection=a)
-    with Processes() as processes:
-        worker = [Path(sys.executable).with_name("rq"), "worker", "--with-scheduler", "--quiet"]
-        path = {**os.environ, "PYTHONPATH": str(Path(__file__).parent)}
-        running = processes.start([*worker, "--url", URLS[2]], env=path)
-        squares = [queue.enqueue(jobs.square, number) for number in range(5)]
-        dependent = queue.enqueue(jobs.square, 5, depends_on=squares)
-        later = queue.enqueue_in(timedelta(seconds=1), jobs.square, 6)
-        retried = queue.enqueue(jobs.fail_at_first, retry=Retry(max=1))
-        failing = queue.enqueue(jobs.fail)
-        good = [*squares, dependent, later, retried]
-        wait_for("the jobs", lambda: all(job.is_finished for job in good) and failing.is_failed)
-        results = [job.return_value(refresh=True) for job in good]
-        assert results == [0, 1, 4, 9, 16, 25, 36, "the second try"], results
-        assert queue.failed_job_registry.get_job_ids() == [failing.id]
-        assert Worker.count(connection=b) == 1
-        running.terminate()
-        assert running.wait(60) == 0 and Worker.count(connection=b) == 0
+    worker = [Path(sys.executable).with_name("rq"), "worker", "--with-scheduler", "--quiet"]
+    path = {**os.environ, "PYTHONPATH": str(Path(__file__).parent)}
+    running = subprocess.Popen([*worker, "--url", URLS[2]], env=path)
+    squares = [queue.enqueue(jobs.square, number) for number in range(5)]
+    dependent = queue.enqueue(jobs.square, 5, depends_on=squares)
+    later = queue.enqueue_in(timedelta(seconds=1), jobs.square, 6)
+    retried = queue.enqueue(jobs.fail_at_first, retry=Retry(max=1))
+    failing = queue.enqueue(jobs.fail)
+    good = [*squares, dependent, later, retried]
+    eventually(lambda: all(job.is_finished for job in good) and failing.is_failed, "the jobs")
+    results = [job.return_value(refresh=True) for job in good]
+    assert results == [0, 1, 4, 9, 16, 25, 36, "the second try"], results
+    assert queue.failed_job_registry.get_job_ids() == [failing.id]
+    assert Worker.count(connection=b) == 1
+    running.terminate()
+    assert running.wait(60) == 0 and Worker.count(connection=b) == 0
 
 
 def test_django_redis():
@@ -103,7 +102,7 @@ def test_django_redis():
         b.incr("hits:3")
     assert c.delete_pattern("hits:*") == 2 and a.keys("*") == ["page"]
     assert a.pexpire("page", 50)
-    wait_for("the page to expire", lambda: b.get("page") is None)
+    eventually(lambda: b.get("page") is None, "the page to expire")
     session = SessionStore()
     session["user"] = "ada"
     session.create()

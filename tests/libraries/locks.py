@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 import redis
 from common import URLS, clients, count_under, raises, run_named, together
-from servers import wait_for
+from harness.waiting import eventually
 
 
 def test_redis_py():
@@ -83,7 +83,7 @@ def test_python_redis_lock():
     # The rival waits in BLPOP without a limit, and only the script that releases can wake it.
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(rival.acquire)
-        wait_for("the rival to block", lambda: c.info("clients")["blocked_clients"])
+        eventually(lambda: c.info("clients")["blocked_clients"], "the rival to block")
         lock.release()
         assert waiting.result()
     redis_lock.reset_all(b)

@@ -6,7 +6,7 @@ import sys
 from pathlib import Path
 
 from common import clients
-from servers import Processes, wait_for
+from harness.waiting import eventually
 
 library = sys.argv[1].removeprefix("recipe-")
 page = (Path(__file__).parents[2] / "docs/using/recipes.md").read_text()
@@ -22,7 +22,7 @@ def start(old="", new=""):
     assert old in recipe, old
     Path(file).write_text(recipe.replace(old, new))
     output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    return processes.start([interpreter, file], **output)
+    return subprocess.Popen([interpreter, file], **output)
 
 
 def ends(program, status, text):
@@ -31,18 +31,17 @@ def ends(program, status, text):
     return said
 
 
-with Processes() as processes:
-    held = call("LOCK.ACQUIRE", "report", "rival", "PX", 600_000)
-    ends(start("10_000", "50"), 1, "busy")
-    waiting = start()
-    wait_for("it to stand in line", lambda: call("LOCK.INFO", "report")["waiters"])
-    assert call("GET", "report:state") is None
-    call("LOCK.RELEASE", "report", held)
-    assert int(ends(waiting, 0, "working with ").split()[-1]) > held
-    assert call("GETDEL", "report:state") == "done" and not call("LOCK.LIST")
+held = call("LOCK.ACQUIRE", "report", "rival", "PX", 600_000)
+ends(start("10_000", "50"), 1, "busy")
+waiting = start()
+eventually(lambda: call("LOCK.INFO", "report")["waiters"], "it to stand in line")
+assert call("GET", "report:state") is None
+call("LOCK.RELEASE", "report", held)
+assert int(ends(waiting, 0, "working with ").split()[-1]) > held
+assert call("GETDEL", "report:state") == "done" and not call("LOCK.LIST")
 
-    ends(start(work, "undefined_name()"), 1, "")
-    assert not call("LOCK.LIST"), "work that fails gives the lock back"
+ends(start(work, "undefined_name()"), 1, "")
+assert not call("LOCK.LIST"), "work that fails gives the lock back"
 
-    ends(start(work, 'call("LOCK.FORCE", "report", "a test")'), 1, "lost")
-    assert call("GET", "report:state") is None
+ends(start(work, 'call("LOCK.FORCE", "report", "a test")'), 1, "lost")
+assert call("GET", "report:state") is None

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 
 import redis
 from common import clients, count_under, raises, run_named
-from servers import wait_for
+from harness.waiting import eventually
 
 TTL = 60_000
 
@@ -28,7 +28,7 @@ def by_hash_or_text(client, script, keys, *arguments):
 
 
 def next_message(listener):
-    message = wait_for("a message", lambda: listener.get_message(timeout=1))
+    message = eventually(lambda: listener.get_message(timeout=1), "a message")
     return message["type"], message["data"]
 
 
@@ -145,7 +145,7 @@ def test_shedlock():
     assert take(a, "one") and not take(b, "two") and not release(b, "two")
     assert a.eval(PROLONG, 1, key, "ADDED:one", 10 * TTL) == 1 and c.pttl(key) > TTL
     assert a.set(key, "ADDED:one", xx=True, px=50)
-    wait_for("the end of the lock", lambda: take(b, "two"))
+    eventually(lambda: take(b, "two"), "the end of the lock")
     assert not release(a, "one") and release(b, "two")
     assert not a.set(key, "ADDED:one", xx=True, px=TTL)
     count_under(polling(take, release))
@@ -207,7 +207,7 @@ def test_redsync():
     assert take(a, "one") and not take(b, "two") and release(b, "two") == 0
     assert by_hash_or_text(b, REDSYNC_EXTEND_OR_TAKE, ["report"], "two", TTL) == 0
     assert by_hash_or_text(a, PROLONG, ["report"], "one", 50) == 1
-    wait_for("the end of the lock", lambda: not c.exists("report"))
+    eventually(lambda: not c.exists("report"), "the end of the lock")
     assert release(a, "one") == -1
     assert by_hash_or_text(b, REDSYNC_EXTEND_OR_TAKE, ["report"], "two", TTL) == 1
     assert release(b, "two") == 1

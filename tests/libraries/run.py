@@ -9,10 +9,9 @@ import sys
 import tempfile
 import time
 from collections import namedtuple
+from contextlib import ExitStack
 from importlib import metadata
 from pathlib import Path
-
-from servers import Processes, Warlock, end_in_order_on_signals, loopback_hosts
 
 HERE = Path(__file__).resolve().parent
 TEST_SECONDS_MAX = 240
@@ -98,7 +97,7 @@ def command(test, installed):
         return [installed / f"rust/debug/warlock-{test.driver}-driver", test.name]
     interpreters = {".py": sys.executable, ".js": "node", ".rb": "ruby", ".php": "php"}
     driver = HERE / test.driver
-    private = ["unshare", "--net"] if test.driver == "contest.py" else []
+    private = ["unshare", "--net", "--mount"] if test.driver == "contest.py" else []
     return [*private, interpreters[driver.suffix], driver, test.name]
 
 
@@ -127,16 +126,25 @@ def drive(words, place):
         return passed, said.read() + remark
 
 
-def run(tests, installed, place, processes):
+def emptied(cluster):
+    """The addresses, the master's in the middle, of a cluster without keys and scripts."""
+    master = cluster.nodes.index(cluster.master())
+    assert cluster.call("FLUSHALL") and cluster.call("SCRIPT", "FLUSH")
+    return [cluster.addresses[(master + step) % 3] for step in (-1, 0, 1)]
+
+
+def run(tests, installed, stack):
     """Yields a row of the table for each test."""
+    from harness.cluster import Cluster  # Not at the top: --needs runs before any installation.
+
     cluster = None
     for number, test in enumerate(tests, 1):
         print(f"[{number:2}/{len(tests)}] {test.name} ... ", end="", flush=True)
         began = time.monotonic()
         words = command(test, installed)
         if test.driver not in MAKE_FAULTS:
-            cluster = cluster or Warlock(processes, loopback_hosts(), place).start_all()
-            words += cluster.emptied()
+            cluster = cluster or stack.enter_context(Cluster())
+            words += emptied(cluster)
         with tempfile.TemporaryDirectory() as own:
             passed, said = drive(words, own)
         verdict = "ok" if passed else "FAILED"
@@ -168,13 +176,15 @@ def main():
         return print(*sorted({need for test in tests for need in needs(test)}))
 
     os.environ["PATH"] = f"{asked.programs.resolve()}:{os.environ['PATH']}"
+    os.environ["WARLOCKD"] = str(asked.programs.resolve() / "warlockd")
     os.environ["NODE_PATH"] = str(asked.installed / "node_modules")
     # What Python compiles is kept, but not among the sources.
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     os.environ["PYTHONPYCACHEPREFIX"] = str(asked.installed / "compiled")
-    end_in_order_on_signals()
-    with tempfile.TemporaryDirectory() as place, Processes() as processes:
-        rows = list(run(tests, asked.installed, Path(place), processes))
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda number, _: sys.exit(128 + number))
+    with ExitStack() as stack:
+        rows = list(run(tests, asked.installed, stack))
     print()
     for name, its_version, verdict, seconds, result in rows:
         print(f"{name:28} {its_version:9} {verdict:6} {seconds:4.0f} s  {result}".rstrip())

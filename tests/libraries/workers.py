@@ -8,12 +8,17 @@ death, because Redis loses what it has popped for a client but not yet sent, too
 import asyncio
 import os
 import signal
+import subprocess
 import sys
 import threading
 import time
 from pathlib import Path
 
-from servers import PORT, Processes, Warlock, ask, end_in_order_on_signals, loopback_hosts, wait_for
+from harness.network import Loopback
+from harness.nodes import Nodes
+from harness.processes import PROCESSES, crash, supervised
+from harness.waiting import eventually
+from servers import PORT, SETTINGS, ask
 
 DONE = Path("done")
 
@@ -91,7 +96,7 @@ class Trial:
 
     def __init__(self, library, cluster, worker):
         self.library, self.cluster, self.worker = library, cluster, worker
-        self.near, self.far = (library(ip) for ip in cluster.ips[:2])
+        self.near, self.far = (library(cluster.network.host(it)) for it in (1, 2))
         self.sent = 0
 
     def send(self, producer, count):
@@ -104,17 +109,17 @@ class Trial:
             assert self.worker.poll() is None, f"the worker has ended {what}"
             return set(range(self.sent)) <= set(map(int, DONE.read_text().split()))
 
-        wait_for(f"all {self.sent} jobs {what}", is_done)
-        wait_for(f"an idle worker {what}", lambda: self.library.is_idle(self.cluster.ips[0]))
+        eventually(is_done, f"all {self.sent} jobs {what}")
+        near = self.cluster.network.host(1)
+        eventually(lambda: self.library.is_idle(near), f"an idle worker {what}")
         print(f"all {self.sent} jobs are done {what}", flush=True)
 
     def lead(self, node):
-        if (master := self.cluster.master()) != node:
-            done = self.cluster.admin(master, "transfer-master", f"n{node + 1}")
-            assert done.returncode == 0, done
+        self.cluster.wait_until_healthy()
+        self.cluster.make_master(node)
 
     def freeze(self):
-        node = self.cluster.running[0]
+        node = PROCESSES["m1"]
         node.send_signal(signal.SIGSTOP)
         os.waitpid(node.pid, os.WUNTRACED)
         return node
@@ -136,28 +141,28 @@ class Trial:
     def die(self):
         self.freeze()
         self.send(self.far, 20)
-        self.cluster.stop(0, signal.SIGKILL)
-        self.cluster.start(0)
+        crash("m1")
+        self.cluster.start(1)
 
 
 def main(name):
-    end_in_order_on_signals()
     library = {"celery": Celery, "arq": Arq}[name.removeprefix("faults-")]
     if sys.argv[2:]:
         return library(sys.argv[2]).work()
     DONE.touch()
-    with Processes() as processes:
-        cluster = Warlock(processes, loopback_hosts(), Path.cwd()).start_all()
-        worker = processes.start([sys.executable, __file__, name, cluster.ips[0]])
-        threading.Thread(target=write_other_keys, args=[cluster.ips[2]], daemon=True).start()
+    cluster = Nodes(network := Loopback(), SETTINGS)
+    with supervised():
+        cluster.start_all()
+        worker = subprocess.Popen([sys.executable, __file__, name, network.host(1)])
+        threading.Thread(target=write_other_keys, args=[network.host(3)], daemon=True).start()
         trial = Trial(library, cluster, worker)
         trial.send(trial.near, 1)
         trial.settle("at first")
-        for master, role in ((2, "a follower"), (0, "the master")):
+        for master, role in ((3, "a follower"), (1, "the master")):
             trial.lead(master)
             trial.pause(1.5)
             trial.settle(f"after a pause of {role}")
-        for master, role in ((2, "a follower"), (0, "the master")):
+        for master, role in ((3, "a follower"), (1, "the master")):
             trial.lead(master)
             trial.die()
             trial.settle(f"after the death of {role}")

@@ -6,11 +6,12 @@ import sys
 import time
 from pathlib import Path
 
-from etcd.processes import run, wait_for
+from harness import WARLOCKD
+from harness.processes import run
 
-from . import network, page
+from . import page
 from .alerts import OF_ONE_EVENT, Prometheus, wait_until_off
-from .cluster import NEW, OLD, USUAL_MASTER, Cluster, admin
+from .cluster import CLUSTER, OLD, USUAL_MASTER, admin, found
 from .etcd_clients import Kubernetes, Patroni
 from .events import Events
 from .options import Options, parse
@@ -22,28 +23,26 @@ SAMPLE_S, CALM_S = 5, 20
 PASSED = "OK: nothing found"
 
 
-def set_up(programs: list[Program]) -> Cluster:
-    network.build()
+def set_up(programs: list[Program]) -> None:
     print("founding and securing a cluster of the last release")
-    cluster = Cluster()
+    found()
     for program in programs:
         program.user.create()
-    wait_for(lambda: admin("secure enforce"))
+    admin("secure enforce")
     for program in programs:
         print(f"starting {program.user.name}")
         program.start()
-    return cluster
 
 
-def conduct(cluster: Cluster, recorder: Recorder, options: Options) -> None:
-    events = Events(cluster, recorder.programs, options.seed)
+def conduct(recorder: Recorder, options: Options) -> None:
+    events = Events(recorder.programs, options.seed)
     for event in events.schedule(lambda: recorder.now() > options.minutes * 60):
         time.sleep(CALM_S)
         name, began = event.__name__.replace("_", " "), recorder.now()
         print(recorder.line(name))
         event()
-        cluster.wait_until_healthy()
-        cluster.make_master(USUAL_MASTER)
+        CLUSTER.wait_until_healthy()
+        CLUSTER.make_master(USUAL_MASTER)
         wait_until_off(OF_ONE_EVENT)
         recorder.events.append((began, recorder.now(), name))
     print(recorder.line("last checks"))
@@ -52,15 +51,15 @@ def conduct(cluster: Cluster, recorder: Recorder, options: Options) -> None:
     recorder.working.clear()
     for program in recorder.programs:
         program.finish()
-    cluster.wait_until_healthy()
+    CLUSTER.wait_until_healthy()
     recorder.check_growth()
 
 
-def watch(cluster: Cluster, recorder: Recorder, options: Options) -> str:
+def watch(recorder: Recorder, options: Options) -> str:
     """Samples until the events are over or something is found, and returns the verdict."""
     try:
         recorder.sample()
-        conductor = in_background(lambda: conduct(cluster, recorder, options))
+        conductor = in_background(lambda: conduct(recorder, options))
         while conductor.is_alive() and not FAILURES:
             conductor.join(SAMPLE_S)
             recorder.sample()
@@ -84,13 +83,13 @@ def main() -> int:
     programs = [Cache(), Counters("python"), Counters("node"), Jobs(), Histories()]
     programs += [Patroni(), Kubernetes(), prometheus]
     try:
-        cluster = set_up(programs)
+        set_up(programs)
     except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 Nothing was tried yet.
         print(f"could not run: {describe(error)}")
         return 3
     recorder = Recorder(programs)
-    verdict = watch(cluster, recorder, options)
-    old, new = (run(it, "--version").strip() for it in (OLD, NEW))
+    verdict = watch(recorder, options)
+    old, new = (run(it, "--version").strip() for it in (OLD, WARLOCKD))
     setup = f"From {old} to {new}, seed {options.seed}, {len(recorder.events)} events."
     Path("index.html").write_text(page.render(recorder, prometheus.fired, verdict, setup))
     print(f"{recorder.line('end')}\n\n{verdict}\n\nthe plots are in {folder}/index.html")

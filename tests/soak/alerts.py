@@ -8,10 +8,11 @@ from typing import Any
 from urllib.parse import quote
 from urllib.request import ProxyHandler, build_opener
 
-from etcd.processes import start, wait_for
+from harness.network import MACHINES
+from harness.processes import start
+from harness.waiting import wait_for
 
-from .cluster import HTTP_PORT, admin, replace_file
-from .network import MACHINES, addresses
+from .cluster import NETWORK, admin, replace_file
 from .program import Program
 from .users import User
 
@@ -67,7 +68,7 @@ def wait_until_off(names: set[str] | None = None) -> None:
 def data_without_cache() -> dict[int, float]:
     """The bytes of each machine's node. The quota that tells them is set after the upgrade."""
     sizes = query('warlock_used_bytes - on (instance) warlock_limit_used{prefix="cache:"}')
-    machines = dict(zip(addresses(HTTP_PORT), MACHINES, strict=True))
+    machines = dict(zip(NETWORK.addresses("http"), MACHINES, strict=True))
     return {machines[it["metric"]["instance"]]: float(it["value"][1]) for it in sizes}
 
 
@@ -88,7 +89,7 @@ class Prometheus(Program):
             "scheme": "https",
             "tls_config": {"ca_file": "ca.pem"},
             "basic_auth": {"username": self.user.name, "password_file": "prometheus.password"},
-            "static_configs": [{"targets": addresses(HTTP_PORT)}],
+            "static_configs": [{"targets": NETWORK.addresses("http")}],
         }
         intervals = {"scrape_interval": "2s", "evaluation_interval": "2s"}
         settings = {"global": intervals, "rule_files": ["alerts.yml"], "scrape_configs": [job]}

@@ -9,12 +9,14 @@ from pathlib import Path
 from etcd import kubernetes
 from etcd.kubernetes import MAPS
 from etcd.patroni import roles, sql, start_patroni
-from etcd.processes import PROCESSES, wait_for
+from harness.processes import PROCESSES, crash
+from harness.waiting import wait_for
 
-from .cluster import ETCD_PORT, crash, replace_file
-from .network import addresses
+from .cluster import NETWORK, replace_file
 from .program import Program, in_background
 from .users import User
+
+HOSTS = NETWORK.addresses("etcd")
 
 
 class Patroni(Program):
@@ -23,7 +25,7 @@ class Patroni(Program):
     user, unit = User("patroni", "--prefix /service/shop/ --etcd"), "renewals of the leader key"
 
     def login(self) -> dict[str, object]:
-        tls = {"hosts": addresses(ETCD_PORT), "protocol": "https", "cacert": "ca.pem"}
+        tls = {"hosts": HOSTS, "protocol": "https", "cacert": "ca.pem"}
         return {**tls, "username": self.user.name, "password": self.user.password}
 
     def start(self) -> None:
@@ -72,7 +74,7 @@ class Kubernetes(Program):
 
     def start_apiserver(self) -> None:
         pem = "kubernetes.pem"
-        kubernetes.start_apiserver(addresses(ETCD_PORT), "ca.pem", pem, pem, "--event-ttl=30s")
+        kubernetes.start_apiserver(HOSTS, "ca.pem", pem, pem, "--event-ttl=30s")
 
     def count(self) -> None:
         while not self.is_over:

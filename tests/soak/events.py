@@ -7,11 +7,10 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
-from etcd.processes import PROCESSES, wait_for
+from harness.network import MACHINES
+from harness.processes import PROCESSES, crash, stop
 
-from . import network
-from .cluster import RESTARTED, Cluster, admin, crash, replace_file, stop
-from .network import MACHINES
+from .cluster import CLUSTER, NETWORK, RESTARTED, admin, join_again, replace_file
 from .program import Program
 
 Event = Callable[[], None]
@@ -20,8 +19,8 @@ LONG_OUTAGE_S = 45
 
 
 class Events:
-    def __init__(self, cluster: Cluster, programs: list[Program], seed: int) -> None:
-        self.cluster, self.programs, self.random = cluster, programs, Random(seed)
+    def __init__(self, programs: list[Program], seed: int) -> None:
+        self.programs, self.random = programs, Random(seed)
 
     def schedule(self, is_over: Callable[[], bool]) -> Iterator[Event]:
         """The upgrade, and then rounds of all other events. The first round is always whole."""
@@ -36,15 +35,16 @@ class Events:
 
     def upgrade(self) -> None:
         for machine in MACHINES:
-            self.cluster.wait_until_healthy()
+            CLUSTER.wait_until_healthy()
             stop(f"m{machine}")
-            self.cluster.start(machine)
-        wait_for(lambda: admin("upgrade finish"))
+            CLUSTER.start(machine)
+        CLUSTER.wait_until_healthy()
+        admin("upgrade finish")
         # It is never reached, but tells the size of the pages from that of all other data.
         admin("quota set cache: 1gb")
 
     def kill_master(self) -> None:
-        self.cluster.make_master(RESTARTED)
+        CLUSTER.make_master(RESTARTED)
         time.sleep(self.random.uniform(0, 20))
         self.outage(self.random.uniform(0, 10))
 
@@ -62,14 +62,14 @@ class Events:
         victim = self.victim()
         deaf = [(it, victim) for it in MACHINES if it != victim]
         mute = [(sender, receiver) for receiver, sender in deaf]
-        network.drop(self.random.choice([deaf, mute, deaf + mute, [deaf[0], mute[0]]]))
+        NETWORK.drop(self.random.choice([deaf, mute, deaf + mute, [deaf[0], mute[0]]]))
         time.sleep(self.random.uniform(1, 20))
-        network.drop([])
+        NETWORK.drop([])
 
     def replace_node(self) -> None:
         crash(f"m{RESTARTED}")
-        self.cluster.master()
-        self.cluster.join_again(RESTARTED)
+        CLUSTER.master()
+        join_again(RESTARTED)
 
     def backup(self) -> None:
         Path("backups").mkdir(exist_ok=True)
@@ -98,8 +98,8 @@ class Events:
     def outage(self, seconds: float) -> None:
         crash(f"m{RESTARTED}")
         time.sleep(seconds)
-        self.cluster.start(RESTARTED)
+        CLUSTER.start(RESTARTED)
 
     def victim(self) -> int:
         """The master in two of three cases."""
-        return self.random.choice([self.random.choice(MACHINES), self.cluster.master()])
+        return self.random.choice([self.random.choice(MACHINES), CLUSTER.master()])

@@ -7,11 +7,11 @@ from contextlib import suppress
 from itertools import product
 from pathlib import Path
 
-from etcd.processes import PROCESSES
+from harness.network import MACHINES
+from harness.processes import PROCESSES
 
 from .alerts import data_without_cache
 from .cluster import USUAL_FOLLOWER, USUAL_MASTER
-from .network import MACHINES
 from .program import Program
 from .resources import MIB, OTHER_DATA, TOLERANCES, Series, keeps_growing, levels, measure
 

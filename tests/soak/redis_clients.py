@@ -7,16 +7,15 @@ import time
 from collections.abc import Sequence
 from pathlib import Path
 
-from etcd.processes import PROCESSES, start
+from harness.processes import PROCESSES, start, stop
 
-from .cluster import CLIENT_PORT, GATEWAY_PORT, admin, stop
+from .cluster import NETWORK, admin
 from .ledgers import Ledger, Record, check_counter, open_jobs
-from .network import addresses
 from .program import Program
 from .users import User
 
 TARGET, CLIENTS = Path(os.environ["SOAK_TARGET"]), Path(__file__).resolve().with_name("clients")
-NODES, GATEWAYS = ",".join(addresses(CLIENT_PORT)), ",".join(addresses(GATEWAY_PORT))
+NODES, GATEWAYS = ",".join(NETWORK.addresses()), ",".join(NETWORK.addresses("gateway"))
 # A job is delayed by up to 90 s, and runs again within a minute if its worker has lost it.
 JOB_PATIENCE_S = 240
 # Each process must have written one of so many last records, which take some minutes.
@@ -43,9 +42,9 @@ class Counters(Program):
     def start(self) -> None:
         for name in self.names:
             if self.user.name == "python":
-                start(name, sys.executable, "", CLIENTS / "counter.py", Path(name), Path(NODES))
+                start(name, sys.executable, "", CLIENTS / "counter.py", name, NODES)
             else:
-                start(name, "node", "", CLIENTS / "counter.mjs", Path(name), Path(GATEWAYS))
+                start(name, "node", "", CLIENTS / "counter.mjs", name, GATEWAYS)
 
     def progress(self) -> int:
         records = self.ledger.read()
@@ -77,8 +76,8 @@ class Jobs(Program):
             self.start_one(role)
 
     def start_one(self, role: str) -> None:
-        modules = Path(f"NODE_PATH={TARGET}/clients/libraries/node_modules")
-        start(role, "env", "", modules, Path("node"), CLIENTS / "jobs.cjs", Path(role), Path(NODES))
+        modules = f"NODE_PATH={TARGET}/clients/libraries/node_modules"
+        start(role, "env", "", modules, "node", CLIENTS / "jobs.cjs", role, NODES)
 
     def progress(self) -> int:
         records, now = self.ledger.read(), time.monotonic()
@@ -110,7 +109,7 @@ class Cache(Program):
     def start(self) -> None:
         # Jobs and counters have no time to live, so only pages are evicted.
         admin("exec CONFIG SET maxmemory 24mb maxmemory-policy volatile-lru")
-        start("cache", sys.executable, "", CLIENTS / "cache.py", Path(NODES))
+        start("cache", sys.executable, "", CLIENTS / "cache.py", NODES)
 
     def progress(self) -> int:
         return sum(it["hits"] + it["misses"] for it in self.ledger.read())
@@ -131,7 +130,7 @@ class Histories(Program):
 
     def start(self) -> None:
         flags = f"--witness {NODES} --ca ca.pem --identity chaos.pem --clients 4 --rate 200"
-        start("chaos", TARGET / "deep/warlock-chaos", f"{flags} --folder chaos")
+        start("chaos", TARGET / "deep/debug/warlock-chaos", f"{flags} --folder chaos")
 
     def progress(self) -> int:
         lines = re.findall(r"^ *\d+:\d\d .*\n", Path("chaos.log").read_text(), re.MULTILINE)

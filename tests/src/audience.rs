@@ -48,11 +48,13 @@ struct Stage {
 impl Audience {
     /// Sets them to work on these nodes, which count from 1. Times are those since `began`.
     /// Nodes that have side servers get no script that they would have to take back.
+    /// `slowness` multiplies the pauses of all but the actor that closes.
     #[must_use]
     pub fn start(
         nodes: &[SocketAddr],
         have_sides: bool,
         seed: u64,
+        slowness: u64,
         phase: Phase,
         began: Instant,
     ) -> Self {
@@ -69,7 +71,9 @@ impl Audience {
         ];
         let threads = roles.concat().into_iter().enumerate().map(|(number, role)| {
             let stage = Arc::clone(&stage);
-            thread::spawn(move || stage.play(Actor::new(number, role, PACE, seed), number))
+            let think_ns = PACE.think_ns * if role == Role::Closer { 1 } else { slowness };
+            let pace = Pace { think_ns, ..PACE };
+            thread::spawn(move || stage.play(Actor::new(number, role, pace, seed), number))
         });
         Self { threads: threads.collect(), stage }
     }

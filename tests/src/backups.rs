@@ -14,8 +14,8 @@ use warlock_resp::Value;
 use warlock_support::client::{Client, text};
 
 use crate::cluster::Cluster;
-use crate::history::Traffic;
 use crate::operator::done;
+use crate::traffic::Traffic;
 use crate::wait::eventually;
 
 /// Writes between two backups.
@@ -25,12 +25,12 @@ const SOME: u64 = 200;
 const SPARE: u16 = 4;
 
 /// Makes backups under load until so many were compared with the state that a node had at their
-/// slot, and begins a new cluster with each. `tell` hears of every one.
+/// slot, and begins a new cluster with each.
 ///
 /// # Panics
 /// If one of them is not that state, or cannot be restored.
 #[track_caller]
-pub fn compare_backups(count: u32, mut tell: impl FnMut(&str)) {
+pub fn compare_backups(count: u32) {
     let mut cluster = Cluster::builder().nodes(SPARE).founders(3).start();
     let file = cluster.directory().join("backup");
     let traffic = Traffic::start(3, &cluster.addresses()[..3]);
@@ -51,7 +51,6 @@ pub fn compare_backups(count: u32, mut tell: impl FnMut(&str)) {
             compared += 1;
         }
         begin_anew(&mut cluster, &file, &facts);
-        tell(&format!("{number}: {facts}, compared: {compared}"));
         if compared == count {
             break;
         }

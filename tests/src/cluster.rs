@@ -11,6 +11,7 @@ use std::thread;
 
 use tempfile::TempDir;
 use warlock_support::client::Client;
+use warlock_support::node::{Site, Start};
 use warlock_support::relay::Relay;
 
 use crate::machine::Machine;
@@ -146,9 +147,11 @@ impl Builder {
             .map(|id| {
                 let addresses = [CLIENT_PORT, PEER_PORT, HTTP_PORT].map(|port| address(id, port));
                 let own = directory.path().join(format!("n{id}"));
-                let elsewhere = self.data.iter().find(|(node, _)| *node == id);
-                let data = elsewhere.map_or_else(|| own.join("data"), |(_, path)| path.clone());
-                let mut node = Node::new(id, addresses, &own, data, network.clone());
+                let mut site = Site::new(id, addresses, &own).expect("a directory can be made");
+                if let Some((_, elsewhere)) = self.data.iter().find(|(node, _)| *node == id) {
+                    site.data.clone_from(elsewhere);
+                }
+                let mut node = Node::new(site, network.clone());
                 if let Some(programs) = &self.programs {
                     node.install(programs, &[]);
                 }
@@ -156,35 +159,30 @@ impl Builder {
             })
             .collect();
         let founders = self.founders.unwrap_or(self.nodes);
-        let (mut members, mut relays) = (String::new(), Vec::new());
+        let (mut members, mut relays) = (Vec::new(), Vec::new());
         for node in nodes.iter().filter(|node| node.id <= founders) {
             let relay =
                 self.delay.map(|delay| Relay::start(node.peer, delay).expect("a port is free"));
-            let peer = relay.as_ref().map_or(node.peer, |relay| relay.address);
+            members.push(relay.as_ref().map_or(node.peer, |relay| relay.address));
             relays.extend(relay);
-            writeln!(members, "{} = \"{peer}\"", node.id)
-                .expect("writing to a string does not fail");
         }
         let name = self.name.unwrap_or_else(|| format!("test-{}-{base}", process::id()));
         for node in &nodes {
-            let mut listen = format!(
-                "client.listen = \"{}\"\npeer.listen = \"{}\"\nhttp.listen = \"{}\"\n{}",
-                node.client, node.peer, node.http, self.settings
-            );
+            let mut more = self.settings.clone();
             if self.has_gateway {
-                listen += &format!("gateway.listen = \"{}\"\n", node.gateway_address());
+                more += &format!("gateway.listen = \"{}\"\n", node.gateway_address());
             }
             if self.has_etcd {
-                listen += &format!("etcd.listen = \"{}\"\n", node.etcd_address());
+                more += &format!("etcd.listen = \"{}\"\n", node.etcd_address());
             }
             let start = match node.id {
-                id if id <= founders => format!("[cluster.initial_members]\n{members}"),
-                1 => "start = \"bootstrap\"\n".to_owned(),
-                _ => format!("start = \"join\"\njoin = \"{}\"\n", nodes[0].peer),
+                id if id <= founders => Start::Members(&members),
+                1 => Start::Bootstrap,
+                _ => Start::Join(nodes[0].peer),
             };
-            node.write_settings(&name, &start, &listen);
+            node.write_settings(&name, start, &more).expect("settings can be written");
         }
-        Cluster { nodes, network, directory: Some(directory), _relays: relays, _machine: machine }
+        Cluster { nodes, network, directory: Some(directory), relays, _machine: machine }
     }
 }
 
@@ -196,7 +194,7 @@ pub struct Cluster {
     pub nodes: Vec<Node>,
     network: Option<Arc<Network>>,
     directory: Option<TempDir>,
-    _relays: Vec<Relay>,
+    relays: Vec<Relay>,
     _machine: Machine,
 }
 
@@ -270,6 +268,12 @@ impl Cluster {
         self.network.as_ref().expect("the cluster was made with a network")
     }
 
+    /// What lies before each initial member of a cluster [with a delay](Builder::with_delay).
+    #[must_use]
+    pub fn relays(&self) -> &[Relay] {
+        &self.relays
+    }
+
     /// Waits until every live node can serve linearizable requests.
     ///
     /// # Panics
@@ -341,11 +345,7 @@ impl Cluster {
     #[track_caller]
     pub fn await_agreement(&mut self) {
         eventually("all nodes hold the same data", || {
-            let live = self.nodes.iter_mut().filter_map(live);
-            let digests: Result<Vec<_>, String> = live.map(|node| node.digest()).collect();
-            let digests = digests?;
-            let same = digests.windows(2).all(|pair| pair[0] == pair[1]);
-            if same { Ok(()) } else { Err(format!("{digests:?}")) }
+            common_digest(self.nodes.iter_mut().filter_map(live).map(|node| &*node))
         });
     }
 
@@ -354,12 +354,7 @@ impl Cluster {
     pub fn await_company(&mut self) {
         let live: Vec<&Node> = self.nodes.iter_mut().filter_map(live).map(|node| &*node).collect();
         for node in &live {
-            eventually("the node sees the others", || {
-                let status = node.status()?;
-                let shown = status["nodes"].as_array().ok_or("no nodes")?;
-                let up = shown.iter().filter(|shown| shown["state"] == "up").count();
-                if up == live.len() { Ok(()) } else { Err(status.to_string()) }
-            });
+            eventually("the node sees the others", || node.sees(live.len()));
         }
     }
 
@@ -397,6 +392,15 @@ impl Drop for Cluster {
         }
         drop(mem::take(&mut self.nodes));
     }
+}
+
+/// The applied slot and the digest on which these nodes agree.
+pub(crate) fn common_digest<'a>(
+    nodes: impl IntoIterator<Item = &'a Node>,
+) -> Result<(i64, String), String> {
+    let mut digests = nodes.into_iter().map(Node::digest).collect::<Result<Vec<_>, _>>()?;
+    let is_same = digests.windows(2).all(|pair| pair[0] == pair[1]);
+    if is_same { Ok(digests.pop().unwrap_or_default()) } else { Err(format!("{digests:?}")) }
 }
 
 fn live(node: &mut Node) -> Option<&mut Node> {

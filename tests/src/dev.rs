@@ -6,14 +6,14 @@ use std::thread;
 
 use rustix::process::Signal;
 use tempfile::TempDir;
-use warlock_support::dev::Ready;
-use warlock_support::ports::{Reserved, reserve_base_port};
+use warlock_support::dev::{Dev, Ready};
+use warlock_support::ports::Reserved;
 use warlock_support::process::{ProcessIdentity, send_signal};
 
 use crate::machine::Machine;
-use crate::process::{Finished, Process, read, tail};
+use crate::process::{Finished, Process, read, without_settings};
 use crate::programs::warlockd;
-use crate::wait::eventually;
+use crate::wait::PATIENCE;
 
 /// A running `warlockd dev`. It and all its children are gone when it is dropped.
 #[derive(Debug)]
@@ -40,23 +40,13 @@ impl DevCluster {
     pub fn start(arguments: &[&str]) -> Self {
         let machine = Machine::reserve();
         let directory = TempDir::with_prefix("warlock-dev-").expect("a directory can be made");
-        let output = directory.path().join("output");
-        let log = directory.path().join("log");
-        let ports = reserve_base_port().expect("this machine has free ports");
-        let base_port = ports.number;
         let mut command = Command::new(warlockd());
-        command.arg("dev").args(["--base-port", &base_port.to_string()]).args(arguments);
         // A killed cluster cannot delete its data.
-        command.env("TMPDIR", directory.path());
-        let mut process = Process::start_with_output(&mut command, &output, &log);
-        let line = eventually("the ready line", || {
-            let text = read(&output);
-            assert!(process.is_running(), "it ended:\n{text}\n{}", tail(&log));
-            let line = text.lines().find(|line| line.starts_with("ready ")).map(str::to_owned);
-            line.filter(|_| text.ends_with('\n')).ok_or(text)
-        });
-        let ready = Ready::parse(&line).unwrap_or_else(|problem| panic!("{problem}: {line:?}"));
-        let process = Some(process);
+        without_settings(&mut command).env("TMPDIR", directory.path());
+        let dev = Dev::start(&mut command, arguments, directory.path(), PATIENCE);
+        let Dev { process, ready, output, ports } = dev.unwrap_or_else(|error| panic!("{error}"));
+        let (base_port, log) = (ports.number, process.log().to_owned());
+        let process = Some(process.into());
         Self {
             ready,
             base_port,

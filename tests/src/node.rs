@@ -1,9 +1,9 @@
 //! One node of a cluster: its settings, its process, its data directory.
 
-use std::fmt::Write as _;
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
+use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -14,12 +14,14 @@ use rustix::process::Signal;
 use serde_json::Value as Json;
 use warlock_resp::Value;
 use warlock_support::client::{Client, text};
-use warlock_support::http::{self, Page};
+use warlock_support::http::{self, Page, metric_sum};
+use warlock_support::node::Site;
+use warlock_support::process::{is_paused, memory_kib};
 
 use crate::gateway::Http;
 use crate::machine::network::Network;
 use crate::machine::run;
-use crate::process::{Finished, Process, read, tail};
+use crate::process::{Finished, Process, read, tail, without_settings};
 use crate::programs::{Programs, warlockd};
 use crate::wait::eventually;
 
@@ -31,22 +33,10 @@ const GATEWAY_DISTANCE: u16 = 10_000;
 /// The same for the etcd API.
 const ETCD_DISTANCE: u16 = 20_000;
 
-/// One node. Its process is killed when it is dropped.
+/// One node, with the fields of its [`Site`]. Its process is killed when it is dropped.
 #[derive(Debug)]
 pub struct Node {
-    /// Its number, from 1.
-    pub id: u16,
-    /// Where clients connect.
-    pub client: SocketAddr,
-    /// Where other nodes connect.
-    pub peer: SocketAddr,
-    /// Where metrics are.
-    pub http: SocketAddr,
-    /// Its data directory.
-    pub data: PathBuf,
-    /// Its settings file.
-    pub settings: PathBuf,
-    log: PathBuf,
+    site: Site,
     /// A program and its arguments that become the node's program, such as one that fakes time.
     wrapper: Vec<String>,
     /// The server to run instead of the one under test.
@@ -58,48 +48,24 @@ pub struct Node {
     paused: bool,
 }
 
-impl Node {
-    /// A node with this directory for everything that it has, and with `settings` in TOML.
-    pub(crate) fn new(
-        id: u16,
-        addresses: [SocketAddr; 3],
-        directory: &Path,
-        data: PathBuf,
-        network: Option<Arc<Network>>,
-    ) -> Self {
-        fs::create_dir_all(directory).expect("a directory can be made");
-        let [client, peer, http] = addresses;
-        let settings = directory.join("warlock.toml");
-        let log = directory.join("log");
-        Self {
-            id,
-            client,
-            peer,
-            http,
-            data,
-            settings,
-            log,
-            wrapper: Vec::new(),
-            program: None,
-            environment: Vec::new(),
-            network,
-            process: None,
-            paused: false,
-        }
-    }
+impl Deref for Node {
+    type Target = Site;
 
-    /// Writes the settings file: what every node has, `more` as `key = value` lines, and what the
-    /// node starts, in the section of the cluster.
-    pub(crate) fn write_settings(&self, cluster: &str, start: &str, more: &str) {
-        let mut text = String::new();
-        let data = self.data.display();
-        write!(
-            text,
-            "node_id = {}\ndata_dir = \"{data}\"\n{more}\n[cluster]\nname = \"{cluster}\"\n{start}",
-            self.id
-        )
-        .expect("writing to a string does not fail");
-        fs::write(&self.settings, text).expect("settings can be written");
+    fn deref(&self) -> &Site {
+        &self.site
+    }
+}
+
+impl DerefMut for Node {
+    fn deref_mut(&mut self) -> &mut Site {
+        &mut self.site
+    }
+}
+
+impl Node {
+    pub(crate) fn new(site: Site, network: Option<Arc<Network>>) -> Self {
+        let (wrapper, environment) = Default::default();
+        Self { site, wrapper, program: None, environment, network, process: None, paused: false }
     }
 
     /// Makes another node of it: with this number, an empty data directory, and the address of a
@@ -122,18 +88,14 @@ impl Node {
 
     /// Starts the process. Does not wait until it serves.
     pub fn start(&mut self) {
-        assert!(self.process.is_none(), "n{} runs already", self.id);
-        let mut command = self.command();
-        command.arg("--config").arg(&self.settings);
-        self.process = Some(Process::start(&mut command, &self.log));
+        self.start_with(&[]);
     }
 
     /// Starts the process with `flags` that beat the settings.
     pub fn start_with(&mut self, flags: &[&str]) {
         assert!(self.process.is_none(), "n{} runs already", self.id);
-        let mut command = self.command();
-        command.arg("--config").arg(&self.settings).args(flags);
-        self.process = Some(Process::start(&mut command, &self.log));
+        let process = self.site.spawn(without_settings(&mut self.command()), flags);
+        self.process = Some(process.unwrap_or_else(|error| panic!("{error}")).into());
     }
 
     /// What the node says of the membership in force.
@@ -141,9 +103,7 @@ impl Node {
     /// # Errors
     /// It does not answer; the text says why.
     pub fn membership(&self) -> Result<Json, String> {
-        let value = self.ask("MEMBERSHIP")?;
-        let Value::Bulk(text) = value else { return Err(format!("{value:?}")) };
-        serde_json::from_slice(&text).map_err(|error| error.to_string())
+        self.ask_json("MEMBERSHIP")
     }
 
     /// Starts the process and returns how it ended, for a node that cannot work.
@@ -231,9 +191,7 @@ impl Node {
         self.paused = true;
         let id = self.process_id();
         eventually("the process stands still", || {
-            let state = read(Path::new(&format!("/proc/{id}/stat")));
-            let state = state.rsplit(')').next().unwrap_or_default().trim_start().chars().next();
-            if state == Some('T') { Ok(()) } else { Err(format!("{state:?}")) }
+            is_paused(id).then_some(()).ok_or_else(String::new)
         });
     }
 
@@ -309,7 +267,7 @@ impl Node {
     /// Resident memory of the process in KiB.
     #[must_use]
     pub fn resident_kib(&self) -> u64 {
-        self.memory_kib("VmRSS:")
+        memory_kib(self.process_id(), "VmRSS:").expect("the process runs")
     }
 
     /// The most memory that the process ever had, in KiB.
@@ -318,14 +276,7 @@ impl Node {
     /// If it does not run.
     #[must_use]
     pub fn peak_kib(&self) -> u64 {
-        self.memory_kib("VmHWM:")
-    }
-
-    fn memory_kib(&self, name: &str) -> u64 {
-        let status = read(Path::new(&format!("/proc/{}/status", self.process_id())));
-        let line = status.lines().find_map(|line| line.strip_prefix(name));
-        let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
-        number.expect("a running process has resident memory")
+        memory_kib(self.process_id(), "VmHWM:").expect("the process runs")
     }
 
     /// Connects to the node, from inside its network: also when it is cut off from all others.
@@ -363,9 +314,21 @@ impl Node {
     /// # Errors
     /// It does not answer; the text says why.
     pub fn status(&self) -> Result<Json, String> {
-        let value = self.ask("STATUS")?;
+        self.ask_json("STATUS")
+    }
+
+    fn ask_json(&self, what: &str) -> Result<Json, String> {
+        let value = self.ask(what)?;
         let Value::Bulk(text) = value else { return Err(format!("{value:?}")) };
         serde_json::from_slice(&text).map_err(|error| error.to_string())
+    }
+
+    /// Succeeds if the node sees so many nodes up, itself included.
+    pub(crate) fn sees(&self, count: usize) -> Result<(), String> {
+        let status = self.status()?;
+        let shown = status["nodes"].as_array().ok_or("no nodes")?;
+        let up = shown.iter().filter(|shown| shown["state"] == "up").count();
+        if up == count { Ok(()) } else { Err(status.to_string()) }
     }
 
     /// The master that the node knows.
@@ -425,13 +388,13 @@ impl Node {
     /// Where its HTTP API is, in a cluster that was built [with one](crate::Builder::with_gateway).
     #[must_use]
     pub const fn gateway_address(&self) -> SocketAddr {
-        SocketAddr::new(self.http.ip(), self.http.port() + GATEWAY_DISTANCE)
+        SocketAddr::new(self.site.http.ip(), self.site.http.port() + GATEWAY_DISTANCE)
     }
 
     /// Where its etcd API is, in a cluster that was built [with one](crate::Builder::with_etcd).
     #[must_use]
     pub const fn etcd_address(&self) -> SocketAddr {
-        SocketAddr::new(self.http.ip(), self.http.port() + ETCD_DISTANCE)
+        SocketAddr::new(self.site.http.ip(), self.site.http.port() + ETCD_DISTANCE)
     }
 
     /// A plain connection to its HTTP API, from inside its network.
@@ -445,15 +408,13 @@ impl Node {
         connected.unwrap_or_else(|error| panic!("the gateway of n{}: {error}", self.id))
     }
 
-    /// The value of a metric without labels.
+    /// The value of a metric, summed over its labels.
     ///
     /// # Errors
     /// The node does not answer, or has no such metric.
     pub fn metric(&self, name: &str) -> Result<f64, String> {
         let page = self.page("/metrics").map_err(|error| error.to_string())?;
-        let line = page.body.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        let value = line.and_then(|value| value.trim().parse().ok());
-        value.ok_or_else(|| format!("n{} has no metric {name}", self.id))
+        metric_sum(&page.body, name).map_err(|error| format!("n{}: {error}", self.id))
     }
 
     /// Bytes that all files of the data directory hold.

@@ -1,7 +1,7 @@
 //! One child process with its output in a file; it never outlives the test.
 
 use std::ffi::OsString;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
@@ -42,12 +42,8 @@ impl Process {
     /// If it cannot be started.
     #[must_use]
     pub fn start_with_output(command: &mut Command, output: &Path, log: &Path) -> Self {
-        let open = |path| File::options().create(true).append(true).open(path);
-        without_settings(command)
-            .stdout(open(output).expect("a file can be made"))
-            .stderr(open(log).expect("a file can be made"));
         let name = format!("{command:?}");
-        let child = OwnedProcess::spawn_with_output(command, &name, log);
+        let child = OwnedProcess::spawn_with_output(without_settings(command), &name, output, log);
         Self(child.unwrap_or_else(|error| panic!("{error}")))
     }
 
@@ -120,7 +116,7 @@ impl Drop for Process {
 }
 
 /// Keeps settings of the machine's owner out of a test, but not those that the test gave.
-fn without_settings(command: &mut Command) -> &mut Command {
+pub(crate) fn without_settings(command: &mut Command) -> &mut Command {
     let given: Vec<OsString> = command.get_envs().map(|(name, _)| name.to_owned()).collect();
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("WARLOCK_") && !given.contains(&name) {

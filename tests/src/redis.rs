@@ -29,6 +29,12 @@ impl Redis {
         Self::launch("redis-server".as_ref(), cluster, 7650, cluster.directory().to_owned(), flags)
     }
 
+    /// The same with the [server to compare with](redis::oracle).
+    #[must_use]
+    pub fn oracle(cluster: &Cluster, flags: &[&str]) -> Self {
+        Self::launch(&redis::oracle(), cluster, 7650, cluster.directory().to_owned(), flags)
+    }
+
     /// Starts one of several, with a port and a directory of its own. It may be a Sentinel.
     ///
     /// # Panics

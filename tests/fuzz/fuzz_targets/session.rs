@@ -6,6 +6,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use warlock_node as node_crate;
 
 use desk::Desk;
 
@@ -25,8 +26,8 @@ fuzz_target!(|data: &[u8]| {
 });
 
 fn replies<'a>(has_lease: bool, pieces: impl IntoIterator<Item = &'a [u8]>) -> (Vec<u8>, bool) {
-    let mut desk = Desk::new(has_lease);
-    pieces.into_iter().for_each(|piece| desk.receive(piece));
+    let mut desk = Desk::serving(has_lease);
+    pieces.into_iter().for_each(|piece| desk.serve(piece));
     desk.end()
 }
 

@@ -13,7 +13,7 @@ use warlock_paxos::{
     Ballot, Batch, FeatureVersion, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record,
     Slot, Stamp, View,
 };
-use warlock_wal::{Disk, DiskFile, FaultyDisk, Wal, WalOptions};
+use warlock_wal::{BatchReader, Disk, DiskFile, FaultyDisk, Wal, WalOptions};
 
 /// Slots written, each with a sync of its own.
 const SLOTS: u64 = 5;
@@ -32,7 +32,8 @@ fuzz_target!(|data: &[u8]| {
     for pvalue in &recovered.pvalues {
         let position = pvalue.slot.position();
         assert!((1..=SLOTS).contains(&position), "a slot that nobody wrote");
-        assert_eq!(pvalue.batch, batch(position), "a value that nobody wrote");
+        let found = BatchReader::new(disk.clone()).read(pvalue.batch).expect("it was verified");
+        assert_eq!(found, batch(position), "a value that nobody wrote");
         assert_eq!(pvalue.ballot, ballot(position));
     }
 });

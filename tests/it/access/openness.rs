@@ -2,6 +2,7 @@
 
 use std::thread;
 
+use warlock_support::ports::reserve_base_port;
 use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, done, eventually};
 
@@ -74,9 +75,9 @@ fn the_own_port_is_no_way_into_a_foreign_database_and_secrets_are_not_logged() {
 fn a_node_on_all_addresses_announces_the_one_that_its_client_has_reached() {
     let mut cluster = Cluster::builder().nodes(1).prepare();
     let host = cluster.node(1).client.ip();
-    let free = std::net::TcpListener::bind("0.0.0.0:0").unwrap().local_addr().unwrap();
-    cluster.node_mut(1).client = (host, free.port()).into();
-    cluster.node_mut(1).start_with(&["--client.listen", &free.to_string()]);
+    let port = reserve_base_port().unwrap();
+    cluster.node_mut(1).client = (host, port.number).into();
+    cluster.node_mut(1).start_with(&["--client.listen", &format!("0.0.0.0:{}", port.number)]);
     cluster.await_ready();
     let mut client = cluster.node(1).connect();
     for line in ["CLUSTER SLOTS", "CLUSTER NODES", "SENTINEL get-master-addr-by-name mymaster"] {

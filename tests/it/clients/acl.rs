@@ -1,16 +1,18 @@
-//! Random ACL rules, given to a cluster and to the `redis-server` on the path.
+//! Random ACL rules, given to a cluster and to Redis or Valkey.
 //!
 //! Each rule is set on one node and shown on the next, without a pause.
 //! `WARLOCK_COMPARED` sets the number of `ACL SETUSER` calls, and `WARLOCK_SEED` their seed.
 #![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
-use std::{env, fs};
+use std::fs;
 
 use warlock_node::client::command_table;
 use warlock_store::CommandSpec;
 use warlock_store::access::CATEGORIES;
 use warlock_store::conformance::Draw;
 use warlock_support::needs;
+use warlock_support::redis::oracle;
+use warlock_support::seeds::{number, seed};
 use warlock_tests::{Client, Cluster, Redis, text};
 
 /// Commands that are tried after each change.
@@ -42,16 +44,15 @@ const WRONG: &[&str] = &[
 
 #[test]
 fn random_rules_are_shown_and_judged_as_by_redis() {
-    needs!("redis-server");
+    needs!(oracle());
     let mut cluster = Cluster::builder().prepare();
     let file = cluster.directory().join("users.acl");
     fs::write(&file, "").unwrap();
     let path = file.to_str().unwrap();
-    let redis = Redis::start(&cluster, &["--aclfile", path]);
+    let redis = Redis::oracle(&cluster, &["--aclfile", path]);
     cluster.nodes.iter_mut().for_each(|node| node.start_with(&["--security.users_file", path]));
     cluster.await_ready();
-    let number = |name, usual| env::var(name).map_or(usual, |text| text.parse::<u64>().unwrap());
-    let mut oracle = Oracle::new(redis, Draw(number("WARLOCK_SEED", 1)));
+    let mut oracle = Oracle::new(redis, Draw(seed(1)));
     let mut nodes: Vec<Client> = cluster.nodes.iter().map(|node| node.connect()).collect();
     let master = cluster.master();
     let mut master = cluster.node(master).connect();
@@ -81,8 +82,6 @@ fn random_rules_are_shown_and_judged_as_by_redis() {
 struct Oracle {
     redis: Redis,
     draw: Draw,
-    /// Redis 7.0 rewrites command rules, and has other texts.
-    is_old: bool,
     is_valkey: bool,
     /// The commands that both have.
     specs: Vec<&'static CommandSpec>,
@@ -93,8 +92,7 @@ struct Oracle {
 
 impl Oracle {
     fn new(mut redis: Redis, draw: Draw) -> Self {
-        let info = redis.client.text(&["INFO", "server"]);
-        let (is_old, is_valkey) = (info.contains("redis_version:7.0"), info.contains("valkey_v"));
+        let is_valkey = redis.client.text(&["INFO", "server"]).contains("valkey_v");
         let mut specs: Vec<_> = command_table().iter().collect();
         // The servers differ from each other in the categories or key flags of these.
         let disputed = ["hgetex", "lolwut", "wait", "waitaof"];
@@ -102,7 +100,7 @@ impl Oracle {
             !disputed.contains(&it.name)
                 && redis.client.text(&["COMMAND", "INFO", it.name]) != "[nil]"
         });
-        Self { redis, draw, is_old, is_valkey, specs, differences: Vec::new(), verdicts: [0; 4] }
+        Self { redis, draw, is_valkey, specs, differences: Vec::new(), verdicts: [0; 4] }
     }
 
     fn compare_change(&mut self, node: &mut Client, user: &str) {
@@ -157,20 +155,19 @@ impl Oracle {
     fn compare_descriptions(&mut self, node: &mut Client, user: &str) -> String {
         for words in [&["ACL", "USERS"][..], &["ACL", "LIST"], &["ACL", "GETUSER", user]] {
             let (own, expected) = (node.text(words), self.redis.client.text(words));
-            assert_eq!(self.comparable(&own), self.comparable(&expected), "{words:?}");
+            assert_eq!(Self::comparable(&own), Self::comparable(&expected), "{words:?}");
         }
         node.text(&["ACL", "GETUSER", user])
     }
 
     /// A description without the words in which the servers are known to differ.
-    fn comparable(&self, description: &str) -> String {
+    fn comparable(description: &str) -> String {
         let description = description.replace(" databases alldbs", "").replace(" alldbs", "");
         // The `default` of a new cluster has no flag for payloads.
         let description =
             description.replace("default on nopass sanitize-payload", "default on nopass");
-        let is_rewritten = |word: &str| word.starts_with(['+', '-']) || word == "sanitize-payload";
         let words = description.split([' ', '[', ']', '(', ')']).filter(|word| !word.is_empty());
-        words.filter(|word| !(self.is_old && is_rewritten(word))).collect::<Vec<_>>().join(" ")
+        words.collect::<Vec<_>>().join(" ")
     }
 
     fn compare_verdicts(&mut self, node: &mut Client, user: &str, rules: &str) {
@@ -179,7 +176,7 @@ impl Oracle {
         let expected = self.redis.client.pipeline(&trials).unwrap();
         for ((trial, own), expected) in trials.iter().zip(own).zip(expected) {
             let own = text(&own);
-            let expected = text(&expected).replace("This user", &format!("User {user}"));
+            let expected = text(&expected);
             let kinds = ["OK", "' command", "' key", "' channel"];
             if let Some(kind) = kinds.iter().position(|end| own == expected && own.ends_with(end)) {
                 self.verdicts[kind] += 1;

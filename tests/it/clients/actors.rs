@@ -17,7 +17,7 @@ fn killing_masters_loses_and_doubles_no_element_and_leaves_nobody_waiting() {
     let rounds = env::var("WARLOCK_KILLED_MASTERS").map_or(ROUNDS, |it| it.parse().unwrap());
     let mut cluster = Cluster::start();
     let audience =
-        Audience::start(&cluster.addresses(), false, rounds, Phase::Steady, Instant::now());
+        Audience::start(&cluster.addresses(), false, rounds, 1, Phase::Steady, Instant::now());
     for _ in 0..rounds {
         await_work(&audience);
         let master = cluster.master();

@@ -46,7 +46,7 @@ const CONVERSATION: &str = "
     KEYS o* => [once]
     SCAN 0 MATCH d* COUNT 1000 => [0 [d]]
     SETEX short 1000 v => OK
-    TTL short => 1000
+    TTL short => 960 to 1000
     PERSIST short => 1
     TTL short => -1
     EXPIRE short 100 => 1
@@ -81,7 +81,11 @@ fn a_conversation_spread_over_all_nodes_reads_like_one_redis() {
         let turn = number % clients.len();
         let (node, client) = &mut clients[turn];
         let reply = text(&client.call(&words).unwrap());
-        assert_eq!(reply, expected, "{command} at n{node}");
+        let number = |text: &str| text.parse::<u64>().unwrap();
+        let is_right = expected.split_once(" to ").map_or(reply == expected, |(least, most)| {
+            (number(least)..=number(most)).contains(&number(&reply))
+        });
+        assert!(is_right, "{command} at n{node}: {reply}, and not {expected}");
     }
     cluster.await_agreement();
 }
@@ -186,9 +190,11 @@ fn pipelined_replies_belong_to_their_commands_while_neighbours_vanish() {
     const CONNECTIONS: usize = 200;
     const COMMANDS: usize = 20;
     const ROUNDS: usize = 5;
-    let mut cluster = Cluster::start();
-    let follower = cluster.follower();
-    for round in 0..ROUNDS {
+    // The last of 4,000 writes waits for all others.
+    let mut cluster = Cluster::builder().set("client.request_timeout_ms", "30000").start();
+    let master = cluster.master();
+    // Closed connections keep their ports for a while, and a machine may have few for one address.
+    for (round, follower) in (0..ROUNDS).zip(cluster.others(master).into_iter().cycle()) {
         let mut clients: Vec<Client> =
             (0..CONNECTIONS).map(|_| cluster.node(follower).connect()).collect();
         for (number, client) in clients.iter_mut().enumerate() {

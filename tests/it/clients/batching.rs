@@ -7,49 +7,43 @@ mod large;
 mod plan;
 mod play;
 
-use std::net::SocketAddr;
+use std::thread;
 use std::time::Duration;
-use std::{env, thread};
 
 use warlock_support::needs;
+use warlock_support::redis::oracle;
+use warlock_support::seeds::{number, seeds, size};
 use warlock_tests::{Builder, Cluster, Redis};
 
 use self::plan::{Oracle, Plan, Round};
 use self::play::{Pace, Transcript};
 
-/// Rounds for each back end, unless `WARLOCK_BATCHING_ROUNDS` says how many.
-const ROUNDS: u64 = 20;
-
-/// Commands that discard nothing wait 500 ms for an offer. A shorter pipeline than this has not
-/// seen that time run out.
+/// A shorter pipeline than this has not seen a node that is 500 ms late.
 const STALL: Duration = Duration::from_millis(450);
-
-/// How often a plan is played at most, if it may have stalled each time.
-const ATTEMPTS: usize = 8;
 
 const FAILURES_SHOWN: usize = 10;
 
 #[test]
 fn pipelines_equal_single_commands_on_memory() {
-    needs!("redis-server");
+    needs!(oracle());
     compare("memory");
 }
 
 #[test]
 fn pipelines_equal_single_commands_on_ordered() {
-    needs!("redis-server");
+    needs!(oracle());
     compare("ordered");
 }
 
 #[test]
 fn pipelines_equal_single_commands_on_disk() {
-    needs!("redis-server");
+    needs!(oracle());
     compare("disk");
 }
 
 #[test]
 fn pipelines_equal_single_commands_on_redis() {
-    needs!("redis-server");
+    needs!(oracle(), "redis-server");
     compare("redis");
 }
 
@@ -62,21 +56,22 @@ fn patient(backend: &str) -> Builder {
 }
 
 fn compare(backend: &str) {
-    let number = |name, default| env::var(name).map_or(default, |it| it.parse().expect("a number"));
-    let first: u64 = number("WARLOCK_SEED", 1);
-    let seeds = first..first + number("WARLOCK_BATCHING_ROUNDS", ROUNDS);
+    let seeds = seeds(1..1 + number("WARLOCK_BATCHING_ROUNDS", size(10, 100)));
     let rounds = Vec::from_iter(seeds.map(Round::draw));
     let expected = ask_oracles(&rounds);
     let mut cluster = patient(backend).start();
-    let failures = rounds.iter().zip(&expected).flat_map(|it| failures(&cluster, it.0, it.1));
-    let failures = Vec::from_iter(failures.take(FAILURES_SHOWN));
+    let found = rounds.iter().zip(&expected).flat_map(|it| differences(&cluster, it.0, it.1));
+    let (late, wrong): (Vec<_>, Vec<_>) = found.partition(|it| it.may_be_late);
+    // A node is seldom late, so that cannot explain many differences.
+    let failures = if wrong.is_empty() && late.len() > rounds.len() { late } else { wrong };
+    let failures = Vec::from_iter(failures.into_iter().take(FAILURES_SHOWN).map(|it| it.text));
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
     cluster.await_agreement();
 }
 
 fn ask_oracles(rounds: &[Round]) -> Vec<Vec<Transcript>> {
     let single = Cluster::builder().founders(0).set("client.request_timeout_ms", "30000").start();
-    let redis = Redis::start(&single, &[]);
+    let redis = Redis::oracle(&single, &[]);
     let ask = |plan: &Plan| {
         let address = match plan.oracle {
             Oracle::Redis => redis.address,
@@ -87,37 +82,31 @@ fn ask_oracles(rounds: &[Round]) -> Vec<Vec<Transcript>> {
     rounds.iter().map(|round| round.plans.iter().map(ask).collect()).collect()
 }
 
-/// Plays a round, and describes each plan that differs from its oracle.
-fn failures(cluster: &Cluster, round: &Round, expected: &[Transcript]) -> Vec<String> {
-    cluster.node(1).connect().ok(&["CONFIG", "SET", "batch-budget", &round.budget.to_string()]);
-    let mut open = Vec::from_iter(round.plans.iter().zip(expected));
-    let mut failures = Vec::new();
-    for attempt in 1..=ATTEMPTS {
-        let mut seen = play_together(open.iter().map(|it| it.0), &cluster.addresses()).into_iter();
-        open.retain(|(plan, expected)| {
-            let seen = seen.next().expect("each plan has a transcript");
-            let Some(difference) = seen.difference(expected) else { return false };
-            let may_have_stalled = !plan.waiters.is_empty() && seen.duration >= STALL;
-            if may_have_stalled && seen.jobs == expected.jobs && attempt < ATTEMPTS {
-                return true;
-            }
-            failures.push(format!(
-                "batch-budget {}, attempt {attempt}, {:?}, {} of {} jobs, {plan}\n{difference}",
-                round.budget, seen.duration, seen.jobs, expected.jobs,
-            ));
-            false
-        });
-    }
-    failures
+/// A plan whose replies are not those of its oracle.
+struct Difference {
+    text: String,
+    /// Commands wait only half a second for the node of a blocked client, and then only the number
+    /// of jobs is promised: see "Hand-over of an element" in `docs/reference/client-limits.md`.
+    may_be_late: bool,
 }
 
-fn play_together<'p>(
-    plans: impl Iterator<Item = &'p Plan>,
-    nodes: &[SocketAddr],
-) -> Vec<Transcript> {
+/// Plays all plans of a round at the same time.
+fn differences(cluster: &Cluster, round: &Round, expected: &[Transcript]) -> Vec<Difference> {
+    cluster.node(1).connect().ok(&["CONFIG", "SET", "batch-budget", &round.budget.to_string()]);
+    let nodes = &cluster.addresses();
+    let compare = &|plan: &Plan, expected: &Transcript| {
+        let seen = play::play(plan, nodes, Pace::Pipelined);
+        let difference = seen.difference(expected)?;
+        let text = format!(
+            "batch-budget {}, {:?}, {} of {} jobs, {plan}\n{difference}",
+            round.budget, seen.duration, seen.jobs, expected.jobs,
+        );
+        let is_slow = !plan.waiters.is_empty() && seen.duration >= STALL;
+        Some(Difference { text, may_be_late: is_slow && seen.jobs == expected.jobs })
+    };
     thread::scope(|scope| {
-        let start = |plan| scope.spawn(move || play::play(plan, nodes, Pace::Pipelined));
-        let threads = Vec::from_iter(plans.map(start));
-        threads.into_iter().map(|it| it.join().expect("every command is answered")).collect()
+        let start = |(plan, expected)| scope.spawn(move || compare(plan, expected));
+        let threads = Vec::from_iter(round.plans.iter().zip(expected).map(start));
+        threads.into_iter().filter_map(|it| it.join().expect("every command is answered")).collect()
     })
 }

@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 
 use warlock_resp::Value;
 use warlock_support::needs;
+use warlock_support::redis::oracle;
 use warlock_tests::{Client, Cluster, Redis, eventually, text};
 
 const POPS: &str = "
@@ -64,9 +65,9 @@ const OWN_CHANGES: &str = "
 
 #[test]
 fn clients_that_wait_and_listen_are_told_what_redis_tells() {
-    needs!("redis-server");
+    needs!(oracle());
     let cluster = Cluster::builder().set("client.workers", "2").start();
-    let redis = Redis::start(&cluster, &[]);
+    let redis = Redis::oracle(&cluster, &[]);
     let nodes = [1, 2, 3].map(|id| cluster.node(id).client);
     for script in [POPS, STREAMS, MESSAGES, TRACKING, OWN_CHANGES] {
         for protocol in ["2", "3"] {

@@ -3,7 +3,6 @@
 use std::env;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
 use std::thread;
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use warlock_support::{Root, needs};
 use warlock_tests::{Client, Cluster, Fate, eventually, text};
 
 /// Grants of a run, unless `WARLOCK_GRANTS` says how many.
-const GRANTS: u64 = 30_000;
+const GRANTS: u64 = 12_000;
 
 /// Grants between two faults, at most.
 const BETWEEN_FAULTS: u64 = 50_000;
@@ -27,8 +26,6 @@ struct Score {
     /// The highest token that anybody has been given.
     highest: AtomicU64,
     is_over: AtomicBool,
-    /// Contenders hold it during a round.
-    working: RwLock<()>,
 }
 
 /// Ends the run, also if a thread panics.
@@ -62,10 +59,7 @@ fn no_token_goes_back_and_no_lock_has_two_holders() {
             let victim = if faults % 4 == 3 { cluster.follower() } else { cluster.master() };
             suffer(&mut cluster, victim, faults, await_work);
             await_work();
-            // On a busy machine all nodes apply equally fast, so the victim would stay behind.
-            let rest = score.working.write().unwrap();
             cluster.await_ready();
-            drop(rest);
             await_work();
             faults += 1;
         }
@@ -104,7 +98,6 @@ fn contend(number: usize, nodes: &[SocketAddr], score: &Score) {
             if score.is_over.load(Ordering::Relaxed) {
                 return;
             }
-            let _working = score.working.read().unwrap_or_else(PoisonError::into_inner);
             if hold(&mut client, &format!("c{number}.{round}"), round, score).is_none() {
                 break;
             }

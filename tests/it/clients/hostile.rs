@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use warlock_resp::Value;
+use warlock_support::seeds::size;
 use warlock_tests::{Client, Cluster, Node, eventually, text};
 
 /// Longest wait for a node to turn a stranger away.
@@ -258,13 +259,13 @@ fn many_long_replies_to_writes_share_the_memory_of_clients() {
 
 /// Each reply alone is allowed, and all are begun in one turn.
 fn replies_share_the_memory_of_clients(requests: &[Vec<&str>]) {
-    const CLIENTS: usize = 50;
+    let count = size(16, 50);
     let mut cluster = Cluster::builder().set("client.memory_max", "67108864").start();
     let pids = process_ids(&cluster);
     let node = cluster.node(2);
     node.connect().ok(&["SET", "large", &"x".repeat(8 * 1024 * 1024)]);
     let before = node.peak_kib();
-    let mut clients: Vec<_> = (0..CLIENTS).map(|_| node.connect()).collect();
+    let mut clients: Vec<_> = (0..count).map(|_| node.connect()).collect();
     for client in &mut clients {
         requests.iter().for_each(|request| client.send(request).expect("the node listens"));
     }
@@ -277,7 +278,7 @@ fn replies_share_the_memory_of_clients(requests: &[Vec<&str>]) {
     let grown = node.peak_kib() - before;
     assert!(
         grown < 400 * 1024,
-        "{CLIENTS} times 56 MiB of replies took {grown} KiB, {whole} were sent"
+        "{count} times 56 MiB of replies took {grown} KiB, {whole} were sent"
     );
     assert_unharmed(&mut cluster, &pids);
 }

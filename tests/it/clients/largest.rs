@@ -4,13 +4,17 @@ use std::fs;
 use std::time::Duration;
 
 use warlock_resp::{Value, encode_request};
+use warlock_support::seeds::size;
 use warlock_tests::{Client, Cluster, Node, done, eventually, text};
 
-/// The highest that the setting `client.request_bytes_max` may be.
-const REQUEST_MAX: usize = 128 << 20;
 const VALUE_MAX: usize = 128 << 20;
 /// Room for the longest value and a shorter one.
 const REPLY_MAX: usize = VALUE_MAX + (1 << 20);
+
+/// The setting `client.request_bytes_max`. In the long form, it is as high as it may be.
+fn request_max() -> usize {
+    size(20 << 20, 128 << 20)
+}
 
 fn length(words: &[&str]) -> usize {
     let mut request = Vec::new();
@@ -46,9 +50,10 @@ fn store_value_and_rest(node: &Node) -> String {
 
 /// Stores the longest key that a request can name.
 fn store_key(node: &Node) -> String {
-    let around = length(&["SET", &"k".repeat(100_000_000), ""]) - 100_000_000;
-    let key = "k".repeat(REQUEST_MAX - around);
-    assert_eq!(length(&["SET", &key, ""]), REQUEST_MAX);
+    let about = request_max() - 100;
+    let around = length(&["SET", &"k".repeat(about), ""]) - about;
+    let key = "k".repeat(request_max() - around);
+    assert_eq!(length(&["SET", &key, ""]), request_max());
     connect(node).ok(&["SET", &key, ""]);
     let refused = refusal(node, &["SET", &key, "x"]);
     assert!(refused.contains("client.request_bytes_max"), "{refused}");
@@ -68,7 +73,7 @@ fn check(node: &Node, key: &str, rest: &str) {
 #[test]
 fn the_largest_of_each_kind_goes_every_way_and_one_byte_more_is_refused() {
     let mut cluster = Cluster::builder()
-        .set("client.request_bytes_max", &REQUEST_MAX.to_string())
+        .set("client.request_bytes_max", &request_max().to_string())
         .set("client.output_bytes_max", &REPLY_MAX.to_string())
         // A busy machine takes its time, and a node refuses what would take too long.
         .set("client.request_timeout_ms", "60000")

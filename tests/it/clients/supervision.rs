@@ -4,6 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
+use warlock_support::{Root, needs};
 use warlock_tests::{Cluster, Process, admin, done, eventually};
 
 /// Starts three deaf processes that leave the group: by `timeout`, by `setsid`, and by forking
@@ -67,6 +68,17 @@ fn no_descendant_outlives_the_lock() {
     let script = format!("{FUGITIVES}; until [ $(wc -l <ids) = 4 ]; do :; done; exit 42");
     let code = lock(&cluster, "ended", &script).finish().code;
     assert_eq!((code, running(&take_ids(&cluster, 4))), (Some(42), Ok(())));
+}
+
+#[test]
+fn a_program_runs_if_the_process_group_is_outside_the_pid_namespace() {
+    needs!(Root, "unshare");
+    let cluster = Cluster::builder().nodes(1).start();
+    let mut command = Command::new("unshare");
+    command.args(["--pid", "--fork", "--mount-proc"]).arg(admin());
+    command.arg("--addr").arg(cluster.node(1).client.to_string());
+    command.args(["lock", "inside", "--", "sh", "-c", "exit 7"]);
+    assert_eq!(Process::run(&mut command).code, Some(7));
 }
 
 #[test]

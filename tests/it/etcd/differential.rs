@@ -4,11 +4,11 @@
 //! `WARLOCK_SEED` sets the first seed, and `WARLOCK_DIFFERENTIAL_RUNS` how many seeds are run.
 #![expect(clippy::print_stdout, reason = "a failed test shows its seed and the differences")]
 
-use std::env;
 use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
+use warlock_support::seeds::{number, seeds};
 use warlock_tests::{PATIENCE, eventually, within};
 
 use super::client::{Etcd, Reply, Stream, is_unavailable};
@@ -33,10 +33,9 @@ fn the_redis_back_end_answers_as_etcd_does() {
 }
 
 fn run_seeds(backends: [&str; 3], usual_seed: u64) {
-    let number = |name, usual| env::var(name).map_or(usual, |text| text.parse().unwrap());
-    let first = number("WARLOCK_SEED", usual_seed);
-    for seed in first..first + number("WARLOCK_DIFFERENTIAL_RUNS", 1) {
+    for seed in seeds(usual_seed..usual_seed + number("WARLOCK_DIFFERENTIAL_RUNS", 1)) {
         println!("WARLOCK_SEED={seed}");
+        // A request that has timed out is "perhaps" executed, says `docs/reference/etcd.md`.
         within(3 * PATIENCE, "a run has no timeout", || run(backends, seed));
     }
 }

@@ -109,6 +109,23 @@ fn deletes_make_room_on_full_disks_of_all_nodes() {
     }
 }
 
+/// With copy-on-write, overwriting the log would need space.
+#[test]
+fn deletes_go_on_while_another_program_keeps_a_btrfs_full() {
+    needs!(Root, "mkfs.btrfs");
+    let disk = Disk::formatted("mkfs.btrfs", 400 * MIB);
+    let builder = Cluster::builder().nodes(1).set("wal.segment_bytes", &(8 * MIB).to_string());
+    let cluster = builder.data(1, disk.path().join("data")).start();
+    let mut client = cluster.node(1).connect();
+    (0..400).for_each(|key| _ = client.ok(&["SET", &format!("job{key}"), "waiting"]));
+    for key in 0..400 {
+        if key % 20 == 0 {
+            disk.fill();
+        }
+        assert_eq!(client.ok(&["DEL", &format!("job{key}")]), Value::Integer(1));
+    }
+}
+
 /// Waits until every node says of n1 whether its disk is full.
 fn await_disk(cluster: &Cluster, is_full: bool) {
     for node in &cluster.nodes {

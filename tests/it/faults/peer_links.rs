@@ -2,53 +2,14 @@
 #![expect(clippy::unwrap_used, reason = "a failure in a helper fails its test")]
 
 use std::fs;
-use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
-use std::thread;
+use std::time::Duration;
 
 use serde_json::Value as Json;
+use warlock_support::relay::Relay;
 use warlock_tests::{Cluster, Node, Traffic, done, eventually};
 
-/// The bytes of each direction of each connection.
-type Recording = Arc<Mutex<Vec<Vec<u8>>>>;
-
-/// Forwards connections to `target` and records them, until the test program ends.
-fn relay(target: SocketAddr, recording: &Recording) -> SocketAddr {
-    let listener = TcpListener::bind((target.ip(), 0)).unwrap();
-    let (address, recording) = (listener.local_addr().unwrap(), Arc::clone(recording));
-    thread::spawn(move || {
-        for near in listener.incoming().flatten() {
-            let Ok(far) = TcpStream::connect(target) else { continue };
-            for (from, to) in [(near.try_clone().unwrap(), far.try_clone().unwrap()), (far, near)] {
-                let recording = Arc::clone(&recording);
-                thread::spawn(move || forward(from, to, &recording));
-            }
-        }
-    });
-    address
-}
-
-fn forward(mut from: TcpStream, mut to: TcpStream, recording: &Recording) {
-    let _ = to.set_nodelay(true);
-    let place = {
-        let mut recording = recording.lock().unwrap();
-        recording.push(Vec::new());
-        recording.len() - 1
-    };
-    let mut bytes = vec![0; 64 * 1024];
-    while let Ok(count @ 1..) = from.read(&mut bytes) {
-        recording.lock().unwrap()[place].extend_from_slice(&bytes[..count]);
-        if to.write_all(&bytes[..count]).is_err() {
-            break;
-        }
-    }
-    let _ = to.shutdown(Shutdown::Write);
-}
-
-fn has_seen(recording: &Recording, wanted: &[u8]) -> bool {
-    let recording = recording.lock().unwrap().clone();
-    recording.iter().any(|bytes| bytes.windows(wanted.len()).any(|it| it == wanted))
+fn has_seen(cluster: &Cluster, wanted: &[u8]) -> bool {
+    cluster.relays().iter().any(|relay| relay.has_seen(wanted))
 }
 
 fn security(node: &Node) -> Result<Json, String> {
@@ -88,24 +49,15 @@ fn secret_of(node: &Node) -> Vec<u8> {
 
 #[test]
 fn links_are_encrypted_and_rekeyed_unnoticed_and_a_relay_then_sees_no_data() {
-    let mut cluster = Cluster::builder().set("consensus.lease_ms", "2000").prepare();
-    let recording = Recording::default();
-    let relays: Vec<_> =
-        cluster.nodes.iter().map(|node| (node.peer, relay(node.peer, &recording))).collect();
-    for node in &mut cluster.nodes {
-        let mut settings = fs::read_to_string(&node.settings).unwrap();
-        for (id, (peer, relay)) in (1..).zip(&relays) {
-            settings =
-                settings.replace(&format!("\n{id} = \"{peer}\""), &format!("\n{id} = \"{relay}\""));
-        }
-        fs::write(&node.settings, settings).unwrap();
-        node.start();
-    }
+    let builder = Cluster::builder().set("consensus.lease_ms", "2000");
+    let mut cluster = builder.with_delay(Duration::ZERO).prepare();
+    cluster.relays().iter().for_each(Relay::record);
+    cluster.nodes.iter_mut().for_each(Node::start);
     cluster.await_ready();
     cluster.await_company();
     let master = cluster.master();
     cluster.node(1).connect().ok(&["SET", "key", "written in the clear"]);
-    assert!(has_seen(&recording, b"written in the clear"));
+    assert!(has_seen(&cluster, b"written in the clear"));
     let breaks = |node: &Node| node.log_text().matches("connection to the peer ended").count();
     let state =
         |node: &Node| (breaks(node), node.metric("warlock_elections_total").unwrap().to_bits());
@@ -136,7 +88,7 @@ fn links_are_encrypted_and_rekeyed_unnoticed_and_a_relay_then_sees_no_data() {
     let second = secret_of(cluster.node(1));
     assert!(first != second && second == secret_of(cluster.node(3)));
     for hidden in [&b"written within TLS"[..], b"PRIVATE KEY", &first, &second] {
-        assert!(!has_seen(&recording, hidden), "{}", hidden.escape_ascii());
+        assert!(!has_seen(&cluster, hidden), "{}", hidden.escape_ascii());
     }
 
     // The watcher has no TLS, and was started under the first secret.

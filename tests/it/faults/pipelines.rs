@@ -5,6 +5,7 @@ use std::thread;
 
 use warlock_paxos::SplitMix64;
 use warlock_support::client::{Client, text};
+use warlock_support::seeds::seed;
 use warlock_tests::Cluster;
 
 /// `K` stands for one of a few keys of the pipeline, and `N` for a small number.
@@ -50,9 +51,11 @@ fn random_pipelines_keep_their_replies_through_transfers_and_crashes_of_the_mast
     let mut cluster = Cluster::start();
     let (address, is_over) = (cluster.node(1).client, AtomicBool::new(false));
     cluster.make_master(2);
+    let first = seed(0);
     let replies = thread::scope(|scope| {
         let sender = scope.spawn(|| {
-            let seeds = (0..).take_while(|seed| *seed < 10 || !is_over.load(Ordering::Relaxed));
+            let seeds =
+                (first..).take_while(|seed| *seed < first + 10 || !is_over.load(Ordering::Relaxed));
             Vec::from_iter(
                 seeds.take(400).map(|it| pipeline(Client::connect(address).unwrap(), it)),
             )
@@ -67,7 +70,7 @@ fn random_pipelines_keep_their_replies_through_transfers_and_crashes_of_the_mast
     });
     let is_refused = |it: &String| it.contains("UNKNOWN") || it.contains("CLUSTERDOWN");
     let mut compared = 0;
-    for (seed, replies) in (0..).zip(replies).filter(|(_, it)| !it.iter().any(is_refused)) {
+    for (seed, replies) in (first..).zip(replies).filter(|(_, it)| !it.iter().any(is_refused)) {
         let mut client = cluster.node(1).connect();
         for (place, command) in commands(seed, "alone").iter().enumerate() {
             client.send_raw(command.as_bytes()).unwrap();

@@ -7,6 +7,7 @@ use std::{env, fs};
 use serde_json::Value as Json;
 use tempfile::TempDir;
 use warlock_support::needs;
+use warlock_support::seeds::seed;
 use warlock_tests::{Cluster, clients_directory};
 
 const PAGE: &str = "docs/reference/http.md";
@@ -66,10 +67,15 @@ fn schemathesis_finds_no_response_that_is_not_described() {
     node.connect().ok(&["ACL", "SETUSER", "default", ">other"]);
     let (directory, inputs) = (TempDir::new().unwrap(), top().join("tests/clients"));
     let python = clients_directory().join("schemathesis/bin/python");
+    let cases = match seed(1) {
+        1 => ["--seed=1".to_owned(), "--generation-deterministic".to_owned()],
+        fresh => [format!("--seed={fresh}"), "--generation-database=none".to_owned()],
+    };
     let output = Command::new(&python)
         .args(["-B", "-m", "schemathesis.cli", "--no-color", "--config-file"])
         .arg(inputs.join("schemathesis.toml"))
         .args(["run", &format!("http://{}/openapi.json", node.gateway_address())])
+        .args(cases)
         .env("SCHEMATHESIS_HOOKS", inputs.join("schemathesis_hooks.py"))
         .env("no_proxy", "*")
         .current_dir(directory.path())

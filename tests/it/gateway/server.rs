@@ -4,6 +4,7 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 
 use tempfile::TempDir;
+use warlock_support::ports::reserve_base_port;
 use warlock_support::{Root, needs};
 use warlock_tests::{Builder, Cluster, Http, Machine, Process, Secured, eventually, warlockd};
 
@@ -212,11 +213,9 @@ fn a_stopping_node_answers_the_requests_that_run() {
 #[test]
 fn dev_serves_the_gateway_where_its_port_is_free() {
     let (_machine, directory) = (Machine::reserve(), TempDir::new().unwrap());
-    let bind = |port: u16| TcpListener::bind(("127.0.0.1", port));
-    let is_free =
-        |base: &u16| [0, 1, 100, 101, 200, 201, 300, 301].iter().all(|it| bind(base + it).is_ok());
-    let base = (28_700..28_790).find(is_free).unwrap();
-    let _taken = bind(base + 301).unwrap();
+    let ports = reserve_base_port().unwrap();
+    let base = ports.number;
+    let _taken = TcpListener::bind(("127.0.0.1", base + 301)).unwrap();
     let mut command = Command::new(warlockd());
     command.args(["dev", "--nodes", "2", "--base-port", &base.to_string(), "--data-dir"]);
     let dev = Process::start(command.arg(directory.path()), &directory.path().join("output"));

@@ -8,6 +8,7 @@ use warlock_node::client::command_table;
 use warlock_resp::Value;
 use warlock_store::CommandSpec;
 use warlock_support::needs;
+use warlock_support::redis::oracle;
 use warlock_tests::{Cluster, Redis};
 
 const PAGE: &str = "docs/reference/compatibility.md";
@@ -16,7 +17,7 @@ const HEAD: &str = "\
 # Redis compatibility
 
 This page lists every command of Redis 8.8 and Valkey 9.1 as the same, different or absent in
-Warlock. A test sends the same random commands to Warlock and to Redis 7.0, Redis 8.8 and Valkey
+Warlock. A test sends the same random commands to Warlock and to Redis 7.2, Redis 8.8 and Valkey
 9.1. Commands listed as the same return the same replies, with all options, in RESP2 and RESP3.
 [Warlock commands](commands.md) lists those that Warlock adds. `COMMAND DOCS` describes the commands
 that a node has, but not their differences.
@@ -65,8 +66,8 @@ const SCRIPT: &str = "A script is limited to 1 MiB. After about a second of work
                       applies to the other `EVAL` commands.";
 const REPEATED: &str = "Returns at most 2,097,152 elements per call.";
 
-/// The commands and subcommands of Redis 8.8 and Valkey 9.1 that Redis 7.0 and Warlock lack, by
-/// group. With them the page is the same whichever of the three is on the path.
+/// The commands and subcommands of Redis 8.8 and Valkey 9.1 that Redis 7.2 and Warlock lack, by
+/// group. With them the page is the same whichever of the three is the oracle.
 const NEWER: &[(&str, &str)] = &[
     (
         "array",
@@ -102,7 +103,9 @@ const DIFFERENT: &[(&str, &str)] = &[
         "The timeout can fire up to one heartbeat late. A client can wait for at most 1,000 keys. \
          An element from another node stays in its key until the client's node has confirmed that \
          it is alive. The connection is closed if its node loses contact with the cluster. A key \
-         that changes type during the wait is skipped. The same applies to all blocking commands.",
+         that changes type during the wait is skipped. If one step fills several keys of a \
+         client, the client takes from the key that was filled first, as in Redis 7.0. The same \
+         applies to all blocking commands.",
     ),
     ("client", CLIENT),
     (
@@ -279,9 +282,9 @@ const DIFFERENT: &[(&str, &str)] = &[
 
 #[test]
 fn the_list_of_commands_is_true() {
-    needs!("redis-server");
+    needs!(oracle());
     let cluster = Cluster::builder().prepare();
-    let docs = Redis::start(&cluster, &[]).client.ok(&["COMMAND", "DOCS"]);
+    let docs = Redis::oracle(&cluster, &[]).client.ok(&["COMMAND", "DOCS"]);
     let written = render(&known(&docs));
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..").join(PAGE);
     if env::var_os("UPDATE").is_some() {

@@ -12,7 +12,7 @@ use warlock_tests::{
 
 #[test]
 fn a_backup_under_load_is_the_state_of_one_slot_and_begins_a_cluster() {
-    compare_backups(2, |_| {});
+    compare_backups(warlock_support::seeds::size(2, 50));
 }
 
 #[test]

@@ -4,18 +4,15 @@ use std::process::Command;
 
 use warlock_support::needs;
 use warlock_tests::WallClock;
-use warlock_tests::releases::Release;
 use warlock_tests::releases::data::{self, BACKENDS, PARTS};
 use warlock_tests::releases::state::{Kinds, tokens};
-use warlock_tests::{Cluster, Node, Process, Programs, eventually, warlockd};
+use warlock_tests::releases::{Release, flush};
+use warlock_tests::{Cluster, Node, Process, Programs, eventually, text, warlockd};
 
 /// The releases that have recorded directories. Those of the first release need `warlockd migrate`
 /// and have tests of their own.
 fn releases() -> Vec<Release> {
-    let mut releases = Release::all();
-    releases.retain(|release| release.feature_version().is_some());
-    assert!(!releases.is_empty());
-    releases
+    Release::since(1)
 }
 
 /// Compares the state of `node` with what the release had on the back end `written_on`.
@@ -41,6 +38,13 @@ fn assert_usable(node: &Node, kinds: Kinds) {
     if kinds.has_version_3() {
         assert_leases_end(node);
         assert_compact_forms_grow(node);
+    }
+    if kinds.has_version_4() {
+        assert_single_claims_get_a_queue(node);
+        assert_leases_with_an_address_end(node);
+    }
+    if kinds.has_quotas() {
+        assert_quotas_hold(node);
     }
     let mut client = node.connect();
     for part in PARTS {
@@ -76,6 +80,43 @@ fn assert_usable(node: &Node, kinds: Kinds) {
     for name in PARTS.map(|part| format!("{part}:by-session")) {
         assert_eq!(client.text(&["EXISTS", &name]), "0");
         assert_eq!(client.text(&["LOCK.LIST", &name]), "[]");
+    }
+}
+
+/// A lock that was stored without a queue takes a waiter, and passes to it.
+fn assert_single_claims_get_a_queue(node: &Node) {
+    let mut client = node.connect();
+    for name in PARTS.iter().flat_map(|part| ["single", "shrunk"].map(|it| format!("{part}:{it}")))
+    {
+        let acquire = |owner| ["LOCK.ACQUIRE", &name, owner, "PX", "3600000", "QUEUE", "0"];
+        assert_eq!(client.text(&acquire("next")), "QUEUED");
+        let held = client.text(&acquire("holder"));
+        client.ok(&["LOCK.RELEASE", &name, &held]);
+        let next = client.text(&acquire("next"));
+        assert!(next.parse::<u64>().expect(&next) > held.parse().expect(&held), "{next}");
+    }
+}
+
+fn assert_leases_with_an_address_end(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        client.ok(&["AUTH", &format!("{part}-team"), "secret"]);
+        let lease = client.text(&["GET", &format!("{part}:etcd:addressed")]);
+        let renewed = client.text(&["ETCD.LEASE", "RENEW", &lease]);
+        assert!(renewed.starts_with(&format!("[{lease} 283824000 ")), "{renewed}");
+        client.ok(&["ETCD.LEASE", "REVOKE", &lease]);
+    }
+}
+
+/// A full quota refuses a new key until its prefix has room again.
+fn assert_quotas_hold(node: &Node) {
+    let mut client = node.connect();
+    for part in PARTS {
+        let write = ["SET", &format!("{part}:full:second"), "value"];
+        let refusal = text(&client.call(&write).expect("the node answers"));
+        assert!(refusal.contains("OOM "), "{refusal}");
+        client.ok(&["DEL", &format!("{part}:full:first")]);
+        client.ok(&write);
     }
 }
 
@@ -141,10 +182,8 @@ fn open(release: &Release, name: &str, backend: &str) -> Cluster {
     cluster
 }
 
-#[test]
-fn a_released_directory_opens_on_its_back_end() {
-    needs!("redis-server", WallClock::library());
-    for (release, backend) in releases().iter().flat_map(|it| BACKENDS.map(|kind| (it, kind))) {
+fn assert_directories_open(release: &Release) {
+    for backend in BACKENDS {
         let mut cluster = open(release, backend, backend);
         assert_contents(cluster.node(1), release, backend);
         let membership = cluster.node(1).membership().expect("the node answers");
@@ -162,6 +201,44 @@ fn a_released_directory_opens_on_its_back_end() {
             assert_eq!(data::cluster_contents(cluster.node(1), kinds), expected);
         }
         assert_usable(cluster.node(1), kinds);
+    }
+}
+
+#[test]
+fn a_released_directory_opens_on_its_back_end() {
+    needs!("redis-server", WallClock::library());
+    assert_directories_open(&Release::last());
+}
+
+#[test]
+fn the_directories_of_earlier_releases_open_on_their_back_ends() {
+    needs!("redis-server", WallClock::library());
+    let last = Release::last().commit;
+    releases().iter().filter(|it| it.commit != last).for_each(assert_directories_open);
+}
+
+#[test]
+fn a_flush_that_a_release_has_kept_is_undone() {
+    needs!("redis-server");
+    for (release, backend) in Release::since(4).iter().flat_map(|it| BACKENDS.map(|b| (it, b))) {
+        let name = flush::archive(backend);
+        let slot = &release.lines(&format!("data/{name}.list"))[0];
+        let read = |node: &Node| {
+            node.connect().text(&["MGET", flush::FLUSHED[0], flush::FLUSHED[1], flush::LATER])
+        };
+        let mut cluster = open(release, &name, backend);
+        let node = cluster.node_mut(1);
+        assert_eq!(read(node), "[nil nil later]", "{name}");
+        eventually("the node lists the flush", || match node.status()?["rollback"].take() {
+            reach if reach["flushes"][0]["slot"].as_u64() == slot.parse().ok() => Ok(()),
+            reach => Err(format!("{name}: {reach}")),
+        });
+        node.terminate();
+        let finished = node.run_another(&["recover", "--before", slot, "--yes"]);
+        assert_eq!(finished.code, Some(0), "{name}: {}", finished.log);
+        node.start();
+        cluster.await_ready();
+        assert_eq!(read(cluster.node(1)), "[in-snapshot in-log nil]", "{name}");
     }
 }
 
@@ -188,7 +265,7 @@ fn a_disk_directory_with_field_expiry_opens() {
 
 #[test]
 fn released_credentials_and_clients_of_objects_stay_valid() {
-    for release in releases().iter().filter(|it| it.feature_version() >= Some(2)) {
+    for release in &Release::since(2) {
         let mut cluster = data::cluster(release, "disk").nodes(1).prepare();
         data::unpack(release, "disk", data::home(cluster.node(1)));
         let clock = data::return_to_recording(cluster.node_mut(1));

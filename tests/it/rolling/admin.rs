@@ -5,7 +5,7 @@ use std::path::Path;
 use warlock_tests::{Cluster, Node, eventually};
 
 use super::Version::{self, Manual, New, Old};
-use super::{old_feature_version, restart_as};
+use super::{old_feature_version, restart_as, version_rises};
 
 /// Three members and a node that can join. With `Manual`, they stay at the old feature version.
 fn start(nodes: Version) -> Cluster {
@@ -21,6 +21,7 @@ fn start(nodes: Version) -> Cluster {
 
 fn operate(admin: Version, nodes: Version) {
     let mut cluster = start(nodes);
+    cluster.await_agreement();
     let master = cluster.master();
     let node = cluster.node(1);
     admin.done(node, &["wait-ready"]);
@@ -29,10 +30,7 @@ fn operate(admin: Version, nodes: Version) {
     assert_eq!(status["master"], master, "{status}");
     assert_eq!(status["nodes"].as_array().map(Vec::len), Some(3), "{status}");
     for command in ["status", "members", "check", "version", "digest", "snapshot", "sessions"] {
-        eventually("the command succeeds", || match admin.admin(node, &[command]) {
-            output if output.status.success() => Ok(()),
-            output => Err(format!("{command}: {output:?}")),
-        });
+        admin.done(node, &[command]);
     }
 
     let token = admin.done(node, &["lock", "job", "--", "printenv", "WARLOCK_TOKEN"]);
@@ -73,7 +71,7 @@ fn back_up(admin: Version, nodes: Version, node: &Node, backup: &str) {
         assert_eq!(output.status.code(), Some(1), "{output:?}");
         assert!(String::from_utf8_lossy(&output.stderr).contains("a newer version wrote it"));
         assert!(!Path::new(backup).exists());
-    } else if (admin, nodes) == (Old, New) {
+    } else if (admin, nodes) == (Old, New) && version_rises() {
         assert_eq!(admin.json(node, &["backup", backup])["verified"], "checksums");
         assert_eq!(New.json(node, &["verify", backup])["keys"], 1);
     } else {
@@ -90,7 +88,7 @@ fn the_old_admin_operates_new_nodes_during_an_upgrade() {
 }
 
 #[test]
-fn the_old_admin_operates_new_nodes_at_the_new_feature_version() {
+fn the_old_admin_operates_new_nodes_at_the_newest_feature_version() {
     operate(Old, New);
 }
 

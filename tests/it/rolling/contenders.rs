@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 
 use warlock_tests::{Cluster, eventually};
 
-use super::redis_cli;
+use super::{PACE, redis_cli};
 
 /// The `BLOCK` of each client, in milliseconds. The short ones often run out near their turn.
 const TIME_LIMITS_MS: [u32; 3] = [10, 200, 2000];
@@ -102,6 +102,7 @@ impl Contender {
         let limit = self.time_limit_ms;
         let mut attempt = 0;
         while !self.shared.is_stopping.load(SeqCst) {
+            thread::park_timeout(PACE);
             attempt += 1;
             self.node = attempt;
             let owner = format!("{limit}-{attempt}");

@@ -9,35 +9,53 @@ use warlock_tests::releases::state;
 use warlock_tests::{Cluster, Node, eventually, text};
 
 use super::Version::{Manual, New, Old};
-use super::upgrade::{assert_same_state, fillable};
+use super::upgrade::assert_same_state;
 use super::{
-    NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, restart_as,
-    start_as,
+    NEWEST, await_feature_version, feature_version, mixed_cluster, mixed_kinds, old_cluster,
+    old_feature_version, restart_as, start_as, version_rises,
 };
 use crate::etcd::client::Etcd;
 
-/// Runs `upgrade finish`, which must refuse and name the node that is in the way.
+/// Runs `upgrade finish`. It must refuse and name the node that is in the way, or have nothing to
+/// do.
 #[track_caller]
-fn assert_finish_refused(node: &Node, culprit: &str) {
-    let output = New.admin(node, &["upgrade", "finish", "--timeout", "5s"]);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains(culprit), "{output:?}");
+fn assert_finish_changes_nothing(node: &Node, culprit: &str) {
+    let output = New.admin(node, &["upgrade", "finish"]);
+    let (code, said, expected) = match version_rises() {
+        true => (1, &output.stderr, culprit),
+        false => (0, &output.stdout, "no upgrade is in progress"),
+    };
+    let is_said = String::from_utf8_lossy(said).contains(expected);
+    assert!(output.status.code() == Some(code) && is_said, "{output:?}");
     assert_eq!(feature_version(node), old_feature_version());
 }
 
 /// Checks that the etcd API, its ACL category and its setting all name the feature version.
 fn assert_etcd_refused(node: &Node) {
-    let names_version = |said: String| said.contains("feature version").then_some(()).ok_or(said);
     for method in ["Put", "Range", "LeaseGrant", "Watch"] {
-        eventually(method, || {
-            names_version(Etcd::of(node).call(method, json!({"key": "key"})).expect_err(method))
-        });
+        let said = Etcd::of(node).call(method, json!({"key": "key"})).expect_err(method);
+        assert!(said.contains("feature version"), "{method}: {said}");
     }
     for line in ["ACL SETUSER app +@etcd", "CONFIG SET etcd-history-bytes 1mb", "ETCD.TXN DEL k"] {
-        eventually(line, || {
-            let reply = node.connect().call(&Vec::from_iter(line.split(' ')));
-            names_version(text(&reply.map_err(|lost| lost.to_string())?))
-        });
+        let said = text(&node.connect().call(&Vec::from_iter(line.split(' '))).expect(line));
+        assert!(said.contains("feature version"), "{line}: {said}");
+    }
+}
+
+/// Starts the old release on the directory of a stopped node, which it must refuse and not harm.
+fn assert_directory_refused(node: &mut Node) {
+    let (before, seen) = (files(&node.data), node.log_text().len());
+    Old.install(node);
+    let finished = node.start_and_fail();
+    let said = &finished.log[seen..];
+    assert!(matches!(finished.code, Some(1 | 3)), "n{}: {said}", node.id);
+    assert!(said.contains("upgrade") && !said.contains("damaged"), "{said}");
+    // Any start is noted in some files. No file may be lost, and no snapshot may change.
+    let after = files(&node.data);
+    for (path, bytes) in &before {
+        let is_snapshot = path.extension().is_some_and(|extension| extension == "snap");
+        let is_kept = after.get(path).is_some_and(|now| !is_snapshot || now == bytes);
+        assert!(is_kept || path.starts_with(node.data.join("engine")), "{}", path.display());
     }
 }
 
@@ -71,33 +89,28 @@ fn a_new_cluster_has_the_newest_version_from_its_first_reply() {
 
 #[test]
 fn a_manual_upgrade_can_be_undone_after_the_last_node() {
-    for backend in ["memory", "disk"] {
-        let mut cluster = old_cluster(backend).start();
-        // One member with the setting holds the version down, whoever is master.
-        for (id, version) in [(1, Manual), (2, New), (3, New)] {
-            restart_as(&mut cluster, id, version);
-        }
-        cluster.make_master(2);
-        state::fill(cluster.node(3), "snapshot", fillable(backend));
-        for (_, client) in &mut cluster.clients() {
-            client.ok(&["SAVE"]);
-        }
-        state::fill(cluster.node(1), "log", fillable(backend));
-        let contents = assert_same_state(&mut cluster, &["snapshot", "log"], fillable(backend));
-        assert_eq!(feature_version(cluster.node(2)), old_feature_version());
-
-        for id in [2, 3, 1] {
-            restart_as(&mut cluster, id, Old);
-        }
-        assert_eq!(
-            assert_same_state(&mut cluster, &["snapshot", "log"], fillable(backend)),
-            contents
-        );
+    let (mut cluster, parts) = (mixed_cluster(), ["snapshot", "log"]);
+    // One member with the setting holds the version down, whoever is master.
+    for (id, version) in [(1, Manual), (2, New), (3, New)] {
+        restart_as(&mut cluster, id, version);
     }
+    cluster.make_master(2);
+    state::fill(cluster.node(3), "snapshot", mixed_kinds());
+    for (_, client) in &mut cluster.clients() {
+        client.ok(&["SAVE"]);
+    }
+    state::fill(cluster.node(1), "log", mixed_kinds());
+    let contents = assert_same_state(&mut cluster, &parts, mixed_kinds());
+    assert_eq!(feature_version(cluster.node(2)), old_feature_version());
+
+    for id in [2, 3, 1] {
+        restart_as(&mut cluster, id, Old);
+    }
+    assert_eq!(assert_same_state(&mut cluster, &parts, mixed_kinds()), contents);
 }
 
 #[test]
-fn finish_waits_for_every_member() {
+fn finish_needs_every_member_if_the_version_rises() {
     let mut cluster = old_cluster("memory").start();
     let node = cluster.node_mut(1);
     node.terminate();
@@ -115,7 +128,7 @@ fn finish_waits_for_every_member() {
     let version = nodes[2]["version"].as_str().expect("a node has a version");
     let released = Old.done(cluster.node(3), &["--version"]);
     assert_eq!(released.split_whitespace().nth(1), Some(version), "{status}");
-    assert_finish_refused(cluster.node(1), "n3");
+    assert_finish_changes_nothing(cluster.node(1), "n3");
     if old_feature_version() < 3 {
         assert_etcd_refused(cluster.node(1));
     } else {
@@ -126,7 +139,7 @@ fn finish_waits_for_every_member() {
     restart_as(&mut cluster, 3, Manual);
     cluster.node_mut(3).terminate();
     cluster.await_company();
-    assert_finish_refused(cluster.node(1), "n3");
+    assert_finish_changes_nothing(cluster.node(1), "n3");
 
     start_as(&mut cluster, 3, Manual);
     New.done(cluster.node(2), &["upgrade", "finish"]);
@@ -137,50 +150,43 @@ fn finish_waits_for_every_member() {
 }
 
 #[test]
-fn the_old_release_refuses_an_upgraded_directory_and_leaves_it_unharmed() {
-    for backend in ["memory", "disk"] {
-        let mut cluster = old_cluster(backend).start();
-        state::fill(cluster.node(1), "kept", fillable(backend));
-        for id in 1..=3 {
-            restart_as(&mut cluster, id, New);
-        }
-        await_feature_version(&cluster, &[1, 2, 3], NEWEST);
-        let contents = assert_same_state(&mut cluster, &["kept"], fillable(backend));
-        // Node 2 has the new version only in its log, node 3 also in a snapshot.
-        cluster.node(3).connect().ok(&["SAVE"]);
-        for id in [2, 3] {
-            cluster.node_mut(id).terminate();
-            let data = cluster.node(id).data.clone();
-            let (before, seen) = (files(&data), cluster.node(id).log_text().len());
-            Old.install(cluster.node_mut(id));
-            let finished = cluster.node_mut(id).start_and_fail();
-            let said = &finished.log[seen..];
-            assert!(matches!(finished.code, Some(1 | 3)), "n{id} on {backend}: {said}");
-            assert!(said.contains("upgrade") && !said.contains("damaged"), "{said}");
-            // Any start is noted in some files. No file may be lost, and no snapshot may change.
-            let after = files(&data);
-            for (path, bytes) in &before {
-                let is_snapshot = path.extension().is_some_and(|extension| extension == "snap");
-                let is_kept = after.get(path).is_some_and(|now| !is_snapshot || now == bytes);
-                assert!(is_kept || path.starts_with(data.join("engine")), "{}", path.display());
-            }
-            start_as(&mut cluster, id, New);
-            assert_eq!(assert_same_state(&mut cluster, &["kept"], fillable(backend)), contents);
-        }
+fn the_old_release_opens_an_upgraded_directory_unless_the_version_has_risen() {
+    let mut cluster = mixed_cluster();
+    state::fill(cluster.node(1), "kept", mixed_kinds());
+    for id in 1..=3 {
+        restart_as(&mut cluster, id, New);
     }
+    await_feature_version(&cluster, &[1, 2, 3], NEWEST);
+    let contents = assert_same_state(&mut cluster, &["kept"], mixed_kinds());
+    // Node 1 has the new version only in its log, node 2 also in a snapshot.
+    cluster.node(2).connect().ok(&["SAVE"]);
+    for id in [1, 2] {
+        cluster.node_mut(id).terminate();
+        if version_rises() {
+            assert_directory_refused(cluster.node_mut(id));
+        }
+        start_as(&mut cluster, id, if version_rises() { New } else { Old });
+    }
+    assert_eq!(assert_same_state(&mut cluster, &["kept"], mixed_kinds()), contents);
 }
 
 #[test]
-fn the_old_release_cannot_join_after_the_version_has_risen() {
+fn the_old_release_joins_a_new_cluster_unless_the_version_has_risen() {
     let mut cluster = Cluster::builder().nodes(4).founders(3).start();
-    Old.install(cluster.node_mut(4));
-    cluster.node_mut(4).start();
-    cluster.node(4).await_log("upgrade");
-    cluster.node_mut(4).kill();
-    let membership = cluster.node(1).membership().expect("the node answers");
-    assert_eq!(membership["members"].as_array().map(Vec::len), Some(3), "{membership}");
-
-    start_as(&mut cluster, 4, New);
+    cluster.node(1).connect().ok(&["SET", "key", "value"]);
+    if version_rises() {
+        Old.install(cluster.node_mut(4));
+        cluster.node_mut(4).start();
+        cluster.node(4).await_log("upgrade");
+        cluster.node_mut(4).kill();
+        let membership = cluster.node(1).membership().expect("the node answers");
+        assert_eq!(membership["members"].as_array().map(Vec::len), Some(3), "{membership}");
+    }
+    start_as(&mut cluster, 4, if version_rises() { New } else { Old });
+    eventually("node 4 votes", || match cluster.node(1).membership()? {
+        membership if membership["members"][3]["seat"] == "voter" => Ok(()),
+        membership => Err(membership.to_string()),
+    });
     cluster.await_agreement();
 }
 
@@ -198,7 +204,14 @@ fn a_full_cluster_is_upgraded_and_then_grants_locks() {
         });
     };
     for id in 1..=3 {
-        await_refusal(cluster.node(1), "LOCK.ACQUIRE run web PX 60000");
+        await_refusal(cluster.node(1), "RPUSH queue job");
+        // Locks have a reserve from feature version 4 on.
+        let reply = ask(cluster.node(1), &format!("LOCK.ACQUIRE step{id} web PX 60000")).unwrap();
+        let is_expected = match old_feature_version() {
+            ..4 => reply.contains("OOM "),
+            4.. => reply.parse::<u64>().is_ok(),
+        };
+        assert!(is_expected, "{reply}");
         cluster.await_agreement();
         restart_as(&mut cluster, id, New);
     }

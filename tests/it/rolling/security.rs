@@ -6,12 +6,13 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread::{self, JoinHandle};
+use std::time::Instant;
 
 use warlock_client::{Client, Credentials, Options, Value};
-use warlock_tests::{Cluster, Node, eventually, warlockd};
+use warlock_tests::{Cluster, Node, eventually, let_time_pass, warlockd};
 
 use super::Version::New;
-use super::{NEWEST, await_feature_version, old_cluster, old_feature_version, restart_as};
+use super::{NEWEST, PACE, await_feature_version, old_cluster, old_feature_version, restart_as};
 use crate::manual::page::Page;
 
 /// A client that counts, reads its count, and extends a lock. Every call must succeed.
@@ -42,6 +43,7 @@ impl Load {
                 assert_eq!(call(format!("GET {key}")).await, Value::Bulk(round.to_string().into()));
                 call(format!("LOCK.EXTEND app:leader {token} 30000")).await;
                 done.store(round, Ordering::Relaxed);
+                let_time_pass("the load is paced", Instant::now() + 3 * PACE);
             }
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -52,7 +54,7 @@ impl Load {
     }
 
     fn await_progress(&self) {
-        let wanted = self.rounds.load(Ordering::Relaxed) + 20;
+        let wanted = self.rounds.load(Ordering::Relaxed) + 5;
         eventually("the load goes on", || {
             assert!(!self.thread.is_finished(), "a call has failed");
             let rounds = self.rounds.load(Ordering::Relaxed);

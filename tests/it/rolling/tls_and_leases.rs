@@ -16,7 +16,14 @@ fn secured_release() -> Secured {
     let path = |name: &str| cluster.directory().join(name).display().to_string();
     let credentials = path("admin.credentials");
     let ca = path("ca.pem");
-    Old.done(cluster.node(1), &["secure", "init", "--out", &credentials]);
+    // The releases give a handshake 2 s. On a slow host, the switch to TLS then costs them the
+    // master, and they ask for the same command again.
+    eventually("the release has secured its cluster", || {
+        let output = Old.admin(cluster.node(1), &["secure", "init", "--out", &credentials]);
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        assert!(output.status.success() || said.contains("same command again"), "{said}");
+        if output.status.success() { Ok(()) } else { Err(said) }
+    });
     let run = |line: &str| {
         let login = ["--credentials", &credentials].into_iter();
         Old.done(cluster.node(1), &Vec::from_iter(login.chain(line.split(' '))))
@@ -30,24 +37,22 @@ fn secured_release() -> Secured {
     Secured { cluster, credentials, ca }
 }
 
-/// Repeats a command of the administrator until it succeeds and its JSON satisfies `is_wanted`.
+/// Runs a command of the administrator, which must succeed.
 #[track_caller]
-fn await_admin(secured: &Secured, id: u16, line: &str, is_wanted: impl Fn(&Json) -> bool) {
-    let login = ["--json", "--credentials", &secured.credentials].into_iter();
-    let arguments = Vec::from_iter(login.chain(line.split(' ')));
-    eventually(line, || {
-        let output = New.admin(secured.cluster.node(id), &arguments);
-        let printed = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        let is_done = output.status.success() && is_wanted(&printed);
-        if is_done { Ok(()) } else { Err(format!("{output:?}")) }
-    });
+fn administer(secured: &Secured, id: u16, line: &str) -> String {
+    let login = ["--credentials", &secured.credentials].into_iter();
+    New.done(secured.cluster.node(id), &Vec::from_iter(login.chain(line.split(' '))))
 }
 
 #[track_caller]
 fn await_leases(secured: &Secured, id: u16, feature_version: u32) {
-    await_admin(secured, id, "status", |status| {
+    let arguments = ["--json", "--credentials", &secured.credentials, "status"];
+    eventually("all nodes hold read leases", || {
+        let output = New.admin(secured.cluster.node(id), &arguments);
+        let status: Json = serde_json::from_slice(&output.stdout).unwrap_or_default();
         let all_hold = (0..3).all(|index| status["nodes"][index]["read_lease"] == true);
-        all_hold && status["feature_version"] == feature_version
+        let is_reached = all_hold && status["feature_version"] == feature_version;
+        if output.status.success() && is_reached { Ok(()) } else { Err(format!("{output:?}")) }
     });
 }
 
@@ -57,7 +62,7 @@ fn restart_as(secured: &mut Secured, contenders: &Contenders, id: u16, version: 
     contenders.await_grants(&secured.cluster.others(id));
     version.install(secured.cluster.node_mut(id));
     secured.cluster.node_mut(id).start();
-    await_admin(secured, id, "wait-ready", |_| true);
+    administer(secured, id, "wait-ready");
 }
 
 #[test]
@@ -73,16 +78,17 @@ fn a_secured_cluster_with_read_leases_is_upgraded_with_a_rollback() {
     // Each node becomes the master, so each version grants leases to the other.
     for (id, version) in [(1, New), (2, New), (2, Old), (2, New), (3, New)] {
         restart_as(&mut secured, &contenders, id, version);
-        await_admin(&secured, id, &format!("transfer-master {id}"), |_| true);
-        await_leases(&secured, id, if id == 3 { NEWEST } else { old_feature_version() });
+        let in_force = if id == 3 { NEWEST } else { old_feature_version() };
+        await_leases(&secured, id, in_force);
+        administer(&secured, id, &format!("transfer-master {id}"));
+        await_leases(&secured, id, in_force);
         contenders.await_grants(&[1, 2, 3]);
         let refusal = secured.cluster.node(id).ask("DIGEST").expect_err("TLS is required");
         assert!(refusal.contains("DENIED"), "{refusal}");
     }
     contenders.finish();
     eventually("all nodes hold the same data", || {
-        let arguments = ["--credentials", &secured.credentials, "exec", "WARLOCK", "DIGEST"];
-        let digests = [1, 2, 3].map(|id| New.done(secured.cluster.node(id), &arguments));
+        let digests = [1, 2, 3].map(|id| administer(&secured, id, "exec WARLOCK DIGEST"));
         if digests.iter().all(|it| *it == digests[0]) { Ok(()) } else { Err(digests.concat()) }
     });
 }

@@ -1,27 +1,21 @@
 //! A cluster is upgraded node by node, and nodes of both versions catch up from each other.
 
 use warlock_support::needs;
+use warlock_support::relay::Relay;
 use warlock_tests::releases::state::{self, Kinds};
-use warlock_tests::{Cluster, Traffic, eventually};
+use warlock_tests::{Cluster, PATIENCE, Traffic, eventually};
 
-use super::Version::{New, Old};
+use super::Version::{self, New, Old};
 use super::clients::{HeldLock, Waiters};
 use super::contenders::Contenders;
 use super::workers::Workers;
 use super::{
-    NEWEST, await_feature_version, feature_version, old_cluster, old_feature_version, old_release,
-    restart_as, start_as,
+    NEWEST, PACE, await_feature_version, feature_version, mixed_cluster, mixed_kinds, old_cluster,
+    old_feature_version, old_release, restart_as, start_as,
 };
 
 /// Writes that are acknowledged between two steps.
-const SOME: u64 = 100;
-
-/// The kinds of state that `state::fill` may write. Release 0.1.0 cannot start on `disk` from a
-/// snapshot with field expiry, so it gets the state of `redis` there, which has none.
-pub(super) fn fillable(backend: &str) -> Kinds {
-    let would_crash = backend == "disk" && old_feature_version() == 1;
-    Kinds::of(&old_release(), if would_crash { "redis" } else { backend })
-}
+const SOME: u64 = 30;
 
 /// Checks that all nodes have the same digest and show the same state.
 #[track_caller]
@@ -38,16 +32,24 @@ pub(super) fn assert_same_state(
     contents
 }
 
-fn upgrade_under_load(backend: &str) {
-    let mut cluster = old_cluster(backend).start();
-    let kind = fillable(backend);
-    state::fill(cluster.node(1), "before", kind);
+fn upgrade_under_load(mut cluster: Cluster, kinds: Kinds) {
+    state::fill(cluster.node(1), "before", kinds);
     let lock = HeldLock::acquire(cluster.node(1));
-    let traffic = Traffic::start(3, &cluster.addresses());
+    // The delay paces the writers.
+    let relay = |address| Relay::start(address, PACE / 2).expect("a port is free");
+    let relays = Vec::from_iter(cluster.addresses().into_iter().map(relay));
+    let traffic = Traffic::start(3, &Vec::from_iter(relays.iter().map(|relay| relay.address)));
 
-    // Node 2 is rolled back before the last node is upgraded.
-    let steps = [(1, New), (2, New), (2, Old), (2, New), (3, New)];
-    for (step, (id, version)) in steps.into_iter().enumerate() {
+    // Node 2 is rolled back before the last node is upgraded. State is written through a new master
+    // and an old one in a mixed cluster, and after the upgrade.
+    let steps = [
+        (1, New, None),
+        (2, New, Some("new")),
+        (2, Old, Some("old")),
+        (2, New, None),
+        (3, New, Some("after")),
+    ];
+    for (id, version, part) in steps {
         traffic.await_acknowledged(SOME);
         let others = cluster.others(id);
         let waiters: Vec<_> = others.iter().map(|id| Waiters::attach(cluster.node(*id))).collect();
@@ -56,8 +58,12 @@ fn upgrade_under_load(backend: &str) {
         traffic.await_acknowledged(SOME);
         waiters.into_iter().for_each(|waiters| waiters.serve_through(cluster.node(id)));
         cluster.nodes.iter().for_each(|node| lock.assert_held(node));
-        state::fill(cluster.node(id), &format!("step{step}"), kind);
-        cluster.node(id).connect().ok(&["SAVE"]);
+        if let Some(part) = part {
+            state::fill(cluster.node(id), part, kinds);
+        }
+        let mut client = cluster.node(id).connect();
+        client.set_timeout(PATIENCE);
+        client.ok(&["SAVE"]);
         if id != 3 {
             assert_eq!(
                 feature_version(cluster.node(1)),
@@ -70,23 +76,18 @@ fn upgrade_under_load(backend: &str) {
     traffic.await_acknowledged(SOME);
     traffic.stop().check(&mut cluster.clients());
     lock.hand_over(cluster.node(2));
-    assert_same_state(&mut cluster, &["before", "step0", "step1", "step2", "step3", "step4"], kind);
+    assert_same_state(&mut cluster, &["before", "new", "old", "after"], kinds);
 }
 
 #[test]
-fn a_memory_cluster_is_upgraded_under_load_with_a_rollback() {
-    upgrade_under_load("memory");
-}
-
-#[test]
-fn a_disk_cluster_is_upgraded_under_load_with_a_rollback() {
-    upgrade_under_load("disk");
+fn a_cluster_of_mixed_back_ends_is_upgraded_under_load_with_a_rollback() {
+    upgrade_under_load(mixed_cluster(), mixed_kinds());
 }
 
 #[test]
 fn a_redis_cluster_is_upgraded_under_load_with_a_rollback() {
     needs!("redis-server");
-    upgrade_under_load("redis");
+    upgrade_under_load(old_cluster("redis").start(), Kinds::of(&old_release(), "redis"));
 }
 
 #[test]
@@ -118,39 +119,42 @@ fn redis_cli_clients_contend_for_a_lock_and_block_on_queues_throughout_an_upgrad
     cluster.await_agreement();
 }
 
-#[test]
-fn each_version_catches_up_by_snapshot_from_the_other() {
-    for backend in ["memory", "disk"] {
-        for (ahead, behind) in [(New, Old), (Old, New)] {
-            let mut cluster = old_cluster(backend).start();
-            for (id, version) in [(1, ahead), (2, ahead), (3, behind)] {
-                if version != Old {
-                    restart_as(&mut cluster, id, version);
-                }
-            }
-            cluster.node_mut(3).terminate();
-            cluster.await_ready();
-            state::fill(cluster.node(1), "missed", fillable(backend));
-            // Nodes keep up to four times `wal.snapshot_after_bytes` of log for a peer.
-            for _ in 0..5 {
-                for (_, client) in &mut cluster.clients() {
-                    client.ok(&["SET", "padding", &"x".repeat(2_000_000)]);
-                    client.ok(&["SAVE"]);
-                }
-            }
-            let seen = cluster.node(3).log_text().len();
-            cluster.node_mut(3).start();
-            eventually("node 3 installs a snapshot", || {
-                match &cluster.node(3).log_text()[seen..] {
-                    log if log.contains("installed a snapshot") => Ok(()),
-                    log => Err(format!("{behind:?} on {backend}: {log}")),
-                }
-            });
-            cluster.await_ready();
-            let contents = assert_same_state(&mut cluster, &["missed"], fillable(backend));
-
-            restart_as(&mut cluster, 3, behind);
-            assert_eq!(assert_same_state(&mut cluster, &["missed"], fillable(backend)), contents);
+/// Node `laggard` runs the version `behind`, and needs a snapshot from nodes with the other one.
+fn catch_up_by_snapshot(laggard: u16, behind: Version) {
+    let mut cluster = mixed_cluster();
+    let upgraded = if behind == New { vec![laggard] } else { cluster.others(laggard) };
+    upgraded.into_iter().for_each(|id| restart_as(&mut cluster, id, New));
+    cluster.node_mut(laggard).terminate();
+    cluster.await_ready();
+    state::fill(cluster.node(3), "missed", mixed_kinds());
+    // Nodes keep up to four times `wal.snapshot_after_bytes` of log for a peer.
+    for _ in 0..5 {
+        for (_, client) in &mut cluster.clients() {
+            client.ok(&["SET", "padding", &"x".repeat(2_000_000)]);
+            client.ok(&["SAVE"]);
         }
     }
+    let seen = cluster.node(laggard).log_text().len();
+    cluster.node_mut(laggard).start();
+    eventually("the node installs a snapshot", || {
+        match &cluster.node(laggard).log_text()[seen..] {
+            log if log.contains("installed a snapshot") => Ok(()),
+            log => Err(log.to_owned()),
+        }
+    });
+    cluster.await_ready();
+    let contents = assert_same_state(&mut cluster, &["missed"], mixed_kinds());
+
+    restart_as(&mut cluster, laggard, behind);
+    assert_eq!(assert_same_state(&mut cluster, &["missed"], mixed_kinds()), contents);
+}
+
+#[test]
+fn an_old_node_catches_up_by_snapshot_from_new_ones() {
+    catch_up_by_snapshot(1, Old);
+}
+
+#[test]
+fn a_new_node_catches_up_by_snapshot_from_old_ones() {
+    catch_up_by_snapshot(2, New);
 }

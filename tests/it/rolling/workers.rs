@@ -7,7 +7,7 @@ use std::thread::{self, JoinHandle};
 
 use warlock_tests::{Cluster, eventually};
 
-use super::{old_feature_version, redis_cli};
+use super::{PACE, old_feature_version, redis_cli};
 
 /// The keys of the two queues, and how their workers wait.
 const QUEUES: [(&str, &str); 2] =
@@ -123,6 +123,7 @@ impl Shared {
                 _ => format!("SESSION.ONCE {session} {serial} RPUSH {key} {job}"),
             };
             assert!(number(&self.call(serial, &push)) > 0);
+            thread::park_timeout(PACE);
         }
     }
 

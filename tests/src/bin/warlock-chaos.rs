@@ -14,13 +14,14 @@ use warlock_tests::chaos::{self, Certificates, Kind, Options, Verdict};
 use warlock_tests::{Programs, use_programs};
 
 const USAGE: &str = "\
-usage: warlock-chaos [--minutes M | --seconds S] [--seed N] [--nodes 3|5|7] [--clients N]
-                     [--rate OPS] [--only KIND,...] [--set KEY=VALUE]... [--programs DIR]
-                     [--old-programs DIR] [--folder DIR] [--local-reads]
+usage: warlock-chaos [--minutes M | --seconds S | --each-kind] [--seed N] [--nodes 3|5|7]
+                     [--clients N] [--rate OPS] [--only KIND,...] [--set KEY=VALUE]...
+                     [--programs DIR] [--old-programs DIR] [--folder DIR] [--local-reads]
        warlock-chaos --witness ADDRESS,... --ca FILE --identity FILE [--clients N] [--rate OPS]
                      [--seed N] [--folder DIR]
 
   --minutes M, --seconds S   how long faults are let happen (default: 1 minute)
+  --each-kind                end when each kind of fault has happened
   --seed N                   from which faults and load are drawn (default: 1)
   --nodes N                  nodes of the cluster (default: 3)
   --clients N                clients (default: 16)
@@ -90,11 +91,17 @@ fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             options.local_reads = true;
             continue;
         }
+        if word == "--each-kind" {
+            options.duration = None;
+            continue;
+        }
         let value = words.next().ok_or_else(|| format!("{word} has no value"))?;
         let number = || value.parse::<u64>().map_err(|_| format!("{word} {value}: no number"));
         match word.as_str() {
-            "--minutes" => options.duration = Duration::from_secs(number()?.saturating_mul(60)),
-            "--seconds" => options.duration = Duration::from_secs(number()?),
+            "--minutes" => {
+                options.duration = Some(Duration::from_secs(number()?.saturating_mul(60)));
+            }
+            "--seconds" => options.duration = Some(Duration::from_secs(number()?)),
             "--seed" => options.seed = number()?,
             "--nodes" => {
                 let count = [3, 5, 7].into_iter().find(|count| count.to_string() == value);

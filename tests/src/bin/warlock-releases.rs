@@ -13,6 +13,7 @@ usage: warlock-releases ACTION COMMIT
   record-http         write http.list
   record-etcd         write etcd.list
   record-rust         write rust.list
+  record-enrolment    write enrolment.list and data/enrolment.tar.gz; needs root
   record-data         write data directories, backups and their contents to data/";
 
 #[expect(clippy::print_stdout, clippy::print_stderr, reason = "this program reports to people")]
@@ -28,6 +29,7 @@ fn main() -> ExitCode {
         ["record-http", commit] => Release::at(commit).record_http(),
         ["record-etcd", commit] => Release::at(commit).record_etcd(),
         ["record-rust", commit] => Release::at(commit).record_rust(),
+        ["record-enrolment", commit] => Release::at(commit).record_enrolment(),
         ["record-data", commit] => data::record(&Release::at(commit)),
         _ => {
             eprintln!("{USAGE}");

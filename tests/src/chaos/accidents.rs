@@ -227,17 +227,8 @@ impl Arena {
 
     /// Waits until every node sees all others: they have met its start.
     fn await_company(&self) -> Result<(), String> {
-        let seen = poll(RECOVERY_MAX, || {
-            for node in self.nodes() {
-                let status = node.status()?;
-                let shown = status["nodes"].as_array().ok_or("no nodes")?;
-                if shown.iter().filter(|shown| shown["state"] == "up").count() < self.nodes().len()
-                {
-                    return Err(status.to_string());
-                }
-            }
-            Ok(())
-        });
+        let nodes = self.nodes();
+        let seen = poll(RECOVERY_MAX, || nodes.iter().try_for_each(|it| it.sees(nodes.len())));
         seen.map_err(|seen| format!("the nodes do not see each other: {seen}"))
     }
 }

@@ -24,6 +24,7 @@ use super::links::Links;
 use super::shortage::Shortage;
 use super::slow::Slowness;
 use super::versions::Versions;
+use crate::cluster::common_digest;
 use crate::machine::run_ok;
 use crate::node::Node;
 use crate::wait::poll;
@@ -119,7 +120,9 @@ impl Arena {
             arena.start(Versions::ALWAYS_NEW);
             arena.cluster.await_ready();
         }
-        arena.take_ballast().expect("a cluster without faults takes a write");
+        if options.kinds.contains(&Kind::Short(Shortage::Memory)) {
+            arena.take_ballast().expect("a cluster without faults takes a write");
+        }
         if options.disks_ignore_syncs {
             arena.disks.iter().for_each(|disk| disk.ignore_syncs());
         }
@@ -274,7 +277,7 @@ impl Arena {
     /// One does not.
     pub(super) fn await_ready(&mut self) -> Result<(), String> {
         for index in 0..self.cluster.nodes.len() {
-            let ready = poll(RECOVERY_MAX, || self.cluster.nodes[index].ask("READY").map(drop));
+            let ready = self.while_catching_up(|| self.cluster.nodes[index].ask("READY").map(drop));
             self.look_for_deaths(&[])?;
             ready.map_err(|seen| {
                 format!("not ready {RECOVERY_MAX:?} after the last fault was healed: {seen}")
@@ -283,17 +286,30 @@ impl Arena {
         Ok(())
     }
 
+    /// Polls for [`RECOVERY_MAX`], and again as long as the last node has come closer to the first.
+    /// A new node applies the whole log, which takes as long as the machine needs.
+    fn while_catching_up(&self, check: impl Fn() -> Result<(), String>) -> Result<(), String> {
+        let lag = || {
+            let slots = self.cluster.nodes.iter().map(|node| node.metric("warlock_applied_slot"));
+            // A node that has just started does not answer yet.
+            let slots: Vec<f64> = slots.map(|slot| slot.unwrap_or(0.0)).collect();
+            let first = slots.iter().copied().fold(0.0, f64::max);
+            slots.iter().map(|slot| first - slot).fold(0.0, f64::max)
+        };
+        loop {
+            let (before, outcome) = (lag(), poll(RECOVERY_MAX, &check));
+            if outcome.is_ok() || lag() >= before {
+                return outcome;
+            }
+        }
+    }
+
     /// Waits until all nodes hold the same data; nobody may write meanwhile.
     ///
     /// # Errors
     /// They do not; the text says what each has.
     pub(super) fn await_agreement(&mut self) -> Result<(i64, String), String> {
-        let agreement = poll(RECOVERY_MAX, || {
-            let digests: Result<Vec<_>, String> = self.nodes().iter().map(Node::digest).collect();
-            let digests = digests?;
-            let same = digests.windows(2).all(|pair| pair[0] == pair[1]);
-            if same { Ok(digests[0].clone()) } else { Err(format!("{digests:?}")) }
-        });
+        let agreement = poll(RECOVERY_MAX, || common_digest(self.nodes()));
         self.look_for_deaths(&[])?;
         agreement.map_err(|seen| format!("the nodes do not come to hold the same data: {seen}"))
     }
@@ -353,7 +369,7 @@ impl Arena {
     pub(super) fn await_members(&self) -> Result<(), String> {
         let mut wanted: Vec<u64> = self.names.iter().map(|name| u64::from(*name)).collect();
         wanted.sort_unstable();
-        let settled = poll(RECOVERY_MAX, || {
+        let settled = self.while_catching_up(|| {
             for node in self.nodes() {
                 let membership = node.membership()?;
                 let members = membership["members"].as_array().ok_or("no members")?;
@@ -383,7 +399,7 @@ impl Arena {
             // Whoever asked before may have been obeyed and not been told.
             if seen.contains("is no member") { Ok(()) } else { Err(seen) }
         });
-        done.map_err(|seen| format!("{words:?} is not done: {seen}"))
+        done.map_err(|seen| format!("{:.60} is not done: {seen}", words.join(" ")))
     }
 
     /// Has a node forget its state: the process becomes another one.

@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 use std::slice;
 
-use warlock_checkers::check::{
-    Budget, TtlBound, Violation, durability, linearizability_in_order, reply_class,
-    single_application, strict_serializability, time_to_live,
-};
+use warlock_checkers::check::{Budget, Rules, TtlBound, Violation, judge_history};
 use warlock_checkers::history::{FinalState, History};
 use warlock_paxos::NodeId;
 use warlock_resp::Value as Received;
@@ -42,14 +39,9 @@ pub(super) fn check(
         record.enter(&mut history, &names[record.key])?;
     }
     let finals = finals(&mut history, &records, &names, reader);
-    let bound = TtlBound { rate_error_ppm: RATE_ERROR_PPM, outages_ns };
-    // Those first that say best what is wrong.
-    let mut found = reply_class(&history, &finals);
-    found.extend(durability(&history, &finals));
-    found.extend(single_application(&history, &finals));
-    found.extend(time_to_live(&history, &bound));
-    found.extend(strict_serializability(&history).verdict.violations);
-    found.extend(linearizability_in_order(&history, &bound, BUDGET).violations);
+    let ttl = TtlBound { rate_error_ppm: RATE_ERROR_PPM, outages_ns };
+    let rules = Rules { ttl, clients_in_order: true, budget: BUDGET };
+    let found = judge_history(&history, &finals, &rules).violations;
     if found.is_empty() { Ok(records.len() as u64) } else { Err(told(&history, &found)) }
 }
 

@@ -7,12 +7,16 @@ use super::arena::{Arena, InForce, RECOVERY_MAX};
 use super::meter::Meter;
 use super::plan::{Episode, Timed};
 use crate::Audience;
+use crate::wait::poll;
 
 /// Pause between two looks at the clock.
 const TICK: Duration = Duration::from_millis(5);
 
 /// After so long without a disturbance the state has no client that had gone before.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
+
+/// Operations that succeed before the first fault.
+const LOAD_MIN: u64 = 300;
 
 /// Who does to the cluster what the plan says.
 #[derive(Debug)]
@@ -42,32 +46,43 @@ impl<'a> Conductor<'a> {
         Self { arena, meter, audience, interrupted, in_force: Vec::new() }
     }
 
-    /// Carries out episodes until `end`, and waits for the cluster to recover from the last one.
+    /// Carries out the episodes, but none after `end`, and waits for the cluster to recover.
     ///
     /// # Errors
     /// The cluster did what no fault excuses.
     pub(super) fn run(
         &mut self,
-        plan: impl Iterator<Item = Episode>,
-        end: Instant,
+        plan: impl IntoIterator<Item = Episode>,
+        end: Option<Instant>,
     ) -> Result<(), String> {
+        let is_late = || end.is_some_and(|end| Instant::now() >= end);
         for episode in plan {
             let calm = Instant::now();
             let quiet = calm + Duration::from_millis(episode.quiet_ms);
-            while Instant::now() < quiet.min(end) && !self.is_over() {
+            while Instant::now() < quiet && !is_late() && !self.is_over() {
                 thread::park_timeout(TICK);
                 self.arena.look_for_deaths(&[])?;
             }
+            self.await_load()?;
             if calm.elapsed() >= FORGOTTEN_AFTER {
                 self.audience.note_healthy_for(FORGOTTEN_AFTER);
             }
-            if Instant::now() >= end || self.is_over() {
-                return self.arena.await_ready();
+            if is_late() || self.is_over() {
+                break;
             }
             self.meter.tell(&format!("episode: {episode}"));
             self.perform(episode)?;
         }
-        Ok(())
+        self.arena.await_ready()
+    }
+
+    /// Waits until the first fault has something to destroy, which takes a while on a slow host.
+    fn await_load(&self) -> Result<(), String> {
+        let loaded = poll(RECOVERY_MAX, || match self.meter.counts() {
+            [all, _] if all.ok < LOAD_MIN && !self.is_over() => Err(format!("{all:?}")),
+            _ => Ok(()),
+        });
+        loaded.map_err(|seen| format!("a cluster without faults does not serve: {seen}"))
     }
 
     /// One episode from its first fault to the recovery from the last.
@@ -102,7 +117,7 @@ impl<'a> Conductor<'a> {
         if episode.settle {
             self.arena.await_ready()?;
         }
-        self.meter.calm();
+        self.meter.calm(self.arena.nodes().iter().all(|node| node.ask("READY").is_ok()));
         self.meter.show(String::new());
         Ok(())
     }

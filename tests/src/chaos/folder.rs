@@ -59,17 +59,18 @@ fn write_history(file: &Path, generation: &Generation) -> io::Result<()> {
 
 fn read_me(options: &Options, what: &str, figures: &Figures) -> String {
     let mut text = String::new();
-    let Options { seed, nodes, .. } = options;
-    let minutes = options.duration.as_secs().div_ceil(60);
+    let Options { seed, nodes, clients, rate, .. } = options;
+    let seconds = options.duration.map(|duration| format!("--seconds {}", duration.as_secs()));
+    let length = seconds.unwrap_or_else(|| "--each-kind".to_owned());
+    let kinds = Vec::from_iter(options.kinds.iter().map(|kind| kind.name())).join(",");
     let old = options.old_programs.as_ref().and_then(|old| old.warlockd.parent());
     let old = old.map(|old| format!(" --old-programs {}", old.display())).unwrap_or_default();
     let local_reads = if options.local_reads { " --local-reads" } else { "" };
     let _ = write!(
         text,
         "{what}\n\n{figures}\n\n\
-         Same faults again: scripts/stages/chaos.sh --minutes {minutes} --seed {seed} \
-         --nodes {nodes}\
-         {old}{local_reads}\n\n\
+         Same faults again: scripts/stages/chaos.sh {length} --seed {seed} --nodes {nodes} \
+         --clients {clients} --rate {rate} --only {kinds}{old}{local_reads}\n\n\
          story.txt                  what was done to the cluster, in seconds since the start\n\
          histories/*.jsonl          one operation a line, times in nanoseconds since the start;\n\
          \x20                          e.g.: grep -h 'KEY\\b' histories/*.jsonl\n\

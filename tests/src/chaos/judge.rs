@@ -98,6 +98,8 @@ impl Judge {
 
     /// Reads every key until it has an answer.
     fn read_all(&mut self, generation: &Generation) {
+        // The connection was idle since the last generation, and any fault since may have ended it.
+        self.caller.leave();
         let mut missing: Vec<usize> = (0..KEYS).collect();
         while !missing.is_empty() && self.meter.anomaly().is_none() {
             let asks = missing.iter().map(|key| (*key, generation.name(*key), look_at(*key)));

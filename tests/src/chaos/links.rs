@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use super::fault::Shape;
 use crate::Network;
@@ -53,9 +53,9 @@ impl Links {
     pub(super) fn apply(&self, network: &Network) {
         for to in (1..).take(self.lost.len()) {
             let rules = self.rules(network, to);
-            let namespace = network.namespace(to);
-            let mut child = Command::new("ip")
-                .args(["netns", "exec", &namespace, "nft", "--file", "-"])
+            let mut child = network
+                .command(to, "nft".as_ref())
+                .args(["--file", "-"])
                 .stdin(Stdio::piped())
                 .spawn()
                 .expect("ip can be started: it made the network");

@@ -186,13 +186,13 @@ impl Meter {
         first > 0 && self.now_ns() > first + u64::try_from(AFTERMATH.as_nanos()).expect("a second")
     }
 
-    /// The disturbed time ends.
-    pub(super) fn calm(&self) {
+    /// The episode is over. The disturbed time ends too, unless a node is still catching up.
+    pub(super) fn calm(&self, are_all_ready: bool) {
         let first = self.first_write_ns.load(Ordering::SeqCst);
         let recovery = first.saturating_sub(self.healed_ns.load(Ordering::SeqCst));
         self.recovery_ms_max.fetch_max(recovery / 1_000_000, Ordering::Relaxed);
         self.calm_since_ns.store(self.now_ns(), Ordering::SeqCst);
-        self.disturbed_now.store(false, Ordering::SeqCst);
+        self.disturbed_now.store(!are_all_ready, Ordering::SeqCst);
     }
 
     /// All operations, and those that nothing disturbed.

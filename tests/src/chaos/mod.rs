@@ -70,6 +70,9 @@ pub use witness::witness;
 /// Most unknown replies of a hundred outside disturbed times.
 const UNKNOWN_PERCENT_MAX: u64 = 1;
 
+/// Below this rate of the load, the audience slows down with it.
+const AUDIENCE_RATE: u64 = 4000;
+
 /// What is to be run.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -77,8 +80,9 @@ pub struct Options {
     pub seed: u64,
     /// How many nodes, 3 to 7.
     pub nodes: u16,
-    /// How long faults are let happen.
-    pub duration: Duration,
+    /// How long faults are let happen. With `None`, until each of the kinds has happened, however
+    /// long that takes.
+    pub duration: Option<Duration>,
     /// How many clients.
     pub clients: u32,
     /// Most operations of all clients in a second.
@@ -104,7 +108,7 @@ impl Options {
         Self {
             seed,
             nodes: 3,
-            duration: Duration::from_mins(1),
+            duration: Some(Duration::from_mins(1)),
             clients: 16,
             rate: 8000,
             kinds: Kind::ALL.to_vec(),
@@ -149,8 +153,9 @@ pub fn run(options: &Options, interrupted: &AtomicBool) -> Verdict {
     let is_redis =
         |(key, value): &(String, String)| key == "backend.kind" && value.contains("redis");
     let have_sides = options.settings.iter().any(is_redis);
+    let slowness = (AUDIENCE_RATE / options.rate.max(1)).clamp(1, 10);
     let audience =
-        Audience::start(&nodes, have_sides, options.seed, Phase::Restless, meter.began());
+        Audience::start(&nodes, have_sides, options.seed, slowness, Phase::Restless, meter.began());
     let mut judge = None;
     let performed = panic::catch_unwind(AssertUnwindSafe(|| {
         judge = Some(perform(options, interrupted, &mut arena, &meter, &audience));
@@ -194,11 +199,15 @@ fn perform(
     let reporter = Reporter::start(Arc::clone(meter), Arc::clone(&keys));
     let judge = Judge::new(nodes, Arc::clone(meter), Arc::clone(&keys));
     let judging = thread::spawn(|| judge.run());
-    let end = Instant::now() + options.duration;
+    let end = options.duration.map(|duration| Instant::now() + duration);
     let plan =
         Plan::new(options.seed, options.nodes, &options.kinds).with_holders(options.local_reads);
     let outcome = panic::catch_unwind(AssertUnwindSafe(|| {
-        Conductor::new(arena, meter, audience, interrupted).run(plan, end)
+        let mut conductor = Conductor::new(arena, meter, audience, interrupted);
+        match end {
+            Some(_) => conductor.run(plan, end),
+            None => conductor.run(plan.each_kind(), end),
+        }
     }));
     // Before the judge is awaited: until a failure is known, it keeps asking nodes that are gone.
     if let Err(what) = outcome.unwrap_or_else(|panic| Err(message(panic.as_ref()))) {

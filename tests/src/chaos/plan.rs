@@ -92,6 +92,17 @@ impl Plan {
         Self { has_holders, ..self }
     }
 
+    /// The episodes in which a kind comes up for the first time.
+    pub(super) fn each_kind(mut self) -> Vec<Episode> {
+        let (mut missing, mut episodes) = (self.kinds.clone(), Vec::new());
+        while !missing.is_empty() {
+            let (episode, before) = (self.next().expect("a plan is endless"), missing.len());
+            missing.retain(|kind| episode.faults.iter().all(|it| it.fault.kind() != *kind));
+            episodes.extend((missing.len() < before).then_some(episode));
+        }
+        episodes
+    }
+
     /// A fault for a holder, and mostly one for the master while the read lease still runs.
     fn aim(&mut self) -> Option<Vec<Timed>> {
         let first = self.among(|kind| FOR_HOLDERS.contains(&kind))?;
@@ -221,6 +232,16 @@ mod tests {
             .map(|episode| episode.faults[0].fault.kind())
             .collect();
         assert_eq!(firsts.len(), Kind::ALL.len());
+    }
+
+    #[test]
+    fn a_plan_of_each_kind_has_them_all_whatever_the_seed() {
+        for seed in 0..50 {
+            let episodes = Plan::new(seed, 5, &Kind::ALL).each_kind();
+            let faults = episodes.iter().flat_map(|episode| &episode.faults);
+            assert_eq!(BTreeSet::from_iter(faults.map(|it| it.fault.kind())), Kind::ALL.into());
+            assert!(episodes.len() <= Kind::ALL.len());
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::iter;
 use std::path::{Path, PathBuf};
 use std::process;
 
+use rustix::fs::{FallocateFlags, fallocate};
 use tempfile::TempDir;
 
 use crate::machine::{require_root, run, run_ok};
@@ -34,6 +35,12 @@ impl Disk {
     /// If the test does not run as root.
     #[must_use]
     pub fn new(bytes: u64) -> Self {
+        Self::formatted("mkfs.ext4", bytes)
+    }
+
+    /// The same with the file system that this program makes.
+    #[must_use]
+    pub fn formatted(mkfs: &str, bytes: u64) -> Self {
         require_root("mounting a disk");
         remove_leftovers();
         let prefix = format!("{PREFIX}{}-", process::id());
@@ -41,7 +48,7 @@ impl Disk {
         let disk = Self { directory };
         let image = File::create(disk.image()).expect("a file can be made");
         image.set_len(bytes).expect("a file can be long");
-        run_ok("mkfs.ext4", &["-q", &disk.image()]);
+        run_ok(mkfs, &["-q", &disk.image()]);
         fs::create_dir(disk.path()).expect("a directory can be made");
         disk.mount();
         disk
@@ -76,9 +83,15 @@ impl Disk {
     /// # Panics
     /// If the disk fails otherwise than for want of space.
     pub fn fill(&self) {
-        let mut ballast = File::create(self.ballast()).expect("a file can be made");
+        let ballast = File::options().create(true).append(true).open(self.ballast());
+        let mut ballast = ballast.expect("a file can be made");
+        // Reserving blocks takes far less time than writing them.
+        let mut length = ballast.metadata().expect("a file has a length").len();
+        while fallocate(&ballast, FallocateFlags::empty(), length, 1 << 20).is_ok() {
+            length += 1 << 20;
+        }
         // Ever smaller pieces, so that also the last block is taken.
-        for bytes in [1 << 20, 64 << 10, 4096] {
+        for bytes in [64 << 10, 4096] {
             let piece = vec![0x5a; bytes];
             let full = iter::repeat_with(|| ballast.write_all(&piece)).find_map(Result::err);
             let full = full.expect("every disk is full at last");
@@ -126,7 +139,7 @@ impl Disk {
 
     fn mount(&self) {
         // The file system is not to write by itself what nobody has asked it to sync.
-        run_ok("mount", &["-t", "ext4", "-o", "loop,commit=600", &self.image(), &self.place()]);
+        run_ok("mount", &["-o", "loop,commit=600", &self.image(), &self.place()]);
     }
 
     fn image(&self) -> String {

@@ -161,7 +161,7 @@ impl Network {
     }
 
     /// The name of the network namespace of a node.
-    pub(crate) fn namespace(&self, id: u16) -> String {
+    fn namespace(&self, id: u16) -> String {
         format!("{}n{id}", self.prefix)
     }
 

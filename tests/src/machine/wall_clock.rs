@@ -58,6 +58,8 @@ impl WallClock {
             format!("FAKETIME_TIMESTAMP_FILE={}", path(&self.file)),
             "FAKETIME_CACHE_DURATION=1".to_owned(),
             "DONT_FAKE_MONOTONIC=1".to_owned(),
+            // Otherwise every timed wait of jemalloc's thread ends at once, which takes a core.
+            "FAKETIME_FORCE_MONOTONIC_FIX=0".to_owned(),
         ]
     }
 }

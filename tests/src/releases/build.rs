@@ -32,9 +32,12 @@ pub(super) fn programs(commit: &str) -> Programs {
         adopt_profiles(sources.path());
         let built = sources.path().join("target").join(target().file_name().expect("a profile"));
         copy_dependencies(&built);
+        // The flag below would compile them.
+        let _absent = fs::remove_dir_all(sources.path().join("crates/warlock-client/examples"));
         let mut build = cargo_in(sources.path());
         build.args(["build", "--locked", "--workspace", "--profile", &profile()]);
-        let status = build.args(["--bin", "warlockd", "--bin", "warlock-admin"]).status();
+        // With `--examples`, dependencies get the features that they have in a build with tests.
+        let status = build.args(["--bin=warlockd", "--bin=warlock-admin", "--examples"]).status();
         assert!(status.is_ok_and(|it| it.success()), "cargo cannot build release {commit}");
         let staged = TempDir::new_in(&cache).expect("target/ can be written");
         for name in ["warlockd", "warlock-admin"] {

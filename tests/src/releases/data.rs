@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
-use super::Release;
 use super::server::elements;
 use super::state::{self, Kinds, etcd, tokens, web};
+use super::{Release, flush};
 use crate::machine::run_ok;
 use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually, text};
 
@@ -15,6 +15,9 @@ use crate::{Builder, Cluster, Node, Process, Programs, WallClock, eventually, te
 pub const BACKENDS: [&str; 4] = ["memory", "ordered", "disk", "redis"];
 /// The part of the state that is in the snapshot, and the part that is only in the log.
 pub const PARTS: [&str; 2] = ["snapshot", "log"];
+
+/// The `client.request_timeout_ms` of nodes that get the large values, whatever their speed.
+pub const REQUEST_TIMEOUT_MS: &str = "60000";
 
 /// The recording nodes have clocks this far ahead. A lock lasts ten years at most, and would
 /// otherwise expire while the record is in use.
@@ -59,6 +62,7 @@ pub fn cluster(release: &Release, backend: &str) -> Builder {
     builder
         .name("released")
         .set("backend.kind", &format!("\"{backend}\""))
+        .set("client.request_timeout_ms", REQUEST_TIMEOUT_MS)
         .set("backend.memory_max", "268435456")
         // So small that the back end `disk` writes to its engine.
         .set("backend.cache_max", "1048576")
@@ -155,6 +159,9 @@ pub fn record(release: &Release) {
     if release.feature_version() == Some(1) {
         record_field_expiry(release);
     }
+    if release.feature_version() >= Some(4) {
+        flush::record(release);
+    }
 }
 
 fn record_field_expiry(release: &Release) {
@@ -231,7 +238,7 @@ fn record_backend(release: &Release, programs: &Programs, backend: &str) {
 }
 
 /// Returns the cluster, and the clock of its first node.
-fn start(release: &Release, backend: &str, nodes: u16) -> (Cluster, WallClock) {
+pub(super) fn start(release: &Release, backend: &str, nodes: u16) -> (Cluster, WallClock) {
     // The side server runs on the real clock: its allocator does not start under libfaketime.
     let side_server = "\"env -u LD_PRELOAD redis-server\"";
     let builder = cluster(release, backend).set("backend.program", side_server);
@@ -253,7 +260,7 @@ fn set_clock(node: &mut Node, ahead_s: i64) -> WallClock {
     clock
 }
 
-fn pack(release: &Release, name: &str, directory: &Path, files: &[&str]) {
+pub(super) fn pack(release: &Release, name: &str, directory: &Path, files: &[&str]) {
     let archive = release.path(&format!("data/{name}.tar.gz"));
     let [archive, directory] = [&archive, directory].map(Path::to_string_lossy);
     let flags = ["--create", "--gzip", "--sort=name", "--numeric-owner", "--owner=0", "--group=0"];

@@ -5,7 +5,9 @@
 mod build;
 mod command_line;
 pub mod data;
+pub mod enrolment;
 pub mod etcd;
+pub mod flush;
 pub mod http;
 pub mod names;
 pub mod replies;
@@ -37,6 +39,24 @@ impl Release {
         Self { commit: commit.to_owned() }
     }
 
+    /// The newest release.
+    #[must_use]
+    pub fn last() -> Self {
+        Self::at("4d77d2ff")
+    }
+
+    /// The releases that support this feature version.
+    ///
+    /// # Panics
+    /// If there is none.
+    #[must_use]
+    pub fn since(feature_version: u32) -> Vec<Self> {
+        let mut releases = Self::all();
+        releases.retain(|release| release.feature_version() >= Some(feature_version));
+        assert!(!releases.is_empty(), "no release has feature version {feature_version}");
+        releases
+    }
+
     /// Every release that has a directory in `tests/releases/`.
     ///
     /// # Panics
@@ -64,6 +84,7 @@ impl Release {
             "beb6d3f" => Some(1),
             "e897b023" => Some(2),
             "585a555a" => Some(3),
+            "4d77d2ff" => Some(4),
             commit => panic!("add {commit} to Release::feature_version"),
         }
     }
@@ -137,6 +158,14 @@ impl Release {
         let differences = etcd::replay(&programs, &responses);
         assert!(differences.is_empty(), "mark these as varying in calls.list: {differences:#?}");
         self.write_list("etcd.list", &responses);
+    }
+
+    /// Writes the machines that `init` and `join TOKEN` set up, and the keys of their JSON.
+    ///
+    /// # Panics
+    /// Without root, or if the programs of the release fail.
+    pub fn record_enrolment(&self) {
+        enrolment::record(self);
     }
 
     /// Writes the list of Rust interfaces.

@@ -27,18 +27,10 @@ pub fn collect(programs: &Programs, tree: &Path, earlier: &[String]) -> BTreeSet
     names
 }
 
-/// Lists the names of the programs under test. Some names appear only at some moments, so it looks
-/// up to three times while one of `wanted` is missing.
+/// Lists the names of the programs under test, and tries those in `wanted` too.
 #[must_use]
 pub fn current(wanted: &[String]) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for _ in 0..3 {
-        names.extend(collect(&Programs::current(), root(), wanted));
-        if lost(wanted, &names).is_empty() {
-            break;
-        }
-    }
-    names
+    collect(&Programs::current(), root(), wanted)
 }
 
 /// The names of `released` that `current` does not have.

@@ -70,7 +70,9 @@ pub fn lost(recorded: &[String]) -> Vec<String> {
 fn compile(items: &[(&str, &str)], externs: &[String]) -> BTreeMap<usize, String> {
     let directory = TempDir::new().expect("a directory can be made");
     let lines = items.iter().map(|(_, code)| format!("const _: () = {{ {code} }};\n"));
-    fs::write(directory.path().join("uses.rs"), lines.collect::<String>())
+    // A type that `warlock_store` exports again may be recorded under the crate that defines it.
+    let alias = "use warlock_store as warlock_data;\n";
+    fs::write(directory.path().join("uses.rs"), lines.collect::<String>() + alias)
         .expect("a file can be written");
     let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .args(["--edition=2024", "--crate-type=lib", "--emit=metadata", "--cap-lints=allow"])

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
-use std::time::Duration;
 
 use serde_json::{Value as Json, json};
 use warlock_resp::Value;
 
 use super::etcd;
 use super::names::add_json;
-use crate::wait::poll;
 use crate::{Client, Cluster, Node, Programs, eventually, text};
 
 /// Calls of `warlock-admin --json`: the node asked, the exit code, and the arguments. Nodes 1 to 3
@@ -48,6 +46,10 @@ const CALLS: &[(u16, i32, &str)] = &[
     (1, 0, "local-reads add n3"),
     (1, 0, "local-reads list"),
     (1, 0, "local-reads remove n3"),
+    (1, 0, "quota set app: 1mb"),
+    (1, 0, "quota"),
+    (1, 0, "usage"),
+    (1, 0, "quota del app:"),
     (2, 1, "import empty.rdb"),
     (2, 0, "import empty.rdb --replace"),
     (1, 1, "remove n7"),
@@ -79,6 +81,7 @@ const CALLS_FOR_SECURITY: &[(u16, i32, &str)] = &[
     (1, 0, "--credentials admin.credentials secure status"),
     (1, 0, "--credentials admin.credentials cert ca"),
     (1, 0, "--credentials admin.credentials cert issue admin"),
+    (1, 0, "--credentials admin.credentials user add app --prefix app: --out app.credentials"),
     (1, 0, "--credentials admin.credentials token create"),
     (1, 0, "--credentials admin.credentials token list"),
     (1, 0, "--credentials admin.credentials secure rotate"),
@@ -86,10 +89,6 @@ const CALLS_FOR_SECURITY: &[(u16, i32, &str)] = &[
     (1, 0, "--credentials admin.credentials secure enforce"),
     (1, 0, "--credentials admin.credentials cert rotate-ca"),
 ];
-
-/// How long a call is repeated while the cluster refuses it. Right after a membership change, the
-/// cluster refuses the next one.
-const SETTLING: Duration = Duration::from_secs(5);
 
 /// An RDB file without keys and without a checksum.
 const EMPTY_RDB: &[u8] = b"REDIS0009\xff\0\0\0\0\0\0\0\0";
@@ -122,10 +121,11 @@ pub(super) fn collect(
     cluster.node_mut(4).start_with(&["--cluster.join", ""]);
     eventually("node 4 listens", || cluster.node(4).try_connect().map_err(|why| why.to_string()));
     std::fs::write(cluster.directory().join("empty.rdb"), EMPTY_RDB).expect("a file is written");
-    add_calls(programs, &cluster, CALLS, "", names);
-    let has_ended =
-        || cluster.node_mut(4).process_has_ended().then_some(()).ok_or_else(String::new);
-    if poll(SETTLING, has_ended).is_ok() {
+    for call in CALLS.chunks(1) {
+        await_members(&cluster);
+        add_calls(programs, &cluster, call, "", names);
+    }
+    if names.contains("exit warlock-admin leave: 0") {
         let code = cluster.node_mut(4).finish().code;
         names.extend(code.map(|code| format!("exit warlockd after leaving: {code}")));
     }
@@ -171,6 +171,23 @@ pub(super) fn collect_etcd(programs: &Programs, names: &mut BTreeSet<String>) {
     add_pages(node, &BTreeSet::new(), &mut all);
     add_calls(programs, &cluster, &[(1, 0, "status")], "", &mut all);
     names.extend(all.into_iter().filter(|name| name.contains("etcd")));
+}
+
+/// Waits until the members serve, and the master counts on each. Before that, it refuses changes.
+fn await_members(cluster: &Cluster) {
+    eventually("every member serves and is seen", || {
+        let master = cluster.node(cluster.node(1).known_master()?);
+        let (membership, status) = (master.membership()?, master.status()?);
+        for member in membership["members"].as_array().ok_or("no members")? {
+            let mut nodes = cluster.nodes.iter();
+            nodes.find(|it| member["id"] == it.id).ok_or("an unknown member")?.ask("READY")?;
+            let mut shown = status["nodes"].as_array().into_iter().flatten();
+            if !shown.any(|it| it["id"] == member["id"] && it["state"] == "up") {
+                return Err(status.to_string());
+            }
+        }
+        Ok(())
+    });
 }
 
 /// Gives the cluster something to report. A release that has no locks refuses those commands.
@@ -243,7 +260,7 @@ fn add_fields(node: &Node, names: &mut BTreeSet<String>) {
     for part in ask("CLIENT INFO").split(' ').filter_map(|part| part.split_once('=')) {
         names.insert(format!("field CLIENT INFO: {}", part.0));
     }
-    for subcommand in ["STATUS", "MEMBERS", "MEMBERSHIP", "OVERVIEW", "HISTORY"] {
+    for subcommand in ["STATUS", "MEMBERS", "MEMBERSHIP", "OVERVIEW", "HISTORY", "USAGE"] {
         let command = format!("WARLOCK {subcommand}");
         let json = serde_json::from_str(&ask(&command)).unwrap_or(Json::Null);
         add_json(&format!("json {command}: $"), &json, names);
@@ -284,18 +301,14 @@ fn add_calls(
         let mut command = Command::new(&programs.admin);
         command.env("WARLOCK_ADDR", cluster.node(id).client.to_string());
         command.current_dir(cluster.directory()).arg("--json").args(words.split(' '));
-        let outcome = poll(SETTLING, || match command.output().expect("warlock-admin starts") {
-            output if code != 1 && output.status.code() == Some(1) => Err(format!("{output:?}")),
-            output => Ok(output),
-        });
-        let output = match outcome {
-            Ok(output) if output.status.code() == Some(code) => output,
+        let output = command.output().expect("warlock-admin starts");
+        if output.status.code() != Some(code) {
             #[expect(clippy::print_stderr, reason = "it explains a name that is missing")]
-            other => {
-                eprintln!("left out: warlock-admin {arguments}: not {code}: {other:?}");
-                continue;
+            {
+                eprintln!("left out: warlock-admin {arguments}: not {code}: {output:?}");
             }
-        };
+            continue;
+        }
         let call = format!("warlock-admin {arguments}{situation}");
         names.insert(format!("exit {call}: {code}"));
         for (stream, bytes) in [("stdout", &output.stdout), ("stderr", &output.stderr)] {

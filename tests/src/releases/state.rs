@@ -3,6 +3,7 @@
 mod compact;
 pub(super) mod etcd;
 mod objects;
+mod tenants;
 pub mod tokens;
 mod users;
 pub(super) mod web;
@@ -14,7 +15,7 @@ use warlock_resp::Value;
 
 use super::Release;
 use super::server::{elements, pairs};
-use crate::{Client, Node, eventually, text};
+use crate::{Client, Node, PATIENCE, eventually, text};
 
 /// 2200-01-01 in Unix seconds.
 const DATE: &str = "7258118400";
@@ -86,6 +87,7 @@ pub struct Kinds {
     is_native: bool,
     has_version_2: bool,
     has_version_3: bool,
+    has_version_4: bool,
 }
 
 impl Kinds {
@@ -96,6 +98,7 @@ impl Kinds {
             is_native: backend != "redis",
             has_version_2: release.feature_version() >= Some(2),
             has_version_3: release.feature_version() >= Some(3),
+            has_version_4: release.feature_version() >= Some(4),
         }
     }
 
@@ -109,6 +112,18 @@ impl Kinds {
     #[must_use]
     pub const fn has_version_3(self) -> bool {
         self.has_version_3
+    }
+
+    /// Whether there are locks without a queue, and feeds and leases that belong to a user.
+    #[must_use]
+    pub const fn has_version_4(self) -> bool {
+        self.has_version_4
+    }
+
+    /// Whether there are quotas.
+    #[must_use]
+    pub const fn has_quotas(self) -> bool {
+        self.has_version_4 && self.is_native
     }
 
     /// Whether there are feeds, shared objects and the registry.
@@ -158,6 +173,9 @@ pub fn fill(node: &Node, part: &str, kinds: Kinds) {
         compact::fill(&mut client, part, kinds);
         etcd::fill(&mut client, part);
     }
+    if kinds.has_version_4 {
+        tenants::fill(node, part, kinds);
+    }
 }
 
 fn fill_large(client: &mut Client, part: &str) {
@@ -179,7 +197,8 @@ fn fill_large(client: &mut Client, part: &str) {
         let command = format!("XADD {part}:large:stream {number}-0 field value");
         commands.push(command.split(' ').map(str::to_owned).collect());
     }
-    for reply in client.pipeline(&commands).expect("the node answers") {
+    // The client's time limit for a reply includes the work on the rest of its pipeline.
+    for reply in commands.chunks(200).flat_map(|it| client.pipeline(it).expect("it answers")) {
         assert!(!matches!(reply, Value::Error(_)), "{reply:?}");
     }
 }
@@ -229,6 +248,8 @@ pub fn attach_clients(node: &Node, part: &str) -> Vec<Client> {
 #[must_use]
 pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
     let mut client = node.connect();
+    // `KEYS` gives way to other work, so it takes long on a busy host.
+    client.set_timeout(PATIENCE);
     client.ok(&["HELLO", "3"]);
     let mut lines = BTreeMap::new();
     for database in (0..16).rev() {
@@ -264,6 +285,11 @@ pub fn contents(node: &Node, parts: &[&str], kinds: Kinds) -> Vec<String> {
     if kinds.has_version_3 {
         questions.push("CONFIG GET etcd-history-bytes".to_owned());
         lines.extend(parts.iter().flat_map(|part| etcd::contents(&mut client, part)));
+    }
+    if kinds.has_version_4 {
+        questions.push("CONFIG GET batch-budget etcd-renew-by-address".to_owned());
+        questions.push("WARLOCK QUOTA LIST".to_owned());
+        lines.extend(parts.iter().flat_map(|part| tenants::contents(&mut client, part)));
     }
     let sessions = client.ok(&["SESSION.LIST"]);
     questions.extend(elements(&sessions).iter().map(|id| format!("SESSION.INFO {}", text(id))));

@@ -1,7 +1,49 @@
-//! The line that `warlockd dev` prints when its cluster serves.
+//! How tests and benchmarks start `warlockd dev`, and the line that it prints when it serves.
 
+use std::fs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use crate::Context as _;
+use crate::ports::{Reserved, reserve_base_port};
+use crate::process::OwnedProcess;
+
+/// A `warlockd dev` that has said that it is ready.
+#[derive(Debug)]
+pub struct Dev {
+    /// The parent of the nodes.
+    pub process: OwnedProcess,
+    /// What its ready line said.
+    pub ready: Ready,
+    /// The file with its standard output.
+    pub output: PathBuf,
+    /// Its first client port.
+    pub ports: Reserved,
+}
+
+impl Dev {
+    /// Starts `warlockd dev` with `arguments` on free ports, with its output in `directory`.
+    pub fn start(
+        warlockd: &mut Command,
+        arguments: &[&str],
+        directory: &Path,
+        patience: Duration,
+    ) -> crate::Result<Self> {
+        let ports = reserve_base_port()?;
+        let (output, log) = (directory.join("dev.output"), directory.join("dev.log"));
+        warlockd.args(["dev", "--base-port", &ports.number.to_string()]).args(arguments);
+        let mut process = OwnedProcess::spawn_with_output(warlockd, "warlockd dev", &output, &log)?;
+        let ready = process.wait_until(patience, || {
+            let text = fs::read_to_string(&output)?;
+            let mut lines = text.split_inclusive('\n').filter_map(|it| it.strip_suffix('\n'));
+            let line = lines.find(|line| line.starts_with("ready "));
+            line.map(|line| Ready::parse(line).context(line)).transpose()
+        })?;
+        Ok(Self { process, ready, output, ports })
+    }
+}
 
 /// What the ready line says.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,10 +60,7 @@ pub struct Ready {
 
 impl Ready {
     /// Reads the one line that `warlockd dev` prints when it is ready.
-    ///
-    /// # Errors
-    /// What differs from the documented form.
-    pub fn parse(line: &str) -> Result<Self, String> {
+    fn parse(line: &str) -> Result<Self, String> {
         let mut words = line.split(' ');
         let mut field = |name: &str| {
             let word = words.next().ok_or_else(|| format!("{name}= is missing"))?;

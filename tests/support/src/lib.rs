@@ -10,11 +10,13 @@ mod need;
 pub mod client;
 pub mod dev;
 pub mod http;
+pub mod node;
 pub mod ports;
 pub mod process;
 pub mod redis;
 pub mod reference;
 pub mod relay;
+pub mod seeds;
 pub mod wait;
 
 pub use error::{Context, Error, Result};

@@ -21,26 +21,29 @@ pub struct OwnedProcess {
 impl OwnedProcess {
     /// Starts `command` with its output and errors in the file `log`.
     pub fn spawn(command: &mut Command, name: &str, log: &Path) -> Result<Self> {
-        let file = File::create(log).context(format_args!("cannot create {}", log.display()))?;
-        command.stdout(file.try_clone()?);
-        Self::spawn_with_output(command.stderr(file), name, log)
+        File::create(log).context(format_args!("cannot create {}", log.display()))?;
+        Self::spawn_with_output(command, name, log, log)
     }
 
-    /// Starts `command`, whose output the caller has directed. `log` is shown when it fails.
-    pub fn spawn_with_output(command: &mut Command, name: &str, log: &Path) -> Result<Self> {
-        let child =
-            command.stdin(Stdio::null()).spawn().context(format_args!("cannot start {name}"))?;
+    /// Starts `command`, which appends its output to the file `output` and its errors to `log`.
+    pub fn spawn_with_output(
+        command: &mut Command,
+        name: &str,
+        output: &Path,
+        log: &Path,
+    ) -> Result<Self> {
+        let open = |path: &Path| {
+            let file = File::options().create(true).append(true).open(path);
+            file.context(format_args!("cannot open {}", path.display()))
+        };
+        command.stdin(Stdio::null()).stdout(open(output)?).stderr(open(log)?);
+        let child = command.spawn().context(format_args!("cannot start {name}"))?;
         Ok(Self { child, name: name.to_owned(), log: log.to_owned() })
     }
 
     /// Its process id.
     pub fn pid(&self) -> u32 {
         self.child.id()
-    }
-
-    /// Its piped standard output, the first time.
-    pub fn take_output(&mut self) -> Option<std::process::ChildStdout> {
-        self.child.stdout.take()
     }
 
     /// Waits until `ready` yields a value; fails at once, with the log, when the process ends.
@@ -169,18 +172,23 @@ pub fn cpu_time(pids: &[u32]) -> Result<Duration> {
     Ok(Duration::from_secs_f64(ticks as f64 / ticks_per_second as f64))
 }
 
+/// Whether a signal has stopped the process.
+pub fn is_paused(pid: u32) -> bool {
+    ProcessStat::read(pid).is_ok_and(|stat| stat.state == 'T')
+}
+
 /// Resident memory of a process in bytes.
 pub fn resident_bytes(pid: u32) -> Result<u64> {
+    Ok(memory_kib(pid, "VmRSS:")? * 1_024)
+}
+
+/// The figure of `/proc/PID/status` with this name, such as `VmHWM:`.
+pub fn memory_kib(pid: u32, name: &str) -> Result<u64> {
     let text =
         fs::read_to_string(format!("/proc/{pid}/status")).context(format_args!("process {pid}"))?;
-    let line = text.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let kibibytes: u64 = line
-        .and_then(|line| line.trim().strip_suffix(" kB"))
-        .ok_or_else(|| Error::new(format!("process {pid} has no resident memory")))?
-        .trim()
-        .parse()
-        .context("VmRSS")?;
-    Ok(kibibytes * 1_024)
+    let line = text.lines().find_map(|line| line.strip_prefix(name));
+    let number = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse().ok());
+    number.ok_or_else(|| Error::new(format!("process {pid} has no {name}")))
 }
 
 /// First line that `program argument` prints.

@@ -1,9 +1,9 @@
-//! A long link: a TCP relay that delays everything and can limit the rate.
+//! A long link: a TCP relay that delays everything, and can limit the rate and record.
 
 use std::io::{Read as _, Write as _};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -20,6 +20,8 @@ pub struct Relay {
     link: Arc<Link>,
 }
 
+type Tape = Mutex<Vec<u8>>;
+
 #[derive(Debug)]
 struct Link {
     delay: Duration,
@@ -27,15 +29,17 @@ struct Link {
     bytes_per_second: AtomicU64,
     busy_until: Mutex<Instant>,
     is_closed: AtomicBool,
+    /// The bytes of each direction of each connection, once somebody wants them.
+    recording: OnceLock<Mutex<Vec<Arc<Tape>>>>,
 }
 
 impl Relay {
     /// Leads to `to` with this `delay` in each direction, until it is dropped.
     pub fn start(to: SocketAddr, delay: Duration) -> Result<Self> {
         let listener = TcpListener::bind((to.ip(), 0))?;
-        let (bytes_per_second, is_closed) = Default::default();
-        let link =
-            Link { delay, bytes_per_second, busy_until: Mutex::new(Instant::now()), is_closed };
+        let (bytes_per_second, is_closed, recording) = Default::default();
+        let busy_until = Mutex::new(Instant::now());
+        let link = Link { delay, bytes_per_second, busy_until, is_closed, recording };
         let relay = Self { address: listener.local_addr()?, link: Arc::new(link) };
         let link = Arc::clone(&relay.link);
         thread::spawn(move || {
@@ -51,6 +55,18 @@ impl Relay {
     /// Limits the rate towards its target.
     pub fn set_rate(&self, megabits: u64) {
         self.link.bytes_per_second.store(megabits * 125_000, Ordering::Relaxed);
+    }
+
+    /// Records the connections that begin from now on.
+    pub fn record(&self) {
+        self.link.recording.get_or_init(Mutex::default);
+    }
+
+    /// Whether a recorded connection has carried these bytes.
+    pub fn has_seen(&self, wanted: &[u8]) -> bool {
+        let tapes = self.link.recording.get().map(|tapes| locked(tapes).clone());
+        let mut copies = tapes.iter().flatten().map(|tape| locked(tape).clone());
+        copies.any(|bytes| bytes.windows(wanted.len()).any(|it| it == wanted))
     }
 }
 
@@ -68,16 +84,27 @@ impl Link {
         let rate = self.bytes_per_second.load(Ordering::Relaxed);
         let takes =
             Duration::from_nanos((bytes as u64 * 1_000_000_000).checked_div(rate).unwrap_or(0));
-        let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy_until = locked(&self.busy_until);
         *busy_until = Instant::now().max(*busy_until) + takes;
         *busy_until
     }
+
+    /// Where one direction of a new connection is recorded, if it is.
+    fn tape(&self) -> Option<Arc<Tape>> {
+        let tape = Arc::default();
+        locked(self.recording.get()?).push(Arc::clone(&tape));
+        Some(tape)
+    }
+}
+
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn connect(near: TcpStream, to: SocketAddr, link: &Arc<Link>) -> Result<()> {
     let far = TcpStream::connect(to)?;
-    pass(near.try_clone()?, far.try_clone()?, link.delay, Some(Arc::clone(link)))?;
-    pass(far, near, link.delay, None)
+    pass(near.try_clone()?, far.try_clone()?, link.delay, link.tape(), Some(Arc::clone(link)))?;
+    pass(far, near, link.delay, link.tape(), None)
 }
 
 /// Copies one direction of a connection until it ends.
@@ -85,6 +112,7 @@ fn pass(
     mut source: TcpStream,
     mut sink: TcpStream,
     delay: Duration,
+    tape: Option<Arc<Tape>>,
     link: Option<Arc<Link>>,
 ) -> Result<()> {
     sink.set_nodelay(true)?;
@@ -92,6 +120,9 @@ fn pass(
     thread::spawn(move || {
         let mut buffer = vec![0; 32 * 1024];
         while let Ok(count @ 1..) = source.read(&mut buffer) {
+            if let Some(tape) = &tape {
+                locked(tape).extend_from_slice(&buffer[..count]);
+            }
             let left = link.as_ref().map_or_else(Instant::now, |link| link.carry(count));
             if way.send((left + delay, buffer[..count].to_vec())).is_err() {
                 return;

@@ -6,11 +6,17 @@ use std::time::{Duration, Instant};
 
 use warlock_resp::Value;
 use warlock_support::needs;
+use warlock_support::seeds::size;
 use warlock_tests::{Client, Cluster, Node, PATIENCE, eventually, let_time_pass, text};
 
 use super::patient;
 
 const VALUE_BYTES: usize = 2_000_000;
+
+/// How many large values a node is asked for. They exceed its memory for clients.
+fn values() -> usize {
+    size(50, 150)
+}
 
 /// With the least memory for clients.
 fn cluster(backend: &str) -> Cluster {
@@ -50,7 +56,7 @@ fn a_client_that_reads_late_gets_every_value_that_it_deletes() {
     let mut cluster = cluster("memory");
     for node in [cluster.master(), cluster.follower()] {
         let mut client = connect(cluster.node(node));
-        let keys = fill(&mut client, 150);
+        let keys = fill(&mut client, values());
         for key in &keys {
             client.queue(&["GET", key]);
             client.queue(&["DEL", key]);
@@ -96,7 +102,7 @@ fn many_clients_take_a_large_value_each_from_redis() {
 fn take_at_once(backend: &str) {
     let mut cluster = cluster(backend);
     for node in [cluster.master(), cluster.follower()] {
-        let keys = fill(&mut connect(cluster.node(node)), 80);
+        let keys = fill(&mut connect(cluster.node(node)), values());
         let clients = Vec::from_iter(keys.iter().map(|_| connect(cluster.node(node))));
         let start = &Barrier::new(keys.len());
         thread::scope(|scope| {
@@ -139,7 +145,7 @@ fn pipelined_reads_on_redis_deliver_every_value() {
     let mut cluster = cluster("redis");
     let keys = fill(&mut connect(cluster.node(1)), 10);
     for node in [cluster.master(), cluster.follower()] {
-        let (mut client, keys) = (connect(cluster.node(node)), keys.iter().cycle().take(150));
+        let (mut client, keys) = (connect(cluster.node(node)), keys.iter().cycle().take(values()));
         keys.clone().for_each(|key| client.queue(&["GET", key]));
         client.flush().expect("the node takes the pipeline");
         keys.for_each(|key| expect_value(&mut client, key));

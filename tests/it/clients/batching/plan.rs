@@ -123,6 +123,8 @@ const CAPPED_LIST: Queue = Queue {
     ..LISTS
 };
 
+/// No step fills two keys of one waiter, where Redis 7.2 and later differ from 7.0 and Warlock: see
+/// `BLPOP` in `docs/reference/compatibility.md`.
 const LISTS: Queue = Queue {
     setup: "",
     waits: &[
@@ -130,7 +132,6 @@ const LISTS: Queue = Queue {
         "!BRPOP @q^ @q^ 0",
         "!BLMPOP 0 2 @q^ @q^ LEFT COUNT 2",
         "BLMOVE @q^ @done LEFT RIGHT 0",
-        "BRPOPLPUSH @q0 @q1 0",
     ],
     commands: &[
         "LPUSH @q^ JOB",
@@ -141,7 +142,7 @@ const LISTS: Queue = Queue {
         "EXISTS @q0 @q1 @q2",
         "LRANGE @q^ 0 -1",
         "LRANGE @done 0 -1",
-        "MULTI; RPUSH @q^ JOB; LPUSH @q^ JOB; LLEN @q^; EXEC",
+        "MULTI; RPUSH @q1 JOB; LPUSH @q1 JOB; LLEN @q^; EXEC",
         "RPUSH @q0 JOB; WATCH @q0 @done; MULTI; LLEN @q0; EXEC",
         "EVAL return~redis.call('LPUSH',KEYS[1],ARGV[1]) 1 @q^ JOB",
         "EVAL_RO return~redis.call('LLEN',KEYS[1]) 1 @q^",
@@ -149,6 +150,27 @@ const LISTS: Queue = Queue {
     drain: "MULTI; LRANGE @q0 0 -1; LRANGE @q1 0 -1; LRANGE @q2 0 -1; LRANGE @done 0 -1; \
             DEL @q0 @q1 @q2 @done; !EXEC",
     release: "RPUSH @q0 end; RPUSH @q1 end; RPUSH @q2 end",
+};
+
+/// One step fills several keys, and waiters feed each other.
+const MOVED_LISTS: Queue = Queue {
+    waits: &[
+        "!BLPOP @q^ 0",
+        "!BLMPOP 0 1 @q^ LEFT COUNT 2",
+        "BLMOVE @q^ @done LEFT RIGHT 0",
+        "BRPOPLPUSH @q0 @q1 0",
+    ],
+    commands: &[
+        "LPUSH @q^ JOB",
+        "RPUSH @q^ JOB JOB JOB",
+        "EXISTS @q0 @q1 @q2",
+        "LRANGE @q^ 0 -1",
+        "LRANGE @done 0 -1",
+        "MULTI; RPUSH @q^ JOB; LPUSH @q^ JOB; LLEN @q^; EXEC",
+        "RPUSH @q0 JOB; WATCH @q0 @done; MULTI; LLEN @q0; EXEC",
+        "EVAL return~redis.call('LPUSH',KEYS[1],ARGV[1]) 1 @q^ JOB",
+    ],
+    ..LISTS
 };
 
 /// A pop may take the surplus before the waiters are served, so all of these jobs are alike.
@@ -166,6 +188,8 @@ const POPPED_LISTS: Queue = Queue {
     ],
     ..LISTS
 };
+
+const MOVED_AND_POPPED: Queue = Queue { waits: MOVED_LISTS.waits, ..POPPED_LISTS };
 
 const SORTED_SET: Queue = Queue {
     setup: "",
@@ -209,11 +233,12 @@ impl Round {
         // A flush invalidates the tracked keys of all plans.
         let flushes = random.percent(30);
         let draw = |db| Draw::new(seed, db);
+        let lists = [&LISTS, &POPPED_LISTS, &MOVED_LISTS, &MOVED_AND_POPPED];
         let plans = vec![
             draw(1).data(false),
             draw(2).data(!flushes),
             draw(3).queue(&CAPPED_LIST, flushes),
-            draw(4).queue([&LISTS, &POPPED_LISTS][random.index(2)], false),
+            draw(4).queue(lists[random.index(lists.len())], false),
             draw(5).queue([&SORTED_SET, &STREAM][random.index(2)], false),
             draw(6).locks(),
         ];

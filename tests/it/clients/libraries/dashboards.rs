@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::Command;
 
 use warlock_support::needs;
+use warlock_support::redis::oracle;
 use warlock_tests::{Client, Cluster, Process, Redis, eventually, run_ok, text};
 
 /// Commands, with semicolons between them. A script has `~` for each space.
@@ -56,11 +57,11 @@ fn counts(client: &mut Client, commands: &str) -> BTreeMap<String, String> {
 
 #[test]
 fn info_counts_as_redis_does_on_every_back_end() {
-    needs!("redis-server");
+    needs!(oracle(), "redis-server");
     for backend in ["memory", "ordered", "disk", "redis"] {
         let kind = format!("\"{backend}\"");
         let cluster = Cluster::builder().nodes(1).set("backend.kind", &kind).start();
-        let (mut redis, mut client) = (Redis::start(&cluster, &[]), cluster.node(1).connect());
+        let (mut redis, mut client) = (Redis::oracle(&cluster, &[]), cluster.node(1).connect());
         for commands in [DATA].iter().chain(COUNTED) {
             let expected = counts(&mut redis.client, commands);
             assert_eq!(counts(&mut client, commands), expected, "{backend}: {commands}");
@@ -180,9 +181,9 @@ fn exported(cluster: &Cluster, server: SocketAddr, port: u16) -> BTreeSet<String
 
 #[test]
 fn the_redis_exporter_finds_all_that_has_a_meaning() {
-    needs!("curl", "prometheus-redis-exporter", "redis-server");
+    needs!("curl", "prometheus-redis-exporter", oracle());
     let cluster = Cluster::builder().nodes(1).start();
-    let redis = Redis::start(&cluster, &[]);
+    let redis = Redis::oracle(&cluster, &[]);
     let on_redis = exported(&cluster, redis.address, 7670);
     let found = exported(&cluster, cluster.node(1).client, 7671);
     assert!(found.len() > 90, "{found:?}");

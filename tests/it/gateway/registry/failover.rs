@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use serde_json::{Value as Json, json};
+use warlock_support::seeds::size;
 use warlock_tests::{Cluster, Http, Response, eventually};
 
 use super::{hyperty, ids, registry};
@@ -173,7 +174,7 @@ fn a_silent_hyperty_is_disconnected_on_all_nodes_also_across_a_failover() {
 
 #[test]
 fn of_two_users_who_claim_an_id_exactly_one_gets_it() {
-    const ROUNDS: usize = 1000;
+    let rounds = size(200, 1000);
     let mut cluster = registry(3).start();
     let (master, barrier) = (cluster.master(), &Barrier::new(2));
     // Two followers are equally far from the master, so either can win.
@@ -181,7 +182,7 @@ fn of_two_users_who_claim_an_id_exactly_one_gets_it() {
         let threads = Vec::from_iter(cluster.others(master).into_iter().map(|node| {
             let (mut http, body) = (cluster.node(node).gateway(), hyperty(json!({})).to_string());
             scope.spawn(move || {
-                let statuses = Vec::from_iter((0..ROUNDS).map(|round| {
+                let statuses = Vec::from_iter((0..rounds).map(|round| {
                     barrier.wait();
                     let path = format!("/hyperty/user/u{node}/{round:04}");
                     http.try_request("PUT", &path, &[], body.as_bytes()).map_or(0, |it| it.status)
@@ -195,7 +196,7 @@ fn of_two_users_who_claim_an_id_exactly_one_gets_it() {
         assert!(matches!(pair, (200, 404) | (404, 200)), "{pair:?}");
     }
     for (statuses, listed) in &claims {
-        let won = (0..ROUNDS).filter(|round| statuses[*round] == 200);
+        let won = (0..rounds).filter(|round| statuses[*round] == 200);
         let listed = if listed.status == 404 { Vec::new() } else { ids(listed) };
         assert_eq!(listed, Vec::from_iter(won.map(|round| format!("{round:04}"))));
     }

@@ -69,7 +69,7 @@ fn an_element_of_a_foreign_page_does_not_take_the_changes() {
 
 /// What passes in each direction between `client` and `target`, through a relay.
 fn capture(target: SocketAddr, client: impl FnOnce(SocketAddr) + Send) -> [Vec<u8>; 2] {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    let listener = TcpListener::bind((target.ip(), 0)).expect("a port is free");
     let relay = listener.local_addr().expect("it is bound");
     let copy = |mut from: &TcpStream, mut to: &TcpStream| {
         let (mut record, mut buffer) = (Vec::new(), [0; 4096]);

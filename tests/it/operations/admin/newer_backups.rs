@@ -8,6 +8,7 @@ use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
+use warlock_support::ports::free_address;
 use warlock_tests::releases::{Release, data};
 use warlock_tests::{Client, admin, text};
 
@@ -71,7 +72,7 @@ fn newer_files() -> [(&'static str, Vec<u8>); 3] {
 
 /// Starts a stand-in for a node that offers `file` as its backup, and returns its address.
 fn offer(file: &[u8]) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let listener = TcpListener::bind(free_address().unwrap()).unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let file = file.to_vec();
     thread::spawn(move || {

@@ -3,11 +3,10 @@
 //! A server loads a wrong encoding without an error, so each value is also read there.
 //! `WARLOCK_SEED` sets the seed.
 
-use std::env;
-
 use warlock_resp::Value;
 use warlock_store::conformance::Draw;
 use warlock_support::needs;
+use warlock_support::seeds::seed;
 use warlock_tests::{Client, Cluster, Redis, done};
 
 use super::{Server, load, path};
@@ -84,7 +83,7 @@ fn read(client: &mut Client, (key, command): &(String, &str)) -> Vec<Value> {
 #[test]
 fn values_at_each_boundary_of_the_encodings_come_back_from_each_server() {
     needs!("redis-server");
-    let seed = env::var("WARLOCK_SEED").map_or(1, |text| text.parse().unwrap());
+    let seed = seed(1);
     let cluster = Cluster::builder().nodes(1).set("client.request_timeout_ms", "30000").start();
     let (node, file) = (cluster.node(1), path(&cluster, "export.rdb"));
     let mut client = node.connect();

@@ -1,0 +1,62 @@
+"""A TCP relay that loses or holds back data."""
+
+import math
+import re
+import select
+import socket
+import threading
+from contextlib import suppress
+
+from .waiting import eventually
+
+
+class Relay:
+    """Leads to a port. Once, it cuts a connection in place of the reply to a certain request."""
+
+    def __init__(self, target: int, own: tuple[str, int] = ("127.0.0.1", 0)) -> None:
+        self.doomed: bytes | None = None  # A pattern, until it has matched.
+        self.target = target
+        self.allowance = math.inf  # Bytes of traffic, after which the rest waits for `resume`.
+        self.is_holding, self._resumed = False, threading.Event()
+        self.traffic = bytearray()
+        self._ends: list[socket.socket] = []
+        self._listener = socket.create_server(own)
+        self.port: int = self._listener.getsockname()[1]
+        threading.Thread(target=self._accept, daemon=True).start()
+
+    def close(self) -> None:
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._listener.close()
+
+    def cut(self) -> None:
+        """Ends the present connections."""
+        while self._ends:
+            with suppress(OSError):
+                self._ends.pop().shutdown(socket.SHUT_RDWR)
+
+    def resume(self) -> None:
+        self._resumed.set()
+
+    def await_traffic(self, pattern: bytes) -> None:
+        eventually(lambda: re.search(pattern, bytes(self.traffic)))
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            while True:
+                near, _ = self._listener.accept()
+                self._ends.append(near)
+                threading.Thread(target=self._carry, args=[near], daemon=True).start()
+
+    def _carry(self, near: socket.socket) -> None:
+        is_doomed = False
+        with suppress(OSError), near, socket.create_connection(("127.0.0.1", self.target)) as far:
+            while data := (source := select.select([near, far], [], [])[0][0]).recv(65536):
+                if source is far and is_doomed:
+                    return
+                if source is near and (pattern := self.doomed) and re.search(pattern, data):
+                    is_doomed, self.doomed = True, None
+                if len(self.traffic) + len(data) > self.allowance:
+                    self.is_holding = True
+                    self._resumed.wait()
+                (far if source is near else near).sendall(data)
+                self.traffic += data
