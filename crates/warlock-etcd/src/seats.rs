@@ -235,6 +235,10 @@ impl Table {
             self.calls -= state.calls;
             task.abort();
         }
+        assert!(
+            self.calls == 0 || !self.connections.open().is_empty(),
+            "G5: calls without a connection"
+        );
     }
 
     fn uses(&self) -> impl Iterator<Item = (u64, &Use)> {

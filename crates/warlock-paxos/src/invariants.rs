@@ -6,7 +6,6 @@
 use alloc::format;
 use alloc::string::String;
 
-use crate::base::limits::WINDOW_MAX;
 use crate::node::Node;
 
 /// An invariant that a node breaks.
@@ -68,11 +67,7 @@ fn unknown_slots_are_not_held(node: &Node) -> Result<(), Violation> {
 /// W1: a leader's own slots are less than a window beyond what its ballot decided.
 fn the_window_is_kept(node: &Node) -> Result<(), Violation> {
     let Some(lead) = node.leader.leadership() else { return Ok(()) };
-    let (decided, next) = (lead.window().decided(), lead.window().next_slot());
-    let recovering = next <= lead.barrier();
-    require(recovering || next.distance_from(decided) <= WINDOW_MAX, "W1", || {
-        format!("the next slot is {next}, but only {decided} is decided")
-    })
+    require(lead.keeps_window(), "W1", || format!("{} proposes beyond its window", lead.ballot()))
 }
 
 /// P4: scouts and commanders work for the ballot of their leader, and for no other.

@@ -33,6 +33,7 @@ pub mod mutants;
 
 mod acceptor;
 mod base;
+#[cfg(feature = "simulation")]
 pub mod invariants;
 mod leader;
 mod membership;

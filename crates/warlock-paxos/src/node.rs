@@ -151,6 +151,7 @@ impl Node {
         self.carry_out(Instant::from_nanos(0), RoleName::Replica, out);
     }
 
+    #[cfg(feature = "simulation")]
     pub(crate) fn scouting(&self) -> impl Iterator<Item = Ballot> + '_ {
         self.scouts.keys().copied()
     }

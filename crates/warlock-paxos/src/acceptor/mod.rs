@@ -127,6 +127,7 @@ impl Acceptor {
     /// Handles an input that was routed to the acceptor.
     #[expect(clippy::wildcard_enum_match_arm, reason = "routing sends nothing else here")]
     pub fn handle(&mut self, now: Instant, input: Input, out: &mut Outputs) {
+        let before = self.ballot;
         match input {
             Input::Peer { from, message } => match message {
                 Message::P1a(p1a) => self.handle_p1a(now, from, &p1a, out),
@@ -146,6 +147,7 @@ impl Acceptor {
             Input::Tell(Tell::Reminded(memory)) => self.handle_recovered(*memory, out),
             Input::Tell(other) => misrouted(&other, "acceptor"),
         }
+        assert!(self.ballot >= before, "P2: the ballot has fallen from {before}");
     }
 
     /// Handles a request to promise a ballot (phase 1).
@@ -287,6 +289,8 @@ impl Acceptor {
     /// Handles the end of a lease that its master has given up (L5).
     pub fn handle_release(&mut self, release: &Release) {
         self.grants.release(release.ballot);
+        let granted = self.granted_to(Instant::from_nanos(0));
+        assert!(granted != Some(release.ballot), "L5: a released lease is still granted");
         if mutant!(ReleaseForgetsHolders) {
             self.holders = NamedHolders::default();
         }
@@ -421,6 +425,7 @@ impl Acceptor {
         self.grants.ends(None)
     }
 
+    #[cfg(feature = "simulation")]
     pub(crate) fn accepted(&self) -> impl Iterator<Item = (Slot, Ballot)> + '_ {
         self.accepted.ballots()
     }

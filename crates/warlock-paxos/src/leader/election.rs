@@ -101,6 +101,7 @@ impl Leader {
         if let Phase::Scouting { ballot: own, give_up } = &mut self.phase
             && *own == ballot
         {
+            assert!(ballot.node == cx.node, "P2: {} scouts with {ballot}", cx.node);
             *give_up = (*give_up).max(now.after(cx.timing.lease()).after(cx.timing.lease()));
         } else if ballot.node != cx.node {
             cx.candidacy.pause(now, &cx.timing);

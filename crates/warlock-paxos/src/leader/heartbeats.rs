@@ -70,6 +70,9 @@ impl Leader {
     pub(super) fn handle_ack(&mut self, now: Instant, from: NodeId, ack: &Ack, out: &mut Outputs) {
         let cx = &mut self.context;
         cx.candidacy.note_ballot(ack.promised, &cx.membership);
+        let is_known =
+            ack.promised.view > cx.membership.view() || ack.promised <= cx.candidacy.ballot_seen();
+        assert!(is_known, "P2: the next ballot could be below the promise {}", ack.promised);
         cx.detector.note_ack(now, from, ack.round);
         cx.detector.note_silent(from, ack.silent);
         cx.health.note_reported(now, from, ack.fault);
@@ -119,6 +122,7 @@ impl Leader {
                 cx.clocks.follow(now, time);
             }
             self.stop_scouting(out);
+            assert!(self.scouts_with().is_none(), "P4: a node campaigns against its master");
         }
         if mutant!(YieldToAnyHigher) && self.leads().is_some_and(|own| own < heartbeat.ballot) {
             self.step_down(now, Reason::Preempted, out);

@@ -214,6 +214,7 @@ impl Leader {
         match self.judge(now, request) {
             Ok(next) => {
                 let lead = self.phase.leadership_mut().expect("M1: only a master grants a change");
+                assert!(lead.is_master(now), "M1: a change begins without the lease");
                 lead.begin_change(&self.context, now, Some(ticket), next, out);
             }
             Err(refusal) => {
@@ -351,7 +352,8 @@ impl Leader {
 
     /// Handles commands for the log. A follower relays them to the master.
     fn handle_propose(&mut self, now: Instant, from: NodeId, propose: Propose, out: &mut Outputs) {
-        let cx = &mut self.context;
+        let (ballot, cx) = (self.leads(), &mut self.context);
+        assert!(ballot.is_none_or(|it| it.node == cx.node), "P2: proposing under another's ballot");
         match self.phase.leadership_mut() {
             Some(lead) => lead.handle_propose(cx, now, propose, out),
             None => out.extend(cx.relay(now, from, propose.origin.node, Message::Propose(propose))),
@@ -360,6 +362,8 @@ impl Leader {
 
     /// Handles a request for the slot at which a follower's reads are linearizable (L3).
     fn handle_read_index(&mut self, now: Instant, from: NodeId, ask: ReadIndex, out: &mut Outputs) {
+        let view = self.membership().view();
+        assert!(self.leads().is_none_or(|it| it.view == view), "M4: a read index of an old view");
         match self.phase.leadership_mut() {
             Some(lead) => lead.handle_read_index(&self.context, now, from, ask, out),
             None => out.push(self.context.relay_read_index(now, None, from, ask)),
@@ -382,6 +386,7 @@ impl Leader {
         } else if p2b.promised == p2b.asked
             && let Some(lead) = self.phase.leading_with(p2b.asked)
         {
+            assert!(p2b.asked.node == self.context.node, "P4: a reply to another leader counts");
             lead.handle_held(&self.context, now, from, p2b.held, out);
         }
     }
@@ -393,6 +398,7 @@ impl Leader {
         } else if p2b.promised == p2b.asked
             && let Some(lead) = self.phase.leading_with(p2b.asked)
         {
+            assert!(p2b.asked.node == self.context.node, "P4: a reply to another leader counts");
             lead.reconfigurer_mut().handle_accepted(&self.context, from, p2b.view, out);
         }
     }
@@ -405,6 +411,8 @@ impl Leader {
             Phase::Scouting { ballot, .. } => Memory { ballot: *ballot, ..Memory::default() },
             Phase::Leading(lead) => lead.memory(),
         };
+        let seen = self.context.candidacy.ballot_seen();
+        assert!(own.ballot <= seen, "P2: {} could be used a second time", own.ballot);
         out.tell(Tell::Remind { to, ask, own: own.into() });
     }
 

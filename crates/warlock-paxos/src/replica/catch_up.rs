@@ -240,10 +240,7 @@ impl CatchUp {
         if !self.learning.is_some_and(is_due) {
             return;
         }
-        assert!(
-            self.fetching.is_none() && !self.installing,
-            "P5: log and snapshot are fetched at once"
-        );
+        assert!(self.has_one_source(), "P5: log and snapshot are fetched at once");
         self.learning = None;
         let newer = learned.snapshot.is_some_and(|slot| slot > applied);
         let any = mutant!(OlderSnapshotInstalled) && learned.snapshot.is_some();
@@ -348,16 +345,26 @@ impl CatchUp {
         self.installing
     }
 
+    /// Whether it does at most one of these: ask for the log, fetch a snapshot, install one.
+    pub(super) fn has_one_source(&self) -> bool {
+        u8::from(self.learning.is_some())
+            + u8::from(self.fetching.is_some())
+            + u8::from(self.installing)
+            <= 1
+    }
+
     /// Handles a snapshot that could not be installed. Its sender may have no better one, so
     /// another peer is asked next.
     pub(super) fn handle_install_refused(&mut self) {
         let turn = self.turn + 1;
         self.handle_install_finished();
         self.turn = turn;
+        assert!(self.partial.is_none(), "P5: a refused snapshot could be resumed");
     }
 
     /// Handles the end of the installation.
     pub(super) fn handle_install_finished(&mut self) {
+        assert!(self.has_one_source(), "P5: log and snapshot are fetched at once");
         self.installing = false;
         (self.turn, self.preparing) = (0, 0);
         self.behind = None;
@@ -377,6 +384,7 @@ impl CatchUp {
         self.decided.remove(&node);
         self.applied.remove(&node);
         self.learning = self.learning.filter(|learning| learning.node != node);
+        assert!(self.has_one_source(), "P5: log and snapshot are fetched at once");
         // The transfer continues if the connection returns soon.
         if let Some(fetching) = self.fetching.as_mut().filter(|fetching| fetching.node == node) {
             fetching.attempts = fetching.attempts.max(FETCH_ATTEMPTS_MAX - RECONNECTION_ATTEMPTS);

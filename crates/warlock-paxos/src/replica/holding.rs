@@ -62,6 +62,7 @@ impl HeldLease {
     /// Records whether the cluster wants this node to hold a lease.
     pub(super) fn handle_wish(&mut self, is_wanted: bool, out: &mut Outputs) {
         self.change_wish(if is_wanted { Wish::Wanted } else { Wish::Unwanted }, out);
+        assert!(self.is_active() || self.offer.is_none(), "R6: a returned lease could revive");
     }
 
     /// Returns the lease, and never asks for another.
@@ -92,6 +93,7 @@ impl HeldLease {
             }
             (self.ballot, self.held) = (heartbeat.ballot, Slot::FIRST);
         }
+        assert!(self.is_active() || self.end.is_none(), "R5: a lease outlives its ballot");
         let leased = heartbeat.holders.iter().filter(|it| it.is_leased).map(|it| it.holder.node);
         self.publish_leased(leased.collect(), out);
         true
@@ -147,6 +149,7 @@ impl HeldLease {
         lease: &ReadLease,
         out: &mut Outputs,
     ) {
+        assert!(self.end.is_none() || self.asked.is_some(), "R2: a lease that was not requested");
         let asked = Instant::from_nanos(lease.asked);
         let is_own = lease.boot == self.holder.boot || mutant!(EarlierBootCounts);
         let is_open = Some(asked) <= self.asked

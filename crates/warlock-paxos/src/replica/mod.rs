@@ -152,6 +152,7 @@ impl Replica {
                 other => misrouted(&other, "replica"),
             },
         }
+        assert!(self.log.end() == self.applied, "P5: the log does not end at {}", self.applied);
     }
 
     /// Submits encoded commands. Outcomes are reported with `ticket`, in the order of submission.
@@ -163,6 +164,7 @@ impl Replica {
         deadline: Instant,
         out: &mut Outputs,
     ) {
+        assert!(!self.retired || self.submissions.is_empty(), "Fate: a retired node proposes");
         if !self.retired && self.submissions.submit(ticket, commands, deadline) {
             self.submissions.flush(now, self.mastership, self.applied, out);
         } else {
@@ -183,6 +185,7 @@ impl Replica {
         out: &mut Outputs,
     ) {
         if self.retired {
+            assert!(self.lease.end().is_none(), "R6: a retired node holds a read lease");
             out.notify(Notice::ReadReady { ticket, allowed: false });
             return;
         }
@@ -199,11 +202,13 @@ impl Replica {
     /// one to any member that asks, so only the holder needs to know.
     pub fn handle_local_reads(&mut self, is_wanted: bool, out: &mut Outputs) {
         self.lease.handle_wish(is_wanted, out);
+        assert!(is_wanted || self.lease.end().is_none(), "R6: an unwanted lease is still used");
     }
 
     /// Gives the read lease back for good, so that no write waits for a process that is ending.
     pub fn handle_stopping(&mut self, out: &mut Outputs) {
         self.lease.stop(out);
+        assert!(self.lease.end().is_none(), "R6: a stopping process still uses its read lease");
     }
 
     /// Handles a new membership. A removed node fails everything that waits, because it will never
@@ -229,6 +234,8 @@ impl Replica {
             self.accepted.insert(slot, (ballot, batch));
         }
         self.advance(now, out);
+        let first = self.accepted.keys().next();
+        assert!(first.is_none_or(|it| *it >= self.applied), "P5: an applied slot is still open");
     }
 
     /// Handles a watermark that the master of `ballot` sent after the batches below it.
@@ -241,6 +248,7 @@ impl Replica {
     ) {
         self.due = self.due.max(decided);
         self.raise_watermark(now, ballot, decided, out);
+        assert!(self.watermark >= (ballot, decided), "P5: the watermark has fallen");
     }
 
     fn raise_watermark(&mut self, now: Instant, ballot: Ballot, decided: Slot, out: &mut Outputs) {
@@ -259,6 +267,7 @@ impl Replica {
         if pvalue.slot >= self.applied {
             self.choose(pvalue.slot, pvalue.batch, out);
             self.advance(now, out);
+            assert!(self.has_applied_chosen(), "P5: {} is chosen and waits", self.applied);
         }
     }
 
@@ -311,6 +320,8 @@ impl Replica {
     ) {
         if self.lease.handle_heard(now, from, heartbeat, out) {
             self.lease.extend(self.applied, &self.accepted, out);
+            let held = self.lease.index(now);
+            assert!(held.is_none_or(|it| it >= self.applied), "R1: less is held than is applied");
             self.lease.answer(now, heartbeat, out);
         }
         if from == self.node {
@@ -333,6 +344,7 @@ impl Replica {
         self.submissions.decline(declined);
         let elsewhere = self.mastership.filter(|master| master.ballot != declined.ballot);
         self.submissions.flush(now, elsewhere, self.applied, out);
+        assert!(self.submissions.are_in_order(), "Fate: a declined proposal is overtaken");
     }
 
     fn note_learner(&mut self, now: Instant, from: NodeId, learn: &Learn) {
@@ -370,6 +382,7 @@ impl Replica {
             slot = slot.next();
         }
         self.advance(now, out);
+        assert!(self.has_applied_chosen(), "P5: {} is learned and waits", self.applied);
         self.catch_up.handle_learned(now, from, &learned, self.applied, out);
         self.consider_catching_up(now, out);
     }
@@ -387,6 +400,8 @@ impl Replica {
     /// Handles the master's reply to a read index request. A relay applies what is decided first,
     /// and then forwards the reply.
     pub fn handle_read_indexed(&mut self, now: Instant, answer: ReadIndexed, out: &mut Outputs) {
+        let is_idle = || self.reads.next_timeout().is_none();
+        assert!(!self.retired || is_idle(), "M4: a retired node would allow a read");
         let Some(Decision { ballot, decided }) = answer.index else {
             return;
         };
@@ -412,6 +427,7 @@ impl Replica {
         out: &mut Outputs,
     ) {
         self.catch_up.handle_chunk(now, from, chunk, self.applied, out);
+        assert!(self.catch_up.has_one_source(), "P5: log and snapshot are fetched at once");
     }
 
     /// Handles the host's report that it has installed a snapshot of everything below `slot`.
@@ -442,11 +458,13 @@ impl Replica {
     /// Handles the host's report that it has written the incoming snapshot up to byte `end`.
     pub fn handle_snapshot_written(&mut self, slot: Slot, end: u64, out: &mut Outputs) {
         self.catch_up.note_written(slot, end, out);
+        assert!(self.catch_up.has_one_source(), "P5: log and snapshot are fetched at once");
     }
 
     /// Handles the host's report that the received snapshot could not be installed.
     pub fn handle_snapshot_refused(&mut self) {
         self.catch_up.handle_install_refused();
+        assert!(!self.catch_up.is_installing(), "P5: a refused snapshot holds up the log");
     }
 
     /// Records that this node has a snapshot of everything below `slot`.
@@ -478,6 +496,7 @@ impl Replica {
     /// Handles a closed connection.
     pub fn handle_peer_down(&mut self, node: NodeId) {
         self.catch_up.handle_peer_down(node);
+        assert!(self.catch_up.has_one_source(), "P5: log and snapshot are fetched at once");
     }
 
     /// When to call [`handle_timeout`](Self::handle_timeout) next.
@@ -501,6 +520,7 @@ impl Replica {
         self.consider_catching_up(now, out);
     }
 
+    #[cfg(feature = "simulation")]
     pub(crate) fn submissions_are_in_order(&self) -> bool {
         self.submissions.are_in_order()
     }
@@ -566,6 +586,10 @@ impl Replica {
             self.lease.report(None, out);
         }
         self.consider_catching_up(now, out);
+    }
+
+    fn has_applied_chosen(&self) -> bool {
+        self.catch_up.is_installing() || !self.chosen.contains_key(&self.applied)
     }
 
     fn next_decided(&mut self) -> Option<Batch> {

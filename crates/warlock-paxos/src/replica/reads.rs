@@ -119,6 +119,7 @@ impl Reads {
         let due =
             |read: &Read| read.index.is_none() && read.ask_again_at.is_some_and(|at| at <= now);
         self.repeat(now, master, due, out);
+        assert!(!self.reads.contains_key(&self.next_id), "L3: the next id is in use");
     }
 
     /// Gives `read` its id.

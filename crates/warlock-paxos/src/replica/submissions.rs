@@ -161,6 +161,7 @@ impl Submissions {
             let Some(Submission { ticket, .. }) = self.pop() else { break };
             out.notify(Notice::Failed { ticket, fate: Fate::Unknown });
         }
+        assert!(self.waiting.iter().all(|it| it.sent.is_none()), "Fate: a skipped proposal waits");
     }
 
     /// Fails all submissions, because this node will never learn their outcome.
@@ -220,6 +221,7 @@ impl Submissions {
         if self.resend_at.is_none_or(|at| now < at) {
             return;
         }
+        assert!(self.are_in_order(), "Fate: proposals would be resent out of order");
         self.resends = (self.resends + 1).min(RESENDS_DOUBLED);
         self.resend_at = (!self.waiting.is_empty()).then(|| now.after(self.resend_interval()));
         self.send_again(mastership, out);
@@ -248,6 +250,10 @@ impl Submissions {
         let mut ballots = self.waiting.iter().filter_map(|waiting| Some(waiting.sent?.ballot));
         let ordered = sequences.windows(2).all(|pair| pair[0] < pair[1] || pair == [u64::MAX; 2]);
         ordered && ballots.all(|ballot| Some(ballot) == front)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
     }
 
     /// The ballot to which the waiting proposals were sent.

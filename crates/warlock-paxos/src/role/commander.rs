@@ -104,6 +104,7 @@ impl Commander {
 
     /// Handles an acceptor's reply.
     pub fn handle_p2b(&mut self, from: NodeId, p2b: &P2b, out: &mut Outputs) {
+        assert!(!self.done || self.retry_at.is_none(), "P4: a finished commander would retry");
         let other = p2b.asked != self.ballot && !mutant!(OldBallotAnswersCount);
         if other || p2b.slot != self.slot {
             return;

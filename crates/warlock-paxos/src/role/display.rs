@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use super::output::{Event, Fate, Loss, Notice, Reason};
+use super::output::{Event, Fate, Loss, Reason};
 
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -80,7 +80,8 @@ impl fmt::Display for Event {
     }
 }
 
-impl fmt::Display for Notice {
+#[cfg(feature = "simulation")]
+impl fmt::Display for super::Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Apply { slot, batch, .. } => write!(f, "applies {slot} {batch}"),

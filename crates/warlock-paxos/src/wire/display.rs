@@ -160,3 +160,22 @@ impl fmt::Display for Standing {
         }
     }
 }
+
+impl fmt::Display for super::Record {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Promise { ballot } => write!(f, "promise {ballot}"),
+            Self::Accept(pvalue) => {
+                write!(f, "accept {} {} {}", pvalue.ballot, pvalue.slot, pvalue.batch)
+            }
+            Self::Learn { slot, batch } => write!(f, "learn {slot} {batch}"),
+            Self::Decided { slot } => write!(f, "decided {slot}"),
+            Self::AcceptView(Reconfiguration { ballot, record }) => {
+                write!(f, "accept {ballot} {} {record}", record.view.slot())
+            }
+            Self::InForce(record) => write!(f, "in force {} {record}", record.view.slot()),
+            Self::Probe => f.write_str("nothing, to probe the disk"),
+            Self::Reminded(memory) => write!(f, "reminded {memory}"),
+        }
+    }
+}

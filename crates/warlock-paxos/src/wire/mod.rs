@@ -3,6 +3,7 @@
 mod batch;
 mod boots;
 mod codec;
+#[cfg(feature = "simulation")]
 mod display;
 mod horizon;
 mod message;

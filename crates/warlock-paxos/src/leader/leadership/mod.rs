@@ -195,6 +195,7 @@ impl Leadership {
         self.publish_lease(cx, out);
         let verdict = self.complete_slots(cx, now, out);
         self.answer_deferred_reads(cx, now, out);
+        assert!(self.keeps_window(), "W1: {} proposes beyond its window", self.ballot);
         verdict
     }
 
@@ -237,6 +238,7 @@ impl Leadership {
         self.reconfigurer.handle_timeout(cx, now, out);
         self.open_gate(now, out);
         self.consider_change(cx, now, out);
+        assert!(self.keeps_window(), "W1: {} proposes beyond its window", self.ballot);
         self.advance_transfer(cx, now, out)
     }
 
@@ -320,16 +322,19 @@ impl Leadership {
         self.lease.end()
     }
 
-    pub(crate) const fn window(&self) -> &Window {
-        &self.window
-    }
-
+    #[cfg(feature = "simulation")]
     pub(crate) const fn reconfigurer(&self) -> &Reconfigurer {
         &self.reconfigurer
     }
 
     pub(super) const fn reconfigurer_mut(&mut self) -> &mut Reconfigurer {
         &mut self.reconfigurer
+    }
+
+    /// Whether its own slots are less than a window beyond what it has decided (W1).
+    pub(crate) fn keeps_window(&self) -> bool {
+        let next = self.window.next_slot();
+        next <= self.barrier || next.distance_from(self.window.decided()) <= WINDOW_MAX
     }
 
     /// Begins this ballot's run of the log clock. Only the applied log shows how far it had come.

@@ -64,6 +64,7 @@ impl Leadership {
         held: Slot,
         out: &mut Outputs,
     ) {
+        assert!(self.ballot.view == cx.membership.view(), "M3: positions count in an old view");
         if node == cx.node {
             self.window.note_own_sync(now, held);
         }

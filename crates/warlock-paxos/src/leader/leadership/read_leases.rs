@@ -22,6 +22,7 @@ impl Leadership {
         out: &mut Outputs,
     ) {
         self.gate.note_yielded(Holder { node, boot: holding.boot });
+        assert!(!self.lessees.contains_key(&cx.node), "R4: a master would wait for itself");
         if node != cx.node && cx.membership.is_member(node) {
             let new = || Lessee::new(holding.boot, Punctuality::NEW);
             let lessee = self.lessees.entry(node).or_insert_with(new);
