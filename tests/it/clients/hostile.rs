@@ -323,7 +323,7 @@ fn replies_are_bounded(request: &str) {
 #[test]
 fn commands_that_take_long_do_not_queue_before_those_of_others() {
     const CLIENTS: usize = 24;
-    let cluster = Cluster::start();
+    let cluster = Cluster::builder().set("client.request_timeout_ms", "50000").start();
     let mut client = cluster.node(1).connect();
     client.set_timeout(Duration::from_secs(60));
     for set in ["s1", "s2"] {
@@ -338,16 +338,17 @@ fn commands_that_take_long_do_not_queue_before_those_of_others() {
     for (index, client) in clients.iter_mut().enumerate() {
         client.send(&["SUNIONSTORE", &format!("d{index}"), "s1", "s2"]).expect("the node listens");
     }
-    eventually("a write is done", || client.fate(&["SET", "lock", "me"]).done());
-    let names: Vec<String> = (0..CLIENTS).map(|index| format!("d{index}")).collect();
-    let exists: Vec<&str> =
-        ["EXISTS"].into_iter().chain(names.iter().map(String::as_str)).collect();
-    // On a slow machine, one of the long commands can outlast the patience of a read.
-    let done = eventually("a read is answered", || {
-        let reply = client.call(&exists).map_err(|lost| lost.to_string())?;
-        if let Value::Integer(done) = reply { Ok(done) } else { Err(format!("{reply:?}")) }
-    });
+    // The write itself counts what is before it in the log. Each node has one long command there
+    // at a time, and adds the next one while a reply or a second request is on its way.
+    let exists = ["EXISTS".to_owned()].into_iter().chain((0..CLIENTS).map(|it| format!("d{it}")));
+    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let transaction = [words("MULTI"), words("SET lock me"), exists.collect(), words("EXEC")];
+    let replies = client.pipeline(&transaction).expect("the write is answered");
+    let Some(Value::Array(results)) = replies.last() else { panic!("{replies:?}") };
+    let [_, Value::Integer(done)] = results[..] else { panic!("{results:?}") };
     assert!(done < 12, "{done} of {CLIENTS} were done before");
+    let read = client.call(&transaction[2]).expect("a read is answered");
+    assert!(matches!(read, Value::Integer(..24)), "the read has waited for all: {read:?}");
 }
 
 /// What a few words can ask for takes place beside the thread that votes.
