@@ -7,8 +7,8 @@ use std::process::Command;
 
 use super::{Findings, required, root};
 
-/// Crates that obey a law: pure, deterministic, and blind to the world around them.
-const LAW_CRATES: &[&str] = &[
+/// The core crates: they are deterministic, and know no clock, socket or runtime.
+const CORE_CRATES: &[&str] = &[
     "warlock-data",
     "warlock-keyspace",
     "warlock-lua",
@@ -21,12 +21,12 @@ const LAW_CRATES: &[&str] = &[
     "warlock-wal",
 ];
 
-/// Law crates that do without an operating system altogether.
+/// Core crates that do without an operating system altogether.
 const NO_STD_CRATES: &[&str] = &["warlock-errors", "warlock-paxos", "warlock-resp", "warlock-room"];
 
-/// What a law crate must not even reach through others: clocks, sockets, random sources and
+/// What a core crate must not even reach through others: clocks, sockets, random sources and
 /// executors. (`rustix` in `warlock-wal` is how it reaches its disk.)
-const FORBIDDEN_IN_LAW: &[&str] = &[
+const FORBIDDEN_IN_CORE: &[&str] = &[
     "async-std",
     "chrono",
     "crossbeam-channel",
@@ -44,13 +44,13 @@ const FORBIDDEN_IN_LAW: &[&str] = &[
     "web-time",
 ];
 
-/// The third-party libraries of each law crate. A new one can make replicas differ, so add it here
+/// The third-party libraries of each core crate. A new one can make replicas differ, so add it here
 /// with the change that needs it, and say there why it is deterministic.
-const LAW_LIBRARIES: &[(&str, &str)] = &[
+const CORE_LIBRARIES: &[(&str, &str)] = &[
     (
         "warlock-data",
-        "hashbrown hex itoa memchr parking_lot prefetch-index sha2 siphasher smallvec subtle \
-         thiserror wincode xxhash-rust",
+        "hashbrown hex itoa memchr parking_lot prefetch-index quick_cache sha2 siphasher \
+         smallvec subtle thiserror wincode xxhash-rust",
     ),
     (
         "warlock-keyspace",
@@ -73,7 +73,7 @@ const LAW_LIBRARIES: &[(&str, &str)] = &[
     ("warlock-wal", "bytes crc32c sha2 rustix thiserror"),
 ];
 
-/// What an artefact must not reach through others either: (crate, forbidden, because).
+/// What a shipped crate must not reach through others either: (crate, forbidden, because).
 const UNREACHABLE: &[(&str, &[&str], &str)] = &[
     (
         "warlock-client",
@@ -110,15 +110,15 @@ struct Package {
 }
 
 #[test]
-fn law_crates_use_only_listed_libraries() {
+fn core_crates_use_only_listed_libraries() {
     let mut findings = Findings::default();
-    let allowed: BTreeMap<&str, &str> = LAW_LIBRARIES.iter().copied().collect();
+    let allowed: BTreeMap<&str, &str> = CORE_LIBRARIES.iter().copied().collect();
     for package in packages().iter().filter(|package| package.is_in_crates()) {
         let place = format!("crates/{}", package.name);
         let list = allowed.get(package.name.as_str()).unwrap_or(&"");
-        let is_law = |name: &str| LAW_CRATES.contains(&name) || name == "warlock-errors";
-        for dependency in package.dependencies.iter().filter(|_| is_law(&package.name)) {
-            if !is_law(dependency) && !list.split(' ').any(|it| it == dependency) {
+        let is_core = |name: &str| CORE_CRATES.contains(&name) || name == "warlock-errors";
+        for dependency in package.dependencies.iter().filter(|_| is_core(&package.name)) {
+            if !is_core(dependency) && !list.split(' ').any(|it| it == dependency) {
                 let advice = "use a listed library, or list it in tests/tidy/crates.rs";
                 findings.add(&place, format!("depends on {dependency}: {advice}"));
             }
@@ -131,11 +131,11 @@ fn law_crates_use_only_listed_libraries() {
 }
 
 #[test]
-fn law_crates_cannot_reach_clocks_sockets_or_chance() {
+fn core_crates_cannot_reach_clocks_sockets_or_chance() {
     let mut findings = Findings::default();
-    for name in LAW_CRATES {
+    for name in CORE_CRATES {
         let reached = reachable(name);
-        for forbidden in FORBIDDEN_IN_LAW.iter().filter(|it| reached.contains(**it)) {
+        for forbidden in FORBIDDEN_IN_CORE.iter().filter(|it| reached.contains(**it)) {
             let advice = "make it an input, or turn the feature off that brings it";
             let how = format!("cargo tree --package {name} --edges normal --invert {forbidden}");
             findings.add(name, format!("reaches {forbidden}: {advice}; see `{how}`"));
@@ -215,7 +215,7 @@ fn pure_crates_need_no_operating_system() {
 /// Clippy reads the nearest `clippy.toml` and merges nothing, so the stricter file must be
 /// there, with the same bans everywhere, and must repeat the general one.
 #[test]
-fn law_crates_have_the_stricter_lints() {
+fn core_crates_have_the_stricter_lints() {
     let mut findings = Findings::default();
     let general = required("clippy.toml");
     let strict = required("crates/warlock-paxos/clippy.toml");
@@ -226,7 +226,7 @@ fn law_crates_have_the_stricter_lints() {
     for ban in bans.iter().filter(|ban| !strict.contains(**ban)) {
         findings.add("crates/warlock-paxos/clippy.toml", format!("forbid {ban} again"));
     }
-    for name in LAW_CRATES {
+    for name in CORE_CRATES {
         let path = format!("crates/{name}/clippy.toml");
         let own = required(&path);
         for line in strict.lines().filter(|line| !line.starts_with('#') && !own.contains(*line)) {

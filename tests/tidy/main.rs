@@ -6,11 +6,11 @@
 
 mod crates;
 mod documents;
-mod functions;
 mod links;
 mod mutants;
 mod structure;
 mod text;
+mod tokens;
 
 use std::fmt;
 use std::fs;

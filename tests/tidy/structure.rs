@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::functions::blank_comments_and_strings;
+use super::tokens::blank_comments_and_strings;
 use super::{Findings, SourceFile, files};
 
 /// The top-level modules of each layered crate, highest first. A module may import only the modules
