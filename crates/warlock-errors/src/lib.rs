@@ -57,7 +57,7 @@ pub use effects::{is_raised_by_script, is_refusal, is_refusal_of_script, reason_
 pub use exits::{AdminExit, DaemonExit};
 pub use http::HttpError;
 pub use once::{REPLY_DROPPED, SESSION_ENDED, expected_serial, is_final_unknown};
-pub use reply::split_reply;
+pub use reply::{Phrase, split_reply};
 
 /// What the catalogue records about an error or an exit status.
 #[derive(Debug)]

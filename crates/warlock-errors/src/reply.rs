@@ -1,9 +1,8 @@
 //! Finds the code of an error reply.
 
-use crate::ErrorCode;
+use crate::{ErrorCode, texts};
 
-/// Replies that carry no code, as (prefix, phrase, code); the first match counts. No other place
-/// may choose by a phrase.
+/// Replies that carry no code, as (prefix, phrase, code); the first match counts.
 ///
 /// Nodes of 0.1.0 send refusals without a code. Its `warlock-admin` matches the same phrases, so
 /// refusals with these codes must keep them. The `ERR` replies have the prefix that Redis clients
@@ -66,5 +65,56 @@ impl ErrorCode {
         };
         let is_prefix = prefix.bytes().all(|it| it.is_ascii_uppercase());
         specific.or(Self::parse(prefix).filter(|_| is_prefix))
+    }
+}
+
+/// What a released node says without a code. Only [`Phrase::is_in`] may look for such a text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the texts say it")]
+pub enum Phrase {
+    AboutToken,
+    ClosedUntilJoined,
+    DeniedInScript,
+    GivesWay,
+    NoCluster,
+    ProtectedMode,
+    RedisRefuses,
+    SecretReplaced,
+    SyntaxError,
+    TlsRequired,
+    TooManyClients,
+    UnknownCommand,
+    UnknownSubcommand,
+    WrongCluster,
+}
+
+impl Phrase {
+    /// The text. It never changes, because earlier releases send it and look for it.
+    #[must_use]
+    pub const fn text(self) -> &'static str {
+        match self {
+            Self::AboutToken => "token",
+            Self::ClosedUntilJoined => "closed until it has founded or joined",
+            Self::DeniedInScript => texts::DENIED_IN_SCRIPT,
+            Self::GivesWay => "this node gives way",
+            Self::NoCluster => "this node belongs to no cluster yet",
+            Self::ProtectedMode => "protected mode",
+            Self::RedisRefuses => texts::REDIS_REFUSES,
+            Self::SecretReplaced => "the cluster's secret was replaced",
+            Self::SyntaxError => "ERR syntax error",
+            Self::TlsRequired => "TLS is required",
+            Self::TooManyClients => "ERR max number of clients reached",
+            Self::UnknownCommand => "unknown command",
+            Self::UnknownSubcommand => "unknown subcommand",
+            Self::WrongCluster => "wrong cluster: ",
+        }
+    }
+
+    /// Whether a message has this meaning.
+    #[must_use]
+    pub fn is_in(self, message: &str) -> bool {
+        // What follows these may be a user's text.
+        let is_start = matches!(self, Self::DeniedInScript | Self::RedisRefuses);
+        if is_start { message.starts_with(self.text()) } else { message.contains(self.text()) }
     }
 }

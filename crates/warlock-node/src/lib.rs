@@ -60,7 +60,7 @@ pub use cluster::error::{Reach, RecoveryError};
 pub use cluster::history::{History, LoggedCommand};
 pub use cluster::operator::admission::Credential;
 pub use cluster::operator::changes::{JoinReply, JoinRequest};
-pub use cluster::proof::{NO_CLUSTER, Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
+pub use cluster::proof::{Transcript, WRONG_CLUSTER, compare_clusters, incarnation_of};
 pub use cluster::recovery::{Recovery, RecoveryOptions, RoleStates};
 pub use cluster::rejection::{Rejection, StartRejection};
 pub use cluster::starts::StartRegister;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::sleep;
 use warlock_client::{Client, Command, Error, Options, Value};
-use warlock_errors::{ErrorCode, split_reply};
+use warlock_errors::{ErrorCode, Phrase, split_reply};
 use warlock_node::status::MembershipFacts;
 
 use super::distance::{Distance, REQUEST_MAX};
@@ -201,7 +201,7 @@ impl Operator {
 
     fn refused_by(&self, who: &str, address: &str, failure: Failure) -> Failure {
         self.output.progress_end();
-        if failure.message.contains("protected mode") {
+        if Phrase::ProtectedMode.is_in(&failure.message) {
             let message = format!(
                 "{who} at {address} must carry out this command, and needs a login from this \
                  machine, because the cluster is in protected mode"

@@ -2,8 +2,7 @@
 
 use serde_json::json;
 use warlock_client::{Client, Command, Error};
-use warlock_errors::ErrorCode;
-use warlock_errors::texts::DENIED_IN_SCRIPT;
+use warlock_errors::{ErrorCode, Phrase};
 
 use crate::cluster::query::{ask, describe, warlock};
 use crate::cluster::status::{Node, Status};
@@ -49,7 +48,7 @@ pub(super) async fn exec(
     };
     if is_stranger
         && let Err(Error::Server(text)) = client.call(&warlock("HELP")).await
-        && text.contains("unknown command")
+        && Phrase::UnknownCommand.is_in(&text)
     {
         let message = "the server at this address is not Warlock; the command was not sent";
         return Err(Failure::new(ErrorCode::NotWarlock, message));
@@ -69,7 +68,7 @@ fn of_command(failure: Failure, words: &[String]) -> Failure {
     let is_guarded = words.first().is_some_and(|it| it.eq_ignore_ascii_case("LOCK.GUARD"));
     let name = words.get(if is_guarded { 3 } else { 0 }).map(|it| it.to_ascii_uppercase());
     let may_have_written = matches!(name.as_deref(), Some("EVAL" | "EVALSHA" | "FCALL"));
-    if failure.message.starts_with(DENIED_IN_SCRIPT) {
+    if Phrase::DeniedInScript.is_in(&failure.message) {
         Failure::new(ErrorCode::NoPerm, failure.message).advise(
             "Log in as another user, or grant the right with `ACL SETUSER`. What the script wrote \
              before the denial remains.",

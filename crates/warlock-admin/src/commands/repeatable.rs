@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use warlock_client::{Command, Value};
-use warlock_errors::ErrorCode;
+use warlock_errors::{ErrorCode, Phrase};
 
 use crate::cluster::operator::{ELECTION_MAX, Operator};
 use crate::output::Output;
@@ -22,7 +22,7 @@ pub(super) async fn ask(
             Ok(reply) => break Ok(reply),
             Err(failure) => failure,
         };
-        if failure.message.starts_with("ERR unknown subcommand") {
+        if Phrase::UnknownSubcommand.is_in(&failure.message) {
             let message = format!("that node runs a release without {feature}");
             break Err(Failure::new(ErrorCode::FeatureNotEnabled, message));
         }

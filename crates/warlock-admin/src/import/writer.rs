@@ -12,8 +12,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Instant;
 
-use warlock_errors::ErrorCode;
 use warlock_errors::texts::EXEC_REFUSED;
+use warlock_errors::{ErrorCode, Phrase};
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::cluster::{AttemptError, Cluster};
@@ -246,7 +246,11 @@ impl Writer {
         for (entry, reply) in entries.iter().zip(queued) {
             let text = String::from_utf8_lossy(bytes(reply));
             let is_alone = entries.len() == 1 && matches!(reply, Value::Error(_));
-            if is_alone || text.starts_with("ERR unknown") {
+            if is_alone
+                || [Phrase::UnknownCommand, Phrase::UnknownSubcommand]
+                    .iter()
+                    .any(|it| it.is_in(&text))
+            {
                 self.note_refusal(entry, &text);
             } else {
                 rest.push(entry.clone());

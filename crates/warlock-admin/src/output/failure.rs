@@ -1,8 +1,7 @@
 //! Why a command failed: a code for scripts, and a message with advice for people.
 
 use warlock_client::{ConnectFailure, Error, Loss};
-use warlock_errors::{AdminExit, ErrorCode, split_reply};
-use warlock_node::client::limits::TOO_MANY_CONNECTIONS;
+use warlock_errors::{AdminExit, ErrorCode, Phrase, split_reply};
 
 /// A failed command.
 #[derive(Debug)]
@@ -71,7 +70,7 @@ impl From<Error> for Failure {
             Error::Connect { failures } if failures.iter().any(ConnectFailure::is_tls) => {
                 with(ErrorCode::TlsUnavailable)
             }
-            Error::Connect { .. } if error.to_string().contains(TOO_MANY_CONNECTIONS) => {
+            Error::Connect { .. } if Phrase::TooManyClients.is_in(&error.to_string()) => {
                 with(ErrorCode::CannotConnect).advise(ErrorCode::TooManyClients.remedy())
             }
             Error::Connect { .. } => with(ErrorCode::CannotConnect),

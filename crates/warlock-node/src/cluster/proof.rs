@@ -2,6 +2,7 @@
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
+use warlock_errors::Phrase;
 use warlock_paxos::{Incarnation, mutant};
 use warlock_wal::{ClusterId, Secret};
 
@@ -54,10 +55,7 @@ impl Transcript {
 }
 
 /// How a refusal begins that names two clusters.
-pub const WRONG_CLUSTER: &str = "wrong cluster: ";
-
-/// The refusal that a node without a cluster gives to members of one.
-pub const NO_CLUSTER: &str = "this node belongs to no cluster yet";
+pub const WRONG_CLUSTER: &str = Phrase::WrongCluster.text();
 
 /// Compares the clusters of two nodes that meet, before either tells the other anything: names, ids
 /// and addresses may be the same in both. The error is the refusal for the node of `theirs`.
@@ -66,7 +64,7 @@ pub fn compare_clusters(theirs: Option<ClusterId>, own: Option<ClusterId>) -> Re
         (Some(theirs), Some(own)) if theirs != own => {
             Err(format!("{WRONG_CLUSTER}you belong to {theirs}, the node at this address to {own}"))
         }
-        (Some(_), None) => Err(NO_CLUSTER.to_owned()),
+        (Some(_), None) => Err(Phrase::NoCluster.text().to_owned()),
         (Some(_), Some(_)) | (None, _) => Ok(()),
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
+use warlock_errors::Phrase;
 use warlock_node::{
     BootstrapReply, Credential, JoinReply, JoinRequest, JoinToken, Rejection, StartRejection,
 };
@@ -14,8 +15,8 @@ use warlock_wal::ClusterKey;
 
 use super::context::{Context, Link, PeerEvent, tune};
 use super::handshake::{
-    self, Accept, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Lane, LocalIdentity,
-    Mismatch, Preamble, Purpose, Reply, Welcome, check_member,
+    self, Accept, Exchange, FormerMember, HandshakeError, Hello, Lane, LocalIdentity, Mismatch,
+    Preamble, Purpose, Reply, Welcome, check_member,
 };
 use super::limits::{HANDSHAKE_TIME_MAX, SILENCE_MAX};
 use super::request::NO_WARRANT;
@@ -390,7 +391,7 @@ async fn answer_former(
     }
     let membership = context.membership.lock().clone();
     if !context.boots.ends(&hello, membership.has_only_had(local)) {
-        exchange.write(stream, Reply::refusal(GIVES_WAY).encode()).await?;
+        exchange.write(stream, Reply::refusal(Phrase::GivesWay.text()).encode()).await?;
         return Ok(Closed::Relative(node, "has a better claim to the state of this cluster"));
     }
     let address = membership.member(local).map(|it| it.address.clone()).unwrap_or_default();

@@ -6,13 +6,13 @@ use std::net::IpAddr;
 
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, timeout, timeout_at};
+use warlock_errors::Phrase;
 use warlock_node::{BootstrapReply, JoinReply, WRONG_CLUSTER};
 use warlock_paxos::NodeId;
 use warlock_wal::{ClusterId, ClusterKey};
 
 use super::handshake::{
-    self, Exchange, FormerMember, GIVES_WAY, HandshakeError, Hello, Preamble, Purpose, Reply,
-    Welcome,
+    self, Exchange, FormerMember, HandshakeError, Hello, Preamble, Purpose, Reply, Welcome,
 };
 use super::limits::{HANDSHAKE_TIME_MAX, SEEK_TIME_MAX};
 use super::secure::Credentials;
@@ -80,7 +80,7 @@ impl Callers {
         let reply = match (since_micros, key, hello.purpose) {
             (Some(since), Some(_), _) if is_successor && since < hello.worked_until => {
                 self.successor = Some(from);
-                Reply::refusal(&format!("{GIVES_WAY}, and does not serve yet"))
+                Reply::refusal(&format!("{}, and does not serve yet", Phrase::GivesWay.text()))
             }
             (Some(_), None, Purpose::Probe) => Reply::Bootstrap(BootstrapReply::Taken),
             (_, None, Purpose::Join { .. }) => {

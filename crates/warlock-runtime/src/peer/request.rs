@@ -2,12 +2,13 @@
 
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use warlock_errors::Phrase;
 use warlock_node::{BootstrapReply, Rejection, StartRejection, WRONG_CLUSTER};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
     self, Accept, Exchange, FormerMember, HandshakeError, Hello, LocalIdentity, Preamble, Purpose,
-    Reply, TLS_REQUIRED, Welcome,
+    Reply, Welcome,
 };
 use super::limits::{HANDSHAKE_TIME_MAX, SILENCE_MAX};
 use super::secure::{Credentials, Stream, Terms, Watched};
@@ -121,7 +122,7 @@ pub(super) async fn introduce_member<F: Future<Output = Result<Watched, Handshak
     let keys = credentials.keyring().keys();
     if !credentials.dials_tls() {
         let plain = prove(Stream::Plain(connect().await?), &keys, key, &hello).await?;
-        if !matches!(&plain.reply, Reply::Refuse { reason, .. } if reason.starts_with(TLS_REQUIRED))
+        if !matches!(&plain.reply, Reply::Refuse { reason, .. } if Phrase::TlsRequired.is_in(reason))
         {
             return Ok(plain);
         }

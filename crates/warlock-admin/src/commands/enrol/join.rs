@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use warlock_errors::ErrorCode;
+use warlock_errors::{ErrorCode, Phrase};
 
 use super::draft::{self, Draft, Kind};
 use super::invitation::{Invitation, NEW_TOKEN};
@@ -153,8 +153,11 @@ const UNREACHABLE: &str = "Check that the member runs, and that port 7379 is ope
 fn refusal(reason: &str) -> Failure {
     // The member's own advice is for a node that is set up by hand.
     let cause = reason.split(": run `warlock-admin token create`").next().unwrap_or(reason);
-    let next =
-        if reason.contains("token") { NEW_TOKEN } else { "Follow the advice in the message." };
+    let next = if Phrase::AboutToken.is_in(reason) {
+        NEW_TOKEN
+    } else {
+        "Follow the advice in the message."
+    };
     Failure::new(ErrorCode::NotAdmitted, cause).advise(next)
 }
 

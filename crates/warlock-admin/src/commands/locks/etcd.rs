@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use warlock_client::{Client, Command, Error, Value};
+use warlock_errors::{ErrorCode, Phrase};
 
 use crate::output::failure::Failure;
 
@@ -21,14 +22,20 @@ pub(super) struct Contender {
     pub(super) ttl_ms: u64,
 }
 
-/// There are none for a user without the right to etcd keys, or before feature version 4.
 pub(super) async fn locks(client: &Client, pattern: &str) -> Result<Vec<EtcdLock>, Failure> {
     let command = Command::new("ETCD.LEASE_RO").args(["LOCKS", pattern]);
     let locks: Vec<Value> = match client.query(&command).await {
-        Err(Error::Server(_)) => Vec::new(),
+        Err(Error::Server(reply)) if means_none(&reply) => Vec::new(),
         reply => reply?,
     };
     locks.iter().map(|it| lock(it).ok_or_else(|| Failure::unexpected("ETCD.LEASE_RO"))).collect()
+}
+
+/// There are none for a user without the right to etcd keys, or before feature version 4.
+fn means_none(reply: &str) -> bool {
+    matches!(ErrorCode::of_reply(reply), Some(ErrorCode::NoPerm | ErrorCode::FeatureNotEnabled))
+        || Phrase::SyntaxError.is_in(reply)
+        || Phrase::UnknownCommand.is_in(reply)
 }
 
 fn lock(reply: &Value) -> Option<EtcdLock> {
@@ -45,4 +52,15 @@ fn contender(reply: &Value) -> Option<Contender> {
     };
     let lease = String::from_utf8_lossy(lease).into();
     Some(Contender { lease, revision: *revision, ttl_ms: ttl_ms.unsigned_abs() })
+}
+
+#[cfg(test)]
+#[test]
+fn only_a_missing_right_or_feature_means_that_there_are_no_locks() {
+    for reply in ["NOPERM this user", "ERR syntax error", "ERR unknown command 'ETCD.LEASE_RO'"] {
+        assert!(means_none(reply), "{reply}");
+    }
+    for reply in ["ERR the pattern is too slow to match", "TRYAGAIN not complete", "OOM full"] {
+        assert!(!means_none(reply), "{reply}");
+    }
 }

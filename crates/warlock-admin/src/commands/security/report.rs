@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::task::JoinSet;
 use warlock_client::Client;
+use warlock_errors::Phrase;
 
 use super::names;
 use crate::cluster::query::{describe, parse, warlock};
@@ -49,7 +50,7 @@ impl Report {
     pub(super) async fn of(client: &Client) -> Result<Self, Failure> {
         let reply = client.call(&warlock("SECURE").arg("STATUS")).await.map_err(|error| {
             let failure = Failure::from(error);
-            match failure.message.contains("unknown subcommand") {
+            match Phrase::UnknownSubcommand.is_in(&failure.message) {
                 true => failure.advise("Upgrade every node first: see `warlock-admin upgrade`."),
                 false => failure,
             }

@@ -4,7 +4,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use warlock_errors::texts::REDIS_REFUSES;
+use warlock_errors::Phrase;
 use warlock_resp::Value;
 
 use crate::import::connection::{Requests, bytes, items, named, parse};
@@ -89,7 +89,7 @@ impl Query {
         let is_gone =
             ["WRONGTYPE", "NOGROUP", "ERR no such key"].iter().any(|it| error.starts_with(it));
         // No field expires in the back end redis, whose server may lack the command.
-        let is_lacking = error.starts_with(REDIS_REFUSES);
+        let is_lacking = Phrase::RedisRefuses.is_in(error);
         is_gone || (is_lacking && matches!(self, Self::FieldDates(_)))
     }
 

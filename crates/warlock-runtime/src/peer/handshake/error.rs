@@ -3,20 +3,11 @@
 use std::io;
 use std::time::Duration;
 
-use warlock_node::{NO_CLUSTER, WRONG_CLUSTER};
+use warlock_errors::Phrase;
 use warlock_wal::ClusterId;
 
 use super::Mismatch;
 use crate::peer::limits::{SILENCE_MAX, VERSION_MAX, VERSION_MIN};
-
-/// The refusal of a running node to one that was restored or recovered from the same state later.
-pub(in crate::peer) const GIVES_WAY: &str = "this node gives way";
-
-/// How the refusal of a plain connection begins. The dialer then tries TLS.
-pub(in crate::peer) const TLS_REQUIRED: &str = "TLS is required";
-
-/// How the refusal of a retired secret begins. A removed node then stops waiting for that member.
-pub(super) const SECRET_REPLACED: &str = "the cluster's secret was replaced";
 
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -79,19 +70,18 @@ impl From<io::Error> for HandshakeError {
     }
 }
 
-/// A refusal has no code on the wire. Every release identifies some refusals by the constants
-/// used here, so those texts are part of the protocol.
+/// A refusal has no code on the wire, so these go by its [`Phrase`].
 impl HandshakeError {
     /// Whether a member of some cluster may be running at the address, hung or cut off from here.
     pub fn may_run(&self) -> bool {
         let is_closed = matches!(self, Self::Connect(_, error) | Self::Io(error)
             if error.kind() == io::ErrorKind::ConnectionRefused);
-        !is_closed && !self.refusal().contains(NO_CLUSTER)
+        !is_closed && !Phrase::NoCluster.is_in(self.refusal())
     }
 
     /// Whether the node at the address belongs to another cluster.
     pub fn is_other_cluster(&self) -> bool {
-        self.refusal().contains(WRONG_CLUSTER)
+        Phrase::WrongCluster.is_in(self.refusal())
     }
 
     /// Whether the node at the address says that its cluster is `cluster`.
@@ -101,12 +91,12 @@ impl HandshakeError {
 
     /// Whether the node at the address serves a cluster with the same origin and an older claim.
     pub fn gives_way(&self) -> bool {
-        matches!(self, Self::Declined(reason) if reason == GIVES_WAY)
+        matches!(self, Self::Declined(reason) if Phrase::GivesWay.is_in(reason))
     }
 
     /// Whether the node at the address has retired the secret that this node has used.
     pub(in crate::peer) fn is_secret_replaced(&self) -> bool {
-        self.refusal().contains(SECRET_REPLACED)
+        Phrase::SecretReplaced.is_in(self.refusal())
     }
 
     fn refusal(&self) -> &str {

@@ -23,7 +23,6 @@ use warlock_paxos::{BootReport, Boots, Durable, Incarnation, MembershipRecord, N
 use warlock_wal::{ClusterId, ClusterKey, Lineage, Secret};
 
 pub use self::error::HandshakeError;
-pub(super) use self::error::{GIVES_WAY, TLS_REQUIRED};
 pub(super) use self::io::{Exchange, envelope, nonce, read_body, write};
 pub use self::policy::Mismatch;
 pub(super) use self::policy::check_member;

@@ -2,13 +2,13 @@
 
 use std::fmt::Debug;
 
-use warlock_node::{NO_CLUSTER, compare_clusters, incarnation_of};
+use warlock_errors::Phrase;
+use warlock_node::{compare_clusters, incarnation_of};
 use warlock_paxos::{Incarnation, Membership, NodeId};
 use warlock_store::{Feature, Version};
 use warlock_wal::ClusterId;
 
-use super::error::SECRET_REPLACED;
-use super::{Hello, LocalIdentity, Preamble, Purpose, TLS_REQUIRED};
+use super::{Hello, LocalIdentity, Preamble, Purpose};
 use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 
 /// Why this node refuses a peer.
@@ -16,7 +16,7 @@ use crate::peer::limits::{VERSION_MAX, VERSION_MIN};
 pub enum Mismatch {
     #[error("{0}")]
     OtherCluster(String),
-    #[error("{NO_CLUSTER}")]
+    #[error("{}", Phrase::NoCluster.text())]
     NoCluster,
     #[error(
         "version mismatch: you speak {0} to {1} of the peer protocol, this node {VERSION_MIN} to \
@@ -51,13 +51,14 @@ pub enum Mismatch {
     #[error("{0} is permanently excluded from its cluster")]
     Barred(NodeId),
     #[error(
-        "{TLS_REQUIRED} by tls-peers or tls.peer_ca_file, and the connection is plain: the node \
-         that dials needs 0.2.0 or later, and for tls.peer_ca_file a valid tls.cert_file"
+        "{} by tls-peers or tls.peer_ca_file, and the connection is plain: the node \
+         that dials needs 0.2.0 or later, and for tls.peer_ca_file a valid tls.cert_file",
+        Phrase::TlsRequired.text()
     )]
     Plain,
     /// It has no advice, because it is also said to removed nodes. A member that lacks the keys
     /// logs the remedy itself.
-    #[error("{SECRET_REPLACED}, and one of the two nodes lacks the new one")]
+    #[error("{}, and one of the two nodes lacks the new one", Phrase::SecretReplaced.text())]
     RetiredSecret,
     #[error(
         "cluster.token_file differs: the node there has another token, or none. Give all founders \

@@ -14,12 +14,12 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use sha2::{Digest as _, Sha256};
+use warlock_errors::Phrase;
 use warlock_node::{BootstrapReply, JoinReply, JoinRequest, JoinToken, Statement};
 use warlock_wal::{ClusterKey, Secret};
 
 use super::handshake::{
-    Admission, Exchange, HandshakeError, Hello, LocalIdentity, Purpose, Reply, TLS_REQUIRED,
-    Welcome,
+    Admission, Exchange, HandshakeError, Hello, LocalIdentity, Purpose, Reply, Welcome,
 };
 use super::request::{begin, bootstrap_reply, connect, introduce, introduce_member, within};
 use super::secure::{Credentials, Stream};
@@ -102,7 +102,7 @@ async fn ask_unproven(
 ) -> Result<Reply, HandshakeError> {
     if !credentials.dials_tls() {
         let reply = introduce(&mut Stream::Plain(connect(address).await?), hello).await?;
-        if !matches!(&reply, Reply::Refuse { reason, .. } if reason.starts_with(TLS_REQUIRED)) {
+        if !matches!(&reply, Reply::Refuse { reason, .. } if Phrase::TlsRequired.is_in(reason)) {
             return Ok(reply);
         }
     }
