@@ -78,19 +78,19 @@ impl Statistics {
 
     /// Starts to count removals. An earlier process has counted those of the log on disk.
     pub(crate) fn note_recovered(&self, store: &Reader) {
-        *self.removed_before.lock() = Some(store.removals());
+        *self.removed_before.lock() = Some(store.statistics().removals);
     }
 
     pub(crate) fn reset(&self, store: &Reader) {
         self.snapshots_sent.store(0, Ordering::Relaxed);
         if let Some(before) = &mut *self.removed_before.lock() {
-            *before = store.removals();
+            *before = store.statistics().removals;
         }
     }
 
     /// The removals since the recovery or the last reset.
     pub(crate) fn removals(&self, store: &Reader) -> Removals {
         let before = *self.removed_before.lock();
-        before.map(|before| store.removals().since(before)).unwrap_or_default()
+        before.map(|before| store.statistics().removals.since(before)).unwrap_or_default()
     }
 }

@@ -29,27 +29,35 @@ mod commands;
 pub mod conformance;
 
 pub use apply::applier::Applier;
+pub use apply::applier::batch::{BatchOptions, BatchOutcome, NAME_LENGTH, Proposal, Stamp};
+pub use apply::applier::engine::EngineView;
 pub use apply::applier::history::Outliner;
 pub use apply::applier::postponing::Applied;
+pub use apply::applier::replies::{MALFORMED, Position, Replies, Source};
 pub use apply::applier::resuming::DueEntry;
+pub use apply::applier::status::Status;
 pub use apply::backend::{Backend, new, with_backend};
 pub use apply::budget::EntryCost;
 pub use apply::compound::{Asking, Compound, CompoundReader};
 pub use apply::fetch::Fetch;
 pub use apply::forecast::{Forecast, Pending};
 pub use apply::outline::{Impact, Outline};
+pub use apply::reader::etcd::EtcdReader;
+pub use apply::reader::statistics::{DatabaseCounts, Statistics};
+pub use apply::reader::uses::KeyUses;
 pub use apply::reader::{ReadOutcome, Reader, ShortReads};
 pub use commands::legacy::REDIS_VERSION;
 pub use commands::listing::{Listing, ListingStep};
 pub use commands::observer::{Observed, Observer};
 pub use commands::once::parse_serial;
 pub use commands::proxy::catalog::RedisBackend;
+pub use commands::proxy::remote::Remote;
 pub use commands::script_counts::ScriptCounts;
 pub use commands::spec::{Bond, Class, CommandSpec, ConnectionCommand, Flag, Group};
-pub use commands::spec::{Property, Renewal, Wrapper, usage};
+pub use commands::spec::{Docs, Property, Renewal, Routing, Row, Wrapper, usage};
 pub use commands::table::{
     COMMANDS, acl_categories, authorize, authorize_etcd, authorize_name, check, command_reply,
-    help_reply, is_heavy, key_slot, lookup,
+    help_reply, key_slot, lookup,
 };
 pub use commands::{Args, parse_database};
 pub use warlock_data::access;
@@ -61,6 +69,7 @@ pub use warlock_data::base::version::{FEATURE_VERSION, Feature, Version};
 pub use warlock_data::log::directive::Directive;
 pub use warlock_data::log::entry;
 pub use warlock_data::log::transaction::{Serial, Stop, Transaction};
+pub use warlock_data::storage::BackendKind;
 pub use warlock_data::storage::disk::{DiskOptions, Pressure};
 pub use warlock_data::storage::engine::{Change, Edition, Engine};
 pub use warlock_data::storage::redis::{RedisConnection, RedisFault};

@@ -160,7 +160,7 @@ fn common_values_take_little_more_than_in_valkey() {
 fn a_deadline_costs_no_more_than_another_key() {
     let (mut applier, reader) = store();
     let full = measure(|| fill(&mut applier, 100_000, &[b"EX", b"100"]));
-    assert_eq!(reader.keys_with_expiry(0), 100_000);
+    assert_eq!(reader.statistics().databases[0].expiring, 100_000);
     let each = u64::try_from(full.bytes_current).expect("memory is held") / 100_000;
     println!("{each} bytes for a volatile key");
     assert!(each < PAYLOAD + 2 * OVERHEAD_MAX, "{each} bytes for a volatile key");

@@ -350,7 +350,7 @@ fn pairs(value: &Value) -> Vec<(String, Vec<(String, Value)>)> {
 
 fn render(known: &BTreeMap<String, Known>) -> String {
     // Redis began with version 1, so an earlier one marks a command that Warlock adds.
-    let of_redis = || command_table().iter().filter(|spec| !spec.since.starts_with("0."));
+    let of_redis = || command_table().iter().filter(|spec| !spec.docs.since.starts_with("0."));
     let mut groups: BTreeSet<&str> = known.values().map(|known| &known.group[..]).collect();
     groups.extend(of_redis().map(|spec| spec.group.name()));
     let mut text = HEAD.to_owned();

@@ -121,7 +121,7 @@ pub(crate) fn recover(
     let has_former = options.former.is_some();
     drop(options);
     let is_behind = recovery.roles.leader.applied < recovery.log_start;
-    if is_behind && forget.is_none() && (has_former || recovery.reader.has_engine()) {
+    if is_behind && forget.is_none() && (has_former || recovery.reader.backend().has_engine()) {
         if recovery.is_alone() {
             drop(recovery);
             // The right one is to be put in its place.

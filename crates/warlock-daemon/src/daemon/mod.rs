@@ -93,7 +93,7 @@ async fn run_node(
     let mut displaced = data_dir::watch(data_dir.clone())?;
     let mut recovery = directory::recover(&settings, disk, forget, manager).map_err(unusable)?;
     let listeners = Listeners { client, peer, http, gateway, etcd, certificates: Arc::clone(&tls) };
-    settings.backend.name = recovery.reader.backend();
+    settings.backend.name = recovery.reader.backend_name();
     let (identity, membership) = (&mut recovery.identity, recovery.membership.as_ref());
     let access = read_security(&settings, identity, membership.is_some(), tls).map_err(unusable)?;
     let checks = async {

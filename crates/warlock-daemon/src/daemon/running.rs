@@ -201,7 +201,7 @@ fn serve(
     tls: Arc<Certificates>,
     asks: UnboundedSender<WorkerRequest>,
 ) -> std::io::Result<(FrontHandle, Vec<ApiThread>)> {
-    let room = files::of_clients(shared.store.has_engine())?;
+    let room = files::of_clients(shared.store.backend().has_engine())?;
     let room = room.saturating_sub(gateway.as_ref().map_or(0, GatewayServer::files));
     let room = room - files::of_workers(room, settings.client.workers);
     let etcd = etcd.map(|(listener, hints)| EtcdPort::new(listener, hints, settings, room));

@@ -45,7 +45,7 @@ impl AuditFile {
 
     /// Writes the records that are new.
     pub(super) fn follow(&mut self, store: &Reader) {
-        let written = self.write(&store.audit(self.done, usize::MAX));
+        let written = self.write(&store.security().audit(self.done, usize::MAX));
         if let Some(error) = written.as_ref().err().filter(|_| !self.is_failing) {
             let file = self.path.display();
             tracing::error!(%file, %error, "cannot write audit.file: trying until it works");

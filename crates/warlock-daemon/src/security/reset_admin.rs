@@ -117,7 +117,7 @@ impl Requests {
         };
         let act = request.and_then(|it| act(command, &it, &shared.store.access().users));
         let Some(act) = act else { return };
-        if shared.store.audit(0, RECORDS_SEARCHED).iter().any(|it| it.text == act.text) {
+        if shared.store.security().audit(0, RECORDS_SEARCHED).iter().any(|it| it.text == act.text) {
             tracing::warn!("{}", act.text);
             let _ = fs::remove_file(&path);
             self.proposed = None;

@@ -138,6 +138,12 @@ impl<'a> Directive<'a> {
         )
     }
 
+    /// Whether it counts as a step of its batch, which changes the random numbers of later ones.
+    pub const fn is_step(self, is_of_master: bool) -> bool {
+        !matches!(self, Self::Keep(_) | Self::Drop(_) | Self::Reset(_) | Self::Nothing)
+            && (is_of_master || !matches!(self, Self::Absent(_) | Self::Overdue(_)))
+    }
+
     /// Whether it may take long: a long command is, and so is what thousands of clients had.
     pub const fn is_heavy(self) -> bool {
         matches!(self, Self::Run(_) | Self::Cancel(_) | Self::Present)

@@ -414,11 +414,11 @@ impl Source for Nodes {
     }
 
     fn cached(&self, id: u64, part: Part) -> Option<Arc<[u8]>> {
-        self.space.node_cache.of(part).get(self.space.key(Kind::Nodes, id))
+        self.space.node_cache.of(part).get(&self.space.key(Kind::Nodes, id))
     }
 
     fn cache(&self, id: u64, part: Part, bytes: &[u8]) {
-        self.space.node_cache.of(part).put(self.space.key(Kind::Nodes, id), bytes);
+        self.space.node_cache.of(part).insert(self.space.key(Kind::Nodes, id), bytes.into());
     }
 
     fn note_held(&self, bytes: usize) {

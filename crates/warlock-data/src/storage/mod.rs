@@ -6,6 +6,7 @@
 
 pub mod disk;
 pub mod engine;
+mod kind;
 pub mod memory;
 pub mod ordered;
 pub mod redis;
@@ -18,6 +19,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use self::disk::{Disk, DiskTable};
+pub use self::kind::BackendKind;
 use self::memory::{Probe, Segments};
 use self::uses::Uses;
 use crate::base::limits::TABLES;

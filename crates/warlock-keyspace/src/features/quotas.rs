@@ -13,7 +13,7 @@ use crate::keyspace::quotas::{Quota, Quotas, shown_prefix};
 
 /// Creates a quota or changes its limit, or returns the error reply.
 pub fn set(keyspace: &mut Keyspace, prefix: &[u8], max_bytes: u64) -> Result<(), String> {
-    if keyspace.shared.redis.is_some() {
+    if !keyspace.shared.backend.is_metered() {
         return Err(NO_SIZES.to_owned());
     } else if max_bytes == 0 {
         return Err("ERR a quota must be above 0: to end the limit, delete the quota".to_owned());

@@ -28,7 +28,7 @@ impl Threshold {
         let state = scope.state();
         let is_on_reserve = || match scope.shared.has(Feature::Tenants) {
             // Only the nodes know the size of a backing Redis.
-            true => state.is_full() || scope.shared.redis.is_some(),
+            true => state.is_full() || !scope.shared.backend.is_metered(),
             false => state.is_full() && state.settings.keeps_reserve(),
         };
         match self {

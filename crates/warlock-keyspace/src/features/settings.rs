@@ -54,10 +54,11 @@ pub fn changed(
             }
             None => "ERR the settings were damaged on their way into the log",
         })?;
-    if keyspace.shared.redis.is_some() && settings.eviction != Policy::None {
+    if !keyspace.shared.backend.is_metered() && settings.eviction != Policy::None {
         return Err("ERR the back end redis evicts nothing");
     }
-    if keyspace.shared.redis.is_none() && settings.module_commands != ModuleCommands::default() {
+    if !keyspace.shared.backend.is_remote() && settings.module_commands != ModuleCommands::default()
+    {
         return Err("ERR only the back end redis has modules");
     }
     Ok(settings)
@@ -74,7 +75,7 @@ pub fn name_module_commands(keyspace: &mut Keyspace, names: &[u8], exists: Exist
 
 /// Keeps the modules of a cluster working whose new feature version has brought `module-commands`.
 pub fn inherit_module_commands(keyspace: &mut Keyspace, exists: Exists<'_>) {
-    if keyspace.shared.redis.is_some() && exists(MODULE_COMMANDS) {
+    if keyspace.shared.backend.is_remote() && exists(MODULE_COMMANDS) {
         let module_commands = ModuleCommands::Loaded;
         store(keyspace, &Settings { module_commands, ..keyspace.state.settings.clone() }, exists);
     }

@@ -1,4 +1,4 @@
-//! Expires the keys of a backing Redis by log time.
+//! Asks a backing Redis about its keys, and expires them by log time.
 //!
 //! The backing Redis never expires a key by its own clock: it is given a log time plus [`FAR_MS`],
 //! or a date plus [`DATES_MS`]. It therefore still decides which commands keep, move or clear a
@@ -8,11 +8,35 @@
 use warlock_data::base::deadline::Deadline;
 use warlock_data::base::limits::DATABASES;
 use warlock_data::base::placement::Key;
+use warlock_data::storage::redis::BackingRedis;
 use warlock_data::storage::redis::exchange::Exchange;
 
 use crate::keyspace::notification::Notification;
 use crate::keyspace::scope::Scope;
 use crate::keyspace::stats::Deadlines;
+
+impl<'a> Scope<'a> {
+    pub fn redis(&self) -> &'a BackingRedis {
+        self.shared.redis.as_ref().expect("only the backend redis proxies commands")
+    }
+}
+
+/// Those of these keys that the database has.
+pub fn existing<'n>(scope: &Scope<'_>, names: &'n [Vec<u8>]) -> Vec<&'n [u8]> {
+    let mut exchange = Exchange::default();
+    names.iter().for_each(|name| _ = exchange.push_plain(scope.db, &[b"EXISTS", name]));
+    let answers = scope.redis().execute(exchange);
+    let existing = names.iter().enumerate().filter(|(index, _)| answers.integer(*index) != Some(0));
+    existing.map(|(_, name)| name.as_slice()).collect()
+}
+
+/// The number of keys in each database.
+pub fn sizes(scope: &Scope<'_>) -> [Option<u64>; DATABASES] {
+    let mut exchange = Exchange::default();
+    (0..DATABASES).for_each(|db| _ = exchange.push_plain(db, &[b"DBSIZE"]));
+    let answers = scope.redis().execute(exchange);
+    std::array::from_fn(|db| answers.integer(db).map(i64::unsigned_abs))
+}
 
 /// Removes up to `most` keys that `next` finds and whose deadline `is_over`, and returns how many
 /// it found. It asks the backing Redis first: a module may have replaced a key without naming it.

@@ -8,10 +8,10 @@
 use warlock_data::base::limits::{CLIENTS, EXPIRED_PER_BATCH};
 use warlock_data::base::placement::Key;
 use warlock_data::log::transaction::{Registration, Ticket, Watched};
-use warlock_data::storage::redis::exchange::Exchange;
 use warlock_resp::{ReplyWriter, mutant};
 
 use crate::features::parts::STRINGS;
+use crate::features::shadows;
 use crate::keyspace::clients::watches::Watch;
 use crate::keyspace::scope::Scope;
 
@@ -126,23 +126,15 @@ fn remove_if_due(scope: &mut Scope<'_>, key: Key<'_>) {
 
 /// Those of these keys that the database has.
 fn existing<'n>(scope: &mut Scope<'_>, names: &'n [Vec<u8>]) -> Vec<&'n [u8]> {
-    let names = names.iter().map(Vec::as_slice);
-    if scope.shared.redis.is_none() {
-        let exists = |name: &&[u8]| {
-            let key = scope.key(name);
-            remove_if_due(scope, key);
-            scope.editor().has_item(key)
-        };
-        return names.filter(exists).collect();
+    if scope.shared.backend.is_remote() {
+        return shadows::existing(scope, names);
     }
-    let mut exchange = Exchange::default();
-    names.clone().for_each(|name| _ = exchange.push_plain(scope.db, &[b"EXISTS", name]));
-    let answers = scope.redis().execute(exchange);
-    names
-        .enumerate()
-        .filter(|(index, _)| answers.integer(*index) != Some(0))
-        .map(|it| it.1)
-        .collect()
+    let exists = |name: &&[u8]| {
+        let key = scope.key(name);
+        remove_if_due(scope, key);
+        scope.editor().has_item(key)
+    };
+    names.iter().map(Vec::as_slice).filter(exists).collect()
 }
 
 fn key_of(scope: &mut Scope<'_>, watch: Watch) -> Vec<u8> {

@@ -34,7 +34,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use self::blocked::{BlockedClients, Waiter};
 use self::offers::Offers;
-use self::postponed::{Envelope, PostponedEntries};
+use self::postponed::{Cause, Envelope, PostponedEntries};
 use self::topics::{Topic, Topics, decode_user};
 use self::unsettled::UnsettledKeys;
 use self::watches::Watches;
@@ -207,6 +207,18 @@ impl Clients {
 
     pub const fn own(&self) -> Option<Process> {
         self.own
+    }
+
+    /// The blocked connections of this process, in ascending order.
+    pub fn own_blocked(&self) -> Vec<ConnectionId> {
+        let blocked = self.own().into_iter().flat_map(|own| self.blocked.clients(own.node));
+        blocked.filter(|client| self.is_own(*client)).map(|client| client.connection).collect()
+    }
+
+    /// The connections of this process that have postponed entries, each with whether it is paused.
+    pub fn own_postponed(&self) -> impl Iterator<Item = (ConnectionId, bool)> {
+        let own = self.postponed.holds().filter(|(client, _)| self.is_own(*client));
+        own.map(|(client, hold)| (client.connection, hold.cause == Cause::Paused))
     }
 
     pub fn presences(&self) -> impl Iterator<Item = Presence> {

@@ -31,7 +31,6 @@ use warlock_data::base::limits::{DATABASES, ELEMENT_BYTES, SHORT_READ};
 use warlock_data::base::placement::{Hasher, Key, ODD, Order};
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
-use warlock_data::storage::redis::BackingRedis;
 use warlock_data::value::item::Item;
 use warlock_data::value::string::Text;
 use warlock_data::value::tree::Tree;
@@ -204,10 +203,6 @@ impl<'a> Scope<'a> {
         }
     }
 
-    pub fn redis(&self) -> &'a BackingRedis {
-        self.shared.redis.as_ref().expect("only the backend redis proxies commands")
-    }
-
     #[inline]
     pub fn key<'k>(&self, bytes: &'k [u8]) -> Key<'k> {
         self.hasher.key(bytes)
@@ -306,7 +301,7 @@ impl<'a> Scope<'a> {
         if let Some(outlook) = outlook {
             outlook.depend_on_item(item);
         }
-        self.compound.note_item(item, self.shared.has_engine)?;
+        self.compound.note_item(item, self.shared.backend.has_engine())?;
         let is_there = self.sees(item.deadline())?;
         let has_due_field = || {
             item.first_field_deadlines().into_iter().flatten().any(|deadline| {

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use prefetch_index::prefetch_index;
-use warlock_data::access::{Access, AuditRecord, Placement};
+use warlock_data::access::{Access, AuditRecord, Pass, PassKey, Placement};
 use warlock_data::base::deadline::Clock;
 use warlock_data::base::limits::{
     DATABASES, MEMORY_PER_WORK, PARTS, REPLY_LENGTH_MAX, STEP_WORK_MAX, TABLES,
@@ -22,7 +22,7 @@ use warlock_data::base::limits::{
 use warlock_data::base::placement::{Hasher, Order};
 use warlock_data::base::version::{Feature, Version};
 use warlock_data::storage::redis::BackingRedis;
-use warlock_data::storage::{Shard, Storage};
+use warlock_data::storage::{BackendKind, Shard, Storage};
 
 use self::holdings::Holdings;
 use self::memory_use::MemoryUse;
@@ -42,9 +42,9 @@ pub struct Shared {
     /// Of the hash that places keys.
     seed: AtomicU64,
     pub storage: Arc<dyn Storage>,
-    /// Its tables have an index of their keys, or their data in an engine.
+    /// Its tables have an index of their keys.
     pub has_index: bool,
-    pub has_engine: bool,
+    pub backend: BackendKind,
     /// What holds the keys in their place, if the backend is `redis`.
     pub redis: Option<Arc<BackingRedis>>,
     shards: Shards,
@@ -144,6 +144,23 @@ impl Security {
         self.version.store(version, Ordering::Release);
     }
 
+    /// Which nodes should hold a read lease, and their priorities.
+    pub fn placement(&self) -> Arc<Placement> {
+        Arc::clone(&self.placement.read())
+    }
+
+    /// The token or ticket with this key. It may have expired.
+    pub fn pass(&self, key: &PassKey) -> Option<Pass> {
+        self.passes.read().get(key)
+    }
+
+    /// The newest records of the audit trail whose number is above `after`, oldest first.
+    pub fn audit(&self, after: u64, most: usize) -> Vec<AuditRecord> {
+        let trail = self.audit.read();
+        let first = trail.partition_point(|it| it.number <= after);
+        trail.range(first.max(trail.len().saturating_sub(most))..).cloned().collect()
+    }
+
     /// Tells readers that the data may be newer than the users, until the next publication.
     pub fn withdraw(&self) {
         self.version.store(u64::MAX, Ordering::Release);
@@ -173,7 +190,11 @@ impl Shared {
         let shared = Self {
             seed: AtomicU64::new(0),
             has_index: shards[0].tables[0].index().is_some(),
-            has_engine: storage.disk().is_some(),
+            backend: match (&redis, storage.disk()) {
+                (Some(_), _) => BackendKind::Remote,
+                (None, Some(_)) => BackendKind::Engine,
+                (None, None) => BackendKind::Memory,
+            },
             shards: Shards {
                 bits: shard_bits,
                 generations: shards.iter().map(|_| AtomicU64::new(0)).collect(),
@@ -337,16 +358,9 @@ impl Shared {
         self.used_bytes.load(Ordering::Relaxed)
     }
 
-    pub fn client_counts(&self) -> ClientCounts {
-        self.counts.read().clients
-    }
-
-    pub fn lock_counts(&self) -> LockCounts {
-        self.counts.read().locks
-    }
-
-    pub fn etcd_counts(&self) -> EtcdCounts {
-        self.counts.read().etcd
+    pub fn counts(&self) -> (ClientCounts, LockCounts, EtcdCounts) {
+        let counts = self.counts.read();
+        (counts.clients, counts.locks, counts.etcd)
     }
 
     pub fn memory_use(&self) -> MemoryUse {

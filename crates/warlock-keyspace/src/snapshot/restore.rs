@@ -12,7 +12,7 @@ use warlock_data::storage::disk::{Disk, Frozen, NodeWriter, Space};
 use warlock_data::storage::memory::Memory;
 use warlock_data::storage::saved::RestoreError::{self, Malformed};
 use warlock_data::storage::saved::{Header, SNAPSHOT_VERSION, Sum};
-use warlock_data::storage::{Shard, Storage};
+use warlock_data::storage::{BackendKind, Shard, Storage};
 use warlock_data::value::item::{self, Item};
 use warlock_data::value::tree::{Leaves, Sequence, Tree};
 use warlock_data::value::{Value, packed};
@@ -34,8 +34,8 @@ pub struct Restore {
     keeps_items: bool,
     /// Held while a chunk is taken in, if there is an engine.
     spill: Option<Mutex<Spill>>,
-    /// Whether it is for a replica with a backing Redis, if it is for any.
-    has_redis: Option<bool>,
+    /// That of the replica that it is for, if it is for any.
+    backend: Option<BackendKind>,
 }
 
 /// Moves restored items out of memory, into unused spaces of an engine.
@@ -113,11 +113,11 @@ struct Progress {
 }
 
 impl Restore {
-    pub fn new(expected: Hasher, storage: &dyn Storage, has_redis: Option<bool>) -> Self {
+    pub fn new(expected: Hasher, storage: &dyn Storage, backend: Option<BackendKind>) -> Self {
         let shards = Shard::all(storage, 1 << expected.shard_bits).into_iter().map(Mutex::new);
         let (shards, progress) = (shards.collect(), Mutex::default());
         let spill = storage.disk().map(Spill::new).map(Mutex::new);
-        Self { expected, shards, progress, keeps_items: true, spill, has_redis }
+        Self { expected, shards, progress, keeps_items: true, spill, backend }
     }
 
     /// Takes in a chunk. The first comes first; of the others, the order does not matter.
@@ -148,7 +148,9 @@ impl Restore {
             return Err(RestoreError::Incomplete);
         };
         let rdb = progress.take_rdb()?;
-        if self.has_redis == Some(rdb.is_none()) && header.next_slot > FIRST_SLOT {
+        if self.backend.map(BackendKind::is_remote) == Some(rdb.is_none())
+            && header.next_slot > FIRST_SLOT
+        {
             return Err(RestoreError::OtherKind);
         }
         // Leaves become a value only below, so nothing can read one before this flush.

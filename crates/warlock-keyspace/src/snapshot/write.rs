@@ -84,7 +84,7 @@ impl SnapshotStream {
     pub fn new(Keyspace { shared, state }: &mut Keyspace, header: Header) -> Self {
         let image = Arc::new(Image::new(shared.shards()));
         // An engine keeps old versions itself, so the applier need not copy them.
-        for index in (0..shared.shards()).filter(|_| shared.has_engine) {
+        for index in (0..shared.shards()).filter(|_| shared.backend.has_engine()) {
             for (db, table) in shared.read(index).tables.iter().enumerate() {
                 let Holder::Disk(table) = table else { continue };
                 drop(image.keep_table(index, db, Holder::Disk(Box::new(table.pinned()))));
@@ -120,7 +120,7 @@ impl SnapshotStream {
     /// second process while it is read.
     #[must_use]
     pub fn is_urgent(&self) -> bool {
-        self.shared.has_engine || self.rdb.is_some()
+        self.shared.backend.has_engine() || self.rdb.is_some()
     }
 
     /// How many items were given so far, and how many there are.

@@ -10,7 +10,6 @@ use warlock_paxos::limits::DATE_DRIFT_MICROS;
 use warlock_paxos::{Instant, LogTime, Membership, Run, Span, Timing, mutant};
 use warlock_store::access::Act;
 use warlock_store::entry::{Arrival, ConnectionId};
-use warlock_store::limits::DATABASES;
 use warlock_store::{Feature, Reader};
 use warlock_wal::ClusterId;
 
@@ -292,14 +291,15 @@ impl Shared {
     #[must_use]
     pub fn memory_max(&self) -> u64 {
         let own = || self.counters.activity.memory_max.load(Ordering::Relaxed);
-        self.store.memory_max().unwrap_or_else(own)
+        self.store.setting(|it| it.memory_max).unwrap_or_else(own)
     }
 
     /// The cluster's date in microseconds, for reports. A node that has not heard the log clock
     /// yet gives the date of its newest batch.
     pub(crate) fn date_us(&self, now: Instant) -> u64 {
-        let of_batch =
-            || self.store.log_time_us().saturating_add_signed(self.store.date_ahead_us());
+        let of_batch = || {
+            self.store.clock().log_time_us.saturating_add_signed(self.store.clock().date_ahead_us)
+        };
         self.log_clock.at(now).map_or_else(of_batch, LogTime::date_micros)
     }
 
@@ -307,8 +307,8 @@ impl Shared {
     #[must_use]
     pub fn longest_lock_wait(&self, now: Instant) -> Span {
         let estimate = self.log_clock.at(now).map_or(0, LogTime::micros);
-        let now_ms = estimate.max(self.store.log_time_us()) / 1000;
-        let since_ms = self.store.lock_counts().waiting_since_ms.unwrap_or(now_ms);
+        let now_ms = estimate.max(self.store.clock().log_time_us) / 1000;
+        let since_ms = self.store.statistics().locks.waiting_since_ms.unwrap_or(now_ms);
         Span::from_millis(now_ms.saturating_sub(since_ms))
     }
 
@@ -334,7 +334,7 @@ impl Shared {
 
     /// The figures of the etcd API, if it is on or has been used.
     pub fn etcd_status(&self) -> Option<EtcdStatus> {
-        let (counts, own) = (self.store.etcd_counts(), &self.counters.activity.etcd);
+        let (counts, own) = (self.store.statistics().etcd, &self.counters.activity.etcd);
         let is_used =
             own.address.get().is_some() || counts.keys + counts.leases + counts.changes > 0;
         is_used.then(|| EtcdStatus {
@@ -412,7 +412,7 @@ impl Shared {
     /// from a jump of the date, as after an outage, until the batch that the master makes for it.
     pub(crate) fn log_time_for_reads(&self, now: Instant) -> Option<u64> {
         let time = self.log_clock.at(now)?;
-        let jump = time.date_ahead().saturating_sub(self.store.date_ahead_us());
+        let jump = time.date_ahead().saturating_sub(self.store.clock().date_ahead_us);
         (jump < DATE_DRIFT_MICROS.cast_signed()).then_some(time.micros())
     }
 
@@ -427,7 +427,7 @@ impl Shared {
             return None;
         }
         let estimate = self.log_clock.at(now).map(LogTime::micros);
-        let now_us = estimate.unwrap_or_else(|| self.store.log_time_us());
+        let now_us = estimate.unwrap_or_else(|| self.store.clock().log_time_us);
         let log_time_us = now_us.saturating_sub(now.since(since).nanos() / 1000);
         Some(Arrival { log_time_us, is_guess: estimate.is_none(), connection })
     }
@@ -445,7 +445,7 @@ impl Report {
             survives: status.survives(),
             round_trip_ms: round_trips.filter(|(id, _)| *id != status.local).collect(),
             connections: shared.connections.load(Ordering::Relaxed),
-            keys: (0..=u8::MAX).take(DATABASES).map(|db| shared.store.keys(db)).sum(),
+            keys: shared.store.statistics().keys(),
             used_bytes: shared.store.used_bytes(),
             memory_max: shared.memory_max(),
             gateway: activity.gateway.get().copied(),

@@ -5,11 +5,10 @@ use std::collections::{BTreeSet, VecDeque};
 
 use warlock_paxos::{Awake, Instant, Span};
 use warlock_resp::RequestSpans;
-use warlock_store::Directive;
 use warlock_store::entry::{self, Entries, Kind};
+use warlock_store::{Directive, NAME_LENGTH};
 
 use crate::api::worker::{Chunk, ConnectionId};
-use crate::apply::uploads::NAME_LENGTH;
 
 /// No part has this name, so a command that consists of it is not executed.
 const NO_PART: [u8; NAME_LENGTH] = [0; NAME_LENGTH];

@@ -76,12 +76,15 @@ struct Debt {
 impl ClientLiveness {
     /// Copies the presences from the state machine.
     pub(crate) fn note_state(&mut self, now: Instant, machine: &mut Machine) {
-        self.relayed.extend(machine.take_relayed().into_iter().map(|node| (node, now)));
-        let applier = machine.applier();
-        if !applier.presences().eq(self.presences.iter().copied()) {
-            self.presences = applier.presences().collect();
+        let clients = machine.applier().status().clients;
+        if !clients.presences().eq(self.presences.iter().copied()) {
+            self.presences = clients.presences().collect();
         }
-        (self.own, self.in_touch) = (applier.own_process(), Some(now));
+        (self.own, self.in_touch) = (clients.own(), Some(now));
+    }
+
+    pub(crate) fn note_relayed(&mut self, now: Instant, nodes: &[u16]) {
+        self.relayed.extend(nodes.iter().map(|node| (NodeId::new(*node), now)));
     }
 
     /// Records that a chunk may not have reached the log, so its cancellations must be repeated.

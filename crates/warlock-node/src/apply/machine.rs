@@ -3,38 +3,29 @@
 //! Most batches take microseconds, less than a hand-over, and are applied where the roles run. One
 //! that may take long becomes a [`Work`] for another thread.
 
-mod executor;
+mod delivery;
 mod outboxes;
 mod owed;
 pub(crate) mod recorder;
-mod resuming;
 pub(crate) mod timesheet;
 
-use std::mem;
-use std::sync::Arc;
-
-use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, NodeId, Origin, Slot};
-use warlock_resp::{ReplyWriter, RequestSpans};
-use warlock_store::entry::{Entries, GroupSpans, Kind};
-use warlock_store::limits::LOOKED_AHEAD;
+use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Origin, Slot};
+use warlock_resp::RequestSpans;
+use warlock_store::entry::{Entries, Kind};
 use warlock_store::{
-    Addressee, Applied, Applier, Directive, Event, Feature, Fetch, Observer as _, Pressure,
-    Process, Reader, Version, WriteBack,
+    Applier, BatchOptions, BatchOutcome, Feature, Fetch, MALFORMED, Process, Reader, Version,
 };
 
-use self::executor::{Executor, MALFORMED};
+use self::delivery::{BatchDelivery, Delivery, recorder};
 pub use self::outboxes::ReplyLimits;
 pub(crate) use self::outboxes::refusal;
-use self::outboxes::{Outboxes, Recipient};
-use self::owed::OwedReplies;
 use self::recorder::Recorder;
 use self::timesheet::Timesheet;
-use crate::api::worker::{Answer, Bulletin, Caller, Chunk};
-use crate::apply::tracker::{Position, Tracker};
+use crate::api::worker::{Answer, Chunk};
+use crate::apply::resumer::PostponedQueue;
+use crate::apply::tracker::Tracker;
+use crate::apply::uploads::name_of;
 use crate::limits::SEQUENCE_BITS;
-
-/// Answers to I/O workers, each with the index of its worker.
-type Answers = Vec<(usize, Answer)>;
 
 /// A decided batch, and the clients of this node that wait for it.
 #[derive(Debug)]
@@ -47,6 +38,13 @@ pub(crate) struct Decided {
     pub(crate) chunks: Vec<Chunk>,
 }
 
+impl Decided {
+    /// The chunk of the proposal with this index, if that was submitted here.
+    fn chunk(&self, proposal: usize) -> Option<&Chunk> {
+        self.chunks.get(self.tickets.binary_search_by_key(&proposal, |(own, _)| *own).ok()?)
+    }
+}
+
 /// A batch that may take long, with the state machine that it is for.
 ///
 /// What comes behind it in the log waits, as it must; elections, leases and the log itself go on.
@@ -56,14 +54,13 @@ pub struct Work {
     pub(crate) decided: Decided,
     /// Log time before the batch.
     pub(crate) began: LogTime,
-    pub(crate) progress: Progress,
-    pub(crate) answers: Answers,
+    /// `None` until all of the batch is applied.
+    pub(crate) outcome: Option<BatchOutcome>,
 }
 
 impl Work {
-    pub(crate) fn new(mut machine: Box<Machine>, decided: Decided) -> Self {
-        let (began, answers) = (machine.executor.log_time, mem::take(&mut machine.spare_answers));
-        Self { machine, decided, began, progress: Progress::default(), answers }
+    pub(crate) const fn new(machine: Box<Machine>, decided: Decided) -> Self {
+        Self { began: machine.log_time, machine, decided, outcome: None }
     }
 
     /// What the batch needs from an engine for other nodes' clients. Local ones fetched their own.
@@ -71,7 +68,7 @@ impl Work {
     pub fn fetch(&self, store: &Reader) -> Option<Fetch> {
         let (mut fetch, mut spans) = (store.fetch()?, RequestSpans::default());
         for (index, proposal) in self.decided.batch.proposals().into_iter().enumerate() {
-            if self.decided.tickets.iter().any(|(own, _)| *own == index) {
+            if self.decided.chunk(index).is_some() {
                 continue;
             }
             let mut entries = Entries::new(&proposal.commands);
@@ -91,40 +88,24 @@ impl Work {
 
     /// Applies the batch up to a script that needs more than `fuel`; says whether that is all.
     pub(crate) fn run_with(&mut self, fuel: Option<u64>) -> bool {
-        self.progress.fuel = fuel;
-        self.machine.go_on(&self.decided, &mut self.progress, &mut self.answers)
+        self.outcome = self.machine.go_on(&self.decided, fuel);
+        self.outcome.is_some()
     }
-}
-
-/// How far a batch is applied.
-#[derive(Debug, Default)]
-pub(crate) struct Progress {
-    /// The proposal, and the entry in that, with which to go on; `None` before the start.
-    next: Option<(usize, usize)>,
-    /// What scripts may still cost, if they must not take long.
-    fuel: Option<u64>,
-    /// How many commands were executed.
-    pub(crate) commands: u64,
-    /// Why the engine could not take the changes before this batch. The node must stop.
-    pub(crate) engine_error: Option<String>,
-    /// What the master has chosen to evict after this batch.
-    pub(crate) victims: Option<Vec<u8>>,
 }
 
 /// The state machine, and the replies that have not been handed to the workers yet.
 #[derive(Debug)]
 pub struct Machine {
-    executor: Executor,
-    outboxes: Outboxes,
-    owed: OwedReplies,
-    spans: RequestSpans,
-    group_spans: GroupSpans,
-    /// Empty; kept to reuse its allocation.
-    pub(crate) spare_answers: Answers,
+    applier: Applier,
+    delivery: Delivery,
+    /// Of the newest batch.
+    log_time: LogTime,
+    /// That of a batch that has begun and not ended.
+    stamp: Option<warlock_store::Stamp>,
+    /// Of the next batch.
+    pub(crate) options: BatchOptions,
     /// It applies what an earlier start has, which has logged what there was to say.
     pub(crate) is_repeating: bool,
-    /// This node is the master. It chooses where the batch runs, as that may read from a disk.
-    pub(crate) chooses_victims: bool,
 }
 
 impl Machine {
@@ -132,280 +113,124 @@ impl Machine {
     #[must_use]
     pub fn new(mut applier: Applier, log_time: LogTime, workers: usize) -> Self {
         applier.set_observer(Box::new(Recorder::default()));
-        Self {
-            executor: Executor::new(applier, log_time),
-            outboxes: Outboxes::new(workers),
-            owed: OwedReplies::default(),
-            spans: RequestSpans::default(),
-            group_spans: GroupSpans::default(),
-            spare_answers: Vec::new(),
-            is_repeating: false,
-            chooses_victims: false,
-        }
+        let (delivery, options) = (Delivery::new(workers), BatchOptions::default());
+        Self { applier, delivery, log_time, stamp: None, options, is_repeating: false }
     }
 
     /// Sets how much memory this node spends on replies.
     pub const fn limit_replies(&mut self, limits: ReplyLimits) {
-        self.outboxes.limits = limits;
+        self.delivery.outboxes.limits = limits;
     }
 
     /// Sets the clock by which commands are timed for `INFO` and the slow log. Without one they
     /// take no time.
     pub fn time_by(&mut self, clock: fn() -> Instant) {
-        self.recorder().set_clock(clock);
+        recorder(&mut self.applier).set_clock(clock);
     }
 
     /// Sets who is told which entry is being applied.
     pub fn track_by(&mut self, tracker: Box<dyn Tracker>) {
-        self.executor.tracker = tracker;
-    }
-
-    /// Sets whether monitors are shown the commands of the next batch.
-    pub(crate) fn monitor(&mut self, is_monitored: bool) {
-        self.executor.applier.observe_all(is_monitored);
-        self.recorder().monitor(is_monitored);
+        self.delivery.tracker = tracker;
     }
 
     /// The state machine, to take a snapshot of or to restore one to.
     pub const fn applier(&mut self) -> &mut Applier {
-        &mut self.executor.applier
+        &mut self.applier
     }
 
-    pub(crate) const fn timesheet(&mut self) -> &mut Timesheet {
-        &mut self.executor.timesheet
+    pub(crate) fn timesheet(&mut self) -> &mut Timesheet {
+        &mut recorder(&mut self.applier).timesheet
     }
 
-    /// Whether `batch` may take long: it has at least `bytes` bytes, or a heavy command.
-    pub(crate) fn is_long(&mut self, batch: &Batch, bytes: usize) -> bool {
-        let (applier, time_us) = (&self.executor.applier, batch.stamp().log_time.micros());
-        if batch.as_bytes().len() >= bytes
-            || applier.is_crowded()
-            || applier.may_end_large_lease(time_us)
-            || applier.may_restart_many_leases(time_us)
-        {
-            return true;
-        }
-        let (has_blocked, spans) = (self.executor.applier.has_blocked(), &mut self.spans);
-        batch.entries().any(|(_, commands)| warlock_store::is_heavy(commands, has_blocked, spans))
+    /// Takes the answers to the I/O workers.
+    pub(crate) fn answers(&mut self) -> impl Iterator<Item = (usize, Answer)> {
+        self.delivery.answers.drain(..)
+    }
+
+    /// Whether `batch` may take long, or has at least `bytes` bytes.
+    pub(crate) fn is_long(&self, batch: &Batch, bytes: usize) -> bool {
+        let (time_us, entries) = (batch.stamp().log_time.micros(), batch.entries().map(|it| it.1));
+        batch.as_bytes().len() >= bytes || self.applier.may_take_long(time_us, entries)
     }
 
     /// Applies a decided batch (P5) for which no client waits.
     pub fn replay(&mut self, slot: Slot, batch: Batch) {
-        let decided = Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() };
-        self.go_on(&decided, &mut Progress::default(), &mut Vec::new());
+        self.go_on(&Decided { slot, batch, tickets: Vec::new(), chunks: Vec::new() }, None);
+        self.delivery.answers.clear();
     }
 
-    /// Says whether it has come to the end of the batch.
-    fn go_on(&mut self, decided: &Decided, progress: &mut Progress, out: &mut Answers) -> bool {
-        let Decided { slot, batch, tickets, chunks } = decided;
-        self.executor.tracker.begin(*slot, batch);
-        if progress.next.is_none() {
-            progress.engine_error = self.make_room().err().map(|error| error.to_string());
-            let before = self.feature_version();
-            let has_budget = Version::new(before.number()).has(Feature::Postponement);
-            self.executor.applier.limit_events(self.outboxes.begin_batch(has_budget));
-            self.executor.begin_batch(*slot, batch);
-            if self.feature_version() > before && !self.is_repeating {
-                tracing::info!(%slot, "{} is in force", self.feature_version());
-            }
+    fn go_on(&mut self, decided: &Decided, fuel: Option<u64>) -> Option<BatchOutcome> {
+        let (Decided { slot, batch, .. }, before) = (decided, self.feature_version());
+        self.delivery.tracker.begin(*slot, batch);
+        let stamp = self.stamp.take().unwrap_or_else(|| self.begin(*slot, batch));
+        let proposals = batch.entries().enumerate().map(|(index, (origin, entries))| {
+            let (name, is_own) = (name_of(origin), decided.chunk(index).is_some());
+            warlock_store::Proposal { entries, origin: process_of(origin), name, is_own }
+        });
+        let mut replies = BatchDelivery::new(&mut self.delivery, decided);
+        let options = BatchOptions { fuel, ..self.options };
+        let outcome = self.applier.apply_batch(stamp, proposals, options, &mut replies);
+        if self.feature_version() > before && !self.is_repeating {
+            tracing::info!(%slot, "{} is in force", self.feature_version());
         }
-        let (first, skipped) = progress.next.unwrap_or_default();
-        let mut waiting = tickets.iter().zip(chunks).peekable();
-        let mut proposals = batch.entries().enumerate();
-        while let Some((index, proposal)) = proposals.next() {
-            let is_own =
-                |index: usize| tickets.binary_search_by_key(&index, |(own, _)| *own).is_ok();
-            let later = proposals.clone().map(|(index, (_, it))| (Entries::new(it), is_own(index)));
-            let chunk = waiting.next_if(|((waiting, _), _)| *waiting == index).map(|(_, it)| it);
-            let skipped = if index == first { skipped } else { 0 };
-            if index >= first
-                && let Some(entry) =
-                    self.apply_commands((index, proposal, chunk), later, skipped, progress, out)
-            {
-                progress.next = Some((index, entry));
-                self.executor.time_for(None);
-                self.executor.tracker.end();
-                return false;
-            }
+        if outcome.as_ref().is_some_and(|it| it.has_damage) {
+            tracing::error!(%slot, "{MALFORMED}");
         }
-        self.executor.time_for(None);
-        self.executor.tracker.reach(Position::Upkeep);
-        if self.executor.applier.has_postponed() && self.executor.applier.find_due() {
-            // Nothing in the batch shows how long they take.
-            if progress.fuel.is_some() {
-                progress.next = Some((usize::MAX, 0));
-                self.executor.tracker.end();
-                return false;
-            }
-            self.resume_due(out);
+        match outcome {
+            Some(_) => self.delivery.hand_over(&mut self.applier),
+            None => self.stamp = Some(stamp),
         }
-        self.executor.applier.end_batch();
-        if self.chooses_victims {
-            progress.victims = self.executor.applier.choose_victims();
-        }
-        self.hand_over(out);
-        self.executor.tracker.end();
-        true
+        self.delivery.tracker.end();
+        outcome
     }
 
-    /// Waits for the engine if it does not keep up with the changes.
-    fn make_room(&self) -> std::io::Result<()> {
-        let applier = &self.executor.applier;
-        let job = applier.writing_back().filter(|_| applier.pressure() == Pressure::Full);
-        job.map_or(Ok(()), WriteBack::write)
+    fn begin(&mut self, slot: Slot, batch: &Batch) -> warlock_store::Stamp {
+        let has_budget = Version::new(self.feature_version().number()).has(Feature::Postponement);
+        self.options.event_bytes = Some(self.delivery.outboxes.begin_batch(has_budget));
+        self.delivery.logged_slot = (!self.is_repeating).then_some(slot);
+        recorder(&mut self.applier).monitor(self.options.is_monitored);
+        // A gap filled later may carry a later stamp than the recovered slots behind it.
+        let (stamp, master) = (batch.stamp(), self.log_time.run().master);
+        self.log_time = self.log_time.then(stamp.log_time);
+        warlock_store::Stamp {
+            slot: slot.position(),
+            log_time_us: self.log_time.micros(),
+            date_ahead_us: self.log_time.date_ahead(),
+            seed: stamp.seed,
+            feature_version: stamp.feature_version.number(),
+            master: self.log_time.run().master.node.number(),
+            has_new_master: self.log_time.run().master != master,
+        }
     }
 
-    /// The node that asked for a reset since the last call, and whether that is allowed.
-    pub fn take_reset(&mut self) -> Option<(NodeId, bool)> {
-        let (node, is_allowed) = self.executor.reset.take()?;
-        let number = u16::from_le_bytes(node.try_into().ok()?);
-        Some((NodeId::new(number), is_allowed))
-    }
-
-    /// The nodes that have said, since the last call, that they reach the master by way of others.
-    pub(crate) fn take_relayed(&mut self) -> Vec<NodeId> {
-        mem::take(&mut self.executor.relayed)
+    /// The connections of this node that have postponed entries.
+    pub(crate) fn postponed(&self) -> impl Iterator<Item = PostponedQueue> {
+        self.applier.status().clients.own_postponed().map(|(connection, is_paused)| {
+            PostponedQueue { connection, worker: self.delivery.owed.worker(connection), is_paused }
+        })
     }
 
     pub(crate) const fn workers(&self) -> usize {
-        self.outboxes.workers()
+        self.delivery.outboxes.workers()
     }
 
     /// Log time of the newest batch applied.
     #[must_use]
     pub const fn log_time(&self) -> LogTime {
-        self.executor.log_time
+        self.log_time
     }
 
     /// The feature version in force.
     #[must_use]
     pub fn feature_version(&self) -> FeatureVersion {
-        FeatureVersion::new(self.executor.applier.feature_version())
+        FeatureVersion::new(self.applier.status().feature_version)
     }
 
-    /// Takes the log time of a snapshot that replaced the state, of which it is a part.
-    pub const fn restored(&mut self, log_time: LogTime) {
-        self.executor.log_time = log_time;
-    }
-
-    /// Applies a proposal after its `skipped` entries. Returns the index of one that needs more
-    /// fuel. `later` are the following proposals, each with whether it is from this node.
-    fn apply_commands<'p>(
-        &mut self,
-        (number, (origin, commands), chunk): (usize, (Origin, &'p [u8]), Option<&Chunk>),
-        later: impl Iterator<Item = (Entries<'p>, bool)> + Clone,
-        skipped: usize,
-        progress: &mut Progress,
-        out: &mut Answers,
-    ) -> Option<usize> {
-        let mut spans = mem::take(&mut self.group_spans);
-        let mut entries = Entries::new(commands);
-        let mut calls = chunk.map(|chunk| (chunk.worker, chunk.calls.iter()));
-        if let Some(chunk) = chunk.filter(|_| skipped == 0) {
-            self.outboxes.reserve(chunk);
-        }
-        self.executor.applier.begin_proposal(process_of(origin), chunk.is_some());
-        self.recorder().begin_proposal(origin.node, chunk.map(|it| &it.remarks));
-        for first in (0_usize..).step_by(LOOKED_AHEAD) {
-            self.executor.tracker.reach(Position::From(number, first));
-            let Some(group) = entries.next_group(&mut spans) else { break };
-            let Ok(group) = group else {
-                tracing::error!(?origin, "{MALFORMED}");
-                break;
-            };
-            self.executor.applier.look_ahead(group);
-            for ((&head, request), index) in group.entries().zip(first..) {
-                if self.executor.applier.may_send_ahead() {
-                    self.executor.tracker.reach(Position::From(number, index));
-                    let rest = (group.walk_from(index - first), chunk.is_some());
-                    self.executor.applier.send_ahead([rest].into_iter().chain(later.clone()));
-                }
-                self.executor.tracker.reach(Position::At(number, index));
-                let directive = (head.kind == Kind::Directive).then(|| Directive::parse(&request));
-                let is_asked = directive.is_none_or(Directive::is_answered);
-                let recipient = calls.as_mut().filter(|_| is_asked).and_then(|(worker, calls)| {
-                    Some(Recipient { worker: *worker, caller: *calls.next()?, postponed_as: None })
-                });
-                if index < skipped {
-                    continue;
-                }
-                let (entry, fuel) = ((origin, head, &request), progress.fuel.as_mut());
-                match self.answer(recipient, out, |it, reply| it.execute(entry, fuel, reply)) {
-                    Applied::Done => {}
-                    Applied::OutOfFuel => {
-                        self.recorder().take_back();
-                        return Some(index);
-                    }
-                    Applied::Postponed(id) => {
-                        if let Some((recipient, chunk)) = recipient.zip(chunk) {
-                            self.owed.insert(id, recipient, &chunk.remarks);
-                        }
-                    }
-                }
-                progress.commands += u64::from(is_asked);
-            }
-        }
-        self.group_spans = spans;
-        if let Some((worker, calls)) = calls {
-            self.end_chunk(worker, calls.as_slice(), out);
-        }
-        None
-    }
-
-    /// Reports to the worker of a chunk, and answers the callers of its entries that were `lost`.
-    fn end_chunk(&mut self, worker: usize, lost: &[Caller], out: &mut Answers) {
-        if let Some(report) = self.recorder().take_report() {
-            self.outboxes.report(worker, report);
-        }
-        for &caller in lost {
-            self.refuse(Recipient { worker, caller, postponed_as: None }, MALFORMED, out);
-        }
-    }
-
-    fn refuse(&mut self, recipient: Recipient, error: &str, out: &mut Answers) {
-        _ = self.answer(Some(recipient), out, |_, reply| {
-            reply.error(error);
-            Applied::Done
-        });
-    }
-
-    /// Runs an entry, and gives its reply to the client of this node that waits for it, if any.
-    fn answer(
-        &mut self,
-        recipient: Option<Recipient>,
-        out: &mut Answers,
-        run: impl FnOnce(&mut Executor, &mut ReplyWriter<'_>) -> Applied,
-    ) -> Applied {
-        let events = self.executor.applier.events();
-        let addressee =
-            recipient.map(|it| Addressee { worker: it.worker, connection: it.caller.connection });
-        self.executor.applier.begin_entry(addressee);
-        let applied =
-            self.outboxes.collect(recipient, events, |reply| run(&mut self.executor, reply));
-        if recipient.is_some_and(|it| self.outboxes.is_full(it.worker)) {
-            self.hand_over(out);
-        }
-        applied
-    }
-
-    fn recorder(&mut self) -> &mut Recorder {
-        self.executor.applier.observer().expect("a machine is made with a recorder")
-    }
-
-    fn hand_over(&mut self, out: &mut Answers) {
-        // The lines come first: a client may send its next command as soon as it has the reply.
-        if let Some(lines) = self.recorder().take_lines().map(Arc::<[Bulletin]>::from) {
-            out.extend((0..self.workers()).map(|it| (it, Answer::Told(Arc::clone(&lines)))));
-        }
-        let events = self.executor.applier.take_events();
-        for event in events.iter().filter(|_| !self.is_repeating) {
-            if let Event::Logged(line) | Event::Audited(_, line) = event {
-                tracing::warn!(slot = self.executor.applier.slot(), "{line}");
-            } else if let Event::Dropped { connection, entry, .. } = event {
-                self.owed.take(*connection, *entry);
-            }
-        }
-        self.outboxes.hand_over(events, out);
+    /// Takes the log time of a snapshot that has replaced the state. It covers the slots that may
+    /// have executed the postponed entries, so these get `-UNKNOWN`.
+    pub fn restored(&mut self, log_time: LogTime) {
+        self.log_time = log_time;
+        self.delivery.give_up_postponed(&mut self.applier);
     }
 }
 
@@ -419,15 +244,14 @@ fn process_of(origin: Origin) -> Process {
 
 #[cfg(test)]
 mod tests {
-    use warlock_paxos::{Incarnation, Proposal, Stamp};
+    use warlock_paxos::{Incarnation, NodeId, Proposal, Stamp};
     use warlock_resp::Protocol;
     use warlock_store::access::{Act, Change, UsersChange};
     use warlock_store::conformance::{Draw, with_request};
-    use warlock_store::{COMMANDS, Class, Transaction, entry};
+    use warlock_store::{COMMANDS, Class, Directive, Event, Transaction, entry};
 
     use super::*;
-    use crate::api::worker::{ConnectionId, Delivery};
-    use crate::apply::uploads::name_of;
+    use crate::api::worker::{Caller, ConnectionId, Delivery};
 
     fn machine() -> (Machine, Reader) {
         let (applier, reader) = warlock_store::new(4);
@@ -514,7 +338,7 @@ mod tests {
             let [undelivered_bytes, always_bytes] = [limit(), limit()];
             local.limit_replies(ReplyLimits { undelivered_bytes, always_bytes });
             local_state.limit_replies(limit());
-            local.monitor(draw.one(&[false, true]));
+            local.options.is_monitored = draw.one(&[false, true]);
             let protocol = draw.one(&[Protocol::Resp2, Protocol::Resp3]);
             let calls = vec![Caller { connection: ConnectionId(1), protocol }; count];
             let chunk = Chunk { entries: commands, calls, ..Chunk::default() };
@@ -552,7 +376,9 @@ mod tests {
         let mut work =
             Work::new(Box::new(machine), Decided { slot: Slot::new(1), batch, tickets, chunks });
         work.run();
-        let Some((_, Answer::Replies(replies))) = work.answers.pop() else { panic!("no replies") };
+        let Some((_, Answer::Replies(replies))) = work.machine.answers().last() else {
+            panic!("no replies")
+        };
         let mut delivered = Vec::new();
         replies.deliver(|delivery| match delivery {
             Delivery::Reply(id, bytes) => delivered.push((id.0, bytes[0])),
@@ -585,7 +411,7 @@ mod tests {
             };
             let batch = Batch::new(stamp, &[Proposal { origin, commands: commands.into() }]);
             let digests = machines.each_mut().map(|(machine, reader)| {
-                machine.is_long(&batch, usize::MAX);
+                _ = machine.is_long(&batch, usize::MAX);
                 machine.replay(Slot::new(slot), batch.clone());
                 reader.digest()
             });

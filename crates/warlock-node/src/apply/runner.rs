@@ -2,12 +2,11 @@
 
 use warlock_paxos::{Batch, FeatureVersion, Instant, LogTime, Slot, Span};
 use warlock_store::entry::Entries;
-use warlock_store::{Applier, Forecast, Pending, Reader, Replaced, Restored};
+use warlock_store::{Applier, Forecast, NAME_LENGTH, Pending, Reader, Remote, Replaced, Restored};
 use warlock_wal::SnapshotMeta;
 
 use crate::apply::machine::timesheet::Timesheet;
 use crate::apply::machine::{Decided, Machine, Work};
-use crate::apply::uploads::NAME_LENGTH;
 
 /// A batch that takes longer delays heartbeats. Most take a tenth of this.
 pub(crate) const SLOW_BATCH: Span = Span::from_millis(5);
@@ -117,12 +116,13 @@ impl BatchRunner {
         let is_slow = self.slow_until.is_some_and(|until| now < until);
         let long_batch = if is_slow { 0 } else { self.long_batch };
         let short = store.keep_short();
-        let is_long =
-            short.is_none() || store.has_engine() || machine.is_long(&decided.batch, long_batch);
+        let is_long = short.is_none()
+            || store.backend().has_engine()
+            || machine.is_long(&decided.batch, long_batch);
         let mut work = Work::new(machine, decided);
         let is_applied = match self.recovered {
-            // A backing Redis may fail, or stall for any length of time.
-            _ if store.has_redis() => false,
+            // Another process may fail, or stall for any length of time.
+            _ if store.backend().is_remote() => false,
             Some(_) => {
                 !is_long && work.run_with(Some(FUEL_PER_BYTE.saturating_mul(long_batch as u64)))
             }
@@ -178,7 +178,7 @@ impl BatchRunner {
     /// The earliest expiry of a key, if it has changed since the last call.
     pub(crate) fn changed_expiry(&mut self) -> Option<Option<LogTime>> {
         let expiry = self.machine().applier().next_deadline_us();
-        self.has_leases = self.machine().applier().may_end_lease(u64::MAX);
+        self.has_leases = self.machine().applier().status().has_leases;
         let has_changed = std::mem::replace(&mut self.expiry, expiry) != expiry;
         has_changed.then(|| expiry.map(LogTime::from_micros))
     }
@@ -201,7 +201,7 @@ impl BatchRunner {
     /// Whether a backing Redis is still being filled, or has stalled. Such a node should not lead:
     /// a master decides no more than it applies, and the backends of its peers may be healthy.
     pub(crate) fn is_stalled(&self, now: Instant, store: &Reader) -> bool {
-        (self.has_waited_too_long(now) || self.replay_end.is_some()) && store.has_redis()
+        (self.has_waited_too_long(now) || self.replay_end.is_some()) && store.backend().is_remote()
     }
 
     /// Whether a batch is being applied, and does not hang in a backing Redis.
@@ -232,11 +232,14 @@ impl BatchRunner {
     /// Since when commands would have to wait: for a batch, or for a backing Redis that has not
     /// answered its inspection. An idle node has only the latter to go by.
     pub(crate) fn watch_work(&mut self, now: Instant, store: &Reader) -> Option<Instant> {
-        if !store.awaits_redis() {
+        if !store.remote().is_some_and(Remote::is_awaited) {
             self.redis_idle_at = Some(now);
         }
         let known = |pending: u64| self.inspection.filter(|(it, _)| *it == pending);
-        self.inspection = store.pending_inspection().map(|it| known(it).unwrap_or((it, now)));
+        self.inspection = store
+            .remote()
+            .and_then(Remote::pending_inspection)
+            .map(|it| known(it).unwrap_or((it, now)));
         self.busy_since.into_iter().chain(self.inspection.map(|(_, since)| since)).min()
     }
 

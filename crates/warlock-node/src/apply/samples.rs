@@ -33,7 +33,7 @@ impl Samples {
             return None;
         }
         self.next_at = Some(now.after(INTERVAL));
-        let samples = store.sample_uses(&mut self.sampler, now_us);
+        let samples = store.uses().sample(&mut self.sampler, now_us);
         (!samples.is_empty()).then(|| samples.into())
     }
 }

@@ -9,6 +9,7 @@ use std::fmt::Debug;
 use warlock_paxos::{Batch, Slot};
 use warlock_resp::{Request, RequestSpans};
 use warlock_store::Outline;
+pub use warlock_store::Position;
 use warlock_store::entry::{Entries, Head};
 
 /// Follows the application of batches. The calls from `begin` to `end` come from one thread.
@@ -41,45 +42,25 @@ impl Tracker for Untracked {
     fn end(&mut self) {}
 }
 
-/// A place in a batch. The numbers are the index of a proposal, and that of an entry in it.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Position {
-    /// Before the first entry or after the last, where keys and locks expire and keys are evicted.
-    Upkeep,
-    /// At this entry.
-    At(usize, usize),
-    /// At this entry or a later one: a backing Redis gets several together.
-    From(usize, usize),
-}
-
-impl Position {
-    /// Any entry of the batch.
-    pub const ANYWHERE: Self = Self::From(0, 0);
-
-    /// The names of the commands at this position of `batch`.
-    #[must_use]
-    pub fn command_names(self, batch: &Batch) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        let mut spans = RequestSpans::default();
-        for (number, proposal) in batch.proposals().iter().enumerate() {
-            let mut entries = Entries::new(&proposal.commands);
-            for index in 0.. {
-                let Some(Ok((head, request))) = entries.next(&mut spans) else { break };
-                if self.includes((number, index)) {
-                    names.extend(command_names(head, request));
-                }
+/// The names of the commands at a position of `batch`.
+#[must_use]
+pub fn names_at(position: Position, batch: &Batch) -> BTreeSet<String> {
+    let (mut names, mut spans) = (BTreeSet::new(), RequestSpans::default());
+    for (number, (_, commands)) in batch.entries().enumerate() {
+        let mut entries = Entries::new(commands);
+        for index in 0.. {
+            let Some(Ok((head, request))) = entries.next(&mut spans) else { break };
+            let is_there = match position {
+                Position::Upkeep => false,
+                Position::At(proposal, entry) => (number, index) == (proposal, entry),
+                Position::From(proposal, entry) => (number, index) >= (proposal, entry),
+            };
+            if is_there {
+                names.extend(command_names(head, request));
             }
         }
-        names
     }
-
-    fn includes(self, place: (usize, usize)) -> bool {
-        match self {
-            Self::Upkeep => false,
-            Self::At(proposal, entry) => place == (proposal, entry),
-            Self::From(proposal, entry) => place >= (proposal, entry),
-        }
-    }
+    names
 }
 
 /// The names of the commands of an entry, such as `SET in LOCK.GUARD in EXEC`.

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use warlock_paxos::{Instant, NodeId, Origin, Slot, Span};
-use warlock_store::Directive;
+use warlock_store::{Directive, NAME_LENGTH};
 
 use crate::api::worker::{Chunk, ConnectionId};
 use crate::limits::{
@@ -344,9 +344,6 @@ impl Upload {
         (self.chunk.worker, self.chunk.calls.first().map(|call| call.connection))
     }
 }
-
-/// Length of the name of a part, in bytes.
-pub(crate) const NAME_LENGTH: usize = 2 + 16 + 8;
 
 /// The name of the part that came with a proposal: no two have the same origin.
 pub(crate) fn name_of(origin: Origin) -> [u8; NAME_LENGTH] {

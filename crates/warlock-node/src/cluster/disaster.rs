@@ -296,8 +296,7 @@ impl<D: Disk> Survivor<D> {
         let kept_date = self.machine.log_time().date_micros();
         let applier = self.machine.applier();
         // This comes first, because even an empty batch may grant a lock to a waiter.
-        after_gap.iter().for_each(|later| applier.skip_issued_tokens(later.tokens));
-        let token_floor = applier.skip_tokens(&stamps);
+        let token_floor = applier.skip_tokens(&stamps, after_gap.as_ref().map(|it| it.tokens));
         self.dropped =
             Some(Dropped::of(history, self.slot, applier, after_gap, kept_date, token_floor)?);
         // A day may have a hundred million slots, so only the last one is applied.
@@ -327,7 +326,7 @@ impl<D: Disk> Survivor<D> {
 
     /// Whether the etcd API has been used.
     pub fn has_etcd_keys(&mut self) -> bool {
-        self.machine.applier().etcd_counts().revision > 0
+        self.machine.applier().status().etcd.revision > 0
     }
 
     /// How many keys have expired at this time, in microseconds since the Unix epoch.

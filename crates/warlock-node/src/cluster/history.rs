@@ -8,14 +8,14 @@ use bytes::Bytes;
 use warlock_paxos::{Batch, LogTime, Slot};
 use warlock_resp::RequestSpans;
 use warlock_store::entry::{Entries, Kind};
-use warlock_store::{Applier, Directive, Impact, IssuedTokens, Outline, Outliner};
+use warlock_store::{Applier, Directive, Impact, IssuedTokens, NAME_LENGTH, Outline, Outliner};
 use warlock_wal::{
     BatchReader, Disk, FoundLog, Identity, Recovered, SnapshotMeta, Snapshots, StoredBatch,
     UndoFiles, WalError, WalOptions,
 };
 
 use crate::apply::machine::Machine;
-use crate::apply::uploads::{NAME_LENGTH, name_of};
+use crate::apply::uploads::name_of;
 use crate::cluster::error::{Reach, RecoveryError};
 use crate::cluster::kept_log::KeptLog;
 use crate::cluster::recovery::state::{is_damage, kept, restore, resume};
@@ -200,7 +200,7 @@ impl<D: Disk> History<D> {
             let (slot, batch) = logged?;
             machine.replay(slot, batch);
         }
-        Ok(reader.digest())
+        Ok(reader.checkpoint().digest)
     }
 
     /// Loads the base at `slot`, and returns its log time. A damaged one is forgotten instead.

@@ -147,7 +147,7 @@ impl<D: Disk> Recovery<D> {
         let below = below.min(recovered.decided);
         wal.truncate_below(below)?;
         wal.sync()?;
-        applier.forget_engine_state().map_err(|error| RecoveryError::Engine(error.to_string()))?;
+        applier.engine().forget().map_err(|error| RecoveryError::Engine(error.to_string()))?;
         Snapshots::new(disk).remove_all()?;
         Ok(true)
     }

@@ -41,7 +41,7 @@ impl Succession {
         let entry = status.nodes.iter().find(|it| it.id == master.number());
         let address = entry.map_or("", |it| &it.addr);
         let (last, old) = self.master.replace((master, address.to_owned()))?;
-        let has_subscribers = shared.store.client_counts().topics != [0; 3];
+        let has_subscribers = shared.store.statistics().clients.topics != [0; 3];
         if master != local || last == master || !has_subscribers {
             return None;
         }

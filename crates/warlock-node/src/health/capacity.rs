@@ -168,8 +168,8 @@ impl Capacity {
         state: &Applier,
         scarcity: Option<Scarcity>,
     ) -> Option<Chunk> {
-        let known = state.master_memory_max().unwrap_or(u64::MAX);
-        if (known, state.scarcity()) == (self.wanted_max, scarcity) {
+        let known = state.status().master_memory_max.unwrap_or(u64::MAX);
+        if (known, state.status().scarcity) == (self.wanted_max, scarcity) {
             self.limits_proposed = None;
             return None;
         }

@@ -28,8 +28,8 @@ pub(crate) enum Repair {
 /// Tracks whether the state of this node can be trusted.
 #[derive(Debug, Default)]
 pub(crate) struct Divergence {
-    /// A backing Redis executes the log, and may come to another result each time.
-    has_redis: bool,
+    /// The backend may come to another result each time that it executes the log.
+    may_vary: bool,
     /// This process began by discarding the state.
     follows_reset: bool,
     /// The first tick.
@@ -46,8 +46,8 @@ pub(crate) struct Divergence {
 }
 
 impl Divergence {
-    pub(crate) fn new(has_redis: bool, follows_reset: bool) -> Self {
-        Self { has_redis, follows_reset, ..Self::default() }
+    pub(crate) fn new(may_vary: bool, follows_reset: bool) -> Self {
+        Self { may_vary, follows_reset, ..Self::default() }
     }
 
     /// Whether a digest is due after a batch that moved the log time from `before` to `after`.
@@ -86,7 +86,7 @@ impl Divergence {
         let recurs =
             self.follows_reset && self.began.is_none_or(|at| since.since(at) < RESETS_APART);
         // Only if a majority contradicts this node is it known whose state is right.
-        let repair = match (self.has_redis, fault == Fault::Contradicted) {
+        let repair = match (self.may_vary, fault == Fault::Contradicted) {
             (false, _) if may_help => Repair::Recompute,
             (false, false) => Repair::Wait(NO_MAJORITY),
             (true, false) => Repair::Wait(SERVERS_DIFFER),

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_paxos::{Batch, Instant, Slot, Span, mutant};
+use warlock_paxos::{Batch, Instant, NodeId, Slot, Span, mutant};
 use warlock_store::{Directive, Restored};
 use warlock_wal::SnapshotMeta;
 
@@ -38,10 +38,11 @@ impl Host {
         // An expiry that a new master sets counts from that master's clock, which may be behind.
         self.shared.log_clock.leave(batch.stamp().log_time.run());
         let decided = Decided { slot, batch, tickets, chunks };
-        self.runner.machine().chooses_victims = self.health.overview.is_master();
-        let statistics = &self.shared.counters.statistics;
-        self.runner.machine().monitor(statistics.is_monitored());
-        self.runner.machine().applier().describe_changes(statistics.is_watched());
+        let (statistics, options) =
+            (&self.shared.counters.statistics, &mut self.runner.machine().options);
+        options.chooses_victims = self.health.overview.is_master();
+        (options.is_monitored, options.is_watched) =
+            (statistics.is_monitored(), statistics.is_watched());
         let work = self.runner.start(now, decided, &self.shared.store);
         match self.runner.busy_since() {
             None => self.handle_applied(now, work, out),
@@ -51,12 +52,12 @@ impl Host {
 
     /// Handles a batch that has been applied.
     pub fn handle_applied(&mut self, now: Instant, work: Work, out: &mut Vec<Effect>) {
-        let Work { mut machine, mut decided, began, progress, mut answers } = work;
-        if let Some(error) = progress.engine_error {
-            out.push(Effect::Fatal(Fatal::Engine(error)));
+        let Work { mut machine, mut decided, began, outcome } = work;
+        let outcome = outcome.expect("P5: the batch is applied whole");
+        if let Some(error) = outcome.engine_error {
+            out.push(Effect::Fatal(Fatal::Engine(error.to_string())));
         }
-        answer_all(answers.drain(..), out);
-        machine.spare_answers = answers;
+        answer_all(machine.answers(), out);
         if machine.is_repeating {
             machine.timesheet().totals.clear();
             machine.timesheet().slow.clear();
@@ -69,25 +70,25 @@ impl Host {
         if let Some(since) = busy_since {
             let (took, store) = (now.since(since), &self.shared.store);
             // A batch that left this thread only for its number of commands is quick to replay.
-            let is_long = took > SLOW_BATCH || store.has_engine() || store.has_redis();
+            let is_long = took > SLOW_BATCH || store.backend().may_wait();
             self.snapshots.policy.note_work(took, is_long);
             self.proposing.uploads.note_standstill(now, since);
             self.proposing.liveness.note_step(now, since);
         }
-        count(&self.shared.counters.commands_applied, progress.commands);
+        count(&self.shared.counters.commands_applied, outcome.commands);
         count(&self.shared.counters.slots_decided, 1);
 
         let machine = self.runner.machine();
         // An earlier process has counted what is replayed from the disk.
         if self.shared.recovered.load(Ordering::Relaxed) {
-            self.shared.counters.activity.locks.include(machine.applier().lock_changes());
+            self.shared.counters.activity.locks.include(machine.applier().status().lock_changes);
         }
-        let reset = machine.take_reset();
-        self.snapshots.note_flushes(decided.slot, machine);
-        if let Some(replaced) = machine.applier().take_replaced() {
+        self.snapshots.note_flushes(decided.slot, outcome.emptied, machine);
+        if let Some(replaced) = outcome.replaced {
             out.push(Effect::Snapshot(SnapshotJob::Drop(Box::new(replaced))));
         }
         let is_digest_due = Divergence::is_due_between(began, machine.log_time());
+        self.proposing.liveness.note_relayed(now, &outcome.relayed);
         self.proposing.liveness.note_state(now, machine);
         if let Some(end) = self.runner.replay_end() {
             self.handle_replayed(now, end);
@@ -96,12 +97,12 @@ impl Host {
         if is_digest_due {
             self.health.report_digest(self.runner.applied(), out);
         }
-        if let Some((node, is_allowed)) = reset {
-            self.handle_reset(now, node, is_allowed, out);
+        if let Some((node, is_allowed)) = outcome.reset {
+            self.handle_reset(now, NodeId::new(node), is_allowed, out);
         }
 
         self.check_memory(now, out);
-        self.continue_eviction(now, progress.victims, out);
+        self.continue_eviction(now, outcome.victims, out);
         self.propose(now, out);
         if self.operating.queries.awaits_log() {
             self.with_queries(now, out, Queries::go_on);
@@ -111,7 +112,7 @@ impl Host {
         if !self.proposing.uploads.is_idle() {
             self.continue_uploads(now, &decided, out);
         }
-        if self.shared.store.has_engine() {
+        if self.shared.store.backend().has_engine() {
             self.saving().consider_write_back(out);
         }
         if let Some((log, ballot)) = self.snapshots.policy.take_postponed() {
@@ -143,9 +144,7 @@ impl Host {
     /// Records that everything on disk has been applied, and starts to serve.
     pub fn handle_recovered(&mut self, now: Instant) {
         self.runner.note_recovered(now);
-        if let Some(applier) = self.runner.applier() {
-            applier.forget_uses();
-        }
+        self.shared.store.uses().forget();
         self.shared.counters.statistics.note_recovered(&self.shared.store);
         if self.applied() > Slot::FIRST {
             self.shared.logins.note_users_known();
@@ -183,9 +182,9 @@ impl Host {
         self.workers.announce_access(out);
         self.follow_placement(now, out);
         self.proposing.liveness.note_state(now, self.runner.machine());
-        answer_all(self.runner.machine().give_up_postponed(), out);
+        answer_all(self.runner.machine().answers(), out);
         self.proposing.resumer.note_state(self.runner.machine().postponed());
-        let blocked = self.runner.machine().applier().own_blocked();
+        let blocked = self.runner.machine().applier().status().clients.own_blocked();
         if !mutant!(SkippedStepsUntold) {
             self.workers.interrupt(SKIPPED, blocked, out);
         }
@@ -199,7 +198,9 @@ impl Host {
     fn follow_postponed(&mut self, now: Instant, tickets: &[(usize, u64)], out: &mut Vec<Effect>) {
         let resumer = &mut self.proposing.resumer;
         tickets.iter().for_each(|(_, ticket)| resumer.note_resolved(*ticket));
-        if !resumer.is_idle() || self.runner.machine().applier().has_postponed() {
+        if !resumer.is_idle()
+            || !self.runner.machine().applier().status().clients.postponed.is_empty()
+        {
             resumer.note_state(self.runner.machine().postponed());
             self.proposing.resume(now, &self.health.overview, false, out);
         }
@@ -211,7 +212,7 @@ impl Host {
         if let Some(victims) = victims {
             self.proposing.submit(now, Chunk::of(Directive::Evict(&victims)), out);
         }
-        if self.shared.store.evicts_by_use() {
+        if self.shared.store.uses().evicts_by_use() {
             self.uses.share(now, &self.health, out);
             self.uses.learn(now, &self.health, self.runner.applied(), out);
         }

@@ -143,16 +143,16 @@ impl Host {
         // A node that receives a snapshot has two states, and eviction shrinks neither.
         let used = if self.snapshots.transfers.is_receiving() { 0 } else { used() };
         let is_any_full = self.health.overview.lacks(Shortage::Memory);
-        self.health.capacity.watch_heap(now, used, self.shared.store.evicts(), is_any_full);
+        self.health.capacity.watch_heap(now, used, self.shared.store.uses().evicts(), is_any_full);
         // Checked after each batch too, but the state may have come from a snapshot.
         self.check_memory(now, out);
     }
 
     pub(super) fn check_memory(&mut self, now: Instant, out: &mut Vec<Effect>) {
         let used = self.shared.store.used_bytes();
-        let is_evicting = self.runner.applier().is_none_or(|applier| applier.is_evicting());
+        let is_evicting = self.runner.applier().is_none_or(|applier| applier.status().is_evicting);
         self.shared.counters.used_bytes_peak.fetch_max(used, Ordering::Relaxed);
-        self.health.capacity.note_cluster_limit(self.shared.store.memory_max());
+        self.health.capacity.note_cluster_limit(self.shared.store.setting(|it| it.memory_max));
         if self.health.capacity.note_memory(now, used, is_evicting) {
             self.report_shortage(now, out);
         }
@@ -202,7 +202,7 @@ impl Host {
 
     /// Acts on the wishes in the applied state, if they have changed.
     pub(super) fn follow_placement(&mut self, now: Instant, out: &mut Vec<Effect>) {
-        if self.health.overview.note_placement(self.shared.store.placement()) {
+        if self.health.overview.note_placement(self.shared.store.security().placement()) {
             self.health.tell_placement(out);
             self.publish_status(now);
         }

@@ -45,7 +45,10 @@ impl Health {
             node,
             overview,
             capacity: Capacity::new(options.log_reserve_bytes, memory_max, options.machine_memory),
-            divergence: Divergence::new(shared.store.has_redis(), options.follows_reset),
+            divergence: Divergence::new(
+                !shared.store.backend().is_deterministic(),
+                options.follows_reset,
+            ),
             disk_reads: DiskReads::default(),
             shared,
         }
@@ -93,7 +96,7 @@ impl Health {
     /// Gives the leader the digest of the state. No batch may be running.
     pub(super) fn report_digest(&mut self, applied: Slot, out: &mut Vec<Effect>) {
         self.divergence.note_reported(applied);
-        out.push(Effect::Leader(ToLeader::Digest(applied, self.shared.store.digest())));
+        out.push(Effect::Leader(ToLeader::Digest(applied, self.shared.store.checkpoint().digest)));
     }
 
     /// Tells the roles the wishes for the members in force.

@@ -115,7 +115,7 @@ impl Host {
     ) {
         if node != self.node {
             // Its backing Redis may come to yet another result if it executes the log again.
-            if is_granted && self.shared.store.has_redis() {
+            if is_granted && !self.shared.store.backend().is_deterministic() {
                 out.push(Effect::Replica(ToReplica::WithholdLog(node, self.applied())));
             }
             return;

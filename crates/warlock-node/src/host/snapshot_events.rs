@@ -86,6 +86,6 @@ impl Host {
     /// Whether this node would need its peers if its newest snapshot were damaged.
     #[must_use]
     pub fn hangs_by_one_snapshot(&self) -> bool {
-        self.snapshots.log.lacks_fallback() || self.shared.store.has_engine()
+        self.snapshots.log.lacks_fallback() || self.shared.store.backend().has_engine()
     }
 }

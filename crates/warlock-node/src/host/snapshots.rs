@@ -59,10 +59,14 @@ impl Snapshots {
         log_bytes: u64,
     ) -> Self {
         let (after, used) = (options.snapshot_after_bytes, shared.store.used_bytes());
-        let fallback = options.fallback.filter(|_| !shared.store.has_engine());
+        let fallback = options.fallback.filter(|_| !shared.store.backend().has_engine());
         let slots = (options.kept, applied);
         let mut flushes = FlushWatch::new(options.undo, options.incarnation);
-        let date = shared.store.log_time_us().saturating_add_signed(shared.store.date_ahead_us());
+        let date = shared
+            .store
+            .clock()
+            .log_time_us
+            .saturating_add_signed(shared.store.clock().date_ahead_us);
         flushes.note_state(applied, date);
         Self {
             policy: SnapshotPolicy::new(after, log_bytes),
@@ -75,8 +79,13 @@ impl Snapshots {
     }
 
     /// Records the flushes of the batch that `machine` has just applied.
-    pub(super) fn note_flushes(&mut self, slot: Slot, machine: &mut Machine) {
-        self.flushes.note_batch(slot, machine.log_time(), &self.log, machine.applier());
+    pub(super) fn note_flushes(
+        &mut self,
+        slot: Slot,
+        emptied: Vec<(u8, u64)>,
+        machine: &mut Machine,
+    ) {
+        self.flushes.note_batch(slot, machine.log_time(), emptied, &self.log, machine.applier());
     }
 }
 
@@ -106,7 +115,7 @@ impl Saving<'_> {
         count(&self.shared.counters.snapshot_sent_bytes, chunk.bytes.len() as u64);
         self.transfers.note_sent(to, chunk);
         // The replica treats the state in an engine as a snapshot, although there is no file.
-        if chunk.total == 0 && self.shared.store.has_engine() {
+        if chunk.total == 0 && self.shared.store.backend().has_engine() {
             self.policy.want();
         }
     }
@@ -201,7 +210,7 @@ impl Saving<'_> {
         let members = self.health.overview.membership().everyone();
         let place = members.iter().position(|member| *member == self.node);
         self.policy.stagger(place.unwrap_or(0), members.len());
-        if self.shared.store.has_engine() {
+        if self.shared.store.backend().has_engine() {
             let (used, needs_space) =
                 (self.shared.store.used_bytes(), self.health.capacity.wants_snapshot(log.held));
             self.write_backs.note_tick(log.written, used, needs_space, ballot);
@@ -222,7 +231,7 @@ impl Saving<'_> {
     /// Whether writes must wait for the snapshot. With an engine, the log depends on none.
     pub(super) fn follow_log(&self, log: LogUse) -> bool {
         let store = &self.shared.store;
-        !store.has_engine() && self.policy.follow_log(log, store.used_bytes())
+        !store.backend().has_engine() && self.policy.follow_log(log, store.used_bytes())
     }
 
     /// Starts a snapshot if one is wanted or due.
@@ -242,7 +251,7 @@ impl Saving<'_> {
         if !has_state || is_discarded || !self.policy.may_start(now) {
             return;
         }
-        let has_engine = self.shared.store.has_engine();
+        let has_engine = self.shared.store.backend().has_engine();
         let is_needed = !has_engine && self.needs_snapshot(log);
         if !(is_needed || self.policy.is_wanted(self.shared)) || !self.flushes.admit_state() {
             return;
@@ -264,9 +273,11 @@ impl Saving<'_> {
     pub(super) fn consider_write_back(&mut self, out: &mut Vec<Effect>) {
         let (applied, is_replay_slow) = (self.runner.applied(), self.policy.is_replay_slow(0));
         let Some(applier) = self.runner.applier() else { return };
-        out.extend(applier.sweep().map(|sweep| Effect::Snapshot(SnapshotJob::Sweep(sweep))));
+        out.extend(
+            applier.engine().sweep().map(|sweep| Effect::Snapshot(SnapshotJob::Sweep(sweep))),
+        );
         if !self.write_backs.is_due(applied, applier, is_replay_slow)
-            || (applier.pressure() == Pressure::Low && !self.flushes.admit_state())
+            || (applier.engine().pressure() == Pressure::Low && !self.flushes.admit_state())
         {
             return;
         }
@@ -289,7 +300,7 @@ impl Saving<'_> {
         self.policy.note_taken(now, self.shared);
         tracing::info!(%slot, "took a snapshot");
         out.push(Effect::Replica(ToReplica::SnapshotStored(slot)));
-        match self.shared.store.has_engine() {
+        match self.shared.store.backend().has_engine() {
             true => self.write_backs.note_snapshot(slot, Some(now)),
             false => self.log.note_taken(slot),
         }
@@ -319,7 +330,7 @@ impl Saving<'_> {
             Downloader::Client(worker, connection) => {
                 let client = (worker, connection);
                 // Its last write may have gone wrong on this server, and nobody knows that yet.
-                let holds = self.shared.store.has_redis();
+                let holds = !self.shared.store.backend().is_deterministic();
                 if let Some((outcome, close)) = self.backups.reply(client, self.node, chunk, holds)
                 {
                     if outcome.is_ok() && close.is_some() {

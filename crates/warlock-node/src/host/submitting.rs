@@ -82,7 +82,8 @@ impl Host {
     pub(super) fn name_module_commands(&mut self, now: Instant, out: &mut Vec<Effect>) {
         if self.health.overview.is_master()
             && self.runner.replay_end().is_none()
-            && let Some(names) = self.shared.store.unnamed_module_commands()
+            && let Some(names) =
+                self.shared.store.remote().and_then(|it| it.unnamed_module_commands())
         {
             let chunk = Chunk::of(Directive::Modules(names.as_bytes()));
             out.push(Effect::Replica(self.proposing.proposer.submit(chunk, now.after(TICK))));
@@ -143,7 +144,7 @@ impl Host {
     pub(super) fn continue_work(&mut self, now: Instant, out: &mut Vec<Effect>) {
         if self.health.overview.is_master()
             && self.proposing.proposer.is_idle()
-            && self.runner.applier().is_some_and(|applier| applier.has_work_left())
+            && self.runner.applier().is_some_and(|applier| applier.status().has_work_left)
         {
             self.enqueue(now, Chunk::nudge(None), out);
         }

@@ -36,7 +36,11 @@ impl UseExchange {
     /// Takes in the samples of a peer. The next read of a key makes up for one that is left out.
     pub(super) fn merge(&self, now: Instant, samples: &[u8]) {
         let (store, time) = (&self.shared.store, self.shared.log_clock.at(now));
-        drop(store.merge_uses(samples, time.map_or_else(|| store.log_time_us(), LogTime::micros)));
+        drop(
+            store
+                .uses()
+                .merge(samples, time.map_or_else(|| store.clock().log_time_us, LogTime::micros)),
+        );
     }
 
     /// Goes on to learn of the uses that this node has missed, if the policy goes by them.
@@ -47,7 +51,7 @@ impl UseExchange {
         applied: Slot,
         out: &mut Vec<Effect>,
     ) {
-        if self.shared.store.evicts_by_use()
+        if self.shared.store.uses().evicts_by_use()
             && self.shared.recovered.load(Ordering::Relaxed)
             && let Some(time) = self.shared.log_clock.at(now)
         {

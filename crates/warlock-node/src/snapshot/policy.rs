@@ -107,7 +107,7 @@ impl SnapshotPolicy {
     pub(crate) fn note_taken(&mut self, now: Instant, shared: &Shared) {
         self.running = None;
         // With an engine, this snapshot also serves the peers that have asked in the meantime.
-        self.is_wanted &= !shared.store.has_engine();
+        self.is_wanted &= !shared.store.backend().has_engine();
         self.failure_log.ends();
         shared.counters.snapshot_running.store(0, Ordering::Relaxed);
         shared.counters.snapshots.fetch_add(1, Ordering::Relaxed);

@@ -129,8 +129,8 @@ impl WriteBacks {
 
     /// Whether a write-back should start now, when every slot below `applied` is applied.
     pub(crate) fn is_due(&self, applied: Slot, applier: &Applier, is_replay_slow: bool) -> bool {
-        let is_due = self.is_due || is_replay_slow || applier.pressure() > Pressure::Low;
-        is_due && applied > self.begun && applier.writing_back().is_none()
+        let is_due = self.is_due || is_replay_slow || applier.engine().pressure() > Pressure::Low;
+        is_due && applied > self.begun && applier.engine().writing_back().is_none()
     }
 
     pub(crate) const fn ballot(&self) -> Ballot {

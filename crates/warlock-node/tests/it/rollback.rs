@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::mpsc::{Sender, channel};
 
-use warlock_node::apply::tracker::{Position, Tracker};
+use warlock_node::apply::tracker::{Position, Tracker, names_at};
 use warlock_node::{History, LoggedCommand, Recovery, RecoveryError, Survivor};
 use warlock_paxos::{Batch, Incarnation, NodeId, Origin, PValue, Proposal, Record, Slot, Stamp};
 use warlock_store::entry::{self, Head};
@@ -25,7 +25,7 @@ impl Tracker for Names {
 
     fn reach(&mut self, position: Position) {
         if matches!(position, Position::At(..)) {
-            let _ = self.0.send(position.command_names(self.1.as_ref().expect("a batch began")));
+            let _ = self.0.send(names_at(position, self.1.as_ref().expect("a batch began")));
         }
     }
 

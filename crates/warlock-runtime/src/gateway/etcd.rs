@@ -170,7 +170,7 @@ impl Cluster for Host {
 
     fn facts(&self) -> Facts {
         let (store, status) = (&self.shared.store, self.shared.status.lock().clone());
-        let counts = store.etcd_counts();
+        let counts = store.statistics().etcd;
         Facts {
             applied: store.next_slot() - 1,
             bytes: counts.keys_bytes + counts.history_bytes,
@@ -213,7 +213,7 @@ impl Cluster for Host {
     }
 
     fn hash(&self, revision: Option<i64>) -> Result<(u32, [i64; 2]), String> {
-        self.shared.store.etcd_hash(revision)
+        self.shared.store.etcd().hash(revision)
     }
 
     fn has_lease_addresses(&self) -> bool {

@@ -20,9 +20,6 @@ use warlock_node::{DenialKind, Shared};
 
 use crate::process::{clock, heap, restarts};
 
-/// The number of databases that a client can select.
-const DATABASES: u8 = 16;
-
 /// Without a node, while the disk is read, reports only the metrics that are known. A 0 for the
 /// number of keys or the applied slot would be wrong.
 pub(super) struct NodeCollector(pub(super) Option<Arc<Shared>>);
@@ -224,9 +221,9 @@ fn clients(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let help = "1 if anybody who reaches this node over the network can use or join the cluster";
     out.gauge("open_to_network", help, !shared.warnings().is_empty())?;
     let store = &shared.store;
-    let keys: u64 = (0..DATABASES).map(|db| store.keys(db)).sum();
-    out.gauge("keys", "Keys in all databases", keys)?;
-    let expiring: u64 = (0..DATABASES).map(|db| store.keys_with_expiry(db)).sum();
+    let statistics = store.statistics();
+    out.gauge("keys", "Keys in all databases", statistics.keys())?;
+    let expiring: u64 = statistics.databases.iter().map(|it| it.expiring).sum();
     out.gauge("keys_with_expiry", "Keys with a TTL", expiring)?;
     out.gauge("used_bytes", "Bytes of keys and values, with their overhead", store.used_bytes())?;
     out.gauge("memory_max_bytes", "Bytes that the data may take", shared.memory_max())?;
@@ -255,7 +252,7 @@ fn memory(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let help = "Active pages, the allocator's own records, and free pages not yet returned";
     out.gauge("allocator_resident_bytes", help, heap.resident_bytes)?;
     let help = "Memory of compiled scripts and functions";
-    out.gauge("compiled_scripts_bytes", help, shared.store.compiled_bytes())
+    out.gauge("compiled_scripts_bytes", help, shared.store.statistics().compiled_bytes)
 }
 
 fn read(counter: &AtomicU64) -> u64 {

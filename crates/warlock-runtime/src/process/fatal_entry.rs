@@ -15,7 +15,7 @@ use std::os::unix::fs::FileExt as _;
 use std::panic;
 use std::time::{Duration, Instant};
 
-use warlock_node::apply::tracker::{Position, Tracker};
+use warlock_node::apply::tracker::{Position, Tracker, names_at};
 use warlock_paxos::{Batch, Slot};
 use warlock_wal::AnchoredPath;
 
@@ -59,9 +59,9 @@ pub fn report() {
     let what = match ASSEMBLED.take().filter(|it| (it.0, it.1) == (slot, position)) {
         Some((.., names)) => commands(&names),
         None if position == Position::Upkeep => {
-            format!("before or after {}", commands(&Position::ANYWHERE.command_names(&batch)))
+            format!("before or after {}", commands(&names_at(Position::From(0, 0), &batch)))
         }
-        None => commands(&position.command_names(&batch)),
+        None => commands(&names_at(position, &batch)),
     };
     announce("this node has failed", slot, &what);
 }
@@ -123,7 +123,7 @@ impl Tracker for EntryTracker {
         self.replay.take_if(|replay| slot >= replay.end);
         if let Some(replay) = &mut self.replay {
             replay.begin(slot);
-            self.warn_if_suspect(|| Position::ANYWHERE.command_names(batch));
+            self.warn_if_suspect(|| names_at(Position::From(0, 0), batch));
         }
         BATCH.set(Some((slot, batch.clone())));
         POSITION.set(Position::Upkeep);

@@ -77,8 +77,8 @@ impl Worker {
         let poll = Poll::new()?;
         let waker = Waker::new(poll.registry(), WAKE)?;
         let (queue, shared) = (Arc::new(AnswerQueue::new(waker)), Arc::clone(&turn.shared));
-        let has_side = shared.store.has_redis();
-        let passer = has_side.then(|| passer::start(shared, Arc::clone(&queue), asks.clone()));
+        let is_remote = shared.store.backend().is_remote();
+        let passer = is_remote.then(|| passer::start(shared, Arc::clone(&queue), asks.clone()));
         Ok(Self {
             poll,
             polling: Polling::new(turn.front.limits.polling),

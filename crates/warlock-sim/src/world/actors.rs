@@ -414,7 +414,8 @@ impl World {
         (counters.grants, counters.fenced) = (tally.grants, tally.fenced);
         (counters.scripts, counters.scripts_undone) = (tally.scripts, tally.scripts_undone);
         let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
-        counters.evicted = processes.map(|it| it.shared.store.evicted()).max().unwrap_or(0);
+        counters.evicted =
+            processes.map(|it| it.shared.store.statistics().removals.evicted).max().unwrap_or(0);
     }
 }
 

@@ -11,7 +11,7 @@ impl World {
     /// No node has more history than the budget that was set before the first write (E7).
     pub(super) fn check_etcd_history(&mut self) {
         let excess = self.nodes.iter().find_map(|node| {
-            let bytes = node.process.as_ref()?.shared.store.etcd_counts().history_bytes;
+            let bytes = node.process.as_ref()?.shared.store.statistics().etcd.history_bytes;
             (bytes > ETCD_HISTORY_LEAST).then_some((node.id, bytes))
         });
         if let Some((id, bytes)) = excess.filter(|_| self.actors.journal.etcd.overflows) {

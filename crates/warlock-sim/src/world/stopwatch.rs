@@ -6,7 +6,7 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use warlock_node::apply::tracker::{Position, Tracker};
+use warlock_node::apply::tracker::{Position, Tracker, names_at};
 use warlock_paxos::{Batch, Instant, Slot, Span};
 
 /// The command that takes long while one is [singled out](single_out).
@@ -54,7 +54,7 @@ impl Tracker for EntryTracker {
     fn reach(&mut self, position: Position) {
         if let Some(batch) = &self.0 {
             let is_entry = matches!(position, Position::At(..));
-            IS_AT_SLOW.set(Some(is_entry && position.command_names(batch).contains(SLOW_COMMAND)));
+            IS_AT_SLOW.set(Some(is_entry && names_at(position, batch).contains(SLOW_COMMAND)));
         }
     }
 

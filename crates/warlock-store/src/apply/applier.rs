@@ -1,73 +1,64 @@
 //! The one writer of the state: applies decided batches in the order of their slots.
 
+pub(crate) mod batch;
+mod directives;
+pub(crate) mod engine;
 pub(crate) mod history;
 mod memory;
-mod observing;
 pub(crate) mod postponing;
+pub(crate) mod replies;
 pub(crate) mod resuming;
 mod saving;
-mod status;
+pub(crate) mod status;
+#[cfg(feature = "conformance")]
+mod steps;
 mod stops;
 
+use std::any::Any;
 use std::sync::Arc;
 
 use warlock_data::access::Access;
 use warlock_data::base::deadline::{Clock, MICROSECONDS};
 use warlock_data::base::limits::{
-    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, PARTS, POSTPONED_RENEWAL_MS,
-    TABLES,
+    CLIENTS, DATABASES, EXPIRED_PER_BATCH, LOCKS_EXPIRED_PER_BATCH, POSTPONED_RENEWAL_MS, TABLES,
 };
 use warlock_data::base::placement::ODD;
-use warlock_data::base::version::{FEATURE_VERSION, Feature};
+use warlock_data::base::version::Feature;
 use warlock_data::log::FIRST_SLOT;
-use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Caller, EntryGroup, Head, Kind, User};
 use warlock_keyspace::features::clients::blocked::{self, BlockMode};
 use warlock_keyspace::features::clients::offers::{self, Living};
-use warlock_keyspace::features::clients::{self, queues, subscriptions, unsettled};
+use warlock_keyspace::features::clients::{self, queues, unsettled};
 use warlock_keyspace::features::eviction::chooser::Chooser;
 use warlock_keyspace::features::locks::{self, Delay, LockChecks, LockSummary};
-use warlock_keyspace::features::{
-    audit, etcd, feeds, parts, pins, quotas, room, settings, watches,
-};
+use warlock_keyspace::features::{audit, etcd, feeds, pins, quotas, room, settings, watches};
 use warlock_keyspace::keyspace::clients::Process;
-use warlock_keyspace::keyspace::clients::topics::Topic;
 use warlock_keyspace::keyspace::events::Event;
 use warlock_keyspace::keyspace::refusals::{Addressee, Context};
-use warlock_keyspace::keyspace::scope::Scope;
 use warlock_keyspace::keyspace::shared::usage::Sizing;
-use warlock_keyspace::keyspace::state::Replaced;
 use warlock_keyspace::keyspace::{Keyspace, prefetch};
 use warlock_keyspace::snapshot::write_back::WriteBack;
 use warlock_resp::{ReplyWriter, Request, mutant};
 
+use self::batch::{Progress, Stamp};
 use self::resuming::DueQueues;
 use super::budget::BatchBudget;
 use super::transaction::transact;
-use super::{admin, rights};
 use crate::commands::executor::{CommandSet, Executor};
 use crate::commands::legacy::Legacy as _;
+use crate::commands::observer::Observer;
 use crate::commands::proxy::pipeline::Pipeline;
 use crate::commands::script_cache::ScriptCache;
 
-/// Applies batches. There is exactly one for each state; readers may run beside it.
-///
-/// The methods that apply an entry or [end a batch](Self::end_batch) panic unless a batch [has
-/// begun](Self::begin_batch) (P5).
+/// [Applies batches](Self::apply_batch). There is exactly one for each state. Readers may run
+/// beside it.
 #[derive(Debug)]
 pub struct Applier {
     keyspace: Keyspace,
     executor: Executor,
     next_slot: u64,
-    /// Of the next batch.
-    date_ahead_us: i64,
-    /// The least feature version of the next batch.
-    requested_version: u32,
-    /// The next batch is the first of its master.
-    has_new_master: bool,
-    /// Of the next batch.
-    delay: Delay,
     batch: Option<Batch>,
+    progress: Progress,
     budget: BatchBudget,
     due: DueQueues,
     /// The client that the last command of this proposal has blocked.
@@ -85,9 +76,11 @@ pub struct Applier {
     sizing: Sizing,
     /// The newest one, if the backend has an engine.
     write_back: Option<WriteBack>,
+    #[cfg(feature = "conformance")]
+    upcoming: steps::Upcoming,
 }
 
-/// The batch between `begin_batch` and `end_batch`.
+/// The batch that is being applied.
 #[derive(Clone, Copy, Debug)]
 struct Batch {
     slot: u64,
@@ -108,11 +101,8 @@ impl Applier {
             keyspace,
             executor,
             next_slot: FIRST_SLOT,
-            date_ahead_us: 0,
-            requested_version: FEATURE_VERSION,
-            has_new_master: false,
-            delay: Delay::default(),
             batch: None,
+            progress: Progress::default(),
             budget: BatchBudget::default(),
             due: DueQueues::default(),
             just_blocked: None,
@@ -124,42 +114,14 @@ impl Applier {
             chooser: Chooser::default(),
             sizing,
             write_back: None,
+            #[cfg(feature = "conformance")]
+            upcoming: steps::Upcoming::default(),
         }
     }
 
-    /// Executes batches under at least this feature version, from the next one on. A version that
-    /// is in force never falls. Without this call it is the newest, [`FEATURE_VERSION`].
-    pub const fn request_feature_version(&mut self, version: u32) {
-        self.requested_version = version;
-    }
-
-    /// Sets how far wall-clock time is ahead of log time from the next batch on. The default is 0.
-    pub const fn set_date_ahead(&mut self, microseconds: i64) {
-        self.date_ahead_us = microseconds;
-    }
-
-    /// Marks the next batch as the first of a new master.
-    pub const fn note_new_master(&mut self) {
-        self.has_new_master = true;
-    }
-
-    /// Tells when the oldest entry of the next batch has [arrived](crate::entry::Arrival), and
-    /// whether the batch is so full that commands may have been left for a later one. Only a batch
-    /// that [may end a lease](Self::may_end_lease) needs this.
-    pub const fn note_waiting(&mut self, oldest_us: Option<u64>, is_full: bool) {
-        (self.delay.oldest_us, self.delay.is_full) = (oldest_us, is_full);
-        self.delay.is_timed = true;
-    }
-
-    /// Starts the batch of `slot` at `log_time_us`, in microseconds since the Unix epoch. Keys
-    /// whose deadline is not after that are absent from here on, and some of them are removed.
-    /// `seed` is where random choices of the batch come from; that of the first batch is also a
-    /// secret that places the keys.
-    ///
-    /// # Panics
-    /// P5: if `slot` is not [`next_slot`](crate::Reader::next_slot), if another batch was not
-    /// ended, or if log time went back.
-    pub fn begin_batch(&mut self, slot: u64, log_time_us: u64, seed: u64) {
+    /// Starts a batch, and removes some of what has expired.
+    fn begin(&mut self, stamp: Stamp, delay: Delay) {
+        let Stamp { slot, log_time_us, date_ahead_us, seed, has_new_master, .. } = stamp;
         assert!(self.batch.is_none(), "P5: s{slot} begins inside a batch");
         assert!(
             slot == self.next_slot,
@@ -177,7 +139,7 @@ impl Applier {
         if slot == FIRST_SLOT {
             self.keyspace.shared.set_seed(self.hash_seed(seed));
         }
-        let clock = Clock { log_time_us, date_ahead_us: self.date_ahead_us };
+        let clock = Clock { log_time_us, date_ahead_us };
         if clock.date_us() < self.keyspace.state.clock.date_us() {
             // What has expired does not come back with an earlier date.
             self.expire_dates();
@@ -187,9 +149,8 @@ impl Applier {
         self.keyspace.state.slot = slot;
         self.keyspace.state.lock_tally.changes.clear();
         self.keyspace.state.locking.work = 0;
-        let delay = self.take_delay();
-        if delay.has_new_master
-            && etcd::resume_leases(&mut self.keyspace, &self.locks, last.log_time_us)
+        let delay = self.with_postponed_renewals(Delay { has_new_master, ..delay });
+        if has_new_master && etcd::resume_leases(&mut self.keyspace, &self.locks, last.log_time_us)
         {
             self.locks = LockSummary::of(&self.keyspace);
         }
@@ -201,14 +162,14 @@ impl Applier {
             (0..TABLES).for_each(|db| self.keyspace.shared.publish_stats(db, &self.keyspace.state));
         }
         self.keyspace.shared.publish_clock(clock);
-        self.raise_version(slot);
+        self.raise_version(slot, stamp.feature_version);
         self.executor.meter.is_on = self.keyspace.shared.has(Feature::Postponement);
         self.executor.scripts.begin_batch(self.keyspace.shared.version());
         self.executor.pipeline.begin_batch(&self.keyspace);
         queues::serve_expiring(&mut self.keyspace, &mut self.executor, last);
         self.expire(EXPIRED_PER_BATCH);
         feeds::trim(&mut self.keyspace);
-        if std::mem::take(&mut self.has_new_master) {
+        if has_new_master {
             clients::doubt_nodes(&mut self.keyspace);
         }
         offers::revisit_if_late(&mut self.keyspace, last.log_time_us);
@@ -223,65 +184,36 @@ impl Applier {
         self.budget = BatchBudget::new(&self.keyspace.state);
     }
 
-    /// What the batch that begins shows of commands that have waited, and so do postponed renewals.
-    fn take_delay(&mut self) -> Delay {
-        let (state, delay) = (&self.keyspace.state, std::mem::take(&mut self.delay));
+    /// A postponed renewal has waited for the log too.
+    fn with_postponed_renewals(&self, delay: Delay) -> Delay {
+        let state = &self.keyspace.state;
         let since_us = state.clock.log_time_us.saturating_sub(POSTPONED_RENEWAL_MS * MICROSECONDS);
         let renewal_us = state.clients.postponed.oldest_renewal_us(since_us);
         let oldest_us = delay.oldest_us.into_iter().chain(renewal_us).min();
-        Delay { has_new_master: self.has_new_master, oldest_us, ..delay }
+        Delay { oldest_us, ..delay }
     }
 
     /// Sets the process whose entries come next, and whether it is the process of this replica.
-    pub const fn begin_proposal(&mut self, origin: Process, is_own: bool) {
+    const fn begin_origin(&mut self, origin: Process, is_own: bool) {
         self.keyspace.state.clients.begin_proposal(origin, is_own);
         self.just_blocked = None;
     }
 
     /// Sets the client of this node that gets the reply to the next entry, if there is one. Only
     /// its denials become an [`Event::Denied`].
-    pub const fn begin_entry(&mut self, addressee: Option<Addressee>) {
+    const fn set_addressee(&mut self, addressee: Option<Addressee>) {
         self.keyspace.state.events.begin_entry(addressee);
         self.executor.observation.client = addressee;
     }
 
-    /// Whether there is a backing Redis that has executed no entry ahead of its turn.
-    #[must_use]
-    pub fn may_send_ahead(&self) -> bool {
-        self.keyspace.shared.redis.is_some() && self.executor.pipeline.is_empty()
-    }
-
     /// Prefetches the keys of the next entries. They must stay where they are until the batch ends.
-    pub fn look_ahead(&mut self, group: EntryGroup<'_, '_>) {
+    fn prefetch(&mut self, group: EntryGroup<'_, '_>) {
         let (Keyspace { shared, state }, hashed) = (&self.keyspace, &mut self.executor.hashed);
         let db_of = |head: &Head| if let Kind::Command(db) = head.kind { db } else { u8::MAX };
         let commands = group.entries().map(|(head, request)| (db_of(head), request));
         if commands.len() >= prefetch::KEYS_MIN {
             prefetch::commands(shared, Some(&state.touched), commands, Some(hashed));
         }
-    }
-
-    /// Executes one entry at the log time of the batch, and then the commands of those who waited
-    /// for what it brings. It writes exactly one reply, unless its caller is blocked: that gets an
-    /// [`Event::Woken`] later. A command that does not exist, or that only the front end knows,
-    /// gets an error.
-    pub fn apply(&mut self, head: Head, request: &Request<'_>, reply: &mut ReplyWriter<'_>) {
-        self.execute(head, request, reply);
-        self.serve_after_entry(Living::Proposer(self.keyspace.state.clients.origin()));
-    }
-
-    /// Like [`apply`](Self::apply), but scripts draw on `fuel`. If that is not enough, it returns
-    /// `false`: nothing has happened, and the entry is still to be applied.
-    #[must_use]
-    pub fn try_apply(
-        &mut self,
-        head: Head,
-        request: &Request<'_>,
-        reply: &mut ReplyWriter<'_>,
-        fuel: &mut u64,
-    ) -> bool {
-        let living = Living::Proposer(self.keyspace.state.clients.origin());
-        self.attempt((head, request), reply, Some(fuel), living)
     }
 
     /// Executes an entry, and returns whether it has taken effect.
@@ -337,7 +269,7 @@ impl Applier {
                     self.settle(stops, events);
                 }
             }
-            Kind::Directive => self.direct(self.directive(request), reply),
+            Kind::Directive => self.direct(self.directive(request), None, reply),
         }
         if self.keyspace.state.events.len() > events {
             audit::note_commands(&mut self.keyspace, events, &self.address);
@@ -390,101 +322,26 @@ impl Applier {
         }
     }
 
-    /// Parses a directive. One that the feature version in force lacks is [`Directive::Nothing`].
-    #[must_use]
-    pub fn directive<'a>(&self, request: &Request<'a>) -> Directive<'a> {
-        match self.keyspace.shared.version().has_directive(request.name()) {
-            true => Directive::parse(request),
-            false => Directive::Nothing,
-        }
-    }
-
-    /// Applies a directive about settings or clients. The host handles those about long commands.
-    fn direct(&mut self, directive: Directive<'_>, reply: &mut ReplyWriter<'_>) {
-        let (exists, keyspace) = (self.setting_exists(), &mut self.keyspace);
-        if let Err(denial) = rights::judge_directive(&keyspace.state, directive) {
-            return reply.error(&keyspace.state.deny(&denial, Context::TopLevel));
-        }
-        match (directive, keyspace.state.caller) {
-            (Directive::Limit(bytes), _) => self.limit_memory(bytes),
-            (Directive::Configure(new), _) => settings::configure(keyspace, new, &exists, reply),
-            (Directive::Admin(act), _) => {
-                let before = Arc::clone(&keyspace.state.access);
-                admin::apply(keyspace, act, &exists, reply);
-                rights::revoke(keyspace, &before);
-            }
-            (Directive::Address(address), _) => address.clone_into(&mut self.address),
-            (Directive::Modules(it), _) => settings::name_module_commands(keyspace, it, &exists),
-            (Directive::Track, Some(caller)) => {
-                subscriptions::subscribe(&mut keyspace.scope(CLIENTS), caller, Topic::Keys, b"");
-                reply.simple("OK");
-            }
-            (Directive::Watch(keys), _) => watches::register(&mut keyspace.scope(0), keys, reply),
-            (Directive::TimeOut(id), _) => clients::unblock(keyspace, id, None, reply),
-            (Directive::Unblock(id), _) => clients::unblock(keyspace, id, Some(UNBLOCKED), reply),
-            (Directive::Cancel(connections), _) => clients::cancel(keyspace, connections),
-            (Directive::Resume(connections), _) => self.note_resumed(connections),
-            (Directive::Present | Directive::Relayed, _) => clients::note_present(keyspace),
-            (Directive::Alive(slot), _) => offers::note_alive(keyspace, slot),
-            (Directive::Absent(node), _) => clients::note_absent(keyspace, node),
-            (Directive::Awaited(node), _) => clients::note_awaited(keyspace, node),
-            (Directive::Overdue(node), _) => clients::note_overdue(keyspace, node),
-            (Directive::Evict(named), _) => {
-                self.chooser.note_applied(named);
-                let own = mutant!(VictimsOfNode).then(|| Chooser::default().choose(keyspace, true));
-                self.evict_named(own.flatten().as_deref().unwrap_or(named));
-            }
-            _ => reply.error("ERR the directive was damaged on its way into the log"),
-        }
-    }
-
-    /// The content of a [`Directive::Evict`] that the master should propose, if the policy goes by
-    /// the use of keys and the data is near its limit. The master asks after each batch. This may
-    /// read from an engine, and changes nothing in the state.
-    #[must_use]
-    pub fn choose_victims(&mut self) -> Option<Vec<u8>> {
-        self.chooser.choose(&self.keyspace, self.is_evicting)
-    }
-
-    /// Forgets when and how often keys were used. After a start the log has told only of writes,
-    /// so keys that were read until then would seem idle.
-    pub fn forget_uses(&mut self) {
-        let shared = &self.keyspace.shared;
-        (0..shared.shards()).for_each(|shard| shared.write(shard).uses.clear());
-        shared.usage.note_gap();
-    }
-
     /// The users and the security policy.
     #[must_use]
     pub fn access(&self) -> &Access {
         &self.keyspace.state.access
     }
 
-    /// Stores a part of a long command under a name that no other part has.
-    pub fn keep_part(&mut self, name: &[u8], part: &[u8]) {
-        parts::keep(&mut self.scope(PARTS), name, part);
+    /// Tells `observer` of the commands of this node's clients from now on,
+    /// and of those of other clients that may take long.
+    pub fn set_observer(&mut self, observer: Box<dyn Observer>) {
+        self.executor.observation.observer = Some(observer);
     }
-
-    /// Removes the parts with these names and concatenates them; `None` if one has expired.
-    pub fn take_parts<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>) -> Option<Vec<u8>> {
-        parts::take(&mut self.scope(PARTS), names)
-    }
-
-    /// Whether the node with this id may discard its state: no other node has just done so.
-    pub fn allow_reset(&mut self, node: &[u8]) -> bool {
-        parts::allow_reset(&mut self.scope(PARTS), node)
-    }
-
-    /// Applies a [`Directive::Limit`] with this content.
-    pub fn limit_memory(&mut self, bytes: &[u8]) {
-        assert!(self.batch.is_some(), "{IN_BATCH}");
-        let exists = self.setting_exists();
-        settings::limit_memory(&mut self.keyspace, bytes, &exists);
-        room::store(&mut self.keyspace);
+    /// The observer, if there is one of this type.
+    pub fn observer<T: Observer>(&mut self) -> Option<&mut T> {
+        let observer: &mut dyn Any = self.executor.observation.observer.as_deref_mut()?;
+        observer.downcast_mut()
     }
 
     /// The number of events that have not been taken.
     #[must_use]
+    #[inline]
     pub const fn events(&self) -> usize {
         self.keyspace.state.events.len()
     }
@@ -494,14 +351,8 @@ impl Applier {
         self.keyspace.state.events.take()
     }
 
-    /// Limits further messages and invalidations to about `bytes`. Beyond that, all subscribers of
-    /// this node are [dismissed](Event::Dismissed).
-    pub const fn limit_events(&mut self, bytes: usize) {
-        self.keyspace.state.events.limit(bytes);
-    }
-
     /// Ends the batch: from here on its slot counts as applied.
-    pub fn end_batch(&mut self) {
+    fn end(&mut self) {
         let batch = self.batch.expect("P5: a batch ends that began");
         self.end_resuming();
         etcd::end_batch(&mut self.keyspace);
@@ -530,25 +381,15 @@ impl Applier {
         self.keyspace.shared.publish_checkpoint(self.keyspace.state.checkpoint(self.next_slot));
     }
 
-    /// What the last batches took out of the state as a whole.
-    pub const fn take_replaced(&mut self) -> Option<Replaced> {
-        self.keyspace.state.saving.replaced.take()
-    }
-
     fn publish_counts(&mut self) {
         let Keyspace { shared, state } = &mut self.keyspace;
         shared.publish_counts(state, self.locks.counts);
     }
 
-    fn scope(&mut self, db: usize) -> Scope<'_> {
-        assert!(self.batch.is_some(), "{IN_BATCH}");
-        self.keyspace.scope(db)
-    }
-
     /// Puts the requested feature version into force, in the batch of `slot`.
-    fn raise_version(&mut self, slot: u64) {
+    fn raise_version(&mut self, slot: u64, requested: u32) {
         let before = self.keyspace.shared.version();
-        settings::raise_version(&mut self.keyspace, self.requested_version);
+        settings::raise_version(&mut self.keyspace, requested);
         if before != self.keyspace.shared.version() {
             locks::upgrade(&mut self.keyspace, before);
         }
@@ -603,7 +444,6 @@ impl Applier {
 }
 
 const IN_BATCH: &str = "P5: changes inside a batch";
-const UNBLOCKED: &str = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 
 #[cfg(test)]
 mod tests;

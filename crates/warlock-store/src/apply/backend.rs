@@ -40,7 +40,7 @@ pub fn new(shards: usize) -> (Applier, Reader) {
     with_backend(shards, Backend::Memory)
 }
 
-/// The same on any backend. It is empty also if an engine [holds one](Applier::engine_state).
+/// The same on any backend. It is empty also if an engine [holds one](crate::EngineView::state).
 ///
 /// # Panics
 /// As [`new`].

@@ -123,7 +123,7 @@ impl CompoundReader {
         self.read_beside(compound, asking, None, reply)
     }
 
-    /// The same [beside](Reader::read_beside) the pending batches of an outlook.
+    /// The same [beside](Reader::read_hashed) the pending batches of an outlook.
     pub fn read_beside(
         &mut self,
         compound: Compound<'_>,
@@ -175,7 +175,7 @@ impl CompoundReader {
 
     /// A backing Redis cannot be held still between the commands of a script.
     fn has_keys(&self) -> bool {
-        self.shared.redis.is_none() && self.shared.hasher().is_seeded()
+        !self.shared.backend.is_remote() && self.shared.hasher().is_seeded()
     }
 }
 

@@ -89,7 +89,8 @@ impl EntryContents<'_> {
     pub(super) fn awaited_locks(self, keyspace: &Keyspace) -> Option<Cause> {
         let since_us = keyspace.state.clock.log_time_us;
         let must_wait = self.any(|spec, request| {
-            spec.offered == Offered::Lock && unsettled::is_lock_offered(keyspace, &request[1])
+            spec.execution.offered == Offered::Lock
+                && unsettled::is_lock_offered(keyspace, &request[1])
         });
         must_wait.then(|| Cause::Offers { keys: vec![], patience: Patience::UntilLate, since_us })
     }

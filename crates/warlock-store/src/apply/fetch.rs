@@ -43,7 +43,8 @@ impl Fetch {
         let (hasher, table) = (shared.hasher(), shared.order().table(db.into()));
         let room = self.disk.cache_capacity().saturating_sub(self.keys.len());
         self.is_transaction |= spec.is_some_and(|spec| spec.has(Property::BeginsTransaction));
-        let is_blind = !self.is_transaction && spec.is_some_and(|spec| (spec.is_blind)(*request));
+        let is_blind =
+            !self.is_transaction && spec.is_some_and(|spec| (spec.routing.is_blind)(*request));
         for key in spec.iter().flat_map(|spec| spec.keys_named(request)).take(room) {
             let hash = hasher.hash(key);
             let Some(shard) = shared.try_read(hasher.shard(hash)) else { continue };

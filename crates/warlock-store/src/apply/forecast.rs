@@ -115,7 +115,7 @@ impl Forecast {
             spread_us @ ..=DATE_SPREAD_US_MAX => time_us = time_us.saturating_add(spread_us),
             _ => marks.raise_area(Area::Data, end),
         }
-        if applier.has_postponed() {
+        if !applier.status().clients.postponed.is_empty() {
             let mut footprint = Footprint::new((&self.reader, marks), None, end);
             footprint.add_postponed(applier.keyspace());
             growth = growth.saturating_add(footprint.growth());

@@ -116,7 +116,7 @@ fn of_command(commands: &CommandSet, db: u8, mut request: Request<'_>) -> Outlin
 }
 
 fn keys<'a>(spec: &CommandSpec, request: Request<'a>) -> Vec<&'a [u8]> {
-    match spec.target {
+    match spec.routing.target {
         Some(LockTarget::Claim) => {
             let further = request.args().skip(3).skip_while(|it| !it.eq_ignore_ascii_case(b"ALSO"));
             request.arg(1).into_iter().chain(further.skip(1)).collect()
@@ -127,8 +127,8 @@ fn keys<'a>(spec: &CommandSpec, request: Request<'a>) -> Vec<&'a [u8]> {
 }
 
 fn impact(spec: &CommandSpec, request: Request<'_>) -> Impact {
-    match spec.key_lock {
-        _ if spec.target == Some(LockTarget::Claim) => Impact::Grant,
+    match spec.execution.key_lock {
+        _ if spec.routing.target == Some(LockTarget::Claim) => Impact::Grant,
         Some(KeyLock::Always) => Impact::KeyLock,
         Some(KeyLock::ByOption)
             if request.args().skip(3).any(|it| it.eq_ignore_ascii_case(b"NX")) =>

@@ -3,7 +3,6 @@
 use warlock_keyspace::features::{locks, quotas};
 use warlock_keyspace::keyspace::quotas::QuotaUse;
 use warlock_keyspace::keyspace::shared::holdings::Holdings;
-use warlock_keyspace::keyspace::state::State;
 use warlock_resp::Request;
 
 use super::applier::Applier;
@@ -16,15 +15,6 @@ impl Reader {
     #[must_use]
     pub fn may_use_reserve(&self, spec: &CommandSpec, request: &Request<'_>) -> bool {
         room::may_pass(&self.shared, spec, *request)
-    }
-
-    /// Whether the command goes to a backing Redis that is far beyond `memory_max`. The log does
-    /// not know that size, so the node has to end the reserve.
-    #[must_use]
-    pub fn overfills_redis(&self, spec: &CommandSpec, memory_max: u64) -> bool {
-        self.has_redis()
-            && spec.is_proxied()
-            && self.used_bytes() >= State::overfull_bytes(memory_max)
     }
 
     /// What each user holds after the last batch.

@@ -177,8 +177,7 @@ fn run<'s>(
     parts: &'s [Part<'s>],
     may_subscribe: bool,
 ) -> Outcome<Vec<Passed>> {
-    // What a backing Redis has done cannot be taken back.
-    let has_redis = step.scope.shared.redis.is_some();
+    let backend = step.scope.shared.backend;
     let (seed, mut passed) = (step.scope.seed, Vec::new());
     for (index, part) in (1..).zip(parts) {
         let Some((db, request)) = part.command() else {
@@ -186,22 +185,22 @@ fn run<'s>(
             continue;
         };
         // Which protocol a kept reply is asked for in depends on its command.
-        if has_redis && !step.scope.is_kept && executor.pipeline.is_empty() {
+        if backend.is_remote() && !step.scope.is_kept && executor.pipeline.is_empty() {
             let rest = (Entries::new(part.rest), !step.reply.is_for_nobody());
             let protocol =
                 step.scope.state().caller.map_or(step.reply.protocol(), |it| it.protocol);
-            executor.send_ahead(step.scope, [rest].into_iter(), Some(protocol), |_, _, _| false);
+            executor.execute_ahead(step.scope, [rest].into_iter(), Some(protocol), |_, _, _| false);
         }
         step.request = request;
         step.scope.select(usize::from(db));
         // A replica that skips reads must draw the same random numbers as the others.
         step.scope.seed = seed ^ ODD.wrapping_mul(index).rotate_left(u64::BITS / 2);
         step.reply.begin_part();
-        if !has_redis && !mutant!(HalfTransaction) {
+        if backend.can_undo() && !mutant!(HalfTransaction) {
             admit(step.scope, request)?;
         }
         execute(step, executor, may_subscribe);
-        if step.scope.budget.is_exhausted() && !has_redis {
+        if step.scope.budget.is_exhausted() && backend.can_undo() {
             let lacks_memory = step.scope.script_bytes == u64::MAX;
             return Err(if lacks_memory { TOO_LARGE } else { TOO_MUCH_TOGETHER }.into());
         }

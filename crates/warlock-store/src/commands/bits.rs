@@ -14,9 +14,9 @@ use super::effort::Effort;
 use super::step::Step;
 use super::strings::{checked_length, clamped_part, part};
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
-use crate::commands::spec::{CommandSpec, Counted, Extra, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Extra, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("setbit", 4, setbit, "denyoom", "bitmap")
         .light_below::<2, 7>()
         .key("RW access update")

@@ -3,16 +3,16 @@
 use warlock_data::access::Rights;
 use warlock_data::base::limits::DATABASES;
 use warlock_data::base::version::Feature;
-use warlock_data::storage::redis::exchange::Exchange;
+use warlock_keyspace::features::shadows;
 use warlock_keyspace::features::watches::note_replacement;
 use warlock_keyspace::keyspace::events::{Event, KeyCounts};
 use warlock_keyspace::keyspace::scope::Scope;
 
 use super::step::Step;
 use super::{CommandError, Outcome, parse_integer};
-use crate::commands::spec::{CommandSpec, Extra, Flush, Property, Proxying, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Flush, Property, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("dbsize", 1, dbsize, "fast", "server")
         .with(Property::CountsKeys)
         .judged_as("read", "")
@@ -41,7 +41,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("4.0.0", "O(N) for N keys that expire", "Exchange two databases")
         .usage("index1 index2"),
     read("time", 1, time, "loading stale fast", "server")
-        .proxying(Proxying::Local)
+        .with(Property::IgnoresKeys)
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(1)", "Return the current server time"),
 ];
@@ -54,18 +54,11 @@ fn dbsize(step: &mut Step<'_, '_, '_>) -> Outcome {
 
 /// Counts the keys of all databases, for a step. A backing Redis must not be ahead of it.
 pub(crate) fn key_counts(scope: &Scope<'_>) -> KeyCounts {
-    let sizes = scope.shared.redis.as_ref().map(|redis| {
-        let mut exchange = Exchange::default();
-        for db in 0..DATABASES {
-            exchange.push_plain(db, &[b"DBSIZE"]);
-        }
-        redis.execute(exchange)
-    });
-    let state = scope.state();
+    let (sizes, state) =
+        (scope.shared.backend.is_remote().then(|| shadows::sizes(scope)), scope.state());
     std::array::from_fn(|db| {
         let own = &state.stats.databases[state.order.table(db)];
-        let size = sizes.as_ref().and_then(|sizes| sizes.integer(db));
-        (size.map_or(own.keys, i64::unsigned_abs), own.volatile)
+        (sizes.and_then(|sizes| sizes[db]).unwrap_or(own.keys), own.volatile)
     })
 }
 

@@ -12,9 +12,9 @@ use warlock_rdb::{Budget, Error};
 use super::legacy::Legacy as _;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, TOO_MUCH, refuse, to_usize};
-use crate::commands::spec::{CommandSpec, Property, Rewrite, read, write};
+use crate::commands::spec::{CommandSpec, Property, Rewrite, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("dump", 2, dump, "", "generic")
         .with(Property::RepliesDiffer)
         .key("RO access")

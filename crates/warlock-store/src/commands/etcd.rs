@@ -11,7 +11,7 @@ use warlock_keyspace::features::etcd::{self, Space, Version, import, leases, tra
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 
 use super::etcd_syntax::{has_verb, puts_nothing};
-use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, write};
+use super::spec::{CommandSpec, Extra, LockTarget, Renewal, hosted, read, rows, write};
 use super::step::{Host, Step};
 use super::{Args, SYNTAX, etcd_syntax, pubsub, refuse, to_usize};
 
@@ -20,7 +20,7 @@ const ALONE: &str = "noscript no_multi";
 const GROWING: &str = "denyoom noscript no_multi";
 const PER_KEY: &str = "O(log N) for each key that it concerns";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("etcd.txn", -3, txn, GROWING, "etcd")
         .needs_no_room_if(puts_nothing)
         .requires(Extra::Etcd)

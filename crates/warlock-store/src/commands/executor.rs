@@ -134,7 +134,9 @@ impl Executor {
         reply: &mut ReplyWriter<'_>,
     ) -> Option<Box<Wait>> {
         let mut scope = match spec.class {
-            Class::Read if shared.redis.is_none() => Scope::of_log(shared, db, state, self.seed),
+            Class::Read if !shared.backend.is_remote() => {
+                Scope::of_log(shared, db, state, self.seed)
+            }
             Class::Read | Class::Write => Scope::of_writer(shared, db, state, self.seed),
             Class::Connection(_) => {
                 reply.error(&format!("ERR command '{}' is not allowed in the log", spec.name));
@@ -174,8 +176,8 @@ impl Dispatcher for Executor {
 impl<'s> Step<'s, '_, '_> {
     /// Executes its request, which is in the log.
     pub(crate) fn run(&mut self, executor: &mut Executor, spec: &CommandSpec) {
-        if self.scope.shared.redis.is_some() && spec.is_proxied() {
-            return self.proxy(executor, spec);
+        if spec.is_delegated(self.scope.shared) {
+            return self.delegate(executor, spec);
         }
         let is_read = spec.class == Class::Read;
         self.is_read = is_read;
@@ -185,7 +187,7 @@ impl<'s> Step<'s, '_, '_> {
         if self.skips(spec) {
             return;
         }
-        self.scope.notification = spec.notification;
+        self.scope.notification = spec.execution.notification;
         if let Err(error) = room::admit(self.scope, spec, &self.request, Route::Client) {
             return self.reply.error(&error.text(spec.name));
         }

@@ -7,9 +7,9 @@ use warlock_keyspace::keyspace::scope::Scope;
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse};
-use crate::commands::spec::{Answer, CommandSpec, Growth, Property, Rewrite, read, write};
+use crate::commands::spec::{CommandSpec, Growth, Property, Rewrite, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("expire", -3, |step| expire_at(step, Unit::Seconds, false), "fast", "generic")
         .with(Property::ZeroIsUnchanged)
         .grows(Growth::None)
@@ -50,7 +50,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key"),
     read("ttl", 2, ttl, "fast", "generic")
         .rewrites(Rewrite::DeadlineQuery)
-        .answers(Answer::Deadline)
+        .with(Property::ReadsDeadline)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("1.0.0", "O(1)", "Get the time to live for a key in seconds")
@@ -58,7 +58,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("pttl", 2, |step| show(step, Clock::remaining_ms), "fast", "generic")
         .with(Property::InMilliseconds)
         .rewrites(Rewrite::DeadlineQuery)
-        .answers(Answer::Deadline)
+        .with(Property::ReadsDeadline)
         .key("RO access")
         .tips("nondeterministic_output")
         .docs("2.6.0", "O(1)", "Get the time to live for a key in milliseconds")
@@ -66,14 +66,14 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("expiretime", 2, expiretime, "fast", "generic")
         .with(Property::Dated)
         .rewrites(Rewrite::DeadlineQuery)
-        .answers(Answer::Deadline)
+        .with(Property::ReadsDeadline)
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key")
         .usage("key"),
     read("pexpiretime", 2, |step| show(step, Clock::date_ms), "fast", "generic")
         .with(Property::InMilliseconds)
         .with(Property::Dated)
-        .answers(Answer::Deadline)
+        .with(Property::ReadsDeadline)
         .key("RO access")
         .docs("7.0.0", "O(1)", "Get the expiration Unix timestamp for a key in milliseconds")
         .usage("key"),

@@ -10,13 +10,13 @@ use warlock_keyspace::features::feeds;
 use warlock_keyspace::keyspace::feeds::{Feed, FeedIndex};
 use warlock_resp::Request;
 
-use super::spec::{CommandSpec, Extra, Group, Property, read, write};
+use super::spec::{CommandSpec, Extra, Group, Property, read, rows, write};
 use super::step::Step;
 use super::streams::ids::reply_id;
 use super::{Args, CommandError, Outcome, TOO_MUCH, refuse, reply_entry_number, reply_number};
 use crate::commands::args::parse_database;
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("feed.create", -4, create, "denyoom", "feed")
         .requires(Extra::Feed)
         .key("RW insert")
@@ -210,7 +210,7 @@ pub(super) fn targets<'r>(
             let named = values(3, "DB").next_back().and_then(|word| parse_database(word).ok());
             return vec![(named.map_or(db, usize::from), request.arg(2).unwrap_or_default())];
         }
-        () if spec.store_option.is_some() => {
+        () if spec.rights.store_option.is_some() => {
             values(2, "STORE").chain(values(2, "STOREDIST")).collect()
         }
         () => spec.keys_changed(&request).collect(),

@@ -25,12 +25,12 @@ use super::{
     CommandError, Outcome, SYNTAX, refuse, reply_bytes, reply_entry_number, wrong_subcommand,
 };
 use crate::commands::script_call::{Call, Sha};
-use crate::commands::spec::{CommandSpec, Renewal, ScriptName, hosted};
+use crate::commands::spec::{CommandSpec, Renewal, ScriptName, hosted, rows};
 
 const EVERYWHERE: &str = "request_policy:all_shards response_policy:all_succeeded";
 const ALL: &str = "O(N) for N functions";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     hosted("fcall", -3, |step, host| call(step, host, false), RUNS, "scripting")
         .runs(ScriptName::Function)
         .renews(|_| Renewal::Possible)
@@ -47,7 +47,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("function numkeys [key [key ...]] [arg [arg ...]]"),
     hosted("function", -2, function, "", "scripting")
         .docs("7.0.0", "Depends on the subcommand", "Manage libraries of functions")
-        .subcommands(&[
+        .subcommands(rows![
             hosted("function|delete", 3, function, "write noscript", "scripting")
                 .tips(EVERYWHERE)
                 .docs("7.0.0", ALL, "Delete a library")

@@ -20,12 +20,12 @@ use super::sorted::{Rules, put_all};
 use super::sorted_ranges::STORED;
 use super::step::Step;
 use super::{CommandError, NOT_FLOAT, Outcome, SYNTAX, refuse};
-use crate::commands::spec::{CommandSpec, Extra, Growth, Resp2, StoreOption, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Growth, Resp2, StoreOption, read, rows, write};
 
 const CIRCLE_COST: &str = "O(N+log(M)) for N places around the circle";
 const AREA_COST: &str = "O(N+log(M)) for N places around the area";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("geoadd", -5, geoadd, "denyoom", "geo")
         .notifies("zadd")
         .light()

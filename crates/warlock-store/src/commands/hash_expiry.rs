@@ -13,30 +13,30 @@ use super::args::Args;
 use super::expiry::{Expiry, MILLISECONDS, Options, Unit};
 use super::step::Step;
 use super::{CommandError, Outcome, parse_integer, refuse, reply_bytes};
-use crate::commands::spec::{CommandSpec, Proxying, read, write};
+use crate::commands::spec::{CommandSpec, Property, read, rows, write};
 
 const FIELDS_COST: &str = "O(N) for N fields";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("hexpire", -6, |step| expire(step, Unit::Seconds, false), "denyoom fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in seconds")
         .usage("key seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpire", -6, |step| expire(step, Unit::Milliseconds, false), "denyoom fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the time to live of fields in milliseconds")
         .usage("key milliseconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hexpireat", -6, |step| expire(step, Unit::Seconds, true), "denyoom fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .notifies("hexpire")
         .key("RW update")
         .docs("7.4.0", FIELDS_COST, "Set the expiration of fields as a UNIX timestamp")
         .usage("key unix-time-seconds [NX | XX | GT | LT] FIELDS numfields field [field ...]"),
     write("hpexpireat", -6, |step| expire(step, Unit::Milliseconds, true), "denyoom fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .notifies("hexpire")
         .key("RW update")
         .docs(
@@ -73,7 +73,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("8.0.0", FIELDS_COST, "Get the values of fields, and delete these")
         .usage("key FIELDS numfields field [field ...]"),
     write("hgetex", -5, hgetex, "fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .returning_value("")
         .key("RW access update")
         .docs("8.0.0", FIELDS_COST, "Get the values of fields, and set when these expire")
@@ -82,7 +82,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
              unix-time-milliseconds | PERSIST] FIELDS numfields field [field ...]",
         ),
     write("hsetex", -6, hsetex, "denyoom fast", "hash")
-        .proxying(Proxying::RefusedAsFieldExpiry)
+        .with(Property::ExpiresFields)
         .notifies("hset")
         .key("RW update")
         .docs("8.0.0", FIELDS_COST, "Set fields, and when they expire")

@@ -10,9 +10,11 @@ use super::random::Sample;
 use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::step::Step;
 use super::{CommandError, NOT_FINITE, OVERFLOW, Outcome, reply_bytes, to_usize};
-use crate::commands::spec::{Answer, CommandSpec, Listed, Property, Resp2, Rewrite, read, write};
+use crate::commands::spec::{
+    Answer, CommandSpec, Listed, Property, Resp2, Rewrite, read, rows, write,
+};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("hset", -4, hset, "denyoom fast", "hash")
         .always_notifies("hset")
         .key("RW update")

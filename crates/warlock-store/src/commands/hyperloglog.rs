@@ -17,9 +17,9 @@ use warlock_data::value::string::value_of;
 
 use super::step::Step;
 use super::{CommandError, Outcome};
-use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Property, Rewrite, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("pfadd", -2, pfadd, "denyoom fast", "hyperloglog")
         .with(Property::ZeroIsUnchanged)
         .key("RW insert")

@@ -9,10 +9,10 @@ use super::expiry::Expiry;
 use super::numbers::is_infinite;
 use super::step::Step;
 use super::{CommandError, NOT_FINITE, NOT_FLOAT, Outcome, SYNTAX, parse_integer, refuse};
-use crate::commands::spec::{CommandSpec, Rewrite, write};
+use crate::commands::spec::{CommandSpec, Rewrite, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] =
-    &[write("increx", -2, increx, "denyoom fast", "string")
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
+    write("increx", -2, increx, "denyoom fast", "string")
         .rewrites(Rewrite::TimeOptions)
         .key("RW access update")
         .docs("8.8.0", "O(1)", "Increment a number within bounds, and set its expiration")
@@ -20,7 +20,8 @@ pub(crate) const COMMANDS: &[CommandSpec] =
             "key [BYFLOAT increment | BYINT increment] [SATURATE] [LBOUND lowerbound] [UBOUND \
          upperbound] [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT \
          unix-time-milliseconds | PERSIST] [ENX]",
-        )];
+        )
+];
 
 fn increx(step: &mut Step<'_, '_, '_>) -> Outcome {
     let options = Options::parse(step.args(2))?;

@@ -11,7 +11,7 @@ use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
 use warlock_resp::{Request, RequestSpans, mutant};
 
 use super::executor::{CommandSet, Executor};
-use super::spec::{CommandSpec, Property};
+use super::spec::{CommandSpec, Property, Row};
 use super::table::{authorize, authorize_etcd, is_allowed_by, keeps_etcd, lookup};
 
 impl CommandSet {
@@ -90,7 +90,7 @@ pub(crate) fn judge_words(access: &Access, who: (User, u8), words: &[&[u8]]) -> 
 /// Checks `MIGRATE` of one key. The table lacks it, because a node carries it out in several steps.
 pub(crate) fn judge_migration(access: &Access, who: (User, u8), key: &[u8]) -> Result<(), Denial> {
     const MIGRATE: CommandSpec =
-        CommandSpec::connection("migrate", -6, "", "generic").with(Property::Migrates);
+        Row::connection("migrate", -6, "", "generic").with(Property::Migrates).0;
     judge_as(access, who, &MIGRATE, &[b"migrate", b"", b"", key, b"", b""])
 }
 

@@ -12,9 +12,11 @@ use warlock_resp::decimal;
 
 use super::step::Step;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, databases, refuse};
-use crate::commands::spec::{CommandSpec, Counted, Extra, Growth, Property, Rewrite, read, write};
+use crate::commands::spec::{
+    CommandSpec, Counted, Extra, Growth, Property, Rewrite, read, rows, write,
+};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("del", -2, del, "", "generic")
         .with(Property::ZeroIsUnchanged)
         .grows(Growth::None)
@@ -86,7 +88,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("object", -2, object, "", "generic")
         .with(Property::RepliesDiffer)
         .docs("2.2.3", "O(1)", "Look at how a value is kept")
-        .subcommands(&[
+        .subcommands(rows![
             read("object|encoding", 3, object, "", "generic")
                 .key_at(2, "RO")
                 .tips("nondeterministic_output")

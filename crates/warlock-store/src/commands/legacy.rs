@@ -192,7 +192,7 @@ impl Legacy for Version {
 
     fn summary(self, spec: &CommandSpec) -> &'static str {
         let mut replaced = differences(self).flat_map(|it| it.summaries);
-        replaced.find(|(name, _)| *name == spec.name).map_or(spec.summary, |(_, old)| *old)
+        replaced.find(|(name, _)| *name == spec.name).map_or(spec.docs.summary, |(_, old)| *old)
     }
 
     fn dump_formats(self) -> Formats {
@@ -208,10 +208,13 @@ impl Legacy for Version {
     #[inline]
     fn function(self, spec: &CommandSpec) -> Option<Function> {
         if self.is_newest() {
-            return spec.function;
+            return spec.execution.function;
         }
         let mut replaced = differences(self).flat_map(|it| it.functions);
-        replaced.find(|(name, _)| *name == spec.name).map(|(_, old)| *old).or(spec.function)
+        replaced
+            .find(|(name, _)| *name == spec.name)
+            .map(|(_, old)| *old)
+            .or(spec.execution.function)
     }
 }
 

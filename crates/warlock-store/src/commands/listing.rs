@@ -55,7 +55,7 @@ impl Listing {
     ) -> Option<Self> {
         let asker = (shared.security.access(), user);
         let reply = (protocol, room.min(shared.reply_max()));
-        Some(Self(match spec.listed? {
+        Some(Self(match spec.routing.listed? {
             Listed::Locks(_) => {
                 Subject::Locks(Box::new(LockListing::of(shared, command, asker, now_us, reply)?))
             }

@@ -15,12 +15,12 @@ use super::{
     reply_number, to_usize,
 };
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, read, write,
+    ChangeSign, CommandSpec, Offered, Property, Resp2, Rewrite, read, rows, write,
 };
 
 const EACH_COST: &str = "O(1) for each element";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("lpush", -3, |step| push(step, End::Left, true), "denyoom fast", "list")
         .key("RW insert")
         .offered(Offered::Kept)

@@ -20,12 +20,12 @@ use super::step::Step;
 use super::{
     Outcome, SYNTAX, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
 };
-use crate::commands::spec::{CommandSpec, LockTarget, read};
+use crate::commands::spec::{CommandSpec, LockTarget, read, rows};
 
 const SINCE: &str = "0.2.0";
 const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("lock.scan", -2, scan_locks, "", "lock")
         .docs(SINCE, PAGE, "Incrementally iterate the locks, or those with the longest waits")
         .usage("cursor [MATCH pattern] [COUNT count] [WAITING] [WITHINFO]"),

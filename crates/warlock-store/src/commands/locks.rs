@@ -19,7 +19,7 @@ use super::step::{Host, Step};
 use super::{CommandError, Outcome, SYNTAX, parse_integer, refuse, reply_bytes, reply_number};
 use crate::commands::spec::{
     Class, CommandSpec, Extra, Group, Listed, LockList, LockTarget, Offered, Property, Renewal,
-    Wrapper, hosted, read, write,
+    Wrapper, hosted, read, rows, write,
 };
 
 pub(super) const SINCE: &str = "0.1.0";
@@ -32,7 +32,7 @@ const WORK_PER_NAME: u64 = 50;
 const OPTIONS: [&str; 8] =
     ["PX", "SESSION", "SHARED", "PERMITS", "BLOCK", "QUEUE", "NOTIFY", "ALSO"];
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("lock.acquire", -3, acquire, "fast", "lock")
         .targets(LockTarget::Claim)
         .renews(renewal_by_repeat)

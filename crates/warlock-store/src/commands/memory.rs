@@ -2,24 +2,30 @@
 
 use super::step::Step;
 use super::{Outcome, SYNTAX, refuse, reply_number};
-use crate::commands::spec::{CommandSpec, Counted, Property, read, reserved};
+use crate::commands::spec::{CommandSpec, Counted, Property, read, reserved, rows};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[read("memory", -2, usage, "", "server")
-    .with(Property::ConfinedToKeys)
-    .with(Property::RepliesDiffer)
-    .counts(Counted::Nothing)
-    .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")
-    .subcommands(&[
-        reserved("memory|doctor", 2),
-        reserved("memory|help", 2),
-        reserved("memory|malloc-stats", 2),
-        reserved("memory|purge", 2),
-        reserved("memory|stats", 2),
-        read("memory|usage", -3, usage, "", "server")
-            .key_at(2, "RO")
-            .docs("4.0.0", "O(1)", "Tell how much memory a key takes, by the account of the data")
-            .usage("key [SAMPLES count]"),
-    ])];
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
+    read("memory", -2, usage, "", "server")
+        .with(Property::ConfinedToKeys)
+        .with(Property::RepliesDiffer)
+        .counts(Counted::Nothing)
+        .docs("4.0.0", "Depends on subcommand", "A container for memory diagnostics commands")
+        .subcommands(rows![
+            reserved("memory|doctor", 2),
+            reserved("memory|help", 2),
+            reserved("memory|malloc-stats", 2),
+            reserved("memory|purge", 2),
+            reserved("memory|stats", 2),
+            read("memory|usage", -3, usage, "", "server")
+                .key_at(2, "RO")
+                .docs(
+                    "4.0.0",
+                    "O(1)",
+                    "Tell how much memory a key takes, by the account of the data"
+                )
+                .usage("key [SAMPLES count]"),
+        ])
+];
 
 /// The account is exact, so that there is nothing to estimate from samples.
 fn usage(step: &mut Step<'_, '_, '_>) -> Outcome {

@@ -6,9 +6,9 @@ use warlock_data::value::{Kind, Value};
 
 use super::step::Step;
 use super::{NOT_FINITE, NOT_FLOAT, OVERFLOW, Outcome, parse_integer};
-use crate::commands::spec::{CommandSpec, write};
+use crate::commands::spec::{CommandSpec, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("incr", 2, |step| add(step, 1), "denyoom fast", "string")
         .notifies("incrby")
         .key("RW access update")

@@ -10,11 +10,11 @@ use warlock_keyspace::features::objects::history::{self, Content, Event, Positio
 use warlock_keyspace::features::objects::{self, Object};
 use warlock_resp::{ReplyWriter, decimal};
 
-use super::spec::{CommandSpec, read, write};
+use super::spec::{CommandSpec, read, rows, write};
 use super::step::Step;
 use super::{Args, CommandError, Outcome, refuse, reply_entry_number};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("shared.apply", -6, apply, "denyoom", "shared")
         .key("RW access update")
         .heavy_from(256)

@@ -6,6 +6,7 @@
 use std::any::Any;
 use std::fmt::Debug;
 
+use warlock_data::log::entry::User;
 use warlock_keyspace::keyspace::counts::Lookups;
 use warlock_keyspace::keyspace::refusals::{Addressee, Context};
 use warlock_resp::{ReplyWriter, Request};
@@ -32,6 +33,9 @@ pub struct Observed<'a> {
 /// What [observes](crate::Applier::set_observer) the commands of the log. Those of a transaction or
 /// a script begin and end inside it.
 pub trait Observer: Any + Debug + Send + Sync {
+    /// The next entries are those of this user, or of none.
+    fn switch_user(&mut self, _: Option<User>) {}
+
     /// A command is about to be executed.
     fn begin(&mut self, command: &Observed<'_>);
 
@@ -59,6 +63,7 @@ pub(crate) struct Observation {
     pub(crate) client: Option<Addressee>,
     /// The entries of other nodes are observed too.
     pub(crate) is_total: bool,
+    user: Option<User>,
 }
 
 /// A command whose beginning the observer was told of, and where its reply begins.
@@ -66,6 +71,16 @@ pub(crate) struct Observation {
 pub(crate) struct Begun<'a>(Observed<'a>, usize);
 
 impl Observation {
+    #[inline]
+    pub(crate) fn switch_user(&mut self, user: Option<User>) {
+        if self.user != user
+            && let Some(observer) = &mut self.observer
+        {
+            self.user = user;
+            observer.switch_user(user);
+        }
+    }
+
     /// Tells of the beginning of a command, if its entry is observed or it may take long.
     #[inline]
     pub(crate) fn begin<'a>(

@@ -90,10 +90,10 @@ pub(crate) fn admit<'r>(
         return refuse(CommandSpec::NOT_ONCE);
     }
     // A replica without an index of its keys may refuse what the others list.
-    if matches!(spec.listed, Some(Listed::Keys(KeyList::Prefix | KeyList::Range))) {
+    if matches!(spec.routing.listed, Some(Listed::Keys(KeyList::Prefix | KeyList::Range))) {
         return refuse("ERR SESSION.ONCE cannot keep a listing of keys: send this read by itself");
     }
-    if scope.shared.redis.is_some() && spec.is_proxied() {
+    if spec.is_delegated(scope.shared) {
         proxy::admit_kept(spec, &request, scope)?;
     }
     Ok((spec, request))
@@ -141,7 +141,7 @@ impl Call<'_> {
         // forbidden feed, must not decide whether the serial is used.
         let is_refused_here = is_refused && self.is_read && is_beyond_room;
         let is_used = !executor.scripts.is_deferred() && (!is_refused || is_refused_here);
-        if is_short && scope.shared.redis.is_some() {
+        if is_short && scope.shared.backend.is_remote() {
             bytes = protocols::with_own_digits(&bytes);
         }
         match is_lost {

@@ -6,6 +6,7 @@ mod fingerprint;
 mod known;
 pub(crate) mod lookups;
 pub(crate) mod pipeline;
+pub(crate) mod remote;
 mod rewrite;
 mod witness;
 
@@ -46,7 +47,7 @@ use crate::commands::spec::{
 
 /// Whether a command is one request to the backing Redis, whatever that answers.
 pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
-    let rewrite = spec.backing.rewrite;
+    let rewrite = spec.execution.backing.rewrite;
     let has = |first, option| request.args().skip(first).any(|word| is_option(word, option));
     let needs_more = spec.is_flush()
         || rewrite == Rewrite::Payload
@@ -54,7 +55,7 @@ pub(crate) fn is_plain(spec: &CommandSpec, request: &Request<'_>, version: Versi
         || (rewrite == Rewrite::StreamEntry && has(0, "*"))
         || compares_deadlines(spec, request, version)
         || (spec.class == Class::Write && lexical_source(spec, request).is_some());
-    !needs_more && spec.is_proxied() && spec.bond(request).is_none()
+    !needs_more && spec.is_on_values() && spec.bond(request).is_none()
 }
 
 /// Whether all replicas execute a command of the log, and get replies of the same [`volume`].
@@ -68,7 +69,7 @@ fn is_measured(spec: &CommandSpec, request: &Request<'_>, scope: &Scope<'_>) -> 
 /// Whether a command compares its deadline with that of its key. The backing Redis cannot do that
 /// if one is a date and the other is not.
 fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Version) -> bool {
-    spec.backing.rewrite == Rewrite::Expiry
+    spec.execution.backing.rewrite == Rewrite::Expiry
         && request.args().skip(3).any(|word| is_option(word, "GT") || is_option(word, "LT"))
         && version.has(Feature::RedisDates)
 }
@@ -76,7 +77,7 @@ fn compares_deadlines(spec: &CommandSpec, request: &Request<'_>, version: Versio
 /// The sorted set in which a command looks for a range of names, if it does.
 fn lexical_source<'r>(spec: &CommandSpec, request: &Request<'r>) -> Option<&'r [u8]> {
     let has_option = || request.args().skip(4).any(|word| is_option(word, "BYLEX"));
-    match spec.backing.name_range? {
+    match spec.execution.backing.name_range? {
         NameRange::Always => request.arg(1),
         NameRange::ByOption(place) => request.arg(place.into()).filter(|_| has_option()),
     }
@@ -91,7 +92,7 @@ pub(crate) fn keys_changed<'r>(
     let mut keys: SmallVec<_> = spec.keys_changed(request).map(|key| (db, key)).collect();
     let names_db = |index: &usize| is_option(&request[*index - 1], "DB");
     let (target, other) = match () {
-        () if spec.backing.rewrite == Rewrite::Database => (1, Some(2)),
+        () if spec.execution.backing.rewrite == Rewrite::Database => (1, Some(2)),
         () if spec.has(Property::Copies) => (2, (4..request.len()).rfind(names_db)),
         () => return keys,
     };
@@ -132,8 +133,8 @@ pub(crate) fn show(
     reply: &mut ReplyWriter<'_>,
 ) {
     let now = scope.moment.now;
-    match spec.backing.answer {
-        Answer::Deadline => {
+    match spec.execution.backing.answer {
+        _ if spec.has(Property::ReadsDeadline) => {
             let Some(deadline) = integer(answer).and_then(deadline_of) else {
                 return reply.encoded(answer);
             };
@@ -217,7 +218,7 @@ fn string(reply: &[u8]) -> &[u8] {
 
 impl Step<'_, '_, '_> {
     /// Sends the request to the backing Redis, unless it was sent ahead, and replies.
-    pub(crate) fn proxy(&mut self, executor: &mut Executor, spec: &CommandSpec) {
+    pub(crate) fn delegate(&mut self, executor: &mut Executor, spec: &CommandSpec) {
         let is_read = spec.class == Class::Read;
         let mut run = mem::take(&mut executor.pipeline.run);
         let is_unmeasured =
@@ -262,7 +263,7 @@ impl Step<'_, '_, '_> {
             rewritten.put(place, "PXAT");
             rewritten.put_deadline(place + 1, Some(Deadline::of_session(id)), self.scope);
         }
-        if spec.backing.rewrite == Rewrite::Payload {
+        if spec.execution.backing.rewrite == Rewrite::Payload {
             let refusal = || Catalog::refused(spec, Catalog::FIELDS_EXPIRE);
             rewritten.put(3, dump::rewritten(self)?.ok_or_else(refusal)?);
         }
@@ -273,7 +274,7 @@ impl Step<'_, '_, '_> {
             self.refuse_unordered(executor, spec)?;
         }
         let may_wait = !matches!(self.block_mode, BlockMode::Never);
-        match (spec.flush, spec.backing.rewrite) {
+        match (spec.routing.flush, spec.execution.backing.rewrite) {
             (Some(flush), _) => self.proxy_databases(spec, flush),
             (_, Rewrite::StreamEntry) => self.proxy_xadd(executor, spec, rewritten),
             (_, Rewrite::StreamRead) if may_wait => self.proxy_xread(executor, spec, &rewritten),
@@ -401,7 +402,7 @@ impl Step<'_, '_, '_> {
         let names: Vec<&[u8]> = keys.clone().map(|index| self.arg(index)).collect();
         let unreserved = |name: &[u8]| self.unreserved(self.scope.key(name), wanted);
         let open: Vec<&[u8]> = names.iter().copied().filter(|name| unreserved(name) > 0).collect();
-        if spec.backing.rewrite == Rewrite::CountedPop
+        if spec.execution.backing.rewrite == Rewrite::CountedPop
             && open.iter().any(|name| unreserved(name) < u64::MAX)
             && let Some(name) = open
                 .iter()

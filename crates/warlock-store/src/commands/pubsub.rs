@@ -11,13 +11,13 @@ use warlock_keyspace::keyspace::visibility::Named;
 
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, refuse, room};
-use crate::commands::spec::{CommandSpec, Extra, read, write};
+use crate::commands::spec::{CommandSpec, Extra, read, rows, write};
 
 const SUBSCRIBING: &str = "pubsub noscript loading stale";
 const PUBLISHING: &str = "pubsub loading stale may_replicate fast";
 const ASKING: &str = "pubsub loading stale";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("subscribe", -2, |step| begin(step, Topic::Channel, "subscribe"), SUBSCRIBING, "pubsub")
         .requires(Extra::Subscribe { is_pattern: false })
         .subscribes()
@@ -74,7 +74,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("shardchannel message"),
     read("pubsub", -2, pubsub, "", "pubsub")
         .docs("2.8.0", "Depends on the subcommand", "Look at the subscriptions of the cluster")
-        .subcommands(&[
+        .subcommands(rows![
             read("pubsub|channels", -2, pubsub, ASKING, "pubsub")
                 .docs("2.8.0", "O(N) for N channels", "List the channels that have subscribers")
                 .usage("[pattern]"),

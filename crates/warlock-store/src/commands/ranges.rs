@@ -15,11 +15,11 @@ use super::listing::query::{Form, Query};
 use super::step::Step;
 use super::strings::reply_if_string;
 use super::{Outcome, SYNTAX, refuse, to_usize};
-use crate::commands::spec::{CommandSpec, KeyList, Listed, read};
+use crate::commands::spec::{CommandSpec, KeyList, Listed, read, rows};
 
 const COMPLEXITY: &str = "O(log(N) + M) for M of N keys on the back end ordered, else O(N)";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("key.prefix", -2, prefix, "noscript", "generic")
         .lists(Listed::Keys(KeyList::Prefix))
         .docs("0.1.0", COMPLEXITY, "List the keys that begin with a prefix, in their order")

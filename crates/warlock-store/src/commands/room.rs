@@ -100,13 +100,13 @@ pub(crate) fn may_pass(shared: &Shared, spec: &CommandSpec, request: Request<'_>
     if !shared.has(Feature::Tenants) {
         return settings.keeps_reserve() && need != Need::Data;
     }
-    let may_renew = |it: set::Timed<'_>| match shared.redis {
-        Some(_) => renews_in_redis(it, lock_bytes),
-        None => it.value.len() as u64 <= lock_bytes.max(RESERVE_REQUEST_BYTES),
+    let may_renew = |it: set::Timed<'_>| match shared.backend.is_remote() {
+        true => renews_in_redis(it, lock_bytes),
+        false => it.value.len() as u64 <= lock_bytes.max(RESERVE_REQUEST_BYTES),
     };
     need >= Need::ShortLock
         || (need != Need::Data && settings.eviction != Policy::None)
-        || spec.target == Some(LockTarget::Lease)
+        || spec.routing.target == Some(LockTarget::Lease)
         || spec.is_etcd_transaction()
         || set::timed(spec, request).is_some_and(may_renew)
 }
@@ -139,7 +139,7 @@ fn need(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -> Outc
     if scope.shared.has(Feature::Tenants) {
         if spec.is_etcd_transaction() {
             return Ok(Space::of(scope)?.need(&etcd_syntax::operation(request)?));
-        } else if spec.target == Some(LockTarget::Lease) {
+        } else if spec.routing.target == Some(LockTarget::Lease) {
             return Ok(Some(Need::NativeLock));
         } else if renews_key(scope, spec, request) {
             return Ok(None);
@@ -152,7 +152,7 @@ fn need(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -> Outc
 /// Whether a command gives a key that may be a lock a TTL, and a value that is no longer (T3).
 fn renews_key(scope: &mut Scope<'_>, spec: &CommandSpec, request: Request<'_>) -> bool {
     let Some(timed) = set::timed(spec, request) else { return false };
-    if scope.shared.redis.is_some() {
+    if scope.shared.backend.is_remote() {
         return renews_in_redis(timed, scope.state().settings.lock_bytes.unwrap_or(LOCK_BYTES));
     }
     let key = scope.key(timed.key);
@@ -198,7 +198,7 @@ fn full_quota<'q>(
         quotas.full_at(&request[2]).filter(|quota| !quota.covers(&request[1]))
     } else if !spec.needs_room(&request) {
         None
-    } else if spec.store_option.is_some() {
+    } else if spec.rights.store_option.is_some() {
         feeds::targets(spec, request, 0).into_iter().find_map(|(_, key)| quotas.full_at(key))
     } else {
         spec.keys_changed(&request).find_map(|key| quotas.full_at(key))

@@ -26,9 +26,9 @@ use super::listing::query::{Form, Query};
 use super::ranges::{Span, present};
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, parse_integer, reply_bytes, to_usize};
-use crate::commands::spec::{Answer, CommandSpec, KeyList, Listed, Property, Rewrite, read};
+use crate::commands::spec::{Answer, CommandSpec, KeyList, Listed, Property, Rewrite, read, rows};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("keys", 2, keys, "", "generic")
         .lists(Listed::Keys(KeyList::Matching))
         .answers(Answer::Keys)

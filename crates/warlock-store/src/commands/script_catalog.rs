@@ -76,7 +76,7 @@ impl Catalog {
         may_compile: bool,
     ) -> Option<(&Script, u64)> {
         let word = request.arg(1).filter(|word| word.len() <= COMPOUND_SOURCE_LENGTH)?;
-        let (naming, is_read_only) = (spec.script?, spec.has_flag(Flag::ReadOnly));
+        let (naming, is_read_only) = (spec.routing.script?, spec.has_flag(Flag::ReadOnly));
         if naming == ScriptName::Source && !is_read_only && !scripting::declares_no_writes(word) {
             return None;
         }

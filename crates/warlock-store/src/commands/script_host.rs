@@ -179,7 +179,7 @@ impl Step<'_, '_, '_> {
             Err(Failure::Error { text, .. }) => text.len() as u64,
             Err(Failure::Exhausted(_)) => 0,
         });
-        let can_undo = self.scope.shared.redis.is_none() && !mutant!(HalfScript);
+        let can_undo = self.scope.shared.backend.can_undo() && !mutant!(HalfScript);
         let is_exhausted = matches!(result, Err(Failure::Exhausted(_)));
         let excess = if is_exhausted { Ok(()) } else { room::check_excess(self.scope) };
         if !is_alone {
@@ -316,7 +316,7 @@ impl Step<'_, '_, '_> {
         let was_cut_short = spent >= SHARED_FUEL;
         self.scope.budget.charge(u64::MAX);
         CommandError::refused(match what {
-            _ if self.scope.shared.redis.is_some() => STOPPED,
+            _ if !self.scope.shared.backend.can_undo() => STOPPED,
             Exhausted::Fuel if was_cut_short => BUSY,
             Exhausted::Fuel => script::OUT_OF_FUEL,
             Exhausted::Memory => script::OUT_OF_MEMORY,
@@ -392,7 +392,9 @@ impl Commands<'_, '_> {
                     && script_server::function(spec, &request).is_some()
             }
             Class::Connection(command) => matches!(command, Echo | Ping | Select),
-            Class::Read | Class::Write => !spec.specific(&request).unwrap_or(spec).is_unscriptable,
+            Class::Read | Class::Write => {
+                !spec.specific(&request).unwrap_or(spec).rights.is_unscriptable
+            }
         };
         if !is_allowed {
             return Err(NOT_ALLOWED.into());
@@ -439,7 +441,7 @@ impl Commands<'_, '_> {
     /// Whether the script has to be taken back, and to wait for an offer at a key that it has not
     /// declared. The writes to a backing Redis cannot be taken back.
     fn meets_offer(&mut self, spec: &CommandSpec, request: Request<'_>, had_written: bool) -> bool {
-        let can_undo = !had_written || self.scope.shared.redis.is_none();
+        let can_undo = !had_written || self.scope.shared.backend.can_undo();
         let Some(id) = self.executor.scripts.postponable.filter(|_| can_undo) else { return false };
         let (state, patience, mut keys) = (self.scope.state(), spec.patience(&request), Vec::new());
         spec.contested_keys(
@@ -490,7 +492,7 @@ impl Dispatcher for Commands<'_, '_> {
         self.scope.begin_read();
         self.scope.seed = self.seed();
         self.scope.budget = Budget::of((fuel / FUEL_PER_WORK).min(self.scope.shared.work_max()));
-        (self.scope.is_scripted, self.scope.notification) = (true, spec.notification);
+        (self.scope.is_scripted, self.scope.notification) = (true, spec.execution.notification);
         let mut step = Step::new(self.scope, request, reply);
         // The limit of this node would make a difference between replicas.
         step.reply_max = REPLY_LENGTH_MAX;
@@ -498,10 +500,8 @@ impl Dispatcher for Commands<'_, '_> {
         match spec.class_of(&request) {
             Class::Connection(ConnectionCommand::Other) => script_server::answer(&mut step, spec),
             Class::Connection(command) => answer_here(&mut step, command),
-            Class::Read | Class::Write
-                if step.scope.shared.redis.is_some() && spec.is_proxied() =>
-            {
-                step.proxy(self.executor, spec);
+            Class::Read | Class::Write if spec.is_delegated(step.scope.shared) => {
+                step.delegate(self.executor, spec);
             }
             Class::Read | Class::Write => step.execute(self.executor, spec),
         }

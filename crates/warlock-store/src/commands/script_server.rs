@@ -123,7 +123,7 @@ fn keyspace(scope: &mut Scope<'_>, page: &mut String) {
 }
 
 fn charged_key_counts(scope: &mut Scope<'_>) -> impl Iterator<Item = (u64, u64)> + use<> {
-    if scope.shared.redis.is_some() {
+    if scope.shared.backend.is_remote() {
         scope.budget.charge(HEAVY_EXCHANGE_WORK);
     }
     key_counts(scope).into_iter()

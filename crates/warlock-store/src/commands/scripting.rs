@@ -18,14 +18,14 @@ use warlock_resp::Request;
 use super::step::{Host, Step};
 use super::{CommandError, Outcome, TOO_MANY_KEYS, refuse, room};
 use crate::commands::script_call::{Call, Known, Sha};
-use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, hosted};
+use crate::commands::spec::{Class, CommandSpec, Flag, Group, Renewal, ScriptName, hosted, rows};
 
 pub(super) const RUNS: &str = "noscript stale skip_monitor no_mandatory_keys movablekeys";
 pub(super) const READS: &str = "readonly noscript stale skip_monitor no_mandatory_keys movablekeys";
 pub(super) const DEPENDS: &str = "Depends on the script";
 const EVERYWHERE: &str = "request_policy:all_nodes response_policy:all_succeeded";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     hosted("eval", -3, |step, host| evaluate(step, host, false), RUNS, "scripting")
         .runs(ScriptName::Source)
         .renews(|_| Renewal::Possible)
@@ -56,7 +56,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("sha1 numkeys [key [key ...]] [arg [arg ...]]"),
     hosted("script", -2, script, "", "scripting")
         .docs("2.6.0", "Depends on the subcommand", "Manage the scripts that the cluster knows")
-        .subcommands(&[
+        .subcommands(rows![
             hosted("script|debug", 3, script, "noscript", "scripting")
                 .docs("3.2.0", "O(1)", "Refused: a script that waits would stop the cluster")
                 .usage("<YES | SYNC | NO>"),

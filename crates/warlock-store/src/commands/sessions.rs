@@ -13,12 +13,12 @@ use super::locks::{
 use super::step::Step;
 use super::{Outcome, refuse, reply_entry_number};
 use crate::commands::spec::{
-    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, write,
+    CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, rows, write,
 };
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("session.open", -2, open, "denyoom fast", "lock")
         .targets(LockTarget::NewSession)
         .docs(SINCE, LOGARITHMIC, "Begin a session with a time to live, and get its id")
@@ -140,8 +140,9 @@ pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, S
     Ok((id, session.ok_or(NO_SESSION)?))
 }
 
-pub(crate) const ONCE: &[CommandSpec] =
-    &[hosted(CommandSpec::ONCE, -4, |step, host| host.run_once(step), "noscript", "lock")
+pub(crate) const ONCE: &[CommandSpec] = rows![
+    hosted(CommandSpec::ONCE, -4, |step, host| host.run_once(step), "noscript", "lock")
         .wraps(Wrapper::Once)
         .docs("0.2.0", "That of the command", "Execute a command once, however often it is sent")
-        .usage("session-id serial command [arg [arg ...]]")];
+        .usage("session-id serial command [arg [arg ...]]")
+];

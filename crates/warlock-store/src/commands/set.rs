@@ -11,10 +11,10 @@ use super::step::Step;
 use super::strings::Comparison;
 use super::{Outcome, SYNTAX, reply_string, sessions};
 use crate::commands::spec::{
-    CommandSpec, Counted, Extra, KeyLock, Property, Rewrite, replaces_in_place, write,
+    CommandSpec, Counted, Extra, KeyLock, Property, Rewrite, replaces_in_place, rows, write,
 };
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("set", -3, set, "denyoom", "string")
         .with(Property::NullIsOldValue)
         .locks_key(KeyLock::ByOption)
@@ -40,6 +40,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(1)", "Set the value of a key, only if the key does not exist")
         .usage("key value"),
     write("setex", 4, |step| set_for(step, Unit::Seconds), "denyoom", "string")
+        .with(Property::TimeBeforeValue)
         .rewrites(Rewrite::TimeAndValue)
         .notifies("set")
         .light()
@@ -49,6 +50,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .usage("key seconds value"),
     write("psetex", 4, |step| set_for(step, Unit::Milliseconds), "denyoom", "string")
         .with(Property::InMilliseconds)
+        .with(Property::TimeBeforeValue)
         .rewrites(Rewrite::TimeAndValue)
         .notifies("set")
         .light()
@@ -157,10 +159,10 @@ pub(super) struct Timed<'r> {
 /// Recognizes `SETEX`, `PSETEX`, and a `SET` that gives or keeps a TTL.
 pub(super) fn timed<'r>(spec: &CommandSpec, request: Request<'r>) -> Option<Timed<'r>> {
     let key = request.arg(1)?;
-    if spec.backing.rewrite == Rewrite::TimeAndValue {
+    if spec.has(Property::TimeBeforeValue) {
         return Some(Timed { key, value: request.arg(3)?, needs_key: false });
     }
-    let value = request.arg(2).filter(|_| spec.key_lock == Some(KeyLock::ByOption))?;
+    let value = request.arg(2).filter(|_| spec.execution.key_lock == Some(KeyLock::ByOption))?;
     let options = Options::parse(Args::new(request, 3), Version::NEWEST).ok()?;
     let needs_key = matches!(options.condition, Condition::Present);
     (!matches!(options.life, Life::Unsaid)).then_some(Timed { key, value, needs_key })

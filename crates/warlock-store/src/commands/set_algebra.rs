@@ -10,12 +10,12 @@ use warlock_keyspace::keyspace::scope::Scope;
 use super::Outcome;
 use super::effort::Effort;
 use super::step::Step;
-use crate::commands::spec::{Answer, CommandSpec, Growth, read, write};
+use crate::commands::spec::{Answer, CommandSpec, Growth, read, rows, write};
 
 const ALL_COST: &str = "O(N) for N members of all sets";
 const SMALLEST_COST: &str = "O(N*M) for N members of the smallest of M sets";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("sinter", -2, |step| reply(step, Operation::Intersection), "", "set")
         .answers(Answer::Members)
         .keys(1, -1, 1, "RO access")

@@ -11,10 +11,10 @@ use super::scan::{self, Begin, ScanOptions, Scanned};
 use super::step::Step;
 use super::{CommandError, Outcome, parse_count, reply_bytes};
 use crate::commands::spec::{
-    Answer, ChangeSign, CommandSpec, Listed, Property, Proxying, Rewrite, read, write,
+    Answer, ChangeSign, CommandSpec, Listed, Property, Rewrite, read, rows, write,
 };
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("sadd", -3, sadd, "denyoom fast", "set")
         .with(Property::ZeroIsUnchanged)
         .key("RW insert")
@@ -48,7 +48,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
         .docs("1.0.0", "O(N) for N members", "Get all members")
         .usage("key"),
     write("spop", -2, spop, "fast", "set")
-        .proxying(Proxying::RefusedAsRandom)
+        .with(Property::WritesAtRandom)
         .heavy_from(3)
         .returning_value("")
         .key("RW access delete")

@@ -18,9 +18,9 @@ use warlock_keyspace::keyspace::scope::Scope;
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX};
-use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, write};
+use crate::commands::spec::{CommandSpec, Extra, Property, StoreOption, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("sort", -2, sort, "denyoom movablekeys", "generic")
         .with(Property::Sorts)
         .stores(StoreOption::Sort)

@@ -15,14 +15,14 @@ use super::sets::REMOVED;
 use super::step::Step;
 use super::{NOT_FLOAT, Outcome, SYNTAX, parse_count, refuse};
 use crate::commands::spec::{
-    Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, read, write,
+    Answer, ChangeSign, CommandSpec, Listed, Offered, Property, Resp2, Rewrite, read, rows, write,
 };
 
 const EACH_COST: &str = "O(log(N)) for each member";
 const POPPED_COST: &str = "O(M*log(N)) for M members returned";
 const FIRST_POPPED_COST: &str = "O(K+M*log(N)) for K keys and M members returned";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("zadd", -4, zadd, "denyoom fast", "sorted-set")
         .key("RW update")
         .offered(Offered::Kept)

@@ -16,11 +16,11 @@ use super::set_algebra::{Distinct, Operation, Size, begin, lookup_steps};
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, refuse};
-use crate::commands::spec::{CommandSpec, Growth, Resp2, read, write};
+use crate::commands::spec::{CommandSpec, Growth, Resp2, read, rows, write};
 
 const ALL_SORTED_COST: &str = "O(N*log(N)) for N members of all sets";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("zunion", -3, |step| show(step, Union), "movablekeys", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
         .keys_counted(1, "RO access")

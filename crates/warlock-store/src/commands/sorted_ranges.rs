@@ -9,12 +9,12 @@ use super::args::Args;
 use super::sorted::reply_members;
 use super::step::Step;
 use super::{Outcome, SYNTAX, parse_integer, positions, refuse};
-use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, read, write};
+use crate::commands::spec::{CommandSpec, Growth, NameRange, Resp2, read, rows, write};
 
 const RETURNED_COST: &str = "O(log(N)+M) for M members returned";
 const REMOVED_COST: &str = "O(log(N)+M) for M members removed";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("zrange", -4, zrange, "", "sorted-set")
         .in_resp2(Resp2::FlatPairs)
         .name_range(NameRange::ByOption(1))

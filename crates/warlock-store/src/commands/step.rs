@@ -156,7 +156,7 @@ impl<'s, 'a, 'r> Step<'s, 'a, 'r> {
         let outcome = match function {
             Some(function) => function(self),
             None => {
-                let function = spec.hosted.expect("the log has commands on data");
+                let function = spec.execution.hosted.expect("the log has commands on data");
                 function(self, host.expect("a hosted command is a write, so it has an executor"))
             }
         };
@@ -323,8 +323,9 @@ pub(crate) fn look<'s>(
 impl CommandSpec {
     /// Whether `request` can be one of the commands of a [compound read](crate::CompoundReader).
     pub(crate) fn suits_compound(&self, request: &Request<'_>, shared: &Shared) -> bool {
-        let is_unbounded =
-            || self.has(Property::CostsUnknown) || (shared.has_engine && self.lists_keys());
+        let is_unbounded = || {
+            self.has(Property::CostsUnknown) || (shared.backend.has_engine() && self.lists_keys())
+        };
         match (self.class, self.class_of(request)) {
             (Class::Read, Class::Read) => self.bond(request).is_none() && !is_unbounded(),
             (Class::Connection(command), _) => command != ConnectionCommand::Other,

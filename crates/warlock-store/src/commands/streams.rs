@@ -24,12 +24,12 @@ use self::trim::{NODE_ENTRIES, TrimOptions};
 use super::step::Step;
 use super::{CommandError, NO_SUCH_KEY, Outcome, SYNTAX, refuse, reply_entry_number, to_usize};
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Counted, Offered, Property, Resp2, Rewrite, read, write,
+    ChangeSign, CommandSpec, Counted, Offered, Property, Resp2, Rewrite, read, rows, write,
 };
 
 const RETURNED_COST: &str = "O(log(N)+M) for M entries returned";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("xadd", -5, xadd, "denyoom fast", "stream")
         .rewrites(Rewrite::StreamEntry)
         .key("RW update")
@@ -85,7 +85,7 @@ pub(crate) const COMMANDS: &[CommandSpec] = &[
     read("xinfo", -2, xinfo, "", "stream")
         .with(Property::RepliesDiffer)
         .docs("5.0.0", "Depends on the subcommand", "Look at a stream and its consumers")
-        .subcommands(&[
+        .subcommands(rows![
             read("xinfo|consumers", 4, xinfo, "", "stream")
                 .key_at(2, "RO access")
                 .tips("nondeterministic_output")

@@ -13,9 +13,9 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::args::Args;
 use super::step::Step;
 use super::{CommandError, Outcome, SYNTAX, TOO_LONG, bits, positions, refuse, reply_string};
-use crate::commands::spec::{CommandSpec, Counted, Growth, Property, read, write};
+use crate::commands::spec::{CommandSpec, Counted, Growth, Property, read, rows, write};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     read("get", 2, get, "fast", "string")
         .with(Property::NullIsMiss)
         .key("RO access")

@@ -3,11 +3,11 @@
 use warlock_data::value::hash::Hash;
 
 use super::Outcome;
-use super::spec::{CommandSpec, read};
+use super::spec::{CommandSpec, read, rows};
 use super::step::Step;
 
 #[rustfmt::skip]
-const _: &[CommandSpec] = &[
+const _: &[CommandSpec] = rows![
     read("hlongest", 2, hlongest, "", "hash")
         .key("RO access")
         .docs("0.4.0", "O(N)", "Get the length of the longest value of a hash")

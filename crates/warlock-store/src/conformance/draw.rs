@@ -67,7 +67,7 @@ impl Draw {
             spec = self.one(&with_keys.collect::<Vec<_>>());
             words.push(spec.short_name().as_bytes().to_vec());
         }
-        self.arguments(&parse(spec.usage), spec, &mut words);
+        self.arguments(&parse(spec.docs.usage), spec, &mut words);
         if self.below(200) == 0 && words.len() > 1 {
             words.pop();
         }
@@ -166,7 +166,7 @@ impl Draw {
             "groupname" | "group" => self.one(&["g1", "g1", "g2"]),
             "consumername" | "consumer" => self.one(&["alice", "bob"]),
             "threshold" => self.one(&["0", "1", "2", "3-1", "5", "x"]),
-            "id" if spec.usage.contains("numids") && self.below(20) > 0 => {
+            "id" if spec.docs.usage.contains("numids") && self.below(20) > 0 => {
                 self.one(&["1-1", "2-1", "3", "4", "5-5", "6"])
             }
             _ if spec.group == Group::Stream

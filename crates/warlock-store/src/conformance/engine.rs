@@ -126,8 +126,8 @@ impl Watched {
         let backend =
             Backend::Disk(DiskOptions { engine: Arc::<Self>::clone(self), changed_bytes });
         let mut replica = Replica::new(with_backend(SHARDS, backend));
-        if replica.applier.engine_label().expect("it can be read").is_some() {
-            let state = replica.applier.engine_state().expect("it is whole");
+        if replica.applier.engine().label().expect("it can be read").is_some() {
+            let state = replica.applier.engine().state().expect("it is whole");
             replica.log_time_us = state.checkpoint().log_time_us;
             drop(replica.applier.install(state));
         }

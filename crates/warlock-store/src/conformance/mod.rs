@@ -48,7 +48,7 @@ pub fn check_all(backend: impl Fn() -> Backend) {
     permissions::check(&make);
     once::check(&make);
     reservations::check(&make);
-    if make().1.has_redis() {
+    if make().1.backend().is_remote() {
         return redis::check(&make);
     }
     replies_are_those_of_redis(&make);
@@ -120,7 +120,7 @@ impl Replica {
         self.applier.end_batch();
         // As a node does: further batches are applied while a write-back is under way, and one that
         // fails is tried again.
-        match (self.applier.writing_back(), self.applier.pressure()) {
+        match (self.applier.engine().writing_back(), self.applier.engine().pressure()) {
             (Some(job), pressure) if pressure == Pressure::Full || slot.is_multiple_of(5) => {
                 drop(job.write().and_then(|()| job.sweep()));
             }
@@ -134,8 +134,8 @@ impl Replica {
     /// # Errors
     /// What the engine reports.
     pub fn write_back(&mut self) -> io::Result<()> {
-        if self.reader.has_engine() {
-            self.applier.writing_back().map_or(Ok(()), WriteBack::write)?;
+        if self.reader.backend().has_engine() {
+            self.applier.engine().writing_back().map_or(Ok(()), WriteBack::write)?;
             let job = self.applier.write_back(Vec::new());
             job.write()?;
             while job.sweep()? {}
@@ -181,10 +181,16 @@ impl Replica {
 pub fn read(reader: &Reader, db: u8, words: &[&[u8]], now_us: u64) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let spec = with_request(words, |request| reader.check(request)).ok();
-    if spec.is_some_and(|spec| spec.class == Class::Read && reader.proxies(spec, db, now_us)) {
+    if spec.is_some_and(|spec| {
+        spec.class == Class::Read
+            && reader.remote().is_some_and(|it| it.may_answer(spec, db, now_us))
+    }) {
         let mut entries = Vec::new();
         entry::encode(Head::command(db), words.iter().copied(), &mut entries);
-        reader.proxy(&entries, now_us, |reply| out.extend_from_slice(reply));
+        reader
+            .remote()
+            .expect("the backend is redis")
+            .answer(&entries, now_us, |reply| out.extend_from_slice(reply));
         return Some(out);
     }
     let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);
@@ -366,8 +372,11 @@ fn readers_see_steps_whole(make: &impl Fn() -> (Applier, Reader)) {
                 let values: Vec<_> = reply.split(|byte| *byte == b'$').skip(1).collect();
                 assert_eq!(values, [values[0]; 4], "half an MSET");
             }
-            let words: [&[u8]; 2] =
-                if reader.has_redis() { [b"KEYS", b"moving*"] } else { [b"KEY.PREFIX", b"moving"] };
+            let words: [&[u8]; 2] = if reader.backend().is_remote() {
+                [b"KEYS", b"moving*"]
+            } else {
+                [b"KEY.PREFIX", b"moving"]
+            };
             let listed = read(&reader, 0, &words, START_US);
             assert!(listed.is_none_or(|reply| reply.starts_with(b"*1\r")), "half a RENAME");
         }
@@ -458,7 +467,7 @@ fn a_damaged_snapshot_changes_nothing(make: &impl Fn() -> (Applier, Reader)) {
     other.expect("SET k v", "+OK\r\n");
     let before = other.reader.checkpoint();
     // Each try may cost a write to the disk.
-    let stride = if other.reader.has_engine() { 499 } else { 1 };
+    let stride = if other.reader.backend().has_engine() { 499 } else { 1 };
     let mut refuse = |chunks: &[Vec<u8>], what: &str| {
         assert!(other.restore(chunks).is_err(), "{what}");
         assert_eq!(other.reader.checkpoint(), before, "{what}");

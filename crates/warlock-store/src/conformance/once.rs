@@ -23,7 +23,7 @@ pub(super) fn check(make: &impl Fn() -> (Applier, Reader)) {
     let mut once = Replica::new(make());
     plain.iter_mut().for_each(|replica| drop(replica.text(OPEN)));
     let session = once.text(OPEN)[1..].trim().parse().expect("an id");
-    let has_redis = once.reader.has_redis();
+    let has_redis = once.reader.backend().is_remote();
     let dialect = if has_redis { dialect_of(&once) } else { Dialect::Warlock };
     let is_compared = |spec: &&CommandSpec| {
         !matches!(spec.class, Class::Connection(_))

@@ -134,7 +134,7 @@ fn lists_omit_foreign_names(make: &impl Fn() -> (Applier, Reader)) {
 
 fn foreign_feeds_are_not_listed(make: &impl Fn() -> (Applier, Reader)) {
     let (mut bench, words) = (Bench::new(make()), split(LISTING_FEEDS));
-    if bench.replica.reader.has_redis() {
+    if bench.replica.reader.backend().is_remote() {
         let reply = bench.replica.text("FEED.CREATE feed PREFIX a:");
         return assert!(reply.starts_with("-ERR the back end redis refuses 'feed.create'"));
     }
@@ -277,14 +277,17 @@ impl Bench {
             (&self.replica.reader, self.replica.log_time_us, Vec::new());
         with_request(&bytes(words), |request| {
             let spec = reader.check(request).expect("a valid request");
-            if reader.proxies(spec, 0, now_us) {
+            if reader.remote().is_some_and(|it| it.may_answer(spec, 0, now_us)) {
                 let mut entries = Vec::new();
                 entry::encode(
                     Head { user: ALICE, ..Head::command(0) },
                     request.args(),
                     &mut entries,
                 );
-                reader.proxy(&entries, now_us, |reply| out.extend_from_slice(reply));
+                reader
+                    .remote()
+                    .expect("the backend is redis")
+                    .answer(&entries, now_us, |reply| out.extend_from_slice(reply));
                 return;
             }
             let reply = &mut ReplyWriter::new(&mut out, Protocol::Resp2);
@@ -306,7 +309,7 @@ fn rules(line: &str) -> Vec<u8> {
 /// Requests for a command with various options, in which every key is [`OWN`].
 fn requests(spec: &CommandSpec) -> BTreeSet<Vec<String>> {
     const DRAWS: usize = 12;
-    let (arguments, mut draw) = (parse(spec.usage), Draw(17));
+    let (arguments, mut draw) = (parse(spec.docs.usage), Draw(17));
     let request = |round: usize| {
         let words = spec.name.split('|').map(str::to_owned).collect();
         // The first has no option, and the second all.

@@ -46,7 +46,7 @@ pub(super) fn dialect_of(replica: &Replica) -> Dialect {
 fn every_command_does_what_it_does_in_memory(make: &impl Fn() -> (Applier, Reader)) {
     let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(17));
     let commands = both[0].reader.commands.clone();
-    let specs = COMMANDS.iter().filter(|it| it.is_proxied() && commands.refusal(it).is_none());
+    let specs = COMMANDS.iter().filter(|it| it.is_on_values() && commands.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
     let dialect = dialect_of(&both[0]);
     let is_certain = |item: &Vec<Words>| !item.iter().flatten().any(|word| is_open(word));

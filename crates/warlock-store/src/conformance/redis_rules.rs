@@ -56,7 +56,7 @@ fn a_new_cluster_names_its_module_commands(make: &impl Fn() -> (Applier, Reader)
             assert!(!reply.contains("ERR"), "{line}: {reply}");
         }
     }
-    assert_eq!(replica.reader.unnamed_module_commands(), None);
+    assert_eq!(replica.reader.remote().and_then(|it| it.unnamed_module_commands()), None);
 }
 
 fn an_upgraded_cluster_inherits_its_module_commands(make: &impl Fn() -> (Applier, Reader)) {
@@ -71,12 +71,16 @@ fn an_upgraded_cluster_inherits_its_module_commands(make: &impl Fn() -> (Applier
     let has_vectors = replica.reader.lookup(b"vrandmember").is_some();
     works(&mut replica);
     assert_eq!(replica.text(random).contains("east"), has_vectors);
-    assert_eq!(replica.reader.unnamed_module_commands(), None);
+    assert_eq!(replica.reader.remote().and_then(|it| it.unnamed_module_commands()), None);
     replica.applier.request_feature_version(FEATURE_VERSION);
     works(&mut replica);
     assert_eq!(replica.text(random).contains(REFUSED), has_vectors);
     assert_eq!(setting(&replica), "*");
-    let names = replica.reader.unnamed_module_commands().expect("the master names them");
+    let names = replica
+        .reader
+        .remote()
+        .and_then(|it| it.unnamed_module_commands())
+        .expect("the master names them");
     direct(&mut replica, Directive::Modules(names.as_bytes()));
     direct(&mut replica, Directive::Modules(b"late"));
     assert_eq!(setting(&replica), names.trim());

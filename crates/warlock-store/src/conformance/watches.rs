@@ -92,7 +92,7 @@ fn only_changes_count_also_across_a_snapshot(make: &impl Fn() -> (Applier, Reade
         let mut transaction = Transaction::default();
         replica.watch(1, &mut transaction, 0, b"k");
         // To load a snapshot takes a backing Redis long.
-        let is_copied = number % 4 == 1 || !replica.reader.has_redis();
+        let is_copied = number % 4 == 1 || !replica.reader.backend().is_remote();
         if is_copied {
             copy.restore(&replica.applier.snapshot().collect::<Vec<_>>())
                 .expect("a whole snapshot");
@@ -113,7 +113,7 @@ fn only_changes_count_also_across_a_snapshot(make: &impl Fn() -> (Applier, Reade
 fn every_command_spoils_what_it_spoils_in_memory(make: &impl Fn() -> (Applier, Reader)) {
     let (mut both, mut draw) = ([make(), new(SHARDS)].map(Replica::new), Draw(23));
     let commands = both[0].reader.commands.clone();
-    let specs = COMMANDS.iter().filter(|it| it.class == Class::Write && it.is_proxied());
+    let specs = COMMANDS.iter().filter(|it| it.class == Class::Write && it.is_on_values());
     let specs = specs.filter(|it| commands.refusal(it).is_none());
     let specs: Vec<_> = specs.filter(|it| !UNCOMPARED.split(' ').any(|no| no == it.name)).collect();
     let dialect = dialect_of(&both[0]);

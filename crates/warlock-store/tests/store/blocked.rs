@@ -95,7 +95,7 @@ fn a_wait_ends_by_log_time() {
     assert_eq!(trio.told(), ["21 nil"]);
     trio.pass(1);
     assert_eq!(trio.told(), ["11 nil"]);
-    assert_eq!(trio.replicas[0].reader.client_counts().blocked, 0);
+    assert_eq!(trio.replicas[0].reader.statistics().clients.blocked, 0);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_command_that_waits_has_limits() {
     assert_eq!(trio.ask(13, &long(BLOCKED_LENGTH_MAX)), "");
     assert_eq!(trio.ask(14, &long(BLOCKED_LENGTH_MAX + 1)), "-ERR");
     trio.restore();
-    assert_eq!(trio.replicas[1].reader.client_counts().blocked, 2);
+    assert_eq!(trio.replicas[1].reader.statistics().clients.blocked, 2);
 }
 
 #[test]

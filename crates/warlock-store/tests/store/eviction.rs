@@ -78,7 +78,7 @@ fn only_all_keys_random_takes_keys_without_a_deadline() {
         let mut trio = cache(policy);
         fill(&mut trio, |_| String::new());
         assert_eq!(used(&trio) < MEMORY_MAX, policy == "allkeys-random", "{policy}");
-        assert!(!trio.replicas[0].applier.is_evicting(), "{policy}");
+        assert!(!trio.replicas[0].applier.status().is_evicting, "{policy}");
     }
 }
 

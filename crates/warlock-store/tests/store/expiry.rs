@@ -30,7 +30,7 @@ fn due_keys_are_absent_at_once_and_removed_in_steps() {
         replica.log_time_us = deadline_us;
         assert_eq!(text(replica, "DBSIZE"), ":1\r\n");
         let left = u64::try_from(KEYS - EXPIRED_PER_BATCH).unwrap();
-        assert_eq!(replica.reader.keys_with_expiry(0), left);
+        assert_eq!(replica.reader.statistics().databases[0].expiring, left);
         assert_eq!(replica.applier.next_deadline_us(), Some(deadline_us));
         assert_eq!(replica.read(&[b"DBSIZE"], deadline_us), None, "only the applier can tell");
     }
@@ -74,7 +74,7 @@ fn a_due_key_that_waits_for_removal_can_be_set_anew() {
     }
     let expected = format!(":{}\r\n", KEYS.div_ceil(100) + 1);
     assert_eq!(text(&mut replica, "DBSIZE"), expected);
-    assert_eq!(replica.reader.keys_with_expiry(0), 0);
+    assert_eq!(replica.reader.statistics().databases[0].expiring, 0);
 }
 
 #[test]

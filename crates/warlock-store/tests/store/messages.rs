@@ -21,7 +21,7 @@ fn every_node_counts_all_subscribers_and_tells_its_own() {
     trio.direct(10, Directive::Absent(&2_u16.to_le_bytes()));
     assert_eq!(trio.told(), ["21 dismissed", "22 dismissed"]);
     assert_eq!(trio.ask(31, "PUBLISH news 3"), "0");
-    assert_eq!(trio.replicas[2].reader.client_counts().topics, [0; 3]);
+    assert_eq!(trio.replicas[2].reader.statistics().clients.topics, [0; 3]);
 }
 
 #[test]

@@ -123,7 +123,7 @@ impl Trio {
     }
 
     fn answer_questions(&mut self) {
-        let asked = self.replicas[0].applier.presences().find(|it| {
+        let asked = self.replicas[0].applier.status().clients.presences().find(|it| {
             let Process { node, start } = it.process;
             let runs = start == self.starts[usize::from(node) - 1] && !self.silent.contains(&node);
             runs && it.asked_slot.is_some()

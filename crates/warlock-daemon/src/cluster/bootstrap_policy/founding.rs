@@ -10,12 +10,11 @@ use sha2::{Digest as _, Sha256};
 use warlock_node::client::parse_users_file;
 use warlock_node::limits::TOKEN_FILE_BYTES_MAX;
 use warlock_node::{JoinToken, Terms, TokenFile};
-use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_settings::{ClusterStart, Settings};
-use warlock_store::Directive;
 use warlock_store::access::{Access, Act, Change, Policy, UsersChange};
-use warlock_store::entry::{Entries, User};
+use warlock_store::entry::User;
 use warlock_store::limits::USERS_LENGTH;
+use warlock_store::{BatchOptions, Directive, FEATURE_VERSION, Proposal, Stamp};
 use warlock_wal::Secret;
 
 use super::presets::Presets;
@@ -194,16 +193,14 @@ fn read_most(path: &Path, length: usize) -> io::Result<Vec<u8>> {
 
 /// Applies the changes to an empty state. If the log refused them, the cluster would never open.
 pub(super) fn try_out(changes: &[Change]) -> Result<Arc<Access>, String> {
-    let (mut batch, mut reply, mut spans) = (Vec::new(), Vec::new(), RequestSpans::default());
-    Directive::Admin(&Act::of_node("", changes.to_vec()).encode()).encode(&mut batch);
-    let entry = Entries::new(&batch).next(&mut spans).and_then(Result::ok);
-    let (head, request) = entry.expect("the entry was just encoded");
+    let (mut entries, mut replies) = (Vec::new(), Vec::new());
+    Directive::Admin(&Act::of_node("", changes.to_vec()).encode()).encode(&mut entries);
     let (mut applier, reader) = warlock_store::new(1);
-
-    applier.begin_batch(reader.next_slot(), 0, 1);
-    applier.apply(head, &request, &mut ReplyWriter::new(&mut reply, Protocol::Resp2));
-    applier.end_batch();
-    match reply.strip_prefix(b"-") {
+    let (slot, feature_version) = (reader.next_slot(), FEATURE_VERSION);
+    let stamp = Stamp { slot, seed: 1, feature_version, ..Stamp::default() };
+    let proposal = Proposal { entries: &entries, ..Proposal::default() };
+    applier.apply_batch(stamp, [proposal].into_iter(), BatchOptions::default(), &mut replies);
+    match replies.concat().strip_prefix(b"-") {
         Some(error) => Err(String::from_utf8_lossy(error).trim_start_matches("ERR").trim().into()),
         None => Ok(reader.access()),
     }

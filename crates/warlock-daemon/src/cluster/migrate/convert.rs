@@ -4,13 +4,14 @@ use std::error::Error;
 
 use warlock_node::{Bootstrap, RecoveryOptions, incarnation_of};
 use warlock_paxos::{Ballot, FeatureVersion, LogTime, Slot};
-use warlock_resp::{Protocol, ReplyWriter, RequestSpans};
 use warlock_runtime::backend::redis;
 use warlock_runtime::process::clock;
 use warlock_settings::Settings;
-use warlock_store::entry::Head;
+use warlock_store::entry::{self, Head};
 use warlock_store::limits::STRING_LENGTH_MAX;
-use warlock_store::{Applier, Audit, Backend, SnapshotStep};
+use warlock_store::{
+    Applier, Audit, Backend, BatchOptions, MALFORMED, Proposal, SnapshotStep, Stamp,
+};
 use warlock_wal::{
     AnchoredPath, FsDisk, Identity, InitialState, Lineage, SnapshotMeta, SnapshotWriter, Snapshots,
 };
@@ -20,7 +21,7 @@ use crate::cluster::directory::recovery_options;
 use crate::first_release::State;
 
 const KEYS_PER_REPORT: u64 = 1_000_000;
-const KEYS_PER_BATCH: u64 = 1000;
+const KEYS_PER_BATCH: usize = 1000;
 
 /// Makes the directory on `disk` a new cluster of one node with `state`. Returns where the old
 /// files are.
@@ -36,8 +37,6 @@ pub(super) fn convert(
     let backend =
         redis::open_for_migration(settings, disk.path())?.map_or(Backend::Memory, Backend::Redis);
     let mut applier = warlock_store::with_backend(shards, backend).0;
-    // The new cluster raises its feature version as any other does.
-    applier.request_feature_version(FeatureVersion::FIRST.number());
     let (time_ms, keys) = (state.time_us / 1000, state.keys());
     let slot = load(&mut applier, state, time_ms, entropy, progress)?;
     let log_time = LogTime::from_micros(time_ms * 1000);
@@ -86,50 +85,53 @@ fn load(
         false => ["PXAT".to_owned(), deadline_ms.to_string()],
     };
     let databases = (0..).zip(state.databases);
-    let items = databases.flat_map(|(index, keys)| keys.into_iter().map(move |it| (index, it)));
-    applier.begin_batch(slot.position(), time_ms * 1000, seed);
-    for (count, (database, (key, item))) in (0..).zip(items) {
-        if count % KEYS_PER_REPORT == 0 {
+    let mut items = databases.flat_map(|(index, keys)| keys.into_iter().map(move |it| (index, it)));
+    // The new cluster raises its feature version as any other does.
+    let (log_time_us, feature_version) = (time_ms * 1000, FeatureVersion::FIRST.number());
+    for count in (0..=total).step_by(KEYS_PER_BATCH) {
+        if count % KEYS_PER_REPORT == 0 && count < total {
             progress(&format!("converting keys: {count} of {total}"));
         }
-        set(applier, database, &key, &item.value, item.deadline_ms.map(expiry)).map_err(|reason| {
-            format!(
-                "key \"{}\" in database {database} cannot be stored: {reason}. Nothing was changed",
-                key.escape_ascii()
-            )
-        })?;
-        if (count + 1) % KEYS_PER_BATCH == 0 {
-            applier.end_batch();
-            slot = slot.next();
-            applier.begin_batch(slot.position(), time_ms * 1000, seed);
+        let (mut keys, mut proposals, mut replies) = (Vec::new(), Vec::new(), Vec::new());
+        for (database, (key, item)) in items.by_ref().take(KEYS_PER_BATCH) {
+            if item.value.len() > STRING_LENGTH_MAX {
+                let reason = format!("its value is longer than {STRING_LENGTH_MAX} bytes");
+                return Err(refusal(database, &key, &reason));
+            }
+            let expiry = item.deadline_ms.map(expiry);
+            let mut words: Vec<&[u8]> = vec![b"SET", &key, &item.value];
+            words.extend(expiry.iter().flatten().map(String::as_bytes));
+            entry::encode(
+                Head::command(database),
+                words.into_iter(),
+                proposals.push_mut(Vec::new()),
+            );
+            keys.push((database, key));
         }
+        let stamp =
+            Stamp { slot: slot.position(), log_time_us, seed, feature_version, ..Stamp::default() };
+        let proposals = proposals.iter().map(|entries| Proposal {
+            entries,
+            is_own: true,
+            ..Proposal::default()
+        });
+        applier.apply_batch(stamp, proposals, BatchOptions::default(), &mut replies);
+        for (index, (database, key)) in keys.iter().enumerate() {
+            let reply =
+                replies.get(index).map_or(MALFORMED.into(), |it| String::from_utf8_lossy(it));
+            if reply != "+OK\r\n" {
+                return Err(refusal(*database, key, reply.trim()));
+            }
+        }
+        slot = slot.next();
     }
-    applier.end_batch();
-    Ok(slot.next())
+    Ok(slot)
 }
 
-fn set(
-    applier: &mut Applier,
-    database: u8,
-    key: &[u8],
-    value: &[u8],
-    expiry: Option<[String; 2]>,
-) -> Result<(), Box<dyn Error>> {
-    if value.len() > STRING_LENGTH_MAX {
-        return Err(format!("its value is longer than {STRING_LENGTH_MAX} bytes").into());
-    }
-    let expiry = expiry.iter().flatten().map(String::as_bytes);
-    let (mut input, mut spans, mut reply) = (Vec::new(), RequestSpans::default(), Vec::new());
-    for word in [b"SET", key, value].into_iter().chain(expiry) {
-        spans.push(input.len()..input.len() + word.len());
-        input.extend_from_slice(word);
-    }
-    let mut writer = ReplyWriter::new(&mut reply, Protocol::Resp2);
-    applier.apply(Head::command(database), &spans.request(&input), &mut writer);
-    match reply.as_slice() {
-        b"+OK\r\n" => Ok(()),
-        other => Err(String::from_utf8_lossy(other).trim().into()),
-    }
+fn refusal(database: u8, key: &[u8], reason: &str) -> Box<dyn Error> {
+    let key = key.escape_ascii();
+    format!("key \"{key}\" in database {database} cannot be stored: {reason}. Nothing was changed")
+        .into()
 }
 
 /// Writes and verifies the snapshot. Returns its number of keys, unless a backing Redis holds them.

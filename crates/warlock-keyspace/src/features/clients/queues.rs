@@ -214,7 +214,7 @@ impl<D: Dispatcher> Queues<'_, D> {
     /// How many elements the command of a client could take away from `key`.
     fn takeable(&self, waiter: &Waiter, key: Key<'_>) -> Option<u64> {
         let mut scope = self.keyspace.view(waiter.db.into());
-        if self.keyspace.shared.redis.is_some() {
+        if self.keyspace.shared.backend.is_remote() {
             let name: &[u8] = match waiter.wanted {
                 Wanted::Element => b"LLEN",
                 Wanted::Member => b"ZCARD",
@@ -239,7 +239,7 @@ impl<D: Dispatcher> Queues<'_, D> {
     /// Whether [`Self::takeable`] is exact. Versions of Redis differ on what is new to a group, so
     /// a backing Redis is taken to have one more entry until a consumer gets none.
     fn can_count(&self, wanted: Wanted) -> bool {
-        wanted != Wanted::Delivery || self.keyspace.shared.redis.is_none()
+        wanted != Wanted::Delivery || !self.keyspace.shared.backend.is_remote()
     }
 
     /// Asks the node of the `first` client, and those of the next that the offer suffices for.
@@ -278,14 +278,14 @@ impl<D: Dispatcher> Queues<'_, D> {
     /// Whether a key is of the type that has what is wanted.
     fn may_have(&self, db: usize, key: Key<'_>, wanted: Wanted) -> bool {
         let mut scope = self.keyspace.view(db);
-        let kind = match self.keyspace.shared.redis {
-            Some(_) => match &self.dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
+        let kind = match self.keyspace.shared.backend.is_remote() {
+            true => match &self.dispatcher.ask_redis(&scope, &[b"TYPE", key.bytes])[..] {
                 b"+list\r\n" => Some(Kind::List),
                 b"+zset\r\n" => Some(Kind::SortedSet),
                 b"+stream\r\n" => Some(Kind::Stream),
                 _ => None,
             },
-            None => scope.get(key).ok().flatten().map(|item| item.kind()),
+            false => scope.get(key).ok().flatten().map(|item| item.kind()),
         };
         match wanted {
             Wanted::Element => kind == Some(Kind::List),

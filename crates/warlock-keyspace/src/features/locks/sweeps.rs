@@ -161,7 +161,7 @@ impl Sweeps<'_, '_> {
         let etcd_keys = leases::end(self.locks.scope, id, &session.name)?;
         self.locks.add_work(KEY_WORK * etcd_keys);
         let key_work = if is_paced { KEY_WORK } else { 0 };
-        if self.locks.scope.shared.redis.is_some() {
+        if self.locks.scope.shared.backend.is_remote() {
             let mark = Deadline::of_session(id);
             let next = |deadlines: &Deadlines| Some((mark, deadlines.any_at(mark)?));
             if is_paced {

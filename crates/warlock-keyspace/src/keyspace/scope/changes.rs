@@ -30,7 +30,7 @@ impl Scope<'_> {
         value: Value<'_>,
         deadline: Option<Deadline>,
     ) {
-        let stubbed = if self.shared.has_engine { self.editor().stub(key) } else { None };
+        let stubbed = if self.shared.backend.has_engine() { self.editor().stub(key) } else { None };
         let change = self.editor().change_from(key, stubbed, |old| {
             if let Some(item) = old
                 && item.overwrite(encoding, &value, deadline)

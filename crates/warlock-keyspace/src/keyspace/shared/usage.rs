@@ -111,7 +111,9 @@ impl Sizing {
     fn wanted(shared: &Shared, ranking: Ranking) -> usize {
         let most = match ranking {
             Ranking::None => USE_BUCKETS_UNRANKED,
-            Ranking::Recency | Ranking::Change | Ranking::Frequency { .. } if shared.has_engine => {
+            Ranking::Recency | Ranking::Change | Ranking::Frequency { .. }
+                if shared.backend.has_engine() =>
+            {
                 USE_BUCKETS_ON_DISK
             }
             Ranking::Recency | Ranking::Change | Ranking::Frequency { .. } => USE_BUCKETS_MAX,

@@ -11,7 +11,6 @@ use warlock_resp::{Protocol, ReplyWriter};
 use warlock_store::entry::EntryId;
 use warlock_store::{Applied, Event, LOST_REPLY};
 
-use super::Answers;
 use crate::api::worker::{
     Answer, Caller, Chunk, ConnectionId, Events, Postponement, Replies, Undelivered,
 };
@@ -123,6 +122,14 @@ impl Outboxes {
         applied
     }
 
+    /// Answers an entry that is not executed.
+    pub(super) fn refuse(&mut self, recipient: Recipient, events: usize, error: &str) {
+        _ = self.collect(Some(recipient), events, |reply| {
+            reply.error(error);
+            Applied::Done
+        });
+    }
+
     /// Adds a report to the replies of a worker.
     pub(super) fn report(&mut self, worker: usize, report: CommandReport) {
         self.workers[worker].reports.push(report);
@@ -134,7 +141,7 @@ impl Outboxes {
     }
 
     /// Gives each worker its replies, with the events between them.
-    pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Answers) {
+    pub(super) fn hand_over(&mut self, events: Vec<Event>, out: &mut Vec<(usize, Answer)>) {
         let events = Some(events).filter(|events| !events.is_empty());
         let events = events.map(|events| Arc::new(Events::new(events, &self.undelivered_events)));
         for (worker, outbox) in self.workers.iter_mut().enumerate() {

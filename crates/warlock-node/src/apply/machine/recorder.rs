@@ -8,9 +8,10 @@
 use std::mem;
 
 use warlock_paxos::{Instant, NodeId, Span};
-use warlock_store::entry::ConnectionId;
+use warlock_store::entry::{ConnectionId, User};
 use warlock_store::{Context, Flag, Group, Lookups, Observed, Observer, Property};
 
+use super::timesheet::Timesheet;
 use crate::api::worker::Bulletin;
 use crate::limits::{MONITORED_BATCH_MAX, SLOW_COMMANDS_NESTED};
 use crate::scheduler::CostKey;
@@ -45,6 +46,7 @@ pub(crate) struct Recorder {
     measured: Option<(CostKey, Instant)>,
     /// The times of such entries, from whatever node.
     costs: Vec<(CostKey, Span)>,
+    pub(super) timesheet: Timesheet,
     /// While there is a monitor.
     lines: Option<Lines>,
 }
@@ -94,6 +96,7 @@ impl Default for Recorder {
             report: CommandReport::default(),
             measured: None,
             costs: Vec::new(),
+            timesheet: Timesheet::default(),
             lines: None,
         }
     }
@@ -102,14 +105,6 @@ impl Default for Recorder {
 impl Recorder {
     pub(crate) const fn set_clock(&mut self, clock: fn() -> Instant) {
         self.clock = clock;
-    }
-
-    pub(super) fn now(&self) -> Instant {
-        (self.clock)()
-    }
-
-    pub(super) fn take_costs(&mut self) -> impl Iterator<Item = (CostKey, Span)> {
-        self.costs.drain(..)
     }
 
     /// Sets whether the next batch gets lines.
@@ -253,6 +248,10 @@ impl Recorder {
 }
 
 impl Observer for Recorder {
+    fn switch_user(&mut self, user: Option<User>) {
+        self.timesheet.switch(user, (self.clock)(), self.costs.drain(..));
+    }
+
     fn begin(&mut self, command: &Observed<'_>) {
         if command.context == Context::TopLevel {
             self.keep_entry();

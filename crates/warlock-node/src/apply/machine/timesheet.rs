@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use warlock_paxos::{Instant, Span};
 use warlock_store::entry::User;
 
-use super::recorder::Recorder;
 use crate::limits::HELD_UP;
 use crate::scheduler::CostKey;
 
@@ -25,14 +24,13 @@ pub(crate) struct Timesheet {
 }
 
 impl Timesheet {
-    #[inline]
-    pub(super) fn user(&self) -> Option<User> {
-        self.running.map(|(user, _)| user)
-    }
-
     /// Ends the time of the present user, and begins that of the `next`.
-    pub(super) fn switch(&mut self, next: Option<User>, recorder: &mut Recorder) {
-        let (now, costs) = (recorder.now(), recorder.take_costs());
+    pub(super) fn switch(
+        &mut self,
+        next: Option<User>,
+        now: Instant,
+        costs: impl Iterator<Item = (CostKey, Span)>,
+    ) {
         if let Some((user, took)) = self.running.map(|(it, since)| (it.tenant(), now.since(since)))
         {
             let total = self.totals.entry(user).or_insert(Span::ZERO);

@@ -63,7 +63,7 @@ struct Piece {
 /// The piece that a peer has asked for. This node has applied every slot below `applied`.
 pub(crate) fn answer(store: &Reader, applied: Slot, request: &[u8]) -> Option<Bytes> {
     let position = u64::from_le_bytes(request.try_into().ok()?);
-    let (samples, next) = store.recall_uses(position);
+    let (samples, next) = store.uses().recall(position);
     let head = [position, next.unwrap_or(END), applied.position()].map(u64::to_le_bytes);
     Some([head.as_flattened(), samples.as_slice()].concat().into())
 }
@@ -113,7 +113,7 @@ impl UsageSync {
 impl PeerSync {
     fn merge(&mut self, local: &LocalReplica<'_>) {
         if let Some(piece) = self.piece.as_mut().filter(|it| it.applied <= local.applied) {
-            piece.samples = local.store.merge_uses(&piece.samples, local.log_time_us);
+            piece.samples = local.store.uses().merge(&piece.samples, local.log_time_us);
             if piece.samples.is_empty() {
                 (self.position, self.again_at) = (piece.next, None);
                 self.piece = None;
@@ -160,7 +160,7 @@ mod tests {
     impl Class {
         fn new(keys: usize) -> Self {
             let names = Vec::from_iter((0..keys).map(|key| format!("k{key}")));
-            let [peer, mut own] = [(); 2].map(|()| {
+            let [peer, own] = [(); 2].map(|()| {
                 let mut replica = Replica::new(with_backend(4, Backend::Memory));
                 for some in names.chunks(500) {
                     let mut words: Vec<&[u8]> = vec![b"MSET"];
@@ -169,7 +169,7 @@ mod tests {
                 }
                 replica
             });
-            own.applier.forget_uses();
+            own.reader.uses().forget();
             let now = Instant::from_nanos(1);
             Self { peer, own, usage_sync: UsageSync::default(), now, applied: SLOT }
         }
@@ -199,7 +199,7 @@ mod tests {
     fn records(replica: &Replica) -> Vec<[u8; 10]> {
         let (mut all, mut next) = (Vec::new(), Some(0));
         while let Some(position) = next {
-            let (samples, rest) = replica.reader.recall_uses(position);
+            let (samples, rest) = replica.reader.uses().recall(position);
             all.extend_from_slice(samples.as_chunks::<10>().0);
             next = rest;
         }

@@ -215,7 +215,8 @@ impl<'a> NodeView<'a> {
         match self.glimpse.and_then(|it| it.key_counts.as_ref()) {
             Some(counts) => counts[usize::from(database)],
             None => {
-                (self.shared.store.keys(database), self.shared.store.keys_with_expiry(database))
+                let counts = self.shared.store.statistics().databases[usize::from(database)];
+                (counts.keys, counts.expiring)
             }
         }
     }

@@ -65,7 +65,7 @@ fn rewrite(call: &mut Call<'_>) -> Outcome {
     let file = front.identity.settings_file.as_ref();
     let file = file.ok_or("ERR The server is running without a config file")?.display();
     let mut lost = front.tuning.changed_names();
-    lost.retain(|name| shared.store.remembered(name).is_none());
+    lost.retain(|name| shared.store.setting(|it| it.remembered(name)).is_none());
     if lost.is_empty() {
         return call.ok();
     }

@@ -140,7 +140,7 @@ fn server(node: NodeView<'_>, page: &mut Page) {
     page.line("redis_version", REDIS_VERSION);
     page.line("warlock_version", &identity.version);
     page.line("warlock_feature_version", node.shared.store.feature_version());
-    page.line("warlock_backend", node.shared.store.backend());
+    page.line("warlock_backend", node.shared.store.backend_name());
     page.line("redis_mode", node.mode());
     page.line("os", format_args!("{} {}", std::env::consts::OS, std::env::consts::ARCH));
     page.line("arch_bits", usize::BITS);
@@ -173,7 +173,7 @@ fn clients(node: NodeView<'_>, page: &mut Page) {
     let summaries: Vec<_> = node.front.registry.all().iter().map(|it| it.summary()).collect();
     page.line("tracking_clients", summaries.iter().filter(|it| it.redirection >= 0).count());
     page.line("pubsub_clients", summaries.iter().filter(|it| it.is_subscribed()).count());
-    let counts = node.shared.store.client_counts();
+    let counts = node.shared.store.statistics().clients;
     page.line("clients_in_timeout_table", counts.own_with_timeout);
     page.line("total_blocking_keys", counts.keys[0]);
     page.line("total_blocking_keys_on_nokey", counts.keys[1]);
@@ -227,7 +227,7 @@ fn scripts(node: NodeView<'_>, page: &mut Page) {
     page.line("used_memory_scripts_eval", counts.script_bytes);
     page.line("used_memory_functions", counts.function_bytes);
     page.size("used_memory_scripts", counts.script_bytes + counts.function_bytes);
-    page.size("used_memory_vm_total", node.shared.store.compiled_bytes());
+    page.size("used_memory_vm_total", node.shared.store.statistics().compiled_bytes);
 }
 
 fn persistence(node: NodeView<'_>, page: &mut Page) {
@@ -332,11 +332,12 @@ fn cpu(node: NodeView<'_>, page: &mut Page) {
 fn keyspace(node: NodeView<'_>, page: &mut Page) {
     let store = &node.shared.store;
     let estimate = node.shared.log_clock.at(node.now).map_or(0, |time| time.micros());
-    let now_us = estimate.max(store.log_time_us());
+    let now_us = estimate.max(store.clock().log_time_us);
     for database in 0..DATABASES {
         let (keys, expires) = node.key_counts(database);
         if keys > 0 {
-            let ttl = store.mean_ttl_ms(database, now_us);
+            let due_ms = store.statistics().databases[usize::from(database)].mean_due_ms;
+            let ttl = due_ms.saturating_sub(now_us / 1000);
             // Without `subexpiry`: Debian's exporter drops a line that has a fourth part.
             let counts = format_args!("keys={keys},expires={expires},avg_ttl={ttl}");
             page.line(&format!("db{database}"), counts);
@@ -353,7 +354,7 @@ fn warlock(node: NodeView<'_>, page: &mut Page) {
     page.line("ballot", &status.ballot);
     page.line("members", status.nodes.len());
     page.line("applied", node.applied());
-    page.line("log_time_us", node.shared.store.log_time_us());
+    page.line("log_time_us", node.shared.store.clock().log_time_us);
     let own = status.nodes.iter().find(|it| it.id == status.local);
     let own = own.map(|it| it.placement).unwrap_or_default();
     page.line("priority", own.priority);

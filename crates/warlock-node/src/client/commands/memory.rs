@@ -2,7 +2,6 @@
 
 use super::call::{Call, DONE, NodeView, Outcome, integer};
 use super::row::{Row, help, subcommand};
-use crate::client::state::DATABASES;
 use crate::status::NodeStatus;
 
 const NONDETERMINISTIC: &str =
@@ -63,7 +62,7 @@ impl Facts {
             dataset: store.used_bytes(),
             clients: buffered(node),
             clients_max: node.front.limits.memory as u64,
-            keys: (0..DATABASES).map(|database| store.keys(database)).sum(),
+            keys: store.statistics().keys(),
             full: status.nodes.iter().filter(is_full).map(|node| node.id).collect(),
         }
     }

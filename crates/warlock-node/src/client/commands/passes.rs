@@ -90,10 +90,11 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
     let own_date =
         || call.connection.has_proof.then(|| call.node.front.surroundings.wall().micros());
     let date_us = shared.log_clock.at(call.node.now).map(LogTime::date_micros).or_else(own_date);
-    let left_ms =
-        |key: &PassKey| Some(shared.store.pass(key)?.expires_us.checked_sub(date_us?)? / 1000);
+    let left_ms = |key: &PassKey| {
+        Some(shared.store.security().pass(key)?.expires_us.checked_sub(date_us?)? / 1000)
+    };
     let found = left_ms(key).and_then(|_| {
-        let bearer = shared.store.pass(key)?.bearer;
+        let bearer = shared.store.security().pass(key)?.bearer;
         let token_ms = bearer.token.as_ref().map_or(Some(0), left_ms)?;
         let account = access.users.acting(bearer.user).ok().filter(|_| is_valid(&bearer, call))?;
         Some((account.name().to_owned(), bearer, token_ms))
@@ -109,14 +110,17 @@ fn find(key: &PassKey, call: &mut Call<'_>) -> Outcome {
         call.reply.bulk(word);
     }
     call.reply.integer(integer(token_ms));
-    call.reply.integer(shared.store.pass(key).is_some_and(|it| it.term == Term::Extended).into());
+    call.reply.integer(
+        shared.store.security().pass(key).is_some_and(|it| it.term == Term::Extended).into(),
+    );
     DONE
 }
 
 /// The exception to A6: `etcd grpc-proxy` renews the leases of its clients without their tokens.
 fn find_lessee(call: &mut Call<'_>) -> Outcome {
     let address = call.connection.client.peer().ip().to_canonical().to_string();
-    let lessee = call.node.shared.store.etcd_lessee(call.args.next_integer()?, address.as_bytes());
+    let lessee =
+        call.node.shared.store.etcd().lessee(call.args.next_integer()?, address.as_bytes());
     match lessee.ok_or(UNLEARNED)? {
         Lessee::User(user) => {
             let account = call.connection.login.access().users.acting(user);
@@ -147,5 +151,5 @@ fn refusal(call: &Call<'_>) -> CommandError {
 fn is_valid(bearer: &Bearer, call: &Call<'_>) -> bool {
     let store: &Reader = &call.node.shared.store;
     bearer.is_backed_by(call.connection.login.access())
-        && bearer.token.is_none_or(|key| store.pass(&key).is_some())
+        && bearer.token.is_none_or(|key| store.security().pass(&key).is_some())
 }

@@ -1,7 +1,7 @@
 //! The row that declares a connection command: its description, its function and when it may run.
 
 use warlock_resp::Request;
-use warlock_store::{CommandSpec, Flag, Property};
+use warlock_store::{CommandSpec, Flag, Property, Row as SpecRow};
 
 use super::call::{Call, DONE, Outcome};
 
@@ -97,9 +97,9 @@ pub(super) const fn command(
     flags: &'static str,
     group: &'static str,
 ) -> Row {
-    let spec = CommandSpec::connection(name, arity, flags, group);
+    let row = SpecRow::connection(name, arity, flags, group);
     Row {
-        spec: if spec.has_flag(Flag::Admin) { spec.categories("admin dangerous") } else { spec },
+        spec: if row.0.has_flag(Flag::Admin) { row.categories("admin dangerous").0 } else { row.0 },
         function,
         needs: Needs::Nothing,
         has_needs: |_| true,
@@ -145,36 +145,36 @@ impl Row {
         complexity: &'static str,
         summary: &'static str,
     ) -> Self {
-        Self { spec: self.spec.docs(since, complexity, summary), ..self }
+        Self { spec: SpecRow(self.spec).docs(since, complexity, summary).0, ..self }
     }
 
     /// Sets the syntax of the arguments, as in a manual.
     pub(super) const fn usage(self, usage: &'static str) -> Self {
-        Self { spec: self.spec.usage(usage), ..self }
+        Self { spec: SpecRow(self.spec).usage(usage).0, ..self }
     }
 
     /// Sets the ACL categories that follow from neither the flags nor the group.
     pub(super) const fn categories(self, categories: &'static str) -> Self {
-        Self { spec: self.spec.categories(categories), ..self }
+        Self { spec: SpecRow(self.spec).categories(categories).0, ..self }
     }
 
     /// Sets the hints for cluster clients and proxies.
     pub(super) const fn tips(self, tips: &'static str) -> Self {
-        Self { spec: self.spec.tips(tips), ..self }
+        Self { spec: SpecRow(self.spec).tips(tips).0, ..self }
     }
 
     /// Declares that all arguments are keys, with these flags.
     pub(super) const fn keys(self, flags: &'static str) -> Self {
-        Self { spec: self.spec.keys(1, -1, 1, flags), ..self }
+        Self { spec: SpecRow(self.spec).keys(1, -1, 1, flags).0, ..self }
     }
 
     /// Declares that the word at `place` is a key, with these flags.
     pub(super) const fn key(self, place: i8, flags: &'static str) -> Self {
-        Self { spec: self.spec.keys(place, 0, 1, flags), ..self }
+        Self { spec: SpecRow(self.spec).keys(place, 0, 1, flags).0, ..self }
     }
 
     pub(super) const fn with(self, property: Property) -> Self {
-        Self { spec: self.spec.with(property), ..self }
+        Self { spec: SpecRow(self.spec).with(property).0, ..self }
     }
 
     pub(super) const fn kind(self, kind: Kind) -> Self {

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use warlock_store::{CommandError, REDIS_VERSION};
+use warlock_store::{CommandError, REDIS_VERSION, Remote};
 
 use super::call::{Call, DONE, Next, Outcome};
 use super::info::last_save;
@@ -89,8 +89,9 @@ fn is_taking_snapshot(call: &Call<'_>) -> bool {
 /// Lists the modules of the backing Redis, if there is one.
 pub(super) fn module_list(call: &mut Call<'_>) -> Outcome {
     let (store, reply) = (&call.node.shared.store, &mut call.reply);
-    reply.array(store.modules().count());
-    for (name, version) in store.modules() {
+    let modules = Vec::from_iter(store.remote().into_iter().flat_map(Remote::modules));
+    reply.array(modules.len());
+    for (name, version) in modules {
         reply.map(2);
         [b"name", name.as_bytes(), b"ver"].into_iter().for_each(|word| reply.bulk(word));
         reply.integer(version);

@@ -263,10 +263,10 @@ mod tests {
             let count = listed.iter().filter(|it| it.name == name).count();
             assert_eq!(count, 1, "{name}: the name is taken, or its family has no row");
             assert_eq!(name, name.to_ascii_lowercase());
-            let docs = [spec.since, spec.complexity, spec.summary];
-            assert!(!docs.contains(&"") && !spec.summary.ends_with('.'), "{name}: see docs()");
+            let docs = [spec.docs.since, spec.docs.complexity, spec.docs.summary];
+            assert!(!docs.contains(&"") && !spec.docs.summary.ends_with('.'), "{name}: see docs()");
             if find(name.as_bytes()).is_none_or(|it| it.subcommands.is_empty()) {
-                let usage = warlock_store::usage::parse(spec.usage);
+                let usage = warlock_store::usage::parse(spec.docs.usage);
                 let arguments: usize = usage.iter().map(|it| it.length_min()).sum();
                 let least = usize::from(spec.arity.unsigned_abs());
                 assert_eq!(name.split('|').count() + arguments, least, "{name}: arity or usage");

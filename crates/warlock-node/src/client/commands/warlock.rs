@@ -124,7 +124,7 @@ fn audit(call: &mut Call<'_>) -> Outcome {
             .ok_or("ERR the count is not an integer or out of range")?,
         _ => return Err(SYNTAX),
     };
-    let records = call.node.shared.store.audit(0, most);
+    let records = call.node.shared.store.security().audit(0, most);
     json(&records.iter().map(AuditLine::from).collect::<Vec<_>>(), call)
 }
 

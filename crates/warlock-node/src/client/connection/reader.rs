@@ -97,7 +97,7 @@ impl LocalReader<'_> {
         // that. A client that accepts any staleness gets the key as it is.
         let is_answered = read_at(&permit, now_us)
             || (level == ReadLevel::Any
-                && [store.log_time_us(), 0].into_iter().any(|at| read_at(&permit, at)));
+                && [store.clock().log_time_us, 0].into_iter().any(|at| read_at(&permit, at)));
         if let Some(obstacle) = permit.obstacle() {
             return self.await_pending(obstacle, turn);
         }
@@ -131,7 +131,8 @@ impl LocalReader<'_> {
         }
         let store = self.state.reader(&turn.shared.store);
         // A client that accepts any staleness does not wait for the log to expire keys.
-        let now_us = if self.state.reads == ReadLevel::Any { store.log_time_us() } else { now_us };
+        let now_us =
+            if self.state.reads == ReadLevel::Any { store.clock().log_time_us } else { now_us };
         // A pending batch may have expired the key, and another node may have revealed that.
         let now_us = permit.outlook().map_or(now_us, |outlook| outlook.time_us(now_us));
         let reply = (self.state.protocol, turn.memory.reply_limit(turn.now));

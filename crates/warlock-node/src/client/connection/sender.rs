@@ -1,4 +1,4 @@
-//! Sends requests to the log, and reads to the backing Redis.
+//! Sends requests to the log, and reads to a remote backend.
 
 use warlock_resp::Request;
 use warlock_store::access::Act;
@@ -59,7 +59,7 @@ impl Sender<'_> {
             let address = self.state.client.peer().to_string();
             turn.batcher.precede(Directive::Address(address.as_bytes()));
         }
-        turn.batcher.note_urgency(spec.is_unhurried);
+        turn.batcher.note_urgency(spec.routing.is_unhurried);
         self.note_peer(turn);
         self.submit(named, head, request.args(), entry, turn);
     }
@@ -115,8 +115,8 @@ impl Sender<'_> {
         self.direct(spec, Directive::Admin(&act.encode()), turn);
     }
 
-    /// Passes a read to the backing Redis if that is possible now. Returns whether it did.
-    pub(super) fn proxy(
+    /// Passes a read to a remote backend if that is possible now. Returns whether it did.
+    pub(super) fn read_remotely(
         &mut self,
         spec: &'static CommandSpec,
         request: Request<'_>,
@@ -132,21 +132,23 @@ impl Sender<'_> {
             now_us = outlook.time_us(now_us);
         }
         let (needs_lease, is_leased) = (permit.needs_lease(), permit.is_leased());
-        let batch = turn.batcher.proxied_batch();
-        let is_next = self.in_flight.all() == 0 || self.in_flight.proxied_batch() == Some(batch);
+        let batch = turn.batcher.remote_batch();
+        let is_next = self.in_flight.all() == 0 || self.in_flight.remote_batch() == Some(batch);
         // The reply to a tracked read could arrive after the invalidation of its key.
         let may_pass = is_next && self.state.tracking.is_none() && permit.obstacle().is_none();
-        if !may_pass || !turn.shared.store.proxies(spec, database, now_us) {
+        if !may_pass
+            || !turn.shared.store.remote().is_some_and(|it| it.may_answer(spec, database, now_us))
+        {
             return false;
         }
         self.state.note_command(spec, request);
         let (caller, now_us) = (self.state.caller(), turn.log_time_us());
         let (login, named) = (&self.state.login, spec.specific(&request).unwrap_or(spec));
-        let length = turn.batcher.proxy(now_us, |it| {
+        let length = turn.batcher.add_remote_read(now_us, |it| {
             it.note_judged(login.access().version);
             it.push(caller, (login.user(), database), (named.name, request), needs_lease)
         });
-        self.in_flight.note_proxied(batch);
+        self.in_flight.note_remote(batch);
         let demand = Demand::of_length(length, spec.is_heavy(&request));
         self.in_flight.push(named, length, &Entry { demand, has_parts: false }, turn);
         turn.stats.submitted(named);
@@ -193,7 +195,7 @@ impl Sender<'_> {
         let is_named = turn.shared.store.has(Feature::Postponement)
             || needs_caller
             || self.state.tracking.as_ref().is_some_and(|it| it.skips_own || it.tracks_next())
-            || turn.shared.store.has_redis();
+            || turn.shared.store.backend().is_remote();
         Head {
             kind,
             user: self.state.login.user(),

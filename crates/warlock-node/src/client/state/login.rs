@@ -395,7 +395,9 @@ impl Login {
     /// Call it after taking the users: a logout removes the token before it publishes the next
     /// version.
     fn has_lost_token(&self, store: &Reader) -> bool {
-        self.shown_bearer().and_then(|it| it.token).is_some_and(|key| store.pass(&key).is_none())
+        self.shown_bearer()
+            .and_then(|it| it.token)
+            .is_some_and(|key| store.security().pass(&key).is_none())
     }
 
     fn is_by_lease_address(&self) -> bool {

@@ -111,7 +111,7 @@ fn neither_the_log_nor_the_audit_trail_gets_a_password() {
     desk.execute_asked();
     let store = &desk.turn.shared.store;
     assert!(store.access().users.named(b"app").unwrap().accepts(b"hunter2"));
-    assert_eq!(store.audit(0, 1)[0].text, "ACL SETUSER app on >... +get");
+    assert_eq!(store.security().audit(0, 1)[0].text, "ACL SETUSER app on >... +get");
 }
 
 #[test]

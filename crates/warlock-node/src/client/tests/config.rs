@@ -74,7 +74,10 @@ fn knobs_are_state_of_the_cluster_from_version_2() {
         assert_eq!(desk.configure("hz 20"), OK);
         assert_eq!(desk.parameter("lua-time-limit"), "100");
         assert_eq!(desk.parameter("activedefrag"), "yes");
-        assert_eq!(desk.turn.shared.store.remembered("lua-time-limit").as_deref(), remembered);
+        assert_eq!(
+            desk.turn.shared.store.setting(|it| it.remembered("lua-time-limit")).as_deref(),
+            remembered
+        );
         assert_eq!(desk.ask("CONFIG REWRITE") == OK, remembered.is_some());
     }
 }
@@ -187,5 +190,5 @@ fn a_lease_that_is_too_short_is_refused_also_as_a_reset() {
         let reply = desk.configure(&format!("consensus.lease_ms {length}"));
         assert!(reply.contains("500 ms is too short for the round trip of 440 ms"), "{reply}");
     }
-    assert_eq!(desk.turn.shared.store.lease_ms(), Some(2000));
+    assert_eq!(desk.turn.shared.store.setting(|it| it.lease_ms), Some(2000));
 }

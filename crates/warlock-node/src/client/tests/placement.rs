@@ -78,7 +78,7 @@ fn mistakes_are_named_and_change_nothing() {
         let reply = desk.run(&format!("WARLOCK {line}"));
         assert!(reply.starts_with(error), "{line}: {reply}");
     }
-    assert_eq!(desk.turn.shared.store.placement().nodes().count(), 0);
+    assert_eq!(desk.turn.shared.store.security().placement().nodes().count(), 0);
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn entries_end_with_their_member_and_pass_to_no_other() {
     enter(&desk, members(200));
     assert_eq!((holders(&mut desk), priorities(&mut desk)), (vec![], vec![0; 3]), "restored");
     assert_eq!(desk.run("WARLOCK PRIORITY 1 1"), OK);
-    assert_eq!(desk.turn.shared.store.placement().nodes().count(), 1);
+    assert_eq!(desk.turn.shared.store.security().placement().nodes().count(), 1);
 }
 
 #[test]

@@ -22,7 +22,7 @@ fn words(argument: &Argument, key: &str) -> Vec<String> {
 }
 
 fn line(spec: &CommandSpec, key: &str) -> String {
-    let arguments = usage::parse(spec.usage);
+    let arguments = usage::parse(spec.docs.usage);
     let required = arguments.iter().filter(|it| !it.is_optional).flat_map(|it| words(it, key));
     format!("{} {}\r\n", spec.name.replace('|', " "), Vec::from_iter(required).join(" "))
 }

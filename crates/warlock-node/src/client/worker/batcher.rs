@@ -39,9 +39,9 @@ pub(crate) struct Batcher {
     /// From so many bytes on a command is long, and the bytes of those in the chunk.
     long_command: usize,
     whole_bytes: usize,
-    /// The reads gathered for the backing Redis, and the number of that batch.
-    proxied: Option<Reads>,
-    proxied_batch: u64,
+    /// The reads gathered for a remote backend, and the number of that batch.
+    remote_reads: Option<Reads>,
+    remote_batch: u64,
     /// Commands that were sent and have no answer yet.
     unanswered: usize,
     /// When the last chunk left.
@@ -65,8 +65,8 @@ impl Batcher {
             unhurried: 0,
             long_command: limits.long_command,
             whole_bytes: 0,
-            proxied: None,
-            proxied_batch: 0,
+            remote_reads: None,
+            remote_batch: 0,
             unanswered: 0,
             sent: Instant::from_nanos(0),
             awaited: None,
@@ -134,17 +134,21 @@ impl Batcher {
         self.unhurried += usize::from(is_unhurried);
     }
 
-    /// Has `push` add a read to the batch for the backing Redis, and returns its encoded length.
-    pub(crate) fn proxy(&mut self, now_us: u64, push: impl FnOnce(&mut Reads) -> usize) -> usize {
+    /// Has `push` add a read to the batch for a remote backend, and returns its encoded length.
+    pub(crate) fn add_remote_read(
+        &mut self,
+        now_us: u64,
+        push: impl FnOnce(&mut Reads) -> usize,
+    ) -> usize {
         let begin = || Reads::new(self.worker, now_us, self.remarks.slow_from);
-        let length = push(self.proxied.get_or_insert_with(begin));
+        let length = push(self.remote_reads.get_or_insert_with(begin));
         self.window.add(length, false);
         length
     }
 
-    pub(super) fn take_proxied(&mut self) -> Option<Reads> {
-        let reads = self.proxied.take()?;
-        self.proxied_batch += 1;
+    pub(super) fn take_remote_reads(&mut self) -> Option<Reads> {
+        let reads = self.remote_reads.take()?;
+        self.remote_batch += 1;
         self.unanswered += reads.count();
         Some(reads)
     }
@@ -225,9 +229,9 @@ impl Batcher {
         self.awaited
     }
 
-    /// The number of the batch that the next proxied read joins.
-    pub(crate) const fn proxied_batch(&self) -> u64 {
-        self.proxied_batch
+    /// The number of the batch that the next remote read joins.
+    pub(crate) const fn remote_batch(&self) -> u64 {
+        self.remote_batch
     }
 
     fn send_chunk(&mut self, has_parts: bool, now: Instant) {

@@ -112,9 +112,12 @@ impl Conditions {
             return Ok(());
         }
         // A limit of the cluster holds on all nodes, so their last reports need not be awaited.
-        let has_memory = shared.store.memory_max() > Some(shared.store.used_bytes());
+        let has_memory = shared.store.setting(|it| it.memory_max) > Some(shared.store.used_bytes());
         let may_lock = shared.store.may_use_reserve(spec, &request)
-            && !shared.store.overfills_redis(spec, shared.memory_max());
+            && !shared
+                .store
+                .remote()
+                .is_some_and(|it| it.is_overfilled_by(spec, shared.memory_max()));
         name_full(shared, has_memory || may_lock)
     }
 }

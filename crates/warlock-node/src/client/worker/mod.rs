@@ -192,9 +192,9 @@ impl Turn {
         self.batcher.take_asks()
     }
 
-    /// The reads for the backing Redis. The caller [runs](Reads::run) them on another thread.
+    /// The reads for a remote backend. The caller [runs](Reads::run) them on another thread.
     pub fn take_reads(&mut self) -> Option<Reads> {
-        self.batcher.take_proxied()
+        self.batcher.take_remote_reads()
     }
 
     /// Picks up `CLIENT KILL` and `CLIENT PAUSE`. Returns whether the worker must visit all its

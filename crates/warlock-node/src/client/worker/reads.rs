@@ -83,13 +83,14 @@ impl Reads {
 
     /// The replies to the first reads. Each exchange has as many as are likely to fit.
     fn ask(&self, store: &Reader) -> (Replies, Lookups) {
+        let remote = store.remote().expect("only a remote backend gets reads");
         let (mut bytes, mut ends, mut calls) = (Vec::new(), Vec::new(), self.chunk.calls.iter());
         let (mut lookups, mut longest) = (Lookups::default(), 1);
         let (mut rest, mut count) = (&self.chunk.entries[..], FIRST_READS);
         while !rest.is_empty() && bytes.len() < REPLIED_MAX {
             let part;
             (part, rest) = if count < calls.len() { split(rest, count) } else { (rest, &[][..]) };
-            lookups.include(store.proxy(part, self.now_us, |reply| {
+            lookups.include(remote.answer(part, self.now_us, |reply| {
                 if bytes.len() < REPLIED_MAX {
                     longest = reply.len().max(longest);
                     bytes.extend_from_slice(reply);

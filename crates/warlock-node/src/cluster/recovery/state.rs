@@ -50,13 +50,14 @@ pub(crate) fn kept(
     applier: &Applier,
     incarnation: Incarnation,
 ) -> Result<Option<SnapshotMeta>, RecoveryError> {
-    let label = applier.engine_label().map_err(|error| RecoveryError::Engine(error.to_string()))?;
+    let label =
+        applier.engine().label().map_err(|error| RecoveryError::Engine(error.to_string()))?;
     Ok(label.and_then(|label| decode_label(&label, incarnation)))
 }
 
 pub(crate) fn resume(applier: &mut Applier) -> Result<(), RecoveryError> {
     let restored =
-        applier.engine_state().map_err(|error| RecoveryError::Engine(error.to_string()))?;
+        applier.engine().state().map_err(|error| RecoveryError::Engine(error.to_string()))?;
     drop(applier.install(restored));
     Ok(())
 }
@@ -104,7 +105,7 @@ pub(crate) fn restore<D: Disk>(
 ) -> Result<(), RecoveryError> {
     let mut reader = snapshots.open(meta.slot)?;
     // A start that failed has left its copy in the engine.
-    if let Some(sweep) = applier.sweep() {
+    if let Some(sweep) = applier.engine().sweep() {
         while sweep.step().map_err(RestoreError::from)? {}
     }
     let restore = applier.restore();

@@ -27,7 +27,7 @@ impl Overview {
         let is_voter = self.membership.is_elector(self.local);
         let voters = self.membership.electors().iter().copied().filter(|_| is_voter);
         let facts = Facts {
-            stored: shared.store.lease_ms().map(Span::from_millis),
+            stored: shared.store.setting(|it| it.lease_ms).map(Span::from_millis),
             requested: shared.lease.length.take_request(),
             is_vacant: self.master.is_none()
                 && is_voter

@@ -60,17 +60,18 @@ impl FlushWatch {
         &mut self,
         slot: Slot,
         time: LogTime,
+        emptied: Vec<(u8, u64)>,
         log: &LogRetention,
-        applier: &mut Applier,
+        applier: &Applier,
     ) {
-        for (db, keys) in applier.take_emptied() {
+        for (db, keys) in emptied {
             if self.limits.time.nanos() == 0 {
                 return;
             }
             let largest = [(db, Flush { slot, date_micros: time.date_micros(), keys })].into();
             let flushes = Flushes { last: slot, last_micros: time.micros(), largest };
             let order = self.pending.get_or_insert_with(|| {
-                let engine = applier.engine_reader().map(|reader| (reader, self.incarnation));
+                let engine = applier.engine().reader().map(|reader| (reader, self.incarnation));
                 let (flushes, removed) = (flushes.clone(), Default::default());
                 let log_start = log.start();
                 Box::new(UndoOrder { first: slot, flushes, removed, log_start, engine })
@@ -132,6 +133,9 @@ impl FlushWatch {
     pub(crate) fn terms(&self, now: Instant, shared: &Shared) -> UndoTerms {
         // In an idle cluster, no batch brings the time.
         let estimate = shared.log_clock.at(now).map_or(0, LogTime::micros);
-        UndoTerms { limits: self.limits, now_micros: estimate.max(shared.store.log_time_us()) }
+        UndoTerms {
+            limits: self.limits,
+            now_micros: estimate.max(shared.store.clock().log_time_us),
+        }
     }
 }

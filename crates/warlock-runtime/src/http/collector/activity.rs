@@ -33,7 +33,7 @@ pub(super) fn encode(out: &mut Output<'_>, shared: &Shared) -> fmt::Result {
     let (help, unit) = ("Duration of syncs of the write-ahead log", Some(&Unit::Seconds));
     let durations = out.0.encode_descriptor("wal_fsync", help, unit, MetricType::Histogram)?;
     buckets(durations, &activity.syncs, LATENCIES)?;
-    let counts = shared.store.lock_counts();
+    let counts = shared.store.statistics().locks;
     let help = "Locks that are held, or reserved for a request that waits for other locks too";
     out.gauge("locks_held", help, counts.held)?;
     out.gauge(

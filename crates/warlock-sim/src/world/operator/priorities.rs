@@ -29,7 +29,7 @@ impl World {
         let Some(process) = &self.nodes[index].process else { return };
         let members = process.node.leader.membership().members();
         let mut voters = Vec::from_iter(members.iter().filter(|it| it.seat == Seat::Voter));
-        let placement = process.shared.store.placement();
+        let placement = process.shared.store.security().placement();
         if voters.iter().any(|it| placement.of(placed(it)).priority > 0) {
             self.random.shuffle(&mut voters);
             let is_due = self.random.below(CHANGE_EVERY) < self.profile.fault_every;

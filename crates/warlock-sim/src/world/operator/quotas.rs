@@ -45,7 +45,7 @@ impl World {
             let change = Change::Quota { prefix: quota.prefix.clone(), max_bytes: Some(AMPLE) };
             process.shared.propose(Act::of_node("", vec![change]));
         }
-        if store.memory_max().is_some_and(|limit| limit < AMPLE) {
+        if store.setting(|it| it.memory_max).is_some_and(|limit| limit < AMPLE) {
             self.configure(index, "maxmemory", AMPLE);
         }
     }

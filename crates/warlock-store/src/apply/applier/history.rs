@@ -4,14 +4,17 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use warlock_data::access::Account;
+use warlock_data::base::version::FEATURE_VERSION;
 use warlock_data::log::FIRST_SLOT;
 use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Head, Kind, User};
 use warlock_data::log::transaction::{Stop, parts};
+use warlock_keyspace::features::locks::Delay;
 use warlock_keyspace::features::locks::rewind::{self, IssuedTokens, LockClaim};
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use super::Applier;
+use super::batch::Stamp;
 use crate::apply::outline::{self, Impact, Outline};
 use crate::apply::{admin, backend};
 use crate::commands::executor::CommandSet;
@@ -21,7 +24,8 @@ impl Applier {
     #[must_use]
     pub fn outliner(&self) -> Outliner {
         let (mut users, _) = backend::new(1);
-        users.begin_batch(FIRST_SLOT, 0, 1);
+        let (slot, feature_version) = (FIRST_SLOT, FEATURE_VERSION);
+        users.begin(Stamp { slot, seed: 1, feature_version, ..Stamp::default() }, Delay::default());
         users.keyspace.state.access = Arc::clone(&self.keyspace.state.access);
         Outliner {
             commands: self.executor.commands.clone(),
@@ -40,10 +44,11 @@ impl Applier {
     }
 
     /// Skips every fencing token and session id that batches after this state can have issued.
-    /// `stamps` has the log time and the date of each, in microseconds. Returns the highest number
-    /// that is skipped. This changes the state outside the log, so it is only for a state from
-    /// which a new cluster is founded.
-    pub fn skip_tokens(&mut self, stamps: &[(u64, u64)]) -> u64 {
+    /// `stamps` has the log time and the date of each, in microseconds, and `later` is from a later
+    /// state. Returns the highest number that is skipped. This changes the state outside the log,
+    /// so it is only for a state from which a new cluster is founded.
+    pub fn skip_tokens(&mut self, stamps: &[(u64, u64)], later: Option<IssuedTokens>) -> u64 {
+        later.into_iter().for_each(|issued| rewind::skip_issued(&mut self.keyspace, issued));
         rewind::skip_numbers(&mut self.keyspace, stamps)
     }
 
@@ -51,11 +56,6 @@ impl Applier {
     #[must_use]
     pub fn issued_tokens(&self) -> IssuedTokens {
         rewind::issued(&self.keyspace)
-    }
-
-    /// Like [`skip_tokens`](Self::skip_tokens), for those that a later state has issued.
-    pub fn skip_issued_tokens(&mut self, issued: IssuedTokens) {
-        rewind::skip_issued(&mut self.keyspace, issued);
     }
 
     /// Makes `slot` the next one to apply. This too is only for founding a new cluster.

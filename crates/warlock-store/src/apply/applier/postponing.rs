@@ -31,16 +31,16 @@ pub enum Applied {
     Done,
     /// Its scripts need more fuel than they were given. It is still to be applied.
     OutOfFuel,
-    /// It has no reply yet. It will be [due](Applier::next_due) under this id, or be
+    /// It has no reply yet. A later batch applies it under this id, or it is
     /// [dropped](crate::Event::Dropped).
     Postponed(EntryId),
 }
 
 impl Applier {
-    /// [Applies](Self::apply) an entry, or postpones it if it names its caller and cannot have its
-    /// result yet. With `fuel`, it is only [tried](Self::try_apply).
+    /// Executes an entry, and then the commands of the clients that waited for what it brings. It
+    /// writes one reply, unless its caller is blocked or it is postponed. Scripts draw on `fuel`.
     #[inline(always)]
-    pub fn apply_or_postpone(
+    pub(super) fn apply_entry(
         &mut self,
         head: Head,
         request: &Request<'_>,
@@ -112,16 +112,20 @@ impl Applier {
     }
 
     /// What the last entry has used of its batch.
-    #[must_use]
     #[inline]
-    pub const fn last_cost(&self) -> EntryCost {
+    pub(super) const fn entry_cost(&self) -> EntryCost {
         EntryCost { bytes: self.executor.meter.bytes, fuel: self.executor.scripts.spent }
     }
 
-    /// Sends the first of these entries to the backing Redis, as many as it can execute together.
-    /// Each part is a proposal, and comes with whether a client waits for its replies. They must be
-    /// applied next. Panics unless it [may](Self::may_send_ahead).
-    pub fn send_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
+    /// Whether the backend is remote, and has executed no entry ahead of its turn.
+    #[inline]
+    pub(super) fn may_execute_ahead(&self) -> bool {
+        self.keyspace.shared.backend.is_remote() && self.executor.pipeline.is_empty()
+    }
+
+    /// Has that backend execute the first of these entries, as many as it can together. Each part
+    /// is a proposal, with whether a client waits for its replies. They must be applied next.
+    pub(super) fn execute_ahead<'e>(&mut self, parts: impl Iterator<Item = (Entries<'e>, bool)>) {
         let (id, may_postpone) = (self.next_id(), self.executor.meter.is_on && self.may_postpone());
         let (commands, hasher) = (&self.executor.commands.clone(), self.keyspace.shared.hasher());
         let may_wait = |state: &State, head: Head, request: Request<'_>| {
@@ -134,7 +138,7 @@ impl Applier {
         };
         // Only the node of the current proposal is known.
         let parts = parts.take(if may_postpone { 1 } else { usize::MAX });
-        self.executor.send_ahead(&mut self.keyspace.scope(0), parts, None, may_wait);
+        self.executor.execute_ahead(&mut self.keyspace.scope(0), parts, None, may_wait);
     }
 
     /// Why the first entry of a client has to wait. It waits for offers only under an `id`.
@@ -163,9 +167,9 @@ impl Applier {
         fuel: Option<&mut u64>,
         living: Living,
     ) -> Result<bool, Cause> {
-        // A transaction cannot get its watches back, or undo what a backing Redis has done.
+        // A transaction cannot get its watches back.
         let can_undo = head.kind != Kind::Transaction
-            || (request.len() <= 2 && self.keyspace.shared.redis.is_none());
+            || (request.len() <= 2 && self.keyspace.shared.backend.can_undo());
         if can_undo && unsettled::has_any(&self.keyspace.state) {
             self.executor.scripts.watch_offers(id);
         }
@@ -179,7 +183,7 @@ impl Applier {
     /// Charges the budget of the batch for the entry that was just applied.
     #[inline]
     pub(super) fn charge(&mut self, client: Client, head: Head, request: &Request<'_>) {
-        let cost = self.last_cost();
+        let cost = self.entry_cost();
         if self.budget.counts(cost) {
             let commands = &self.executor.commands;
             self.budget.charge(client, cost, EntryContents { commands, head, request: *request });

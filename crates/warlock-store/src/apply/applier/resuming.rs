@@ -53,23 +53,9 @@ impl DueEntry {
 }
 
 impl Applier {
-    /// Whether any entry is postponed.
-    #[must_use]
-    #[inline]
-    pub fn has_postponed(&self) -> bool {
-        !self.keyspace.state.clients.postponed.is_empty()
-    }
-
-    /// The connections of this process that have postponed entries, each with whether it is paused.
-    pub fn own_postponed(&self) -> impl Iterator<Item = (ConnectionId, bool)> {
-        let clients = &self.keyspace.state.clients;
-        let own = clients.postponed.holds().filter(|(client, _)| clients.is_own(*client));
-        own.map(|(client, hold)| (client.connection, hold.cause == Cause::Paused))
-    }
-
     /// Finds the queues that may continue, after the last entry of the batch. Returns whether there
     /// are any. It changes nothing, and may be called again before the first entry is due.
-    pub fn find_due(&mut self) -> bool {
+    pub(super) fn rank_due(&mut self) -> bool {
         let state = &self.keyspace.state;
         self.budget = BatchBudget::new(state);
         for (client, hold) in state.clients.postponed.holds() {
@@ -82,8 +68,8 @@ impl Applier {
         !self.due.ranked.is_empty()
     }
 
-    /// The next entry to be [resumed](Self::resume). Call it until there is none.
-    pub fn next_due(&mut self) -> Option<DueEntry> {
+    /// The next entry to be applied. Call it until there is none.
+    pub(super) fn pop_due(&mut self) -> Option<DueEntry> {
         let mut spans = RequestSpans::default();
         loop {
             let ((_, client), resumed_slot) = self.due.ranked.pop_first()?;
@@ -101,9 +87,9 @@ impl Applier {
     }
 
     /// Applies an entry that is due. It may be postponed again, under the same id.
-    pub fn resume(&mut self, mut due: DueEntry, reply: &mut ReplyWriter<'_>) -> Applied {
+    pub(super) fn apply_due(&mut self, mut due: DueEntry, reply: &mut ReplyWriter<'_>) -> Applied {
         self.address = mem::take(&mut due.address);
-        self.begin_proposal(due.origin, false);
+        self.begin_origin(due.origin, false);
         let mut spans = RequestSpans::default();
         let (head, request) = due.decode(&mut spans);
         let living = Living::Since(due.origin, due.id.slot.max(due.resumed_slot));

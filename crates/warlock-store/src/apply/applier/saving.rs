@@ -1,19 +1,14 @@
 //! What the applier does between batches: snapshots, restores and write-backs.
 
-use std::io;
-use std::sync::Arc;
-
-use warlock_data::storage::disk::{Disk, Pressure};
-use warlock_data::storage::saved::{Header, RestoreError};
+use warlock_data::storage::saved::Header;
 use warlock_keyspace::features::locks::{self, LockSummary};
 use warlock_keyspace::features::{etcd, eviction, feeds, history, quotas, room, settings};
 use warlock_keyspace::keyspace::clients::Clients;
 use warlock_keyspace::keyspace::state::Replaced;
 use warlock_keyspace::snapshot::install::Restored;
 use warlock_keyspace::snapshot::restore::Restore;
-use warlock_keyspace::snapshot::stored::EngineReader;
 use warlock_keyspace::snapshot::write::SnapshotStream;
-use warlock_keyspace::snapshot::write_back::{Sweep, WriteBack};
+use warlock_keyspace::snapshot::write_back::WriteBack;
 use warlock_resp::mutant;
 
 use super::Applier;
@@ -27,7 +22,8 @@ impl Applier {
     /// Inside a batch, or while the stream of another snapshot is neither finished nor dropped.
     #[must_use]
     pub fn snapshot(&mut self) -> SnapshotStream {
-        assert!(!self.is_snapshotting(), "one snapshot at a time");
+        let image = self.keyspace.state.saving.image.as_ref();
+        assert!(image.is_none_or(|image| image.is_closed()), "one snapshot at a time");
         let header = self.header();
         SnapshotStream::new(&mut self.keyspace, header)
     }
@@ -52,18 +48,11 @@ impl Applier {
         }
     }
 
-    /// Whether the stream of a snapshot is neither finished nor dropped.
-    #[must_use]
-    pub fn is_snapshotting(&self) -> bool {
-        let image = self.keyspace.state.saving.image.as_ref();
-        image.is_some_and(|image| !image.is_closed())
-    }
-
     /// Creates an empty state to restore a snapshot into, on any threads.
     #[must_use]
     pub fn restore(&self) -> Restore {
         let shared = &self.keyspace.shared;
-        Restore::new(shared.hasher(), &*shared.storage, Some(shared.redis.is_some()))
+        Restore::new(shared.hasher(), &*shared.storage, Some(shared.backend))
     }
 
     /// Replaces the state by a snapshot, in one step for every reader. The old state is returned,
@@ -97,32 +86,6 @@ impl Applier {
         replaced
     }
 
-    /// The databases that `FLUSHALL` and `FLUSHDB` have emptied since the last call, each with the
-    /// number of keys that it lost.
-    pub fn take_emptied(&mut self) -> Vec<(u8, u64)> {
-        std::mem::take(&mut self.keyspace.state.saving.emptied)
-    }
-
-    /// A reader of the state in the engine, if the backend has one.
-    #[must_use]
-    pub fn engine_reader(&self) -> Option<EngineReader> {
-        let shard_bits = self.keyspace.shared.hasher().shard_bits;
-        self.disk().map(|disk| EngineReader { disk, shard_bits })
-    }
-
-    /// How urgent it is to write back.
-    #[must_use]
-    pub fn pressure(&self) -> Pressure {
-        self.disk()
-            .map_or(Pressure::Low, |disk| disk.pressure(self.keyspace.state.saving.grown_bytes))
-    }
-
-    /// The write-back that is not complete, if there is one.
-    #[must_use]
-    pub fn writing_back(&self) -> Option<&WriteBack> {
-        self.write_back.as_ref().filter(|job| !job.is_written())
-    }
-
     /// Freezes all changes, to be written to the engine with the caller's `label`. It waits for
     /// readers that hold locks.
     ///
@@ -130,44 +93,8 @@ impl Applier {
     /// If the backend has no engine, inside a batch, or while another one is not complete.
     #[must_use]
     pub fn write_back(&mut self, label: Vec<u8>) -> WriteBack {
-        assert!(self.writing_back().is_none(), "one write-back at a time");
+        assert!(self.engine().writing_back().is_none(), "one write-back at a time");
         let header = self.header();
         self.write_back.insert(WriteBack::new(&mut self.keyspace, header, label)).clone()
-    }
-
-    /// A sweep, if something in the engine may have become unused since the last one was given.
-    #[must_use]
-    pub fn sweep(&self) -> Option<Sweep> {
-        self.disk().filter(|disk| disk.take_sweep_due()).map(Sweep)
-    }
-
-    /// The label of the state that the engine holds, if it holds one.
-    ///
-    /// # Errors
-    /// This program cannot read that state.
-    pub fn engine_label(&self) -> Result<Option<Vec<u8>>, RestoreError> {
-        self.disk().map_or(Ok(None), |disk| disk.label())
-    }
-
-    /// That state, to be [installed](Self::install) before anything is applied. It reads no item.
-    ///
-    /// # Errors
-    /// There is none, it contradicts itself, or the engine cannot be written.
-    pub fn engine_state(&self) -> Result<Restored, RestoreError> {
-        let disk = self.disk().ok_or(RestoreError::Incomplete)?;
-        let (header, shards, sums) = disk.open(self.keyspace.shared.hasher().shard_bits)?;
-        Restored::of(&header, shards, sums)
-    }
-
-    /// Durably discards the state that the engine holds. Call it before anything is applied.
-    ///
-    /// # Errors
-    /// What the engine reports.
-    pub fn forget_engine_state(&self) -> io::Result<()> {
-        self.disk().map_or(Ok(()), |disk| disk.forget())
-    }
-
-    fn disk(&self) -> Option<Arc<Disk>> {
-        self.keyspace.shared.storage.disk()
     }
 }

@@ -28,7 +28,7 @@ impl Applier {
                     (key_counts, subscriptions) = (keys.map(|it| *it), topics);
                 }
                 Passed::Act(act) => self.act_in_transaction(&act, writer),
-                Passed::Track => self.direct(Directive::Track, writer),
+                Passed::Track => self.direct(Directive::Track, None, writer),
             }
             let glimpse =
                 |(settings, access)| Glimpse { settings, access, key_counts, subscriptions, reply };
@@ -41,7 +41,7 @@ impl Applier {
 
     /// Whoever gives `default` a password stays logged in (A1), also for the next stop.
     fn act_in_transaction(&mut self, act: &[u8], reply: &mut ReplyWriter<'_>) {
-        self.direct(Directive::Admin(act), reply);
+        self.direct(Directive::Admin(act), None, reply);
         let state = &mut self.keyspace.state;
         let has_password =
             state.access.users.acting(User::DEFAULT).is_ok_and(|it| !it.has_no_password());

@@ -181,7 +181,7 @@ impl<'a> Footprint<'a> {
         if !has_keys {
             self.all_data();
         }
-        self.grow(match (spec.growth, spec.group) {
+        self.grow(match (spec.routing.growth, spec.group) {
             (Some(Growth::None), _) | (None, Group::String) => 0,
             (Some(Growth::Item), _)
             | (None, Group::Hash | Group::List | Group::Set | Group::SortedSet)
@@ -196,7 +196,7 @@ impl<'a> Footprint<'a> {
         self.grow(ITEM_GROWTH);
         let first = request.arg(1).unwrap_or_default();
         let session = || Name::Session(decimal::parse(first).unwrap_or(0).cast_unsigned());
-        match spec.target {
+        match spec.routing.target {
             Some(LockTarget::NewSession) => {}
             Some(LockTarget::Session) => self.name(session()),
             Some(LockTarget::EndingSession) => {
@@ -219,7 +219,7 @@ impl<'a> Footprint<'a> {
         // A deletion adds to the history for each key, and a kept value is stored again.
         let keeps = request.args().any(|word| word.eq_ignore_ascii_case(b"KEEPVALUE"));
         self.grow(if keeps || spec.is_heavy(&request) { u64::MAX } else { ITEM_GROWTH });
-        if spec.target == Some(LockTarget::Lease) {
+        if spec.routing.target == Some(LockTarget::Lease) {
             self.area(Area::SomeSession);
             if request.arg(1).is_some_and(|verb| verb.eq_ignore_ascii_case(b"REVOKE")) {
                 self.area(Area::SessionKeys);
@@ -229,7 +229,7 @@ impl<'a> Footprint<'a> {
 
     /// A script may write keys that it does not declare.
     fn script(&self, spec: &CommandSpec, request: Request<'_>) {
-        if matches!(spec.script, None | Some(ScriptName::Source)) {
+        if matches!(spec.routing.script, None | Some(ScriptName::Source)) {
             self.area(Area::Scripts);
         }
         // A SHA-1 always stands for the same flags, whereas a function may be replaced.

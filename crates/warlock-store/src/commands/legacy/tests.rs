@@ -92,7 +92,7 @@ fn a_missing_directive_changes_nothing() {
         let mut replica = at(version);
         let bytes = 1000_u64.to_le_bytes();
         replica.apply_entry(Head::of(Kind::Directive), &Directive::Limit(&bytes).words());
-        assert_eq!(replica.applier.memory_max(), expected);
+        assert_eq!(replica.applier.keyspace().state.memory_max, expected);
     }
 }
 

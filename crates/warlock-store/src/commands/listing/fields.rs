@@ -42,7 +42,7 @@ impl FieldListing {
         let options = options.ok().filter(|it| it.count > SHORT_READ)?;
         let mut scope = Scope::of_reader(shared, db, now_us, None);
         let key = scope.key(&request[1]);
-        let value: Box<dyn Scanned> = match (spec.listed?, spec.group) {
+        let value: Box<dyn Scanned> = match (spec.routing.listed?, spec.group) {
             (Listed::Fields, Group::Hash) => Box::new(scope.copy::<Hash<'static>>(key).ok()??),
             (Listed::Fields, Group::Set) => Box::new(scope.copy::<Set<'static>>(key).ok()??),
             (Listed::Fields, Group::SortedSet) => {

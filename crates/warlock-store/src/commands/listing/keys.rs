@@ -61,13 +61,13 @@ impl KeyListing {
         (protocol, room): (Protocol, usize),
     ) -> Option<Self> {
         let table = shared.order().table(db);
-        let short = if shared.has_engine { SHORT_DISK_READ } else { SHORT_READ };
+        let short = if shared.backend.has_engine() { SHORT_DISK_READ } else { SHORT_READ };
         if shared.keys(table) <= short {
             return None;
         }
         let is_any_due = shared.volatile(table) > 0 && shared.first_due_us(table) <= now_us;
         let visibility = KeyVisibility::of_keys(asker.clone(), db);
-        let Listed::Keys(list) = spec.listed? else { return None };
+        let Listed::Keys(list) = spec.routing.listed? else { return None };
         let mut query = match list {
             KeyList::Matching => scan::keys_query(request)?,
             KeyList::Page => scan::scan_query(request).filter(|query| query.count > short)?,

@@ -64,7 +64,7 @@ impl LockListing {
         if shared.keys(LOCKS) <= LOCK_RECORDS_AT_ONCE as u64 {
             return None;
         }
-        let Listed::Locks(list) = spec.listed? else { return None };
+        let Listed::Locks(list) = spec.routing.listed? else { return None };
         let subject = match list {
             LockList::Names if request.len() <= 2 => {
                 Subject::Names(Pattern::parse(request.arg(1).unwrap_or(b"*"))?)

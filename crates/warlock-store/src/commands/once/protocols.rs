@@ -55,7 +55,7 @@ enum Nulls {
 fn flatten(kept: &[u8], request: Request<'_>, reply: &mut ReplyWriter<'_>) {
     let guarded = lookup(request.name()).and_then(|spec| spec.wrapped(&request));
     let request = guarded.unwrap_or(request);
-    let shape = lookup(request.name()).map_or(Resp2::Same, |spec| spec.resp2);
+    let shape = lookup(request.name()).map_or(Resp2::Same, |spec| spec.execution.resp2);
     let nulls = match shape {
         Resp2::NullArrays | Resp2::Streams => Nulls::Arrays,
         Resp2::NullArraysBeyond(words) if request.len() > usize::from(words) => Nulls::Arrays,

@@ -11,7 +11,7 @@ use warlock_resp::{Frames, Request};
 
 use super::known::is_random;
 use crate::commands::CommandError;
-use crate::commands::spec::{Class, CommandSpec, Flag, Proxying};
+use crate::commands::spec::{Class, CommandSpec, Flag, Group, Property, Row};
 use crate::commands::table::{COMMANDS, check, lookup, wrong_arity};
 
 /// The backend `redis`: a backing Redis, and the commands that it has.
@@ -82,13 +82,13 @@ impl Catalog {
             }
             known.insert(name);
         }
-        let refusal = |spec: &CommandSpec| match spec.backing.proxying {
-            Proxying::Local => None,
-            Proxying::RefusedAsFeed => Some(NO_FEEDS),
-            Proxying::RefusedAsObject => Some(NO_OBJECTS),
-            Proxying::RefusedAsRandom => Some(BY_CHANCE),
-            Proxying::RefusedAsFieldExpiry => Some(Self::FIELDS_EXPIRE),
-            Proxying::Sent => (!known.contains(spec.name)).then_some(LACKING),
+        let refusal = |spec: &CommandSpec| match spec.group {
+            _ if !spec.is_on_values() => None,
+            Group::Feed => Some(NO_FEEDS),
+            Group::Shared => Some(NO_OBJECTS),
+            _ if spec.has(Property::WritesAtRandom) => Some(BY_CHANCE),
+            _ if spec.has(Property::ExpiresFields) => Some(Self::FIELDS_EXPIRE),
+            _ => (!known.contains(spec.name)).then_some(LACKING),
         };
         // Valkey calls its own Lua a module.
         let loaded = elements(replies[1]).filter_map(name_and_version).filter(|it| it.0 != "lua");
@@ -160,7 +160,7 @@ fn of_module(name: &str, command: &[u8], place: usize) -> Option<CommandSpec> {
     let (name, flags) = (name.to_owned().leak(), flags.join(" ").leak());
     let spec = CommandSpec::of_module(name, number(1)?, only_reads, flags, place);
     Some(match [number(3)?, number(4)?, number(5)?] {
-        [first, last, step] if first > 0 && step > 0 => spec.keys(first, last, step, "RW"),
+        [first, last, step] if first > 0 && step > 0 => Row(spec).keys(first, last, step, "RW").0,
         _ => spec,
     })
 }

@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn only_these_commands_of_the_table_are_not_known() {
-        let proxied = COMMANDS.iter().filter(|spec| spec.is_proxied()).map(|spec| spec.name);
+        let proxied = COMMANDS.iter().filter(|spec| spec.is_on_values()).map(|spec| spec.name);
         let mut unknown: Vec<_> = proxied.filter(|name| Syntax::of(name).is_none()).collect();
         unknown.sort_unstable();
         let expected = "dump feed.create feed.drop feed.list hexpire hexpireat hgetex hpexpire \

@@ -162,9 +162,10 @@ impl Run {
     ) {
         let has_changed = proxy::may_have_changed(spec, request, self.answers.get(index));
         // Of other writes the answer does not tell what they have done.
-        let is_set = spec.notification.name == "set"
-            && !(spec.backing.rewrite == Rewrite::SetOptions && spec.returns_value(request));
-        let notification = if is_set { spec.notification } else { Notification::UNNAMED };
+        let is_set = spec.execution.notification.name == "set"
+            && !(spec.execution.backing.rewrite == Rewrite::SetOptions
+                && spec.returns_value(request));
+        let notification = if is_set { spec.execution.notification } else { Notification::UNNAMED };
         for (probe, (db, key)) in (index + 1..).zip(proxy::keys_changed(spec, request, scope.db)) {
             scope.within(db, |scope| {
                 let key = scope.key(key);
@@ -299,7 +300,7 @@ impl Executor {
     /// judged, and gives its protocol. Others are judged here: users change only by a directive,
     /// which ends the run, so their steps come to the same verdict (A2). The run ends before an
     /// entry that `may_wait`.
-    pub(crate) fn send_ahead<'e>(
+    pub(crate) fn execute_ahead<'e>(
         &mut self,
         scope: &mut Scope<'_>,
         parts: impl Iterator<Item = (Entries<'e>, bool)>,

@@ -50,7 +50,7 @@ pub(crate) fn rewrite<'r>(
     if scope.shared.has(Feature::RedisAllowList) {
         known::admit(spec, request, scope.is_scripted, scope)?;
     }
-    match spec.backing.rewrite {
+    match spec.execution.backing.rewrite {
         Rewrite::SetOptions => it.time_options(spec, 3, request, scope)?,
         Rewrite::TimeOptions => it.time_options(spec, 2, request, scope)?,
         Rewrite::TimeOptionsAfterPairs => {
@@ -126,7 +126,7 @@ pub(super) fn expiry_of<'r>(spec: &CommandSpec, request: &Request<'r>) -> Expiry
 /// Why no words would have all backing Redis servers do the same.
 fn refusal(spec: &CommandSpec, request: &Request<'_>, is_scripted: bool) -> Option<&'static str> {
     let has = |word| request.args().skip(2).any(|it| is_option(it, word));
-    match spec.store_option {
+    match spec.rights.store_option {
         _ if spec.has(Property::ClaimsIdle) && &request[4] != b"0" => {
             Some("each side server would count idle times by its own clock: give 0")
         }
@@ -162,10 +162,10 @@ pub(super) fn is_option(word: &[u8], name: &str) -> bool {
 /// Where the timeout of a pop that may wait stands, and the keys at which it waits.
 pub(super) fn places_of_pop(spec: &CommandSpec, request: &Request<'_>) -> (usize, Range<usize>) {
     let last = request.len() - 1;
-    if spec.backing.rewrite == Rewrite::CountedPop {
+    if spec.execution.backing.rewrite == Rewrite::CountedPop {
         return (1, 3..3 + spec.keys_named(request).len());
     }
-    (last, if spec.backing.rewrite == Rewrite::MovingPop { 1..2 } else { 1..last })
+    (last, if spec.execution.backing.rewrite == Rewrite::MovingPop { 1..2 } else { 1..last })
 }
 
 impl Rewritten<'_> {
@@ -197,7 +197,7 @@ impl Rewritten<'_> {
         if keys.len() < places.len() {
             self.words.drain(places.clone());
             self.words.insert_many(places.start, keys.iter().map(|key| key.to_vec().into()));
-            if spec.backing.rewrite == Rewrite::CountedPop {
+            if spec.execution.backing.rewrite == Rewrite::CountedPop {
                 self.put(2, keys.len().to_string());
             }
         }
@@ -229,7 +229,7 @@ impl Rewritten<'_> {
     /// The backing Redis has more databases than a client may name.
     fn hide_databases(&mut self, spec: &CommandSpec) {
         for place in 2..self.words.len() {
-            let is_database = spec.backing.rewrite == Rewrite::Database
+            let is_database = spec.execution.backing.rewrite == Rewrite::Database
                 || (place > 3 && self.is(place - 1, "DB"));
             let number = decimal::parse(&self.words[place]).and_then(|it| i32::try_from(it).ok());
             if is_database && number.is_some() && databases::parse(&self.words[place]).is_err() {
@@ -304,7 +304,7 @@ impl Rewritten<'_> {
                     places.push(place);
                     2
                 }
-                b"SESSION" if spec.backing.rewrite == Rewrite::SetOptions => {
+                b"SESSION" if spec.execution.backing.rewrite == Rewrite::SetOptions => {
                     self.session = Some(place);
                     2
                 }

@@ -46,10 +46,10 @@ impl Witness {
         // Of several targets, only the last one is written.
         if spec.has(Property::Copies) {
             named.drain(..named.len().saturating_sub(1));
-        } else if let Some(StoreOption::Radius(first)) = spec.store_option {
+        } else if let Some(StoreOption::Radius(first)) = spec.rights.store_option {
             named = last_target(request, first).map(|key| (scope.db, key)).into_iter().collect();
         }
-        let sign = spec.backing.change_sign;
+        let sign = spec.execution.backing.change_sign;
         let probe: &[u8] = if sign == ChangeSign::StreamLength { b"XLEN" } else { b"EXISTS" };
         for (db, name) in named {
             if scope.state().watched_place(db, scope.key(name)).is_some() {
@@ -86,7 +86,7 @@ impl Witness {
         let (answer, is_counted) = (answers.get(index), before != after);
         for key in &self.keys {
             let [existed, exists] = key.exists.map(is_true);
-            let has_changed = match spec.backing.change_sign {
+            let has_changed = match spec.execution.backing.change_sign {
                 ChangeSign::Success => existed && gist(answer) != b"-",
                 ChangeSign::StreamLength => {
                     answers.integer(key.exists[0]) != answers.integer(key.exists[1])

@@ -2,8 +2,6 @@
 
 use warlock_data::access::Rights;
 
-use super::CommandSpec;
-
 /// What a command needs besides the keys in its row.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Extra {
@@ -40,17 +38,4 @@ pub(crate) enum Extra {
     Migrate,
     /// It hands out or replaces identities or keys, except with these verbs.
     Identities(&'static [&'static str]),
-}
-
-impl CommandSpec {
-    pub(crate) const fn requires(mut self, extra: Extra) -> Self {
-        self.extra = extra;
-        self
-    }
-
-    /// ACL rules go by other categories than `COMMAND` shows: with `added`, and without `removed`.
-    pub(crate) const fn judged_as(mut self, added: &'static str, removed: &'static str) -> Self {
-        self.judged_as = Some((added, removed));
-        self
-    }
 }

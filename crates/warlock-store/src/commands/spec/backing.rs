@@ -1,28 +1,12 @@
 //! How a command is treated if a backing Redis holds the keys. `commands::proxy` acts on this.
 
-use super::{Class, CommandSpec, Group};
-
 /// The treatment of one command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Backing {
-    pub(crate) proxying: Proxying,
     pub(crate) rewrite: Rewrite,
     pub(crate) answer: Answer,
     pub(crate) change_sign: ChangeSign,
     pub(crate) name_range: Option<NameRange>,
-}
-
-/// Whether the backing Redis gets a command.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum Proxying {
-    /// It does, if it has the command.
-    Sent,
-    /// The command is not about keys, so the store executes it.
-    Local,
-    RefusedAsRandom,
-    RefusedAsFieldExpiry,
-    RefusedAsFeed,
-    RefusedAsObject,
 }
 
 /// What has to change in a request, so that all servers do the same.
@@ -75,8 +59,6 @@ pub(crate) enum Rewrite {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Answer {
     Verbatim,
-    /// The deadline of a key.
-    Deadline,
     /// A cursor, and keys or fields.
     Page,
     /// The keys of which one is to be drawn, if the request was rewritten.
@@ -121,53 +103,10 @@ pub(crate) enum NameRange {
 
 impl Backing {
     /// The treatment of a command whose row says nothing else.
-    pub(super) const fn of(class: Class, group: Group) -> Self {
-        let proxying = match (class, group) {
-            (Class::Connection(_), _)
-            | (_, Group::Etcd | Group::Lock | Group::PubSub | Group::Scripting) => Proxying::Local,
-            (_, Group::Feed) => Proxying::RefusedAsFeed,
-            (_, Group::Shared) => Proxying::RefusedAsObject,
-            _ => Proxying::Sent,
-        };
-        Self {
-            proxying,
-            rewrite: Rewrite::None,
-            answer: Answer::Verbatim,
-            change_sign: ChangeSign::Count,
-            name_range: None,
-        }
-    }
-}
-
-impl CommandSpec {
-    pub(crate) const fn proxying(mut self, proxying: Proxying) -> Self {
-        self.backing.proxying = proxying;
-        self
-    }
-
-    pub(crate) const fn rewrites(mut self, rewrite: Rewrite) -> Self {
-        self.backing.rewrite = rewrite;
-        self
-    }
-
-    pub(crate) const fn answers(mut self, answer: Answer) -> Self {
-        self.backing.answer = answer;
-        self
-    }
-
-    pub(crate) const fn change_sign(mut self, change_sign: ChangeSign) -> Self {
-        self.backing.change_sign = change_sign;
-        self
-    }
-
-    pub(crate) const fn name_range(mut self, name_range: NameRange) -> Self {
-        self.backing.name_range = Some(name_range);
-        self
-    }
-
-    /// Whether it is left to a backing Redis, if there is one: it is about keys.
-    #[inline]
-    pub(crate) fn is_proxied(&self) -> bool {
-        self.backing.proxying != Proxying::Local
-    }
+    pub(super) const PLAIN: Self = Self {
+        rewrite: Rewrite::None,
+        answer: Answer::Verbatim,
+        change_sign: ChangeSign::Count,
+        name_range: None,
+    };
 }

@@ -8,9 +8,9 @@ use super::{Class, CommandSpec, Flag};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cost {
     /// With so many words it may look at, or change, much more than they name.
-    heavy_from: usize,
+    pub(super) heavy_from: usize,
     /// The command is also heavy if its request passes this test.
-    heavy_if: Option<fn(Request<'_>) -> bool>,
+    pub(super) heavy_if: Option<fn(Request<'_>) -> bool>,
 }
 
 impl Cost {
@@ -21,33 +21,6 @@ impl Cost {
 }
 
 impl CommandSpec {
-    /// It takes little longer than its words are long, though Redis does not call it fast.
-    pub(crate) const fn light(self) -> Self {
-        self.heavy_from(usize::MAX)
-    }
-
-    /// It may take long though Redis calls it fast.
-    pub(crate) const fn heavy(self) -> Self {
-        self.heavy_from(0)
-    }
-
-    /// It is light only with fewer words than this: one of the others is a number of elements.
-    pub(crate) const fn heavy_from(mut self, words: usize) -> Self {
-        self.cost.heavy_from = words;
-        self
-    }
-
-    /// It is light if the word at `PLACE` has fewer than `BYTES` bytes or digits.
-    pub(crate) const fn light_below<const PLACE: usize, const BYTES: usize>(self) -> Self {
-        self.heavy_if(|request| request.arg(PLACE).is_some_and(|word| word.len() >= BYTES))
-    }
-
-    /// It is heavy only if its request passes this test.
-    pub(crate) const fn heavy_if(mut self, test: fn(Request<'_>) -> bool) -> Self {
-        self.cost.heavy_if = Some(test);
-        self.light()
-    }
-
     /// Whether `request` may look at, or change, much more than its words name.
     #[must_use]
     #[inline]
@@ -70,7 +43,7 @@ impl CommandSpec {
 
     #[inline]
     fn is_heavy_itself(&self, request: &Request<'_>) -> bool {
-        request.len() >= self.cost.heavy_from
-            || self.cost.heavy_if.is_some_and(|test| test(*request))
+        request.len() >= self.routing.cost.heavy_from
+            || self.routing.cost.heavy_if.is_some_and(|test| test(*request))
     }
 }

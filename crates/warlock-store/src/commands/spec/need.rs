@@ -8,16 +8,10 @@ use warlock_resp::{Request, decimal};
 use super::{CommandSpec, Extra, Flag, KeyLock, LockTarget};
 
 impl CommandSpec {
-    /// Exempts some requests from the flag `denyoom`.
-    pub(crate) const fn needs_no_room_if(mut self, needs_no_room: fn(Request<'_>) -> bool) -> Self {
-        self.needs_no_room = needs_no_room;
-        self
-    }
-
     /// Whether `request` may add data, so that a full cluster refuses it.
     #[must_use]
     pub fn needs_room(&self, request: &Request<'_>) -> bool {
-        self.has_flag(Flag::DenyOom) && !(self.needs_no_room)(*request)
+        self.has_flag(Flag::DenyOom) && !(self.execution.needs_no_room)(*request)
     }
 
     /// Whether it takes from its first key what it gives to its second, as `RENAME` and `LMOVE` do.
@@ -27,7 +21,7 @@ impl CommandSpec {
 
     /// Whether it is `ETCD.TXN`, whose need depends on the keys that exist.
     pub(crate) const fn is_etcd_transaction(&self) -> bool {
-        matches!(self.extra, Extra::Etcd) && self.has_flag(Flag::DenyOom)
+        matches!(self.rights.extra, Extra::Etcd) && self.has_flag(Flag::DenyOom)
     }
 
     /// What `request` needs memory for, if the value of a lock has at most `lock_bytes`.
@@ -41,8 +35,8 @@ impl CommandSpec {
             Some(..SHORT_LOCK_MS) => Need::ShortLock,
             Some(_) | None => Need::LongLock,
         };
-        match self.key_lock {
-            _ if self.target == Some(LockTarget::NewSession) => Need::NativeLock,
+        match self.execution.key_lock {
+            _ if self.routing.target == Some(LockTarget::NewSession) => Need::NativeLock,
             Some(KeyLock::ByOption) if is_small && has(b"SESSION") => Need::ShortLock,
             Some(KeyLock::ByOption) if is_small && has(b"NX") => by_ttl(),
             Some(KeyLock::Always) if is_small => Need::LongLock,

@@ -25,15 +25,10 @@ pub(crate) enum Offered {
 }
 
 impl CommandSpec {
-    pub(crate) const fn offered(mut self, offered: Offered) -> Self {
-        self.offered = offered;
-        self
-    }
-
     /// For how long `request` waits for an offer at one of its keys.
     pub(crate) fn patience(&self, request: &Request<'_>) -> Patience {
         let is_option = |word: &[u8]| word.first().is_some_and(u8::is_ascii_alphabetic);
-        let may_discard = match self.offered {
+        let may_discard = match self.execution.offered {
             Offered::Discarded => self.class_of(request) == Class::Write,
             Offered::KeptWithoutOptions => request.arg(2).is_some_and(is_option),
             Offered::Kept | Offered::Popped | Offered::Lock => false,
@@ -68,8 +63,9 @@ impl CommandSpec {
         (db, request): (usize, Request<'_>),
         (clients, hasher): (&Clients, Hasher),
     ) -> bool {
-        if self.offered != Offered::Popped {
-            return self.offered != Offered::Lock && self.bond(&request) == Some(Bond::Waits);
+        if self.execution.offered != Offered::Popped {
+            return self.execution.offered != Offered::Lock
+                && self.bond(&request) == Some(Bond::Waits);
         }
         let last = request.args().skip(2).last().and_then(decimal::parse);
         let count = last.and_then(|it| u64::try_from(it).ok()).unwrap_or(1);

@@ -39,6 +39,16 @@ pub enum Property {
     ZeroIsUnchanged,
     /// Backing Redis servers with equal data may give different replies.
     RepliesDiffer,
+    /// It looks at no key, although its group may.
+    IgnoresKeys,
+    /// It changes what it chooses at random.
+    WritesAtRandom,
+    /// It gives the fields of a hash deadlines.
+    ExpiresFields,
+    /// It replies the deadline of a key.
+    ReadsDeadline,
+    /// A time stands between its key and its value.
+    TimeBeforeValue,
     /// It begins a transaction.
     BeginsTransaction,
     /// It executes the queued commands.
@@ -188,60 +198,6 @@ pub(crate) enum Resp2 {
 }
 
 impl CommandSpec {
-    /// Declares a property.
-    #[must_use]
-    pub const fn with(mut self, property: Property) -> Self {
-        self.properties |= 1 << property as u32;
-        self
-    }
-
-    pub(crate) const fn flushes(mut self, flush: Flush) -> Self {
-        self.flush = Some(flush);
-        self.with(Property::Audited)
-    }
-
-    pub(crate) const fn lists(mut self, listed: Listed) -> Self {
-        self.listed = Some(listed);
-        self
-    }
-
-    pub(crate) const fn targets(mut self, target: LockTarget) -> Self {
-        self.target = Some(target);
-        self
-    }
-
-    pub(crate) const fn locks_key(mut self, key_lock: KeyLock) -> Self {
-        self.key_lock = Some(key_lock);
-        self
-    }
-
-    pub(crate) const fn runs(mut self, script: ScriptName) -> Self {
-        self.script = Some(script);
-        self
-    }
-
-    pub(crate) const fn stores(mut self, store_option: StoreOption) -> Self {
-        self.store_option = Some(store_option);
-        self
-    }
-
-    /// Overrides the growth that follows from its group.
-    pub(crate) const fn grows(mut self, growth: Growth) -> Self {
-        self.growth = Some(growth);
-        self
-    }
-
-    /// Overrides the counting that follows from its class and keys.
-    pub(crate) const fn counts(mut self, counted: Counted) -> Self {
-        self.counted = Some(counted);
-        self
-    }
-
-    pub(crate) const fn in_resp2(mut self, resp2: Resp2) -> Self {
-        self.resp2 = resp2;
-        self
-    }
-
     /// Whether its row declares the property. A wrapper does not have those of its command.
     #[must_use]
     #[inline(always)]
@@ -253,7 +209,7 @@ impl CommandSpec {
     #[must_use]
     #[inline]
     pub const fn is_flush(&self) -> bool {
-        self.flush.is_some()
+        self.routing.flush.is_some()
     }
 
     /// Whether it has [`Property::MovesValue`], or may wrap a command that has.
@@ -267,38 +223,38 @@ impl CommandSpec {
     #[must_use]
     #[inline]
     pub const fn is_listing(&self) -> bool {
-        self.listed.is_some()
+        self.routing.listed.is_some()
     }
 
     /// Whether it lists the fields or members of one value.
     #[must_use]
     #[inline]
     pub const fn lists_fields(&self) -> bool {
-        matches!(self.listed, Some(Listed::Fields))
+        matches!(self.routing.listed, Some(Listed::Fields))
     }
 
     pub(crate) const fn lists_keys(&self) -> bool {
-        matches!(self.listed, Some(Listed::Keys(_)))
+        matches!(self.routing.listed, Some(Listed::Keys(_)))
     }
 
     pub(crate) const fn lists_locks(&self) -> bool {
-        matches!(self.listed, Some(Listed::Locks(_)))
+        matches!(self.routing.listed, Some(Listed::Locks(_)))
     }
 
     /// Whether its first argument is a lock.
     pub(crate) const fn names_lock(&self) -> bool {
-        matches!(self.target, Some(LockTarget::Claim | LockTarget::Lock))
+        matches!(self.routing.target, Some(LockTarget::Claim | LockTarget::Lock))
     }
 
     /// Whether it is `EVAL`, `FCALL`, or one of their variants.
     #[must_use]
     #[inline]
     pub const fn runs_script(&self) -> bool {
-        self.script.is_some()
+        self.routing.script.is_some()
     }
 
     /// How it names its script, unless it runs none or is a read-only variant.
     pub(crate) fn writing_script(&self) -> Option<ScriptName> {
-        self.script.filter(|_| !self.has_flag(Flag::ReadOnly))
+        self.routing.script.filter(|_| !self.has_flag(Flag::ReadOnly))
     }
 }

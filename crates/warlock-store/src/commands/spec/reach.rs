@@ -4,7 +4,7 @@
 use warlock_keyspace::keyspace::pending::{Area, Outlook};
 use warlock_resp::Request;
 
-use super::{Answer, CommandSpec, Group, KeySpec, Place, Property};
+use super::{CommandSpec, Group, KeySpec, Place, Property};
 
 impl CommandSpec {
     /// Whether it is known to change no other keys than those it declares, and to read nothing but
@@ -53,7 +53,7 @@ impl CommandSpec {
 
     /// Whether it changes keys that its key specifications do not show as changed.
     fn has_keys_in_options(&self) -> bool {
-        self.store_option.is_some() || self.has(Property::ReadsInGroup)
+        self.rights.store_option.is_some() || self.has(Property::ReadsInGroup)
     }
 
     /// Notes what this read depends on apart from the keys, locks and sessions that it looks up.
@@ -80,9 +80,7 @@ impl CommandSpec {
         match () {
             () if self.has(Property::Sorts) => outlook.depend_on_every_key(),
             // The key of a session has the deadline of that session.
-            () if self.backing.answer == Answer::Deadline => {
-                outlook.depend_on_area(Area::SomeSession);
-            }
+            () if self.has(Property::ReadsDeadline) => outlook.depend_on_area(Area::SomeSession),
             () if self.group == Group::Lock => outlook.depend_on_all(),
             () => self.note_reach(outlook),
         }

@@ -1,7 +1,5 @@
 //! Which requests renew a lease: that of a lock, a session or etcd keys.
 
-use warlock_resp::Request;
-
 use super::{CommandSpec, Group};
 
 /// Whether a request renews a lease. [`CommandSpec::renewal`] tells.
@@ -18,17 +16,11 @@ pub enum Renewal {
 }
 
 impl CommandSpec {
-    /// Declares which requests renew a lease. The function also gets malformed ones.
-    pub(crate) const fn renews(mut self, renews: fn(Request<'_>) -> Renewal) -> Self {
-        self.renews = renews;
-        self
-    }
-
     /// Whether it may ask for, renew or end a lock, so that its entry needs an
     /// [`Arrival`](crate::entry::Arrival).
     #[must_use]
     #[inline]
     pub const fn concerns_locks(&self) -> bool {
-        matches!(self.group, Group::Lock | Group::Scripting) || self.target.is_some()
+        matches!(self.group, Group::Lock | Group::Scripting) || self.routing.target.is_some()
     }
 }

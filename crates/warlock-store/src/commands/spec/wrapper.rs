@@ -25,11 +25,6 @@ impl Wrapper {
 }
 
 impl CommandSpec {
-    pub(crate) const fn wraps(mut self, wrapper: Wrapper) -> Self {
-        self.wrapper = Some(wrapper);
-        self
-    }
-
     /// The words of the command that `request` wraps, if this is a wrapper. To ask what a request
     /// does, use [`innermost`](Self::innermost).
     #[must_use]

@@ -10,17 +10,17 @@ use super::delivery::xreadgroup;
 use super::ids::{parse_id, parse_ids};
 use super::info::xpending;
 use crate::commands::spec::{
-    ChangeSign, CommandSpec, Counted, Growth, Offered, Property, Resp2, Rewrite, read, write,
+    ChangeSign, CommandSpec, Counted, Growth, Offered, Property, Resp2, Rewrite, read, rows, write,
 };
 use crate::commands::step::Step;
 use crate::commands::{Outcome, refuse, wrong_subcommand};
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("xgroup", -2, xgroup, "", "stream")
         .with(Property::ChangesOnlyGroups)
         .change_sign(ChangeSign::Creation)
         .docs("5.0.0", "Depends on the subcommand", "Manage the consumer groups of a stream")
-        .subcommands(&[
+        .subcommands(rows![
             write("xgroup|create", -5, xgroup, "denyoom", "stream")
                 .key_at(2, "RW insert")
                 .docs("5.0.0", "O(1)", "Create a consumer group")

@@ -10,13 +10,13 @@ use warlock_keyspace::keyspace::notification::Notification;
 use super::consumers::{given, no_group, text};
 use super::ids::parse_id;
 use crate::commands::args::Args;
-use crate::commands::spec::{ChangeSign, CommandSpec, Counted, Growth, Property, write};
+use crate::commands::spec::{ChangeSign, CommandSpec, Counted, Growth, Property, rows, write};
 use crate::commands::step::Step;
 use crate::commands::{Outcome, SYNTAX, refuse};
 
 const SETTLED_COST: &str = "O(G*log(N)) for each entry, with G groups";
 
-pub(crate) const COMMANDS: &[CommandSpec] = &[
+pub(crate) const COMMANDS: &[CommandSpec] = rows![
     write("xdelex", -5, |step| delete(step, None), "fast", "stream")
         .change_sign(ChangeSign::StreamLength)
         .notifies("xdel")

@@ -20,8 +20,8 @@ impl Counted {
             spec.keys,
             [Some(KeySpec { place: Place::Range { first: 1, last: 1, .. }, .. }), None]
         );
-        match spec.counted {
-            _ if !spec.is_proxied() => Self::Nothing,
+        match spec.execution.counted {
+            _ if !spec.is_on_values() => Self::Nothing,
             Some(counted) => counted,
             _ if spec.class == Class::Read && has_one_key => Self::First,
             _ if spec.class == Class::Read => Self::Named,

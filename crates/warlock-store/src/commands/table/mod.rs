@@ -15,7 +15,7 @@ use warlock_data::log::directive::Directive;
 use warlock_data::log::entry::{Entries, Kind};
 use warlock_resp::{Request, RequestSpans};
 
-use super::spec::{CommandSpec, Renewal};
+use super::spec::{CommandSpec, Renewal, Routing};
 
 pub(crate) use authorize::is_allowed_by;
 pub(crate) use authorize::keeps_etcd;
@@ -33,7 +33,8 @@ impl CommandSpec {
     pub fn registered(self, place: usize) -> Self {
         let known = lookup(self.name.as_bytes()).unwrap_or(&self);
         let properties = self.properties | known.properties;
-        Self { place, class: known.class, properties, renews: known.renews, ..self }
+        let routing = Routing { renews: known.routing.renews, ..self.routing };
+        Self { place, class: known.class, properties, routing, ..self }
     }
 
     pub(crate) const fn is_of_module(&self) -> bool {
@@ -61,7 +62,7 @@ impl CommandSpec {
     #[must_use]
     pub fn renewal(&self, request: &Request<'_>) -> Renewal {
         let (spec, request) = self.innermost(request).unwrap_or((self, *request));
-        (spec.renews)(request)
+        (spec.routing.renews)(request)
     }
 
     fn last_wrapped<'a>(&self, request: &Request<'a>) -> Option<(&'static Self, Request<'a>)> {
@@ -162,7 +163,7 @@ pub fn lookup(name: &[u8]) -> Option<&'static CommandSpec> {
 /// Whether these commands of the log may take long: they are many, or one of them may. If clients
 /// are blocked, so may one that brings a whole value to a key.
 #[must_use]
-pub fn is_heavy(commands: &[u8], has_blocked: bool, spans: &mut RequestSpans) -> bool {
+pub(crate) fn is_heavy(commands: &[u8], has_blocked: bool, spans: &mut RequestSpans) -> bool {
     let mut entries = Entries::new(commands);
     for _ in 0..MANY_COMMANDS {
         let Some(Ok((head, request))) = entries.next(spans) else { return false };

@@ -166,7 +166,7 @@ fn info(version: Version, spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     }
     let categories = spec.all_categories().map(|category| format!("@{category}"));
     words_as_set(&categories.collect::<Vec<_>>(), reply);
-    let tips: Vec<&str> = spec.tips.split_whitespace().collect();
+    let tips: Vec<&str> = spec.docs.tips.split_whitespace().collect();
     reply.array(tips.len());
     for tip in tips {
         reply.bulk(tip.as_bytes());
@@ -224,7 +224,7 @@ impl CommandSpec {
             access
                 || is_own
                 || *category == speed
-                || self.categories.split(' ').any(|own| own == *category)
+                || self.rights.categories.split(' ').any(|own| own == *category)
         };
         CATEGORIES.into_iter().filter(is_one)
     }
@@ -289,7 +289,7 @@ impl CommandSpec {
             let flags = self.key_flags(spec, words);
             keys.extend(words.get(range)?.iter().step_by(step).map(|key| (*key, flags)));
         }
-        let stores: &[&str] = match self.store_option {
+        let stores: &[&str] = match self.rights.store_option {
             Some(StoreOption::Sort) => &["STORE"],
             Some(StoreOption::Radius(_)) => &["STORE", "STOREDIST"],
             None => &[],
@@ -308,8 +308,8 @@ impl CommandSpec {
             words.iter().skip(first).any(|word| word.eq_ignore_ascii_case(option))
         };
         match () {
-            () if self.extra == Extra::Set && !has(3, b"GET") => "OW update",
-            () if self.extra == Extra::Bitfield && !has(2, b"SET") && !has(2, b"INCRBY") => {
+            () if self.rights.extra == Extra::Set && !has(3, b"GET") => "OW update",
+            () if self.rights.extra == Extra::Bitfield && !has(2, b"SET") && !has(2, b"INCRBY") => {
                 "RO access"
             }
             () => keys.flags.strip_suffix(" variable_flags").unwrap_or(keys.flags),
@@ -372,21 +372,21 @@ fn numbers(pairs: &[(&str, i8)], reply: &mut ReplyWriter<'_>) {
 fn docs(spec: &CommandSpec, reply: &mut ReplyWriter<'_>) {
     reply.bulk(spec.name.as_bytes());
     let facts = [
-        ("summary", spec.summary),
-        ("since", spec.since),
+        ("summary", spec.docs.summary),
+        ("since", spec.docs.since),
         ("group", spec.group.name()),
-        ("complexity", spec.complexity),
+        ("complexity", spec.docs.complexity),
     ];
     let pairs = facts.len()
-        + usize::from(!spec.usage.is_empty())
+        + usize::from(!spec.docs.usage.is_empty())
         + usize::from(!spec.subcommands.is_empty());
     reply.map(pairs);
     for (name, text) in facts {
         text_entry(name, text, reply);
     }
-    if !spec.usage.is_empty() {
+    if !spec.docs.usage.is_empty() {
         reply.bulk(b"arguments");
-        arguments(&parse(spec.usage), &mut 0, reply);
+        arguments(&parse(spec.docs.usage), &mut 0, reply);
     }
     if !spec.subcommands.is_empty() {
         reply.bulk(b"subcommands");

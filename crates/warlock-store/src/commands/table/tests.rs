@@ -47,13 +47,14 @@ fn check_row(spec: &CommandSpec, name_words: usize) {
     if matches!(spec.class, Class::Connection(_)) {
         return;
     }
-    assert!(!spec.summary.is_empty() && !spec.summary.ends_with('.'), "{name}");
-    assert!(!spec.since.is_empty(), "{name}");
-    assert!(!spec.complexity.is_empty(), "{name}");
+    assert!(!spec.docs.summary.is_empty() && !spec.docs.summary.ends_with('.'), "{name}");
+    assert!(!spec.docs.since.is_empty(), "{name}");
+    assert!(!spec.docs.complexity.is_empty(), "{name}");
     if spec.subcommands.is_empty() {
-        let words = usage::parse(spec.usage).iter().map(usage::Argument::length_min).sum::<usize>();
+        let words =
+            usage::parse(spec.docs.usage).iter().map(usage::Argument::length_min).sum::<usize>();
         let least = usize::from(spec.arity.unsigned_abs());
-        assert_eq!(name_words + words, least, "{name} {}", spec.usage);
+        assert_eq!(name_words + words, least, "{name} {}", spec.docs.usage);
     }
 }
 
@@ -167,23 +168,27 @@ fn a_renewal_is_known_by_its_syntax_in_each_wrapper() {
 fn a_row_declares_what_its_syntax_implies() {
     use crate::commands::spec::{Flag, Group, Property, Rewrite};
     for spec in COMMANDS {
-        let (name, is_rewritten) = (spec.name, spec.backing.rewrite != Rewrite::None);
-        let names_lock = spec.group == Group::Lock && spec.usage.starts_with("name");
+        let (name, is_rewritten) = (spec.name, spec.execution.backing.rewrite != Rewrite::None);
+        let names_lock = spec.group == Group::Lock && spec.docs.usage.starts_with("name");
         assert_eq!(spec.names_lock(), names_lock, "{name}");
         let runs_script = spec.group == Group::Scripting && spec.subcommands.is_empty();
         assert_eq!(spec.runs_script(), runs_script, "{name}");
         assert_eq!(spec.is_flush(), name.starts_with("flush") || name == "swapdb", "{name}");
         assert!(!spec.is_flush() || spec.has(Property::Audited), "{name}");
-        if spec.is_proxied() {
+        if spec.is_on_values() {
             assert!(!spec.has_flag(Flag::Blocking) || is_rewritten, "{name} would block Redis");
             assert!(
-                !spec.usage.contains("cursor") || (spec.is_listing() && is_rewritten),
+                !spec.docs.usage.contains("cursor") || (spec.is_listing() && is_rewritten),
                 "{name}"
             );
         }
-        if matches!(spec.backing.rewrite, Rewrite::Expiry | Rewrite::TimeAndValue) {
-            assert_eq!(spec.has(Property::Dated), spec.usage.contains("unix-time"), "{name}");
-            assert_eq!(spec.has(Property::InMilliseconds), spec.usage.contains("milli"), "{name}");
+        if matches!(spec.execution.backing.rewrite, Rewrite::Expiry | Rewrite::TimeAndValue) {
+            assert_eq!(spec.has(Property::Dated), spec.docs.usage.contains("unix-time"), "{name}");
+            assert_eq!(
+                spec.has(Property::InMilliseconds),
+                spec.docs.usage.contains("milli"),
+                "{name}"
+            );
         }
     }
 }

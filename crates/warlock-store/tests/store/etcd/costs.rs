@@ -117,7 +117,7 @@ fn a_quiet_span_is_resumed_without_the_changes_of_other_keys() {
     let mut cold = Cold::new(|replica| {
         put_all(replica, (0..1000).map(|key| format!("many/{key}")), "v");
         (0..300).for_each(|_| put_all(replica, (0..5).map(|key| format!("old/{key}")), "v"));
-        start = replica.reader.etcd_counts().revision + 1;
+        start = replica.reader.statistics().etcd.revision + 1;
         (0..15).for_each(|_| put_all(replica, (0..1000).map(pod), "v"));
         for line in ["PUT many/7 w", "PUT old/3 w", "DEL old/4", "DEL / TO 0"] {
             ask(replica, &format!("ETCD.TXN {line}"));
@@ -125,7 +125,7 @@ fn a_quiet_span_is_resumed_without_the_changes_of_other_keys() {
     });
     let scan = cold.reads(|replica| _ = events(replica, start, " KEY ! TO many/"));
     assert!(scan > 1500, "{scan}");
-    let newest = cold.replica.reader.etcd_counts().revision;
+    let newest = cold.replica.reader.statistics().etcd.revision;
     for (start, span, count, most) in [
         (start, "old/3", 1, 30),
         (start, "old/4", 1, 30),

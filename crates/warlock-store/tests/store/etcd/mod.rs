@@ -17,7 +17,7 @@ fn txn(trio: &mut Trio, operation: &str) -> String {
 }
 
 fn counts(trio: &Trio) -> EtcdCounts {
-    let [first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.etcd_counts());
+    let [first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.statistics().etcd);
     assert_eq!(others, [first; 2]);
     first
 }
@@ -107,7 +107,7 @@ fn leases_start_again_after_an_outage_and_sessions_do_not() {
         trio.change_master();
         trio.pass(1500);
         assert_eq!(trio.ask(21, "ETCD.LEASE_RO TTL 1"), format!("[[] {left} 1]"));
-        let sessions = trio.replicas[0].reader.lock_counts().sessions;
+        let sessions = trio.replicas[0].reader.statistics().locks.sessions;
         assert_eq!(sessions, u64::from(version == 4), "nothing else is extended or revived");
         trio.pass(11_000);
         assert_eq!(counts(&trio).leases, 0);
@@ -132,7 +132,7 @@ fn a_lease_has_a_limit_on_its_keys_and_from_version_4_a_deletion_has_none() {
     for line in [&*long, "ETCD.TXN DEL k TO m"] {
         assert_eq!(replica.apply(&Vec::from_iter(line.split(' ').map(str::as_bytes)))[0], b'*');
     }
-    assert_eq!(replica.reader.etcd_counts().keys, 0);
+    assert_eq!(replica.reader.statistics().etcd.keys, 0);
 }
 
 #[test]

@@ -61,7 +61,7 @@ fn key(draw: &mut Draw) -> String {
 }
 
 fn change(replica: &mut Replica, draw: &mut Draw) {
-    let (key, other, counts) = (key(draw), key(draw), replica.reader.etcd_counts());
+    let (key, other, counts) = (key(draw), key(draw), replica.reader.statistics().etcd);
     let noise = |count| String::from_iter((0..count).map(|it| format!("PUT noise{it} v ")));
     let line = match draw.below(40) {
         0 => {
@@ -86,7 +86,7 @@ fn a_span_has_the_events_that_all_keys_have_in_it() {
         let (mut replica, mut draw) = (Replica::new(crate::small_on(backend)), Draw(seed));
         for _ in 0..8 {
             (0..40).for_each(|_| change(&mut replica, &mut draw));
-            let counts = replica.reader.etcd_counts();
+            let counts = replica.reader.statistics().etcd;
             let (floor, previous) = (counts.compacted.max(1), draw.one(&["", " PREV", " PREV"]));
             let all = events(&mut replica, floor, previous);
             for _ in 0..30 {

@@ -138,7 +138,7 @@ fn a_lease_keeps_the_address_of_its_grant() {
     trio.restore();
     for replica in &trio.replicas {
         let found = [(1, &*longest), (1, "a"), (2, ""), (3, "a")]
-            .map(|(id, address)| replica.reader.etcd_lessee(id, address.as_bytes()).unwrap());
+            .map(|(id, address)| replica.reader.etcd().lessee(id, address.as_bytes()).unwrap());
         let owner = Lessee::User(trio.user(APP));
         assert_eq!(found, [owner, Lessee::Other, Lessee::Other, Lessee::Nobody]);
     }
@@ -161,7 +161,7 @@ fn an_extension_outlasts_a_snapshot_and_revives_no_token() {
         trio.change(Change::Pass(change));
         trio.restore();
         for replica in &trio.replicas {
-            let found = replica.reader.pass(&key).map(|it| (it.term, it.expires_us));
+            let found = replica.reader.security().pass(&key).map(|it| (it.term, it.expires_us));
             assert_eq!(found, term.map(|term| (term, trio.now_us() + 1_000_000)));
         }
     }

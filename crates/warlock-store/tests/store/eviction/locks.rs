@@ -84,10 +84,10 @@ fn a_lower_limit_frees_the_pages_that_were_protected() {
     }
     assert_eq!(trio.ask(11, "DBSIZE"), "5001");
     configure(&mut trio, "maxmemory-lock-bytes", "256");
-    assert!(trio.replicas[0].applier.is_evicting() && used(&trio) > MEMORY_MAX);
+    assert!(trio.replicas[0].applier.status().is_evicting && used(&trio) > MEMORY_MAX);
     trio.restore();
     trio.pass(0);
-    while trio.replicas[0].applier.is_evicting() {
+    while trio.replicas[0].applier.status().is_evicting {
         trio.pass(0);
     }
     assert!(used(&trio) < MEMORY_MAX);

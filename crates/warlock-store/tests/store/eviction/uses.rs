@@ -83,9 +83,9 @@ impl Cache {
         self.trio.hold_up(milliseconds);
         let now_us = self.trio.now_us();
         for (from, sampler) in self.samplers.iter_mut().enumerate() {
-            let samples = self.trio.replicas[from].reader.sample_uses(sampler, now_us);
+            let samples = self.trio.replicas[from].reader.uses().sample(sampler, now_us);
             for to in (0..3).filter(|to| *to != from) {
-                assert!(self.trio.replicas[to].reader.merge_uses(&samples, now_us).is_empty());
+                assert!(self.trio.replicas[to].reader.uses().merge(&samples, now_us).is_empty());
             }
         }
     }
@@ -167,9 +167,9 @@ fn a_master_that_has_restarted_keeps_the_keys_whose_use_a_peer_recalls() {
         cache.pass(1000);
         (0..20).for_each(|_| drop(cache.read(0, &format!("MGET {}", names("hot", 0..20)))));
         cache.pass(100);
-        cache.trio.replicas[1].applier.forget_uses();
-        let (samples, next) = cache.trio.replicas[2].reader.recall_uses(0);
-        let rest = cache.trio.replicas[1].reader.merge_uses(&samples, cache.trio.now_us());
+        cache.trio.replicas[1].reader.uses().forget();
+        let (samples, next) = cache.trio.replicas[2].reader.uses().recall(0);
+        let rest = cache.trio.replicas[1].reader.uses().merge(&samples, cache.trio.now_us());
         assert!(rest.is_empty() && next.is_none());
         cache.master = 1;
         cache.pass(100);
@@ -211,7 +211,7 @@ fn a_victim_that_has_changed_since_it_was_named_stays() {
         cache.trio.direct(10, Directive::Evict(&victims));
         assert_eq!([0, 1, 2, 3, 4].map(|key| cache.count("old", key..key + 1)), [1, 1, 0, 1, 0]);
     }
-    assert_eq!(cache.trio.replicas[1].reader.evicted(), 1);
+    assert_eq!(cache.trio.replicas[1].reader.statistics().removals.evicted, 1);
 }
 
 #[test]
@@ -241,7 +241,7 @@ fn victims_that_are_lost_are_named_again() {
     cache.trio.pass(1000);
     let victims = cache.choose().unwrap();
     cache.trio.direct(10, Directive::Evict(&victims));
-    assert!(used(&cache.trio) < MEMORY_MAX && !cache.trio.replicas[0].applier.is_evicting());
+    assert!(used(&cache.trio) < MEMORY_MAX && !cache.trio.replicas[0].applier.status().is_evicting);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn a_cache_with_nothing_to_evict_waits_for_no_victims() {
         let mut cache = Cache::new(policy);
         (0..800).for_each(|key| drop(cache.write(&format!("SET k{key} {:0100}{option}", 0))));
         assert!(used(&cache.trio) > MEMORY_MAX, "{policy}");
-        assert!(cache.choose().is_none() && !cache.trio.replicas[0].applier.is_evicting());
+        assert!(cache.choose().is_none() && !cache.trio.replicas[0].applier.status().is_evicting);
     }
 }
 
@@ -319,7 +319,7 @@ fn a_replica_that_has_just_started_takes_no_key_for_idle() {
     let mut cache = Cache::new("noeviction");
     cache.write("SET k v");
     cache.pass(60_000);
-    cache.trio.replicas[1].applier.forget_uses();
+    cache.trio.replicas[1].reader.uses().forget();
     assert_eq!(cache.read(1, "OBJECT IDLETIME k"), "0");
     cache.pass(0);
     cache.pass(3000);
@@ -387,16 +387,19 @@ fn samples_are_bounded_and_the_rest_follows() {
         replica.apply(&[b"SET", key.as_bytes(), b"v"]);
     }
     let (mut sampler, now_us) = (Sampler::default(), replica.log_time_us + 1_000_000);
-    assert!(replica.reader.sample_uses(&mut sampler, now_us).is_empty(), "all replicas see writes");
+    assert!(
+        replica.reader.uses().sample(&mut sampler, now_us).is_empty(),
+        "all replicas see writes"
+    );
     keys.split(' ').for_each(|key| drop(replica.read(&[b"GET", key.as_bytes()], now_us)));
-    let counts = [0; 5].map(|_| replica.reader.sample_uses(&mut sampler, now_us).len() / 10);
+    let counts = [0; 5].map(|_| replica.reader.uses().sample(&mut sampler, now_us).len() / 10);
     assert!(counts.iter().all(|count| *count <= USE_SAMPLES_MAX) && counts[4] == 0, "{counts:?}");
     assert!(counts.iter().sum::<usize>() > 3 * USE_SAMPLES_MAX * 9 / 10, "{counts:?}");
 
     let (mut draw, digest) = (Draw(1), replica.reader.digest());
     let noise: Vec<u8> = (0..100_001).map(|_| draw.one(&[0, 0, 1, 3, 0x80, 0xff])).collect();
-    assert!(replica.reader.merge_uses(&noise, now_us).is_empty());
-    assert_eq!(replica.reader.recall_uses(u64::MAX), (Vec::new(), None));
+    assert!(replica.reader.uses().merge(&noise, now_us).is_empty());
+    assert_eq!(replica.reader.uses().recall(u64::MAX), (Vec::new(), None));
     assert_eq!(replica.reader.digest(), digest);
 }
 

@@ -50,7 +50,8 @@ fn bytes(value: &Value) -> Vec<u8> {
 fn naming(name: &str) -> Vec<Words> {
     let (mut draw, mut all) = (Draw(seed(5)), Vec::new());
     for spec in specs().into_iter().filter(|it| !it.name.starts_with("flush")) {
-        for _ in 0..if spec.usage.contains('[') || spec.usage.is_empty() { 16 } else { 3 } {
+        for _ in 0..if spec.docs.usage.contains('[') || spec.docs.usage.is_empty() { 16 } else { 3 }
+        {
             let words = draw.command_in(&[spec], Dialect::Warlock);
             for place in 1..words.len() {
                 all.push([&words[..place], &split(name), &words[place + 1..]].concat());

@@ -51,7 +51,7 @@ fn data_that_fits_is_neither_refused_nor_evicted_under_any_policy() {
         write(&mut trio, 60..90, " EX 1000");
         run(&mut trio, &[ACQUIRE]);
         assert!(memory(&trio).total() < LIMIT, "{policy}");
-        assert_eq!(trio.replicas[0].reader.evicted(), 0, "{policy}");
+        assert_eq!(trio.replicas[0].reader.statistics().removals.evicted, 0, "{policy}");
         assert_eq!(changes(&mut trio, "quiet"), ["set q"], "{policy}");
         assert!(!changes(&mut trio, "f").is_empty(), "{policy}");
         assert!(numbers(&info(&mut trio, "f", "max-deleted-entry-id")) > position, "{policy}");

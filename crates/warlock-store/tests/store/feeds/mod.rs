@@ -246,7 +246,7 @@ fn a_cache_evicts_no_feed_and_stays_within_its_limit() {
         let last = changes(&mut trio, "g");
         assert!(last.iter().any(|it| it.starts_with("evicted k")), "{policy}: {last:?}");
         let added: u64 = info(&mut trio, "g", "entries-added").parse().unwrap();
-        assert_eq!(added, 2 + 1500 + reader.evicted(), "{policy}");
+        assert_eq!(added, 2 + 1500 + reader.statistics().removals.evicted, "{policy}");
     }
 }
 

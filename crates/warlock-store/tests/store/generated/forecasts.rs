@@ -92,13 +92,13 @@ impl Holder {
         assert_eq!(before.len(), after.len(), "{}", entry.escape_ascii());
         for ((read, before), (_, after)) in before.iter().zip(&after) {
             // A backing Redis reorders its keys while it resizes its table.
-            let is_reordered =
-                self.node.replica.reader.has_redis() && matches!(&read[0][..], b"keys" | b"scan");
+            let is_reordered = self.node.replica.reader.backend().is_remote()
+                && matches!(&read[0][..], b"keys" | b"scan");
             let is_unsteady =
                 || is_reordered || UNSTEADY.iter().any(|name| name.as_bytes() == read[0]);
             // It also reorders the elements of one value.
             let has_same_elements = || {
-                self.node.replica.reader.has_redis()
+                self.node.replica.reader.backend().is_remote()
                     && matches!(&read[0][..], b"hscan" | b"sscan" | b"zscan")
                     && sorted_lines(before) == sorted_lines(after)
             };
@@ -124,7 +124,7 @@ impl Holder {
             with_request(&slices(read), |request| {
                 let spec = reader.check(request).unwrap();
                 let outlook = reader.outlook(u64::MAX);
-                let is_proxied = reader.proxies(spec, 0, now_us);
+                let is_proxied = reader.remote().is_some_and(|it| it.may_answer(spec, 0, now_us));
                 let (by_words, by_lookups) = match is_proxied || spec.is_listing() {
                     true => (outlook.as_ref(), None),
                     false => (None, outlook.as_ref()),
@@ -148,7 +148,10 @@ impl Holder {
         if !proxied.is_empty() {
             let entries: Vec<u8> = proxied.iter().flat_map(|read| encode(HEAD, read)).collect();
             let mut reads = proxied.into_iter();
-            reader.proxy(&entries, now_us, |it| answered.push((reads.next().unwrap(), it.into())));
+            reader
+                .remote()
+                .expect("the backend is redis")
+                .answer(&entries, now_us, |it| answered.push((reads.next().unwrap(), it.into())));
         }
         answered
     }

@@ -72,7 +72,11 @@ fn odd_replies_to_reads_beside_the_log_stay_in_their_places() {
     let (twins, _) = start(FEATURE_VERSION);
     let read = |(shape, _)| encode(HEAD, &words(&format!("QUIRK.READ key {shape}")));
     let mut replies = Vec::new();
-    twins.own.replica.reader.proxy(&SHAPES.map(read).concat(), 0, |it| replies.push(text(it)));
+    twins.own.replica.reader.remote().expect("the backend is redis").answer(
+        &SHAPES.map(read).concat(),
+        0,
+        |it| replies.push(text(it)),
+    );
     for (index, (shape, expected)) in SHAPES.iter().enumerate() {
         assert!(replies[index].starts_with(expected), "{shape}: {replies:?}");
     }

@@ -69,7 +69,7 @@ fn name_feed(command: &mut Words, draw: &mut Draw) {
 fn caller(twins: &Twins, draw: &mut Draw) -> Option<Caller> {
     let connection = ConnectionId(2 + draw.below(50) as u64);
     let protocol = draw.one(&[Protocol::Resp2, Protocol::Resp3]);
-    let is_named = twins.own.replica.reader.has_redis() || draw.below(2) == 0;
+    let is_named = twins.own.replica.reader.backend().is_remote() || draw.below(2) == 0;
     is_named.then_some(Caller { connection, protocol })
 }
 
@@ -79,7 +79,7 @@ fn apply_with_local_limits(twins: &mut Twins, entry: &[u8], draw: &mut Draw) -> 
     own.room = draw.one(&[8, usize::MAX, usize::MAX]);
     own.replica.reader.limit_replies(draw.one(&[8, 1 << 20, 1 << 20]));
     // A backing Redis cannot undo a trial.
-    let may_try = !own.replica.reader.has_redis();
+    let may_try = !own.replica.reader.backend().is_remote();
     own.trial_fuel = (may_try && draw.below(2) == 0).then(|| draw.below(2000) as u64);
     let reply = twins.apply(entry);
     twins.own.room = usize::MAX;

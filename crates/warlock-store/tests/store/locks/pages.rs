@@ -30,7 +30,7 @@ fn values(reply: &str, field: &str) -> String {
 }
 
 fn counts(trio: &Trio) -> [u64; 3] {
-    let [first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.lock_counts());
+    let [first, others @ ..] = trio.replicas.each_ref().map(|it| it.reader.statistics().locks);
     assert_eq!(others, [first; 2]);
     let LockCounts { held, waiting, sessions, .. } = first;
     [held, waiting, sessions]
@@ -146,7 +146,7 @@ fn what_feature_version_1_has_made_is_listed_after_the_upgrade() {
 #[test]
 fn counts_follow_grants_undone_scripts_and_snapshots() {
     let mut trio = Trio::new();
-    let changes = |trio: &Trio| trio.replicas[0].applier.lock_changes().to_vec();
+    let changes = |trio: &Trio| trio.replicas[0].applier.status().lock_changes.to_vec();
     trio.ask(11, "SESSION.OPEN 900000");
     trio.ask(11, "LOCK.ACQUIRE a one PX 9000 ALSO b");
     assert_eq!(changes(&trio), [LockChange::Granted { waited_ms: None }]);

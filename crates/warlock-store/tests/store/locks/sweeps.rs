@@ -19,12 +19,12 @@ fn crowd(trio: &mut Trio, terms: &str) -> String {
 
 /// Applies batches until no work is left, and returns what clients were told.
 fn finish(trio: &mut Trio) -> Vec<String> {
-    assert!(trio.replicas[0].applier.has_work_left(), "one batch has done it all");
+    assert!(trio.replicas[0].applier.status().has_work_left, "one batch has done it all");
     trio.restore();
     for _ in 0..CLAIMS {
         trio.pass(1);
     }
-    assert!(!trio.replicas[0].applier.has_work_left());
+    assert!(!trio.replicas[0].applier.status().has_work_left);
     trio.told()
 }
 
@@ -70,7 +70,7 @@ fn a_lock_is_handed_on_while_a_large_session_is_taken_apart() {
     [1001, 10, 10].into_iter().for_each(|milliseconds| trio.pass(milliseconds));
     let (holders, _) = super::line(&mut trio, "b");
     assert!(holders.iter().map(|it| &it.0).eq(["next"]), "{holders:?}");
-    assert!(trio.replicas[0].applier.has_work_left(), "the session is too small");
+    assert!(trio.replicas[0].applier.status().has_work_left, "the session is too small");
 }
 
 #[test]

@@ -63,14 +63,16 @@ impl Cluster {
         let mut proposals = Vec::new();
         for (node, Replica { applier, reader, .. }) in (1..).zip(&self.replicas) {
             let mut entries = Vec::new();
-            let own = applier.presences().find(|it| it.process.node == node);
+            let own = applier.status().clients.presences().find(|it| it.process.node == node);
             if own.is_some_and(|it| it.is_in_doubt) {
                 Directive::Present.encode(&mut entries);
             }
             if own.is_some_and(|it| it.asked_slot.is_some()) {
                 Directive::Alive(&reader.next_slot().to_le_bytes()).encode(&mut entries);
             }
-            for (id, _) in applier.own_postponed().filter(|(_, is_paused)| *is_paused) {
+            for (id, _) in
+                applier.status().clients.own_postponed().filter(|(_, is_paused)| *is_paused)
+            {
                 Directive::Resume(&id.0.to_le_bytes()).encode(&mut entries);
             }
             if !entries.is_empty() && !self.silent.contains(&node) {
@@ -101,7 +103,7 @@ impl Cluster {
         for (own, replica) in (1..).zip(&mut self.replicas) {
             // Each node tries scripts with other fuel. A backing Redis cannot undo a trial.
             let fuel = [None, Some(0), Some(3000)][usize::from(own) - 1];
-            let fuel = fuel.filter(|_| !replica.reader.has_redis());
+            let fuel = fuel.filter(|_| !replica.reader.backend().is_remote());
             let mut node = Node { own, fuel, replies: &mut self.replies };
             replica.batch(|applier| node.apply(applier, proposals));
         }

@@ -63,9 +63,12 @@ fn compare(mut batched: Cluster, mut single: Cluster, lines: &[&str], rounds: u6
         pipelines.iter().for_each(|(who, line)| single.send(&[(10 + who % 10, line)]));
         for batch in pipelines.chunks(draw.one(&[3, 15, 40])) {
             batched.send(batch);
-            postponing += u64::from(batched.replicas[0].applier.has_postponed());
+            postponing +=
+                u64::from(!batched.replicas[0].applier.status().clients.postponed.is_empty());
             match draw.below(8) {
-                0 if !batched.replicas[0].reader.has_redis() => batched.restore(draw.below(3)),
+                0 if !batched.replicas[0].reader.backend().is_remote() => {
+                    batched.restore(draw.below(3))
+                }
                 1 => batched.replicas.iter_mut().for_each(|it| it.applier.note_new_master()),
                 2..5 => _ = batched.answer(),
                 _ => {}

@@ -188,7 +188,7 @@ fn a_postponed_pop_takes_nothing_for_a_client_that_is_gone() {
         cluster.send(&[(11, "LLEN other")]);
         assert_eq!(cluster.replies(31), ["0", "dropped"]);
         assert_eq!(cluster.replies(11), ["1", "1"]);
-        assert!(!cluster.replicas[0].applier.has_postponed());
+        assert!(cluster.replicas[0].applier.status().clients.postponed.is_empty());
     }
 }
 

@@ -210,7 +210,8 @@ impl Recorder {
         let node: u16 = self.draw.one(&[1, 2, 3]);
         let who = node * 10 + self.draw.one(&[2, 3, 4, 5, 6]);
         let id = u64::from(who).to_le_bytes();
-        let blocked = self.trio.replicas[usize::from(node) - 1].applier.own_blocked();
+        let blocked =
+            self.trio.replicas[usize::from(node) - 1].applier.status().clients.own_blocked();
         let is_blocked = blocked.iter().any(|it| it.0 == u64::from(who));
         let action = match self.draw.below(100) {
             0..12 => return self.direct(node * 10, Directive::Alive(&self.trio.sign())),

@@ -32,10 +32,10 @@ fn an_act_that_leaves_no_administrator_changes_and_records_nothing() {
         assert_eq!(set_users(&mut trio, lines), "-ERR", "{lines:?}");
     }
     let reader = trio.replicas[0].reader.clone();
-    assert_eq!((reader.access_version(), reader.audit(0, usize::MAX).len()), (0, 0));
+    assert_eq!((reader.access_version(), reader.security().audit(0, usize::MAX).len()), (0, 0));
     assert_eq!(set_users(&mut trio, &["default off", "root on nopass +acl|setuser"]), "OK");
     assert_eq!(set_users(&mut trio, &["default on"]), "-NOAUTH");
-    assert_eq!(reader.audit(0, usize::MAX).len(), 1);
+    assert_eq!(reader.security().audit(0, usize::MAX).len(), 1);
 }
 
 #[test]
@@ -47,13 +47,13 @@ fn the_trail_keeps_the_newest_records_through_a_restore() {
     };
     (1..acts).for_each(|number| record(number.to_string()));
     record(format!("x{}", "\u{e9}".repeat(AUDIT_TEXT_LENGTH)));
-    let trail = trio.replicas[0].reader.audit(0, usize::MAX);
+    let trail = trio.replicas[0].reader.security().audit(0, usize::MAX);
     assert!(trail.iter().map(|it| it.number).eq(4..=acts));
     assert_eq!(trail[0].text, "4");
     assert_eq!(trail[trail.len() - 1].text.len(), AUDIT_TEXT_LENGTH - 1 + "...".len());
     trio.restore();
     for replica in &trio.replicas {
-        assert_eq!(replica.reader.audit(0, usize::MAX), trail);
-        assert_eq!(replica.reader.audit(acts - 5, 2), trail[trail.len() - 2..]);
+        assert_eq!(replica.reader.security().audit(0, usize::MAX), trail);
+        assert_eq!(replica.reader.security().audit(acts - 5, 2), trail[trail.len() - 2..]);
     }
 }

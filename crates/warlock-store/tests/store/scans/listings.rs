@@ -113,7 +113,7 @@ fn keys_are_listed_as_they_were_at_the_first_step() {
         ] {
             let expected = ask(&mut replica, line);
             let (listed, steps) = finish(start(&replica, line), &mut replica, churn);
-            assert!(listed == expected, "{line} on {}", replica.reader.backend());
+            assert!(listed == expected, "{line} on {}", replica.reader.backend_name());
             assert!(steps > 20, "{line} takes {steps} steps");
         }
     }
@@ -136,7 +136,7 @@ fn fields_are_listed_as_they_were_at_the_start() {
             let (listed, steps) = finish(start(&replica, line), &mut replica, |replica, step| {
                 ask(replica, &format!("{removal} f{step}"));
             });
-            assert!(listed == expected, "{line} on {}", replica.reader.backend());
+            assert!(listed == expected, "{line} on {}", replica.reader.backend_name());
             assert!(steps > 20, "{line} takes {steps} steps");
         }
     }

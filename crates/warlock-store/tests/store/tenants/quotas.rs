@@ -104,7 +104,7 @@ fn keys_are_counted_in_steps_while_they_change() {
         |words: fn(u32) -> String, step| String::from_iter((0..7000).step_by(step).map(words));
     trio.ask(REPORTS, &format!("MSET{}", each(|it| format!(" r:{it} 1"), 1)));
     limit(&mut trio, "r:", Some(1));
-    assert!(!quota(&trio).is_counted && trio.replicas[0].applier.has_work_left());
+    assert!(!quota(&trio).is_counted && trio.replicas[0].applier.status().has_work_left);
     trio.restore();
     let longer = format!("MSET{}", each(|it| format!(" r:{it} {it:050} s:{it} 1"), 50));
     assert_taken(&mut trio, REPORTS, &[&longer]);

@@ -41,7 +41,7 @@ impl Node {
         let (applier, reader) = warlock_store::new(4);
         let mut machine = Box::new(Machine::new(applier, LogTime::ZERO, 1));
         machine.time_by(clock);
-        machine.monitor(is_monitored);
+        machine.options.is_monitored = is_monitored;
         Self { machine: Some(machine), reader, slow_from: None, fuel: None }
     }
 
@@ -71,7 +71,7 @@ impl Node {
         }
         self.machine = Some(work.machine);
         let mut told = Told::default();
-        work.answers.iter().for_each(|(_, answer)| told.take(answer));
+        work.machine.answers().for_each(|(_, answer)| told.take(&answer));
         told
     }
 }

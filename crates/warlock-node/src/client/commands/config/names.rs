@@ -47,7 +47,7 @@ impl Entry {
             Self::Knob((name, default, _)) => {
                 let remembered = node.glimpse.map(|it| it.settings.remembered(name));
                 remembered
-                    .unwrap_or_else(|| store.remembered(name))
+                    .unwrap_or_else(|| store.setting(|it| it.remembered(name)))
                     .or(changed)
                     .unwrap_or_else(|| (*default).to_owned())
             }

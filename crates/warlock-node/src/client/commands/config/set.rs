@@ -57,7 +57,9 @@ pub(super) fn set(call: &mut Call<'_>) -> Outcome {
     if let Some(length) = settings.lease_ms().map(Span::from_millis) {
         check_lease(node, length)?;
         node.shared.lease.length.request(length);
-    } else if named.contains(&Settings::LEASE) && node.shared.store.lease_ms().is_some() {
+    } else if named.contains(&Settings::LEASE)
+        && node.shared.store.setting(|it| it.lease_ms).is_some()
+    {
         // Without the stored length, that of the settings is in force.
         check_lease(node, Span::from_millis(node.status().lease.setting_ms))?;
     }
@@ -153,7 +155,7 @@ impl Plan {
             // A tool that repeats the limit of the node must not make it that of the cluster.
             Change::Cluster
                 if name == "maxmemory"
-                    && node.shared.store.memory_max().is_none()
+                    && node.shared.store.setting(|it| it.memory_max).is_none()
                     && is_same(value, &current) =>
             {
                 return Ok(());

@@ -34,7 +34,7 @@ pub(super) fn general(node: NodeView<'_>, page: &mut Page) {
     page.line("keyspace_misses", lookups.misses);
     page.line("reads_leased", shared.counters.reads_leased.load(Ordering::Relaxed));
     page.line("reads_waited", shared.counters.reads_waited.load(Ordering::Relaxed));
-    let [channels, patterns, shard_channels] = shared.store.client_counts().topics;
+    let [channels, patterns, shard_channels] = shared.store.statistics().clients.topics;
     page.line("pubsub_channels", channels);
     page.line("pubsub_patterns", patterns);
     page.line("pubsubshard_channels", shard_channels);

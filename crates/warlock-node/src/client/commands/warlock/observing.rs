@@ -58,7 +58,7 @@ pub(super) fn overview(call: &mut Call<'_>) -> Outcome {
     reports.insert(status.local, Report::of(shared));
     let counted_on = status.voters().filter_map(|it| reports.get(&it.id)?.survives).min();
     let survives = status.survives().map(|own| own.min(counted_on.unwrap_or(own)));
-    let counts = shared.store.lock_counts();
+    let counts = shared.store.statistics().locks;
     let locks = shared.store.has(Feature::LockIndexes).then(|| Locks {
         held: counts.held,
         waiting: counts.waiting,

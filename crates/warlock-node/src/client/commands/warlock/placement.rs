@@ -67,7 +67,8 @@ fn list_priorities(call: &mut Call<'_>) -> Outcome {
 /// Has the log apply `change`, and drop the entries of former members.
 fn change(call: &Call<'_>, text: String, change: PlacementChange) -> Outcome {
     let shared = call.node.shared;
-    let (placement, membership) = (shared.store.placement(), Arc::clone(&shared.membership.lock()));
+    let (placement, membership) =
+        (shared.store.security().placement(), Arc::clone(&shared.membership.lock()));
     // An id that was never used may belong to a member that this node has yet to hear of.
     let is_gone = |it: &Placed| {
         let node = NodeId::new(it.node);
@@ -86,7 +87,7 @@ fn member(view: NodeView<'_>, word: &[u8]) -> Result<Member, String> {
 }
 
 fn wishes(view: NodeView<'_>) -> Vec<(Member, Wishes)> {
-    let placement = view.shared.store.placement();
+    let placement = view.shared.store.security().placement();
     let membership = Arc::clone(&view.shared.membership.lock());
     membership.members().iter().map(|it| (it.clone(), placement.of(placed(it)))).collect()
 }

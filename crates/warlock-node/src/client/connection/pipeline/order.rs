@@ -21,8 +21,8 @@ pub(super) enum Awaited {
     Log,
     /// The same, and then confirmations of subscriptions.
     Subscriptions,
-    /// Replies of the backing Redis to reads.
-    BackingRedis,
+    /// Replies of a remote backend to reads.
+    RemoteReads,
     /// A reply of the log that decides how later requests run: the command may block, start
     /// tracking, or select a database. Only [tentative](Pipeline::may_try) commands follow it.
     Outcome,
@@ -40,8 +40,8 @@ pub(super) enum Start<'a> {
     Log(&'a Entry),
     /// It goes to the log, and changes the subscriptions.
     Subscription(&'a Entry),
-    /// It is a read for the backing Redis.
-    Proxy,
+    /// It is a read for a remote backend.
+    RemoteRead,
     /// It looks at the data or the node.
     Alone,
 }
@@ -56,7 +56,7 @@ impl Pipeline {
         match self.subscriptions.pending() {
             Some(Pending::Block | Pending::Tracking(_)) => Awaited::Outcome,
             Some(Pending::Subscription) => Awaited::Subscriptions,
-            None if self.in_flight.proxied_batch().is_some() => Awaited::BackingRedis,
+            None if self.in_flight.remote_batch().is_some() => Awaited::RemoteReads,
             None if !self.awaits_log() => Awaited::Nothing,
             None if self.state.transaction.awaits_database() => Awaited::Outcome,
             None => Awaited::Log,
@@ -66,18 +66,18 @@ impl Pipeline {
     #[inline(always)]
     pub(super) fn may_start(&self, start: Start<'_>, turn: &Turn) -> bool {
         match (self.awaited(), start) {
-            (Awaited::Nothing, _) | (Awaited::BackingRedis, Start::Proxy) => true,
+            (Awaited::Nothing, _) | (Awaited::RemoteReads, Start::RemoteRead) => true,
             (Awaited::Log, Start::Immediate) => self.may_queue_reply(turn),
             (Awaited::Log, Start::Log(entry) | Start::Subscription(entry))
             | (Awaited::Subscriptions, Start::Subscription(entry)) => self.may_follow(entry, turn),
             (Awaited::Log, Start::Alone) => mutant!(RepliesOutOfOrder),
-            (Awaited::Log, Start::Proxy)
+            (Awaited::Log, Start::RemoteRead)
             | (
                 Awaited::Subscriptions,
-                Start::Immediate | Start::Log(_) | Start::Proxy | Start::Alone,
+                Start::Immediate | Start::Log(_) | Start::RemoteRead | Start::Alone,
             )
             | (
-                Awaited::BackingRedis,
+                Awaited::RemoteReads,
                 Start::Immediate | Start::Log(_) | Start::Subscription(_) | Start::Alone,
             )
             | (Awaited::Outcome | Awaited::Completion, _) => false,
@@ -87,9 +87,9 @@ impl Pipeline {
     /// Whether an entry may enter the log behind those in flight.
     #[inline(always)]
     fn may_follow(&self, entry: &Entry, turn: &Turn) -> bool {
-        let (user, has_redis) = (self.state.login.user().tenant(), turn.shared.store.has_redis());
+        let (user, backend) = (self.state.login.user().tenant(), turn.shared.store.backend());
         self.in_flight.admits(entry, turn)
-            && !turn.shared.scheduler.runs_alone(user, &entry.demand, has_redis)
+            && !turn.shared.scheduler.runs_alone(user, &entry.demand, backend)
     }
 
     /// Whether a command that may not start may be sent as a tentative one (B4). It is sent again

@@ -128,7 +128,7 @@ impl Pipeline {
                 turn,
             );
             if !is_queued && turn.shared.counters.statistics.is_monitored() {
-                let is_in_log = is_in_log && self.in_flight.proxied_batch().is_none();
+                let is_in_log = is_in_log && self.in_flight.remote_batch().is_none();
                 show_to_monitors(&self.state, spec, request, is_in_log, turn);
             }
         }
@@ -202,9 +202,9 @@ impl Pipeline {
                 self.write(spec, request, turn)
             }
             Route::Read
-                if turn.shared.store.has_redis()
-                    && self.may_start(Start::Proxy, turn)
-                    && self.sender().proxy(spec, request, turn) =>
+                if turn.shared.store.backend().is_remote()
+                    && self.may_start(Start::RemoteRead, turn)
+                    && self.sender().read_remotely(spec, request, turn) =>
             {
                 Step::Done
             }

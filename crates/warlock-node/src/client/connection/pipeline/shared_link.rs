@@ -66,7 +66,7 @@ impl Pipeline {
         if turn.conditions.is_loading() {
             reply.error(LOADING);
         } else {
-            turn.shared.store.etcd_changes(start, &mut reply);
+            turn.shared.store.etcd().changes(start, &mut reply);
         }
         Step::Done
     }

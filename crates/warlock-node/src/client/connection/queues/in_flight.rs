@@ -1,6 +1,6 @@
 //! The queue of replies of one connection, in the order of its requests.
 //!
-//! An element waits for the log or the backing Redis. Replies that were made meanwhile, such as
+//! An element waits for the log or a remote backend. Replies that were made meanwhile, such as
 //! `QUEUED`, stand behind the element that precedes them, and leave with its reply.
 
 use std::collections::VecDeque;
@@ -22,7 +22,7 @@ pub(crate) struct Entry {
     pub(crate) has_parts: bool,
 }
 
-/// The commands that were sent to the log or the backing Redis. They are answered in order.
+/// The commands that were sent to the log or a remote backend. They are answered in order.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     commands: VecDeque<Sent>,
@@ -43,8 +43,8 @@ pub(crate) struct InFlight {
     is_heavy: bool,
     /// The last one goes in parts, and only another such may follow it.
     is_long: bool,
-    /// They are reads of this batch for the backing Redis.
-    proxied_batch: Option<u64>,
+    /// They are reads of this batch for a remote backend.
+    remote_batch: Option<u64>,
     /// When the log last answered, or the first command was sent.
     heard: Instant,
     /// The replies that stand in for the `OK` of commands, by how many were sent before those.
@@ -88,7 +88,7 @@ impl InFlight {
             cost_key: None,
             is_heavy: false,
             is_long: false,
-            proxied_batch: None,
+            remote_batch: None,
             heard: now,
             revealed: VecDeque::new(),
         }
@@ -140,8 +140,8 @@ impl InFlight {
         self.is_heavy && self.unanswered() > 0
     }
 
-    pub(crate) const fn proxied_batch(&self) -> Option<u64> {
-        self.proxied_batch
+    pub(crate) const fn remote_batch(&self) -> Option<u64> {
+        self.remote_batch
     }
 
     pub(crate) const fn cost_key(&self) -> Option<CostKey> {
@@ -178,8 +178,8 @@ impl InFlight {
         self.queued.len() < QUEUED_REPLIES_MAX
     }
 
-    pub(crate) const fn note_proxied(&mut self, batch: u64) {
-        self.proxied_batch = Some(batch);
+    pub(crate) const fn note_remote(&mut self, batch: u64) {
+        self.remote_batch = Some(batch);
     }
 
     /// Adds an entry that has `bytes` in the log.
@@ -198,7 +198,7 @@ impl InFlight {
         self.is_heavy |= demand.is_heavy;
         self.is_long = *has_parts;
         self.bytes += bytes;
-        let is_shared = !self.is_long && self.proxied_batch.is_none();
+        let is_shared = !self.is_long && self.remote_batch.is_none();
         self.shared_bytes += if is_shared { bytes } else { 0 };
         if self.commands.is_empty() {
             turn.batcher.window.note_connection(true);
@@ -251,7 +251,7 @@ impl InFlight {
         self.answered += 1;
         let took = turn.now.since(at);
         turn.stats.note_latency(spec, took);
-        if bytes >= turn.front.limits.long_command && self.proxied_batch.is_none() {
+        if bytes >= turn.front.limits.long_command && self.remote_batch.is_none() {
             turn.batcher.window.note_long_command(bytes, took, turn.now);
         }
         let is_awaited = self.given_up == 0;
@@ -261,7 +261,7 @@ impl InFlight {
         self.shared_bytes -= if is_shared { bytes } else { 0 };
         turn.batcher.window.release(bytes, is_shared, turn.now);
         if self.commands.is_empty() {
-            (self.is_long, self.proxied_batch) = (false, None);
+            (self.is_long, self.remote_batch) = (false, None);
             turn.batcher.window.note_connection(false);
         }
         (Due { spec, followers }, is_awaited)
@@ -302,7 +302,7 @@ impl InFlight {
     /// Whether the log has been silent for much longer than a command may take, since the last
     /// pause of this process. The host times a long command out by itself.
     pub(crate) fn is_overdue(&self, most: Span, turn: &Turn) -> bool {
-        let heavy = HEAVY_PATIENCE[usize::from(turn.shared.store.has_redis())];
+        let heavy = HEAVY_PATIENCE[usize::from(!turn.shared.store.backend().is_metered())];
         let patience = most.per_mille(1000 * if self.is_heavy { heavy } else { 1 });
         let is_over = |since| turn.now.since(since) > patience.plus(LATE_ANSWER);
         !self.is_long

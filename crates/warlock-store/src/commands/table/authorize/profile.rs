@@ -53,7 +53,7 @@ impl Profile {
                 (of_connection_command(spec.name), extra_of_connection_command(spec.name))
             }
             () if spec.is_of_module() => of_module(spec),
-            () => (of_data_command(spec), spec.extra),
+            () => (of_data_command(spec), spec.rights.extra),
         };
         let keys = match () {
             () if matches!(extra, Extra::Set | Extra::Bitfield | Extra::Migrate) => [None; 2],
@@ -133,7 +133,7 @@ const ADMIN: &str = "admin slow dangerous";
 
 fn of_data_command(spec: &CommandSpec) -> Categories {
     let of_group = if spec.group == Group::Lock { "lock" } else { "" };
-    let (added, removed) = spec.judged_as.unwrap_or((of_group, ""));
+    let (added, removed) = spec.rights.judged_as.unwrap_or((of_group, ""));
     let listed = spec.all_categories().fold(0, |bits, name| bits | Categories::bit(name));
     Categories((listed | Categories::of(added).0) & !Categories::of(removed).0)
 }

@@ -164,7 +164,7 @@ fn the_names_of_locks_match_key_patterns() {
 #[test]
 fn a_command_of_a_module_needs_all_keys_unless_it_names_its_own() {
     let module = |name, only_reads, flags| {
-        CommandSpec::of_module(name, -1, only_reads, flags, COMMANDS.len()).key("RW")
+        crate::Row(CommandSpec::of_module(name, -1, only_reads, flags, COMMANDS.len())).key("RW").0
     };
     let account = account("+@all -json.del %R~r ~b");
     for (spec, line, expected) in [
