@@ -15,8 +15,8 @@ mod changes;
 pub mod compound;
 pub mod editor;
 pub mod feeding;
-pub mod locks;
 pub mod observers;
+pub mod shard_locks;
 pub mod statistics;
 pub mod uses;
 
@@ -38,7 +38,7 @@ use warlock_data::value::{Kind, View};
 use warlock_resp::mutant;
 
 use self::compound::CompoundRead;
-use self::locks::{LockedItems, Locker, ShardLocks};
+use self::shard_locks::{LockedItems, Locker, ShardLocks};
 use self::uses::{UseCounting, UseRecord};
 use crate::keyspace::counts::LookupCounter;
 use crate::keyspace::feeds::FeedIndex;

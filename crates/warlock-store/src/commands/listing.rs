@@ -6,7 +6,6 @@
 mod fields;
 mod found;
 mod keys;
-mod locks;
 pub(super) mod query;
 
 use std::sync::Arc;
@@ -17,7 +16,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request};
 
 use self::fields::FieldListing;
 use self::keys::KeyListing;
-use self::locks::LockListing;
+use super::locks::listing::LockListing;
 use super::spec::{CommandSpec, Listed};
 
 /// A command that [lists](CommandSpec::is_listing) keys or fields, while it is under way.

@@ -40,7 +40,7 @@ use super::executor::Executor;
 use super::scan::parse_cursor;
 use super::step::Step;
 use super::streams::reading::Reading;
-use super::{Outcome, REPLY_TOO_LONG, databases, dump, expiry, sessions, set, to_usize};
+use super::{Outcome, REPLY_TOO_LONG, databases, dump, expiry, locks::sessions, set, to_usize};
 use crate::commands::spec::{
     Answer, Class, CommandSpec, Flush, Group, NameRange, Property, Rewrite,
 };

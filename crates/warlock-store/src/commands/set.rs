@@ -9,7 +9,7 @@ use super::args::Args;
 use super::expiry::{Expiry, Unit};
 use super::step::Step;
 use super::strings::Comparison;
-use super::{Outcome, SYNTAX, reply_string, sessions};
+use super::{Outcome, SYNTAX, locks::sessions, reply_string};
 use crate::commands::spec::{
     CommandSpec, Counted, Extra, KeyLock, Property, Rewrite, replaces_in_place, rows, write,
 };

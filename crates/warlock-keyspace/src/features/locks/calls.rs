@@ -15,7 +15,7 @@ use wincode::{SchemaRead, SchemaWrite};
 
 use super::Locks;
 use super::records::{encoded, number_in, number_of, numbered};
-use crate::keyspace::lock_holdings::{HoldingChange, KeptReplies};
+use crate::keyspace::locks::holdings::{HoldingChange, KeptReplies};
 
 /// What a session has used, and keeps.
 #[derive(Clone, Copy, Debug, Default, SchemaRead, SchemaWrite)]

@@ -10,8 +10,8 @@ use wincode::{SchemaRead, SchemaWrite};
 use super::Locks;
 use super::records::{encoded_with_user, numbered, user_in};
 use crate::keyspace::clients::Client;
-use crate::keyspace::lock_deadlines::Lease;
-use crate::keyspace::lock_holdings::HoldingChange;
+use crate::keyspace::locks::deadlines::Lease;
+use crate::keyspace::locks::holdings::HoldingChange;
 use crate::keyspace::pending::Name;
 
 /// An owner's request for some locks.

@@ -10,7 +10,7 @@ use warlock_resp::mutant;
 use super::records::encoded;
 use super::{Locks, WHOLE};
 use crate::keyspace::Keyspace;
-use crate::keyspace::lock_tally::LockCounters;
+use crate::keyspace::locks::tally::LockCounters;
 
 /// Stores the counters if the batch has changed them.
 #[inline]

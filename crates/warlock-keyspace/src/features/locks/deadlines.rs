@@ -14,7 +14,7 @@ use super::claims::CLAIM;
 use super::records::{encoded, number_in, number_of, numbered};
 use super::reprieve::Reprieve;
 use super::{Claim, Locks, SESSION, Session};
-use crate::keyspace::lock_deadlines::Lease;
+use crate::keyspace::locks::deadlines::Lease;
 
 pub struct Deadlines<'s, 'a> {
     locks: Locks<'s, 'a>,

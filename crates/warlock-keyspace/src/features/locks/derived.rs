@@ -7,9 +7,9 @@ use warlock_data::base::version::{Feature, Version};
 use super::deadlines::{LeaseRecord, lease_in};
 use super::{LINE, Locks, WHOLE};
 use crate::keyspace::Keyspace;
-use crate::keyspace::lock_deadlines::{Lease, LockDeadlines};
-use crate::keyspace::lock_holdings::{HoldingChange, LockHoldings};
-use crate::keyspace::lock_tally::LockTally;
+use crate::keyspace::locks::deadlines::{Lease, LockDeadlines};
+use crate::keyspace::locks::holdings::{HoldingChange, LockHoldings};
+use crate::keyspace::locks::tally::LockTally;
 
 /// Replaces what the applier keeps beside the database of locks.
 pub fn load(keyspace: &mut Keyspace) {

@@ -11,7 +11,7 @@ use super::derived::Derived;
 use super::queues::Place;
 use super::{Claim, Locks, WHOLE};
 use crate::keyspace::Keyspace;
-use crate::keyspace::lock_deadlines::Lease;
+use crate::keyspace::locks::deadlines::Lease;
 
 type Claims = BTreeMap<u64, Claim>;
 

@@ -5,7 +5,7 @@ use warlock_data::base::limits::LOCKS;
 use super::counters::BELIEVED;
 use super::{Locks, WHOLE};
 use crate::keyspace::Keyspace;
-use crate::keyspace::lock_tally::LockCounters;
+use crate::keyspace::locks::tally::LockCounters;
 
 /// How far numbers can be ahead of the time of their batch. They gain on the clock only while more
 /// than one is issued per microsecond, which no cluster sustains. The clock passes this margin

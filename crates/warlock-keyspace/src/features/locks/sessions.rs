@@ -12,8 +12,8 @@ use wincode::{SchemaRead, SchemaWrite};
 use super::Locks;
 use super::records::{Encoded, encoded_with_user, numbered, user_in};
 use crate::features::etcd::leases;
-use crate::keyspace::lock_deadlines::Lease;
-use crate::keyspace::lock_holdings::HoldingChange;
+use crate::keyspace::locks::deadlines::Lease;
+use crate::keyspace::locks::holdings::HoldingChange;
 use crate::keyspace::pending::{Area, Name};
 
 #[derive(Debug, SchemaRead, SchemaWrite)]

@@ -21,7 +21,7 @@ use crate::features::etcd::leases;
 use crate::features::shadows;
 use crate::keyspace::Keyspace;
 use crate::keyspace::clients::Client;
-use crate::keyspace::lock_deadlines::Lease;
+use crate::keyspace::locks::deadlines::Lease;
 use crate::keyspace::notification::Notification;
 use crate::keyspace::stats::Deadlines;
 

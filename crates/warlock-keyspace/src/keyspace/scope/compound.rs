@@ -13,7 +13,7 @@ use warlock_data::value::item::Item;
 use warlock_resp::mutant;
 
 use super::Scope;
-use super::locks::{Locker, ShardLocks};
+use super::shard_locks::{Locker, ShardLocks};
 use crate::keyspace::shared::Shared;
 
 /// What one attempt at a compound read has met.

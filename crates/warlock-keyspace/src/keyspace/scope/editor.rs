@@ -14,7 +14,7 @@ use warlock_data::value::tree::Tree;
 use warlock_data::value::{Encoding, Kind};
 use warlock_resp::mutant;
 
-use super::locks::{Locker, ShardLocks};
+use super::shard_locks::{Locker, ShardLocks};
 use super::{Role, SEEN, Scope, WRITER};
 use crate::keyspace::notification::Classes;
 use crate::keyspace::pinning::may_be_lock;

@@ -14,15 +14,15 @@ use warlock_keyspace::keyspace::shared::Shared;
 use warlock_keyspace::keyspace::visibility::{Asker, KeyVisibility};
 use warlock_resp::{Protocol, ReplyWriter, Request};
 
-use super::ListingStep;
+use super::sessions::begin_info;
+use super::{begin_claim, left_ms, parse_number, shown};
 use crate::commands::REPLY_TOO_LONG;
-use crate::commands::locks::{begin_claim, left_ms, parse_number, shown};
-use crate::commands::sessions::begin_info;
+use crate::commands::listing::ListingStep;
 use crate::commands::spec::{CommandSpec, Listed, LockList};
 
 /// A `LOCK.LIST`, `SESSION.LIST` or `SESSION.INFO` that is under way.
 #[derive(Debug)]
-pub(super) struct LockListing {
+pub(crate) struct LockListing {
     shared: Arc<Shared>,
     visibility: KeyVisibility,
     subject: Subject,
@@ -54,7 +54,7 @@ enum Subject {
 
 impl LockListing {
     /// One for a request that is valid, and has many records to look at.
-    pub(super) fn of(
+    pub(crate) fn of(
         shared: &Arc<Shared>,
         (spec, _, request): (&CommandSpec, usize, Request<'_>),
         asker: Asker,
@@ -89,7 +89,7 @@ impl LockListing {
         })
     }
 
-    pub(super) fn step(&mut self, now_us: u64) -> ListingStep {
+    pub(crate) fn step(&mut self, now_us: u64) -> ListingStep {
         let has_more = match self.subject {
             _ if self.is_too_long() => Ok(false),
             Subject::Claims { .. } => self.describe_claim(now_us),
@@ -102,7 +102,7 @@ impl LockListing {
         if has_more.unwrap_or(true) { ListingStep::More } else { ListingStep::Done }
     }
 
-    pub(super) fn reply(&self, reply: &mut ReplyWriter<'_>) {
+    pub(crate) fn reply(&self, reply: &mut ReplyWriter<'_>) {
         if self.is_too_long() {
             return reply.error(REPLY_TOO_LONG);
         }
@@ -113,7 +113,7 @@ impl LockListing {
         reply.encoded(&self.encoded);
     }
 
-    pub(super) fn memory(&self) -> usize {
+    pub(crate) fn memory(&self) -> usize {
         self.encoded.len() + self.found_bytes + self.found.len() * 2 * size_of::<Vec<u8>>()
     }
 

@@ -2,7 +2,7 @@
 
 use wincode::{SchemaRead, SchemaWrite};
 
-use super::counts::LockChange;
+use crate::keyspace::counts::LockChange;
 
 #[derive(Debug, Default)]
 pub struct LockTally {

@@ -16,13 +16,13 @@ use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::executor::Executor;
-use super::locks::parse_number;
-use super::room::{self, Route};
-use super::step::{KEPT_ROOM, Step};
-use super::{CommandError, Outcome, parse_count, proxy, refuse};
+use super::parse_number;
+use crate::commands::executor::Executor;
+use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
+use crate::commands::step::{KEPT_ROOM, Step};
 use crate::commands::table::lookup;
+use crate::commands::{CommandError, Outcome, parse_count, proxy, refuse};
 
 /// Reads the session and the serial of a request for `SESSION.ONCE`.
 ///
@@ -54,7 +54,7 @@ impl CommandSpec {
 
 impl Step<'_, '_, '_> {
     /// Executes `SESSION.ONCE`.
-    pub(super) fn run_once(&mut self, executor: &mut Executor) -> Outcome {
+    pub(crate) fn run_once(&mut self, executor: &mut Executor) -> Outcome {
         if self.scope.state().undo.is_some() {
             return refuse(CommandSpec::ONCE_QUEUED);
         }

@@ -11,16 +11,16 @@ use warlock_keyspace::features::locks::{Claim, LINE, LinePart, Locks, SHARED, Se
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
-use super::args::Args;
-use super::locks::{left_ms, shown};
-use super::scan::{
+use super::{left_ms, shown};
+use crate::commands::args::Args;
+use crate::commands::scan::{
     CURSOR_END, CURSOR_MAX, CURSOR_SHIFT, PATTERN_TOO_LONG, PageEnd, begin_page, parse_cursor,
 };
-use super::step::Step;
-use super::{
+use crate::commands::spec::{CommandSpec, LockTarget, read, rows};
+use crate::commands::step::Step;
+use crate::commands::{
     Outcome, SYNTAX, parse_count, reply_bytes, reply_entry_number, reply_number, to_usize,
 };
-use crate::commands::spec::{CommandSpec, LockTarget, read, rows};
 
 const SINCE: &str = "0.2.0";
 const PAGE: &str = "O(1) for each call, O(N) for all N locks and sessions";

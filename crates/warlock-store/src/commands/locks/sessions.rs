@@ -7,14 +7,14 @@ use warlock_keyspace::features::locks::{FOREIGN_SESSION, Locks, NO_SESSION, Sess
 use warlock_keyspace::keyspace::visibility::KeyVisibility;
 use warlock_resp::ReplyWriter;
 
-use super::locks::{
+use super::{
     LOGARITHMIC, SINCE, count_after, describe, lasting, parse_number, parse_ttl, sweeping,
 };
-use super::step::Step;
-use super::{Outcome, refuse, reply_entry_number};
 use crate::commands::spec::{
     CommandSpec, Listed, LockList, LockTarget, Renewal, Wrapper, hosted, read, rows, write,
 };
+use crate::commands::step::Step;
+use crate::commands::{Outcome, refuse, reply_entry_number};
 
 const BELONGINGS: &str = "O(N) for N locks and keys of the session";
 
@@ -134,7 +134,7 @@ fn viewer(step: &Step<'_, '_, '_>) -> Option<User> {
 }
 
 /// The session that a word of a write names, with its number, unless it is over or foreign.
-pub(super) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
+pub(crate) fn named(step: &mut Step<'_, '_, '_>, word: &[u8]) -> Outcome<(u64, Session)> {
     let id = parse_number(word)?;
     let session = Locks::with(step.scope, |locks| locks.rights().own_session(id))?;
     Ok((id, session.ok_or(NO_SESSION)?))

@@ -1,5 +1,10 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
+pub(crate) mod listing;
+pub(crate) mod once;
+pub(crate) mod pages;
+pub(crate) mod sessions;
+
 use smallvec::SmallVec;
 use warlock_data::base::limits::{
     LOCK_NAME_MAX, LOCK_TTL_MS_MAX, LOCK_WORK_UNBLOCKED, LOGGED_LENGTH, NAMES_PER_CLAIM, OWNER_MAX,

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use warlock_data::log::entry::User;
 
-use super::by_user::ByUser;
-use super::state::State;
+use crate::keyspace::by_user::ByUser;
+use crate::keyspace::state::State;
 
 #[derive(Debug, Default, PartialEq)]
 pub struct LockHoldings {

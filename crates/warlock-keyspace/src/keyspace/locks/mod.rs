@@ -1,0 +1,5 @@
+//! The indexes and counts of locks, which a step can roll back. `features::locks` has the rules.
+
+pub(crate) mod deadlines;
+pub mod holdings;
+pub mod tally;
