@@ -347,8 +347,8 @@ fn commands_that_take_long_do_not_queue_before_those_of_others() {
     let Some(Value::Array(results)) = replies.last() else { panic!("{replies:?}") };
     let [_, Value::Integer(done)] = results[..] else { panic!("{results:?}") };
     assert!(done < 12, "{done} of {CLIENTS} were done before");
-    let read = client.call(&transaction[2]).expect("a read is answered");
-    assert!(matches!(read, Value::Integer(..24)), "the read has waited for all: {read:?}");
+    let read = client.pipeline(&transaction[2..3]).expect("a read is answered");
+    assert!(matches!(read[..], [Value::Integer(..24)]), "the read has waited for all: {read:?}");
 }
 
 /// What a few words can ask for takes place beside the thread that votes.

@@ -181,16 +181,13 @@ impl Replica {
 pub fn read(reader: &Reader, db: u8, words: &[&[u8]], now_us: u64) -> Option<Vec<u8>> {
     let mut out = Vec::new();
     let spec = with_request(words, |request| reader.check(request)).ok();
-    if spec.is_some_and(|spec| {
-        spec.class == Class::Read
-            && reader.remote().is_some_and(|it| it.may_answer(spec, db, now_us))
-    }) {
+    if let (Some(spec), Some(remote)) = (spec, reader.remote())
+        && spec.class == Class::Read
+        && remote.may_answer(spec, db, now_us)
+    {
         let mut entries = Vec::new();
         entry::encode(Head::command(db), words.iter().copied(), &mut entries);
-        reader
-            .remote()
-            .expect("the backend is redis")
-            .answer(&entries, now_us, |reply| out.extend_from_slice(reply));
+        remote.answer(&entries, now_us, |reply| out.extend_from_slice(reply));
         return Some(out);
     }
     let mut reply = ReplyWriter::new(&mut out, Protocol::Resp2);

@@ -42,7 +42,7 @@ impl Applier {
         }
         match (directive, proposal) {
             (Directive::Keep(part), Some(it)) => {
-                parts::keep(&mut keyspace.scope(PARTS), &it.name, part)
+                parts::keep(&mut keyspace.scope(PARTS), &it.name, part);
             }
             (Directive::Drop(names), Some(_)) => {
                 drop(parts::take(&mut keyspace.scope(PARTS), names.chunks_exact(NAME_LENGTH)));

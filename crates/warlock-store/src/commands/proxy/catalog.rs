@@ -82,13 +82,13 @@ impl Catalog {
             }
             known.insert(name);
         }
-        let refusal = |spec: &CommandSpec| match spec.group {
-            _ if !spec.is_on_values() => None,
-            Group::Feed => Some(NO_FEEDS),
-            Group::Shared => Some(NO_OBJECTS),
-            _ if spec.has(Property::WritesAtRandom) => Some(BY_CHANCE),
-            _ if spec.has(Property::ExpiresFields) => Some(Self::FIELDS_EXPIRE),
-            _ => (!known.contains(spec.name)).then_some(LACKING),
+        let refusal = |spec: &CommandSpec| match () {
+            () if !spec.is_on_values() => None,
+            () if spec.group == Group::Feed => Some(NO_FEEDS),
+            () if spec.group == Group::Shared => Some(NO_OBJECTS),
+            () if spec.has(Property::WritesAtRandom) => Some(BY_CHANCE),
+            () if spec.has(Property::ExpiresFields) => Some(Self::FIELDS_EXPIRE),
+            () => (!known.contains(spec.name)).then_some(LACKING),
         };
         // Valkey calls its own Lua a module.
         let loaded = elements(replies[1]).filter_map(name_and_version).filter(|it| it.0 != "lua");

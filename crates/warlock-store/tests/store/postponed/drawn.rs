@@ -67,7 +67,7 @@ fn compare(mut batched: Cluster, mut single: Cluster, lines: &[&str], rounds: u6
                 u64::from(!batched.replicas[0].applier.status().clients.postponed.is_empty());
             match draw.below(8) {
                 0 if !batched.replicas[0].reader.backend().is_remote() => {
-                    batched.restore(draw.below(3))
+                    batched.restore(draw.below(3));
                 }
                 1 => batched.replicas.iter_mut().for_each(|it| it.applier.note_new_master()),
                 2..5 => _ = batched.answer(),

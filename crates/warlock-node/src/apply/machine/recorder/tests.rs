@@ -69,9 +69,9 @@ impl Node {
         if self.fuel.is_some() {
             work.run();
         }
-        self.machine = Some(work.machine);
         let mut told = Told::default();
         work.machine.answers().for_each(|(_, answer)| told.take(&answer));
+        self.machine = Some(work.machine);
         told
     }
 }
