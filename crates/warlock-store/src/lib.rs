@@ -69,7 +69,7 @@ pub use warlock_data::base::version::{FEATURE_VERSION, Feature, Version};
 pub use warlock_data::log::directive::Directive;
 pub use warlock_data::log::entry;
 pub use warlock_data::log::transaction::{Serial, Stop, Transaction};
-pub use warlock_data::storage::BackendKind;
+pub use warlock_data::storage::StorageKind;
 pub use warlock_data::storage::disk::{DiskOptions, Pressure};
 pub use warlock_data::storage::engine::{Change, Edition, Engine};
 pub use warlock_data::storage::redis::{RedisConnection, RedisFault};

@@ -71,7 +71,7 @@ impl KeyKeeper {
         loop {
             sleep(LOOK_PAUSE).await;
             let is_retry = retry.is_some_and(|at| at <= Instant::now());
-            let is_due = is_retry || self.shared.store.access_version() != seen;
+            let is_due = is_retry || self.shared.store.security().version() != seen;
             let Some(&cluster) = self.shared.cluster.get().filter(|_| is_due) else { continue };
             let access = self.shared.store.access();
             seen = access.version;

@@ -2,7 +2,7 @@
 
 /// Where a backend keeps the values of keys.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum BackendKind {
+pub enum StorageKind {
     /// In the memory of this process: the backends `memory` and `ordered`.
     Memory,
     /// In an engine: the backend `disk`.
@@ -12,7 +12,7 @@ pub enum BackendKind {
     Remote,
 }
 
-impl BackendKind {
+impl StorageKind {
     #[inline]
     pub const fn has_engine(self) -> bool {
         matches!(self, Self::Engine)

@@ -19,7 +19,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use self::disk::{Disk, DiskTable};
-pub use self::kind::BackendKind;
+pub use self::kind::StorageKind;
 use self::memory::{Probe, Segments};
 use self::uses::Uses;
 use crate::base::limits::TABLES;

@@ -22,7 +22,7 @@ use warlock_data::base::limits::{
 use warlock_data::base::placement::{Hasher, Order};
 use warlock_data::base::version::{Feature, Version};
 use warlock_data::storage::redis::BackingRedis;
-use warlock_data::storage::{BackendKind, Shard, Storage};
+use warlock_data::storage::{Shard, Storage, StorageKind};
 
 use self::holdings::Holdings;
 use self::memory_use::MemoryUse;
@@ -44,7 +44,7 @@ pub struct Shared {
     pub storage: Arc<dyn Storage>,
     /// Its tables have an index of their keys.
     pub has_index: bool,
-    pub backend: BackendKind,
+    pub backend: StorageKind,
     /// What holds the keys in their place, if the backend is `redis`.
     pub redis: Option<Arc<BackingRedis>>,
     shards: Shards,
@@ -133,6 +133,8 @@ impl Security {
         Arc::clone(&self.access.read())
     }
 
+    /// The [version](Access::version) of the users. A read was judged by the right ones if this is
+    /// their version after the read (A2). While a snapshot is installed it matches no users.
     #[inline]
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
@@ -191,9 +193,9 @@ impl Shared {
             seed: AtomicU64::new(0),
             has_index: shards[0].tables[0].index().is_some(),
             backend: match (&redis, storage.disk()) {
-                (Some(_), _) => BackendKind::Remote,
-                (None, Some(_)) => BackendKind::Engine,
-                (None, None) => BackendKind::Memory,
+                (Some(_), _) => StorageKind::Remote,
+                (None, Some(_)) => StorageKind::Engine,
+                (None, None) => StorageKind::Memory,
             },
             shards: Shards {
                 bits: shard_bits,

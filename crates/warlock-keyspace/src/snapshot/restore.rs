@@ -12,7 +12,7 @@ use warlock_data::storage::disk::{Disk, Frozen, NodeWriter, Space};
 use warlock_data::storage::memory::Memory;
 use warlock_data::storage::saved::RestoreError::{self, Malformed};
 use warlock_data::storage::saved::{Header, SNAPSHOT_VERSION, Sum};
-use warlock_data::storage::{BackendKind, Shard, Storage};
+use warlock_data::storage::{Shard, Storage, StorageKind};
 use warlock_data::value::item::{self, Item};
 use warlock_data::value::tree::{Leaves, Sequence, Tree};
 use warlock_data::value::{Value, packed};
@@ -35,7 +35,7 @@ pub struct Restore {
     /// Held while a chunk is taken in, if there is an engine.
     spill: Option<Mutex<Spill>>,
     /// That of the replica that it is for, if it is for any.
-    backend: Option<BackendKind>,
+    backend: Option<StorageKind>,
 }
 
 /// Moves restored items out of memory, into unused spaces of an engine.
@@ -113,7 +113,7 @@ struct Progress {
 }
 
 impl Restore {
-    pub fn new(expected: Hasher, storage: &dyn Storage, backend: Option<BackendKind>) -> Self {
+    pub fn new(expected: Hasher, storage: &dyn Storage, backend: Option<StorageKind>) -> Self {
         let shards = Shard::all(storage, 1 << expected.shard_bits).into_iter().map(Mutex::new);
         let (shards, progress) = (shards.collect(), Mutex::default());
         let spill = storage.disk().map(Spill::new).map(Mutex::new);
@@ -148,7 +148,7 @@ impl Restore {
             return Err(RestoreError::Incomplete);
         };
         let rdb = progress.take_rdb()?;
-        if self.backend.map(BackendKind::is_remote) == Some(rdb.is_none())
+        if self.backend.map(StorageKind::is_remote) == Some(rdb.is_none())
             && header.next_slot > FIRST_SLOT
         {
             return Err(RestoreError::OtherKind);

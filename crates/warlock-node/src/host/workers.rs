@@ -18,7 +18,7 @@ pub(super) struct Workers {
 
 impl Workers {
     pub(super) fn new(count: usize, shared: Arc<Shared>) -> Self {
-        Self { count, access_version: shared.store.access_version(), shared }
+        Self { count, access_version: shared.store.security().version(), shared }
     }
 
     pub(super) fn interrupt(
@@ -47,7 +47,7 @@ impl Workers {
 
     /// Has the workers judge all their connections again, if the users have changed (A4).
     pub(super) fn announce_access(&mut self, out: &mut Vec<Effect>) {
-        let version = self.shared.store.access_version();
+        let version = self.shared.store.security().version();
         if mem::replace(&mut self.access_version, version) != version {
             self.broadcast(vec![Bulletin::AccessChanged], out);
         }

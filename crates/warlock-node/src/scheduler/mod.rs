@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use warlock_paxos::{Instant, Span, mutant};
 use warlock_store::entry::User;
-use warlock_store::{Addressee, BackendKind};
+use warlock_store::{Addressee, StorageKind};
 
 pub use self::account::Permit;
 use self::account::{Account, Waiter};
@@ -116,7 +116,7 @@ impl Scheduler {
     /// Whether an entry waits for the earlier replies of its connection, because the state could
     /// not pause it. Work that is not metered has no budget.
     #[inline]
-    pub(crate) fn runs_alone(&self, user: User, demand: &Demand, backend: BackendKind) -> bool {
+    pub(crate) fn runs_alone(&self, user: User, demand: &Demand, backend: StorageKind) -> bool {
         let key = demand.cost_key.filter(|_| demand.is_heavy && !backend.is_metered());
         demand.is_unmetered || key.is_some_and(|key| self.cost(user, key).is_some())
     }

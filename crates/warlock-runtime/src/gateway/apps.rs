@@ -18,7 +18,7 @@ pub(super) struct Apps(Mutex<(u64, ByHost)>);
 impl Apps {
     pub(super) fn by_host(&self, store: &Reader) -> ByHost {
         let mut known = self.0.lock();
-        if known.0 != store.access_version() {
+        if known.0 != store.security().version() {
             let (access, mut by_host) = (store.access(), BTreeMap::new());
             by_host.extend(access.users.iter().flat_map(Account::app_hosts).map(|it| (it, None)));
             let users = access.users.iter().filter(|it| it.is_enabled() && !it.has_passwords());

@@ -42,7 +42,7 @@ impl SecurityHints {
     /// Whether the state may lack the policy. Read the policy only after this call.
     fn are_ahead(&self, shared: &Shared) -> bool {
         (self.has_token && shared.closure().is_some())
-            || self.keyring.keys().standing().version > shared.store.access_version()
+            || self.keyring.keys().standing().version > shared.store.security().version()
             || shared.replays_http_policy()
     }
 }

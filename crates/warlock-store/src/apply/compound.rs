@@ -50,7 +50,7 @@ pub enum Compound<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Asking<'a> {
     /// The users that judge each command. The reply counts only if they are still
-    /// [current](Reader::access_version) afterwards (A2).
+    /// [current](Reader::security) afterwards (A2).
     pub access: &'a Arc<Access>,
     /// The user of the client.
     pub user: User,

@@ -16,7 +16,7 @@ use warlock_data::base::limits::DATABASES;
 use warlock_data::base::version::Feature;
 use warlock_data::log::entry::User;
 use warlock_data::log::transaction::Transaction;
-use warlock_data::storage::BackendKind;
+use warlock_data::storage::StorageKind;
 use warlock_keyspace::keyspace::counts::Lookups;
 use warlock_keyspace::keyspace::pending::Outlook;
 use warlock_keyspace::keyspace::prefetch;
@@ -245,7 +245,7 @@ impl Reader {
     /// The kind of the backend.
     #[must_use]
     #[inline]
-    pub fn backend(&self) -> BackendKind {
+    pub fn backend(&self) -> StorageKind {
         self.shared.backend
     }
 
@@ -274,7 +274,7 @@ impl Reader {
         EtcdReader(&self.shared)
     }
 
-    /// The passes, the audit trail and the placement of leases.
+    /// The version of the users, the passes, the audit trail and the placement of leases.
     #[must_use]
     pub fn security(&self) -> &Security {
         &self.shared.security
@@ -323,7 +323,7 @@ impl Reader {
         ScriptCounts::of(&self.shared)
     }
 
-    /// Limits them to their share of this memory limit.
+    /// Limits compiled scripts and functions to their share of this memory limit.
     pub fn limit_compiled(&self, memory_max: u64) {
         self.shared.compiled.memory_max.store(memory_max, Ordering::Relaxed);
     }
@@ -342,14 +342,6 @@ impl Reader {
     #[must_use]
     pub fn access(&self) -> Arc<Access> {
         self.shared.security.access()
-    }
-
-    /// The [version](Access::version) of the users. A read was judged by the right ones if this is
-    /// their version after the read (A2). While a snapshot is installed it matches no users.
-    #[must_use]
-    #[inline]
-    pub fn access_version(&self) -> u64 {
-        self.shared.security.version()
     }
 
     /// Whether the feature version in force has the setting or the eviction policy with this name.

@@ -54,7 +54,7 @@ fn tracking(call: &mut Call<'_>) -> Outcome {
     if wanted.mode == Mode::Broadcast {
         join_prefixes(&mut wanted.prefixes, present.map_or(&[], |present| &present.prefixes))?;
     }
-    let rights = (call.node.shared.store.access_version(), call.connection.login.user());
+    let rights = (call.node.shared.store.security().version(), call.connection.login.user());
     wanted.rights = present.map_or(rights, |present| present.rights);
     Ok(Next::Track(Box::new(wanted)))
 }

@@ -271,7 +271,7 @@ impl Login {
     /// Whether it was judged by the users that `store` has now.
     #[inline]
     pub(crate) fn is_current(&self, store: &Reader) -> bool {
-        self.access.version == store.access_version()
+        self.access.version == store.security().version()
     }
 
     pub(crate) const fn access(&self) -> &Arc<Access> {

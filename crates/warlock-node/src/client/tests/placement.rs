@@ -57,7 +57,7 @@ fn changes_add_up_may_be_repeated_and_are_audited() {
     assert_eq!(holders(&mut desk), [2, 4]);
     assert_eq!(priorities(&mut desk), [0, u32::MAX.into(), 7]);
     assert!(desk.run("WARLOCK AUDIT").contains("WARLOCK PRIORITY n3 7"));
-    assert_eq!(desk.turn.shared.store.access_version(), 0, "the cluster stays without users");
+    assert_eq!(desk.turn.shared.store.security().version(), 0, "the cluster stays without users");
 }
 
 #[test]

@@ -74,7 +74,7 @@ impl Reads {
         let (replies, lookups) = self.ask(&shared.store);
         let took = clock().since(began);
         let has_lost_lease = self.needs_lease && shared.lease.held(clock).is_none();
-        if has_lost_lease || shared.store.access_version() != self.access_version {
+        if has_lost_lease || shared.store.security().version() != self.access_version {
             return (None, Some(WorkerRequest::Write(self.chunk)));
         }
         let rest = self.split_off(replies.count()).map(WorkerRequest::Write);

@@ -16,7 +16,7 @@ use crate::commands::REPLY_TOO_LONG;
 use crate::commands::executor::CommandSet;
 use crate::commands::spec::{Class, CommandSpec};
 
-/// The process that holds the keys of a [remote](crate::BackendKind::Remote) backend.
+/// The process that holds the keys of a [remote](crate::StorageKind::Remote) backend.
 #[derive(Clone, Copy, Debug)]
 pub struct Remote<'a> {
     shared: &'a Shared,

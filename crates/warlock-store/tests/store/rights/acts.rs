@@ -32,7 +32,7 @@ fn an_act_that_leaves_no_administrator_changes_and_records_nothing() {
         assert_eq!(set_users(&mut trio, lines), "-ERR", "{lines:?}");
     }
     let reader = trio.replicas[0].reader.clone();
-    assert_eq!((reader.access_version(), reader.security().audit(0, usize::MAX).len()), (0, 0));
+    assert_eq!((reader.security().version(), reader.security().audit(0, usize::MAX).len()), (0, 0));
     assert_eq!(set_users(&mut trio, &["default off", "root on nopass +acl|setuser"]), "OK");
     assert_eq!(set_users(&mut trio, &["default on"]), "-NOAUTH");
     assert_eq!(reader.security().audit(0, usize::MAX).len(), 1);

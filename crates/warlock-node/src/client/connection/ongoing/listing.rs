@@ -39,7 +39,7 @@ impl SlicedListing {
         while progress == ListingStep::More && elapsed() < LISTING_SLICE {
             progress = self.listing.step(now_us);
         }
-        if turn.shared.store.access_version() != self.access_version {
+        if turn.shared.store.security().version() != self.access_version {
             Slice::Outdated
         } else if progress == ListingStep::Done {
             turn.time_slice.note_earlier(self.took);
