@@ -1,7 +1,21 @@
 //! Answers a command that lists many keys, fields or locks in short steps, beside the log.
 //!
-//! For keys and fields, the reply is that of the command at a single moment between its arrival and
-//! its reply. Scripts and transactions execute the same commands in one step.
+//! A read that may look at more than 5,000 keys (256 on `disk`) or fields runs on the I/O worker of
+//! its connection, for a millisecond per turn. Each step locks one shard at most, and later
+//! requests of the connection wait. Scripts and transactions execute the same commands in one step.
+//!
+//! For keys and fields, the reply is that of one moment after the read was permitted (L3):
+//!
+//! - Fields are read from a copy of the value. A connection with key tracking reads its page in one
+//!   step, because it would miss a change between two steps.
+//! - Keys are read from a `ReadView`, for which all shards are locked once. The applier saves the
+//!   old version of a key that the view has not passed. A flush or a snapshot restarts the listing.
+//!
+//! At most 16 views are open on a node, and further listings wait in order. The saved versions and
+//! the unfinished reply count towards `client.memory_max`.
+//!
+//! Only the log expires keys. A listing that finds a key due waits up to 100 ms for the next batch.
+//! After that it lists the key, because a TTL is a lower bound.
 
 mod fields;
 mod found;

@@ -1,7 +1,11 @@
 //! Commands that look for keys, and walk through values a page at a time.
 //!
-//! Keys come in ascending order of their hashes, which is the same on every replica. Outside the
-//! log, a command that has to look at many keys runs as a [listing](super::listing) instead.
+//! Keys come in ascending order of their hashes, which is the same on every replica, and the cursor
+//! is the next hash. Outside the log, a long scan runs as a [listing](super::listing) instead.
+//!
+//! A page costs about as much as the keys that it looks at. Hash tables keep a sorted list while
+//! they are scanned (`HashOrder`), and one query of an engine covers up to 32 shards (`Gap`). A
+//! script pays the same on every backend, because all replicas must stop it at the same point.
 
 use std::borrow::Cow;
 use std::cell::Cell;

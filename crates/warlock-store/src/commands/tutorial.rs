@@ -10,7 +10,7 @@ use super::step::Step;
 const _: &[CommandSpec] = rows![
     read("hlongest", 2, hlongest, "", "hash")
         .key("RO access")
-        .docs("0.4.0", "O(N)", "Get the length of the longest value of a hash")
+        .docs("0.5.0", "O(N)", "Get the length of the longest value of a hash")
         .usage("key"),
 ];
 

@@ -1,5 +1,12 @@
 //! What searches have learned about the stored nodes of trees, shared by all threads.
 //!
+//! An inner node has only the first 24 bytes of each child's first element. Where keys share more,
+//! as those of Kubernetes do, a comparison needs the element itself, which is in a leaf. The cache
+//! therefore keeps inner nodes, and a *separator* for each node that a search has compared: the
+//! start of its first element, 16 bytes longer than the sought key and at most 2 KiB. Separators
+//! are not stored, because earlier releases could not read such nodes. The cache takes a
+//! thirty-second of `backend.cache_max`.
+//!
 //! An entry is never out of date. A [`Disk`](super::Disk) gives each space and each series of ids
 //! once, and only a node that a tree refers to is read. A write-back that is repeated uses its ids
 //! again, but no tree refers to those of the failed attempt. Entries of removed nodes are still

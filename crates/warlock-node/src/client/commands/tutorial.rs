@@ -6,7 +6,7 @@ use super::row::{Row, command};
 #[rustfmt::skip]
 const _: &[Row] = &[
     command("uptime", -1, uptime, "loading stale fast", "server")
-        .docs("0.4.0", "O(1)", "Get the time since this node started").usage("[MILLISECONDS]"),
+        .docs("0.5.0", "O(1)", "Get the time since this node started").usage("[MILLISECONDS]"),
 ];
 
 fn uptime(call: &mut Call<'_>) -> Outcome {

@@ -1,6 +1,27 @@
 //! The leader's clocks: the log clock, and the wall clocks that start it and set its date.
 //!
-//! `docs/internals/clocks.md` explains the rules.
+//! `docs/concepts/time.md` has the rules that users see.
+//!
+//! # Downtime
+//!
+//! If no node of the electing majority knows the log time, the new master continues from the last
+//! time in the log, unless every voter can tell how long the outage was. A missing voter may have
+//! kept running, and its locks must not expire because two others returned with wrong clocks.
+//!
+//! Each node stores the offset between its wall clock and log time in its `identity` file whenever
+//! that changes by 0.1 s, and derives log time from it after an outage. A clock that was
+//! consistently wrong still measures the right downtime. The last date in the log would not serve:
+//! a clock that was behind, and was corrected during the outage, would make TTLs end early.
+//!
+//! # Runs
+//!
+//! An offset older than the end of the log misses the periods in which log time fell behind, and
+//! the clock may have been set since. Log time is therefore divided into *runs*, and downtime
+//! counts only if all offsets belong to the last one. This also keeps a node that ran on in a
+//! partition from reporting an outdated time.
+//!
+//! Each master starts a run, and another when it loses a voter or a voter cannot store its offset.
+//! Its ballot and a counter identify the run. Stored offsets, batches and snapshots carry theirs.
 
 mod log;
 mod wall;
