@@ -1,7 +1,7 @@
 //! Load on a server that answers requests in order: one thread, one event loop, one read and one
 //! write for each batch of a connection, like the servers themselves.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read, Write};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,13 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// The requests and replies of a load.
 pub trait Protocol {
-    /// Appends the next request.
-    fn append_operation(&mut self, out: &mut Vec<u8>);
+    /// Prepares a new connection for its first request.
+    fn greet(_stream: &mut (impl Read + Write)) -> Result<()> {
+        Ok(())
+    }
+
+    /// Appends the next request of a connection.
+    fn append_operation(&mut self, connection: usize, out: &mut Vec<u8>);
 
     /// The first reply in `input`, or `None` while it is incomplete. An error reply is an error.
     fn scan(input: &[u8]) -> Result<Option<Answer>>;
@@ -41,7 +46,7 @@ pub struct ClosedLoop<P> {
     clients: Clients<P>,
 }
 
-impl<P> ClosedLoop<P> {
+impl<P: Protocol> ClosedLoop<P> {
     /// Connects all connections of `workload` to `address`.
     pub(crate) fn open(
         address: SocketAddr,
@@ -52,7 +57,8 @@ impl<P> ClosedLoop<P> {
         let poll = Poll::new()?;
         let mut connections = Vec::with_capacity(workload.connections);
         for index in 0..workload.connections {
-            let link = Client::connect_with(address, SILENCE_MAX, access)?.into_link();
+            let mut link = Client::connect_with(address, SILENCE_MAX, access)?.into_link();
+            P::greet(&mut link)?;
             let stream = link.convert(|socket| {
                 socket.set_nonblocking(true)?;
                 let mut socket = TcpStream::from_std(socket);
@@ -114,7 +120,7 @@ impl<P: Protocol> Clients<P> {
         }
         let connection = &mut self.connections[index];
         for _ in 0..count {
-            self.protocol.append_operation(&mut connection.output);
+            self.protocol.append_operation(index, &mut connection.output);
         }
         connection.outstanding = count;
         connection.sent_at = now;

@@ -46,7 +46,7 @@ struct Http {
 }
 
 impl Protocol for Http {
-    fn append_operation(&mut self, out: &mut Vec<u8>) {
+    fn append_operation(&mut self, _connection: usize, out: &mut Vec<u8>) {
         let key = self.source.next_operation().key;
         let (line, body) = (self.template)(&String::from_utf8_lossy(&key));
         let length = match body.len() {

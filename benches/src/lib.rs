@@ -23,9 +23,11 @@ pub mod plot;
 pub mod reply;
 pub mod report;
 pub mod resp;
+pub mod slow_syncs;
 pub mod suite;
 pub mod system;
 pub mod trace;
 pub mod workload;
+pub mod zookeeper_load;
 
 pub use warlock_support::{Context, Error, Result};

@@ -43,7 +43,7 @@ enum Piece {
 }
 
 impl Encoder {
-    fn new(workload: &Workload) -> Self {
+    pub(crate) fn new(workload: &Workload) -> Self {
         let of = |usual: &[&str]| match workload.words.is_empty() {
             true => pieces(usual, workload.value_length),
             false => pieces(&workload.words, workload.value_length),
@@ -58,7 +58,7 @@ impl Encoder {
 }
 
 impl Protocol for Encoder {
-    fn append_operation(&mut self, out: &mut Vec<u8>) {
+    fn append_operation(&mut self, _connection: usize, out: &mut Vec<u8>) {
         let operation = self.source.next_operation();
         for piece in if operation.read { &self.read } else { &self.write } {
             match piece {

@@ -2,6 +2,7 @@
 
 mod case;
 mod manual;
+mod replicated;
 mod rivals;
 mod settings;
 
@@ -146,6 +147,8 @@ impl Suite {
             Case::Gateway => self.measure_gateway(),
             Case::Registry => self.measure_registry(),
             Case::Distance => self.measure_distance(),
+            Case::AgainstReplicatedValkey => self.against_replicated_valkey(),
+            Case::AgainstZookeeper => self.against_zookeeper(),
             Case::AgainstValkey => self.against_valkey(),
             Case::AgainstEtcd => self.against_etcd(),
             Case::TlsCost => self.tls_cost(),

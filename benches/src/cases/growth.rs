@@ -1,8 +1,7 @@
 //! What a full cache under full load does to its disk, and what its restart needs.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -10,10 +9,11 @@ use warlock_support::process::memory_kib;
 
 use crate::client::Client;
 use crate::report::{Bar, Floor, Spread, Unit};
+use crate::slow_syncs::SlowSyncs;
 use crate::system::System as _;
 use crate::system::warlock::{Node, Warlock, WarlockOptions};
 use crate::workload::{KEY_LENGTH, Stop, Workload};
-use crate::{Context as _, Error, Result};
+use crate::{Context as _, Result};
 
 const LIMIT: u64 = 128 << 20;
 /// The defaults, scaled down with the data.
@@ -25,10 +25,6 @@ const VALUE_LENGTH: usize = 3000;
 const TURNOVERS: u64 = 8;
 const PATIENCE: Duration = Duration::from_secs(120);
 
-const SLOW_SYNCS: &str = "#include <sys/syscall.h>\n#include <unistd.h>\n\
-    int fdatasync(int file) { usleep(5000); return syscall(SYS_fdatasync, file); }\n\
-    int fsync(int file) { usleep(5000); return syscall(SYS_fsync, file); }\n";
-
 /// Measures one node on the disk as it is, and one whose syncs take 5 ms longer.
 pub fn measure(root: &Path, options: &WarlockOptions) -> Result<Vec<Bar>> {
     let mut options = WarlockOptions { nodes: 1, ..options.clone() };
@@ -39,9 +35,8 @@ pub fn measure(root: &Path, options: &WarlockOptions) -> Result<Vec<Bar>> {
     ];
     options.environment.extend(sizes.map(|(name, bytes)| (name.to_owned(), bytes.to_string())));
     let mut bars = measure_node(Warlock::start(root, &options)?, "")?;
-    let directory = tempfile::tempdir()?;
-    let library = build_slow_syncs(directory.path())?.display().to_string();
-    options.environment.push(("LD_PRELOAD".to_owned(), library));
+    let library = SlowSyncs::build(Duration::from_millis(5))?;
+    options.environment.push(library.variable());
     bars.extend(measure_node(Warlock::start(root, &options)?, ", syncs of 5 ms")?);
     Ok(bars)
 }
@@ -121,12 +116,4 @@ fn written_bytes(node: &Node) -> Result<u64> {
     let text = fs::read_to_string(format!("/proc/{}/io", node.pid()))?;
     let bytes = text.lines().find_map(|line| line.strip_prefix("wchar: "));
     bytes.unwrap_or_default().parse().context("wchar in /proc")
-}
-
-fn build_slow_syncs(directory: &Path) -> Result<PathBuf> {
-    let (source, library) = (directory.join("slow.c"), directory.join("slow.so"));
-    fs::write(&source, SLOW_SYNCS)?;
-    let built =
-        Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source]).status();
-    built.context("cc")?.success().then_some(library).ok_or_else(|| Error::new("cc has failed"))
 }

@@ -1,5 +1,6 @@
 //! Locks: taken and released by one client and by many, handed over, and kept by sessions.
 
+use std::cell::RefCell;
 use std::iter::repeat_n;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,12 +14,15 @@ use crate::crowd::Crowd;
 use crate::pairs::Plan;
 use crate::reply::reply_text;
 use crate::report::{Bar, Floor, Spread, Unit};
-use crate::system::System as _;
+use crate::system::System;
 use crate::system::etcd::Etcd;
 use crate::system::redis::Redis;
+use crate::system::replicated::ReplicatedValkey;
 use crate::system::rival::Rival;
 use crate::system::warlock::Warlock;
-use crate::workload::Workload;
+use crate::system::zookeeper::ZooKeeper;
+use crate::workload::{Load as _, Stop, Workload};
+use crate::zookeeper_load::Operation;
 use crate::{Error, Result, etcd_load};
 
 /// How libraries release a lock, and the name by which servers know that.
@@ -40,6 +44,8 @@ enum Way {
     Native,
     /// `SET NX` and [`RELEASE`].
     Script,
+    /// The same with `WAIT 1` behind each.
+    AwaitedScript,
 }
 
 /// What one client waits for a lock that is free, and for one that others stand in line for.
@@ -95,6 +101,48 @@ pub fn compare_rates(warlock: &mut Warlock, rival: Rival<'_>, plan: Plan) -> Res
     let bar = ratio("lock-rate", &figure, rival.target(Floor::AtLeast(1.0)), spreads, "a second");
     let [_, ours, theirs] = spreads;
     Ok(bar.between([(warlock.description(), ours), (rival.system().description(), theirs)]))
+}
+
+/// Native locks a second, against `SET NX` and the release script, each with `WAIT 1`.
+pub fn against_replicated(
+    warlock: &mut Warlock,
+    valkey: &ReplicatedValkey,
+    clients: usize,
+    plan: Plan,
+) -> Result<Bar> {
+    prepare(warlock, valkey.primary())?;
+    let theirs = |run| Ok(cycle(valkey.primary().address(), Way::AwaitedScript, clients, run)?.0);
+    against(warlock, valkey, theirs, clients, plan)
+}
+
+/// Native locks a second, against ephemeral nodes that are created and deleted.
+pub fn against_zookeeper(
+    warlock: &mut Warlock,
+    zookeeper: &ZooKeeper,
+    clients: usize,
+    plan: Plan,
+) -> Result<Bar> {
+    let workload = Workload { connections: clients, ..Workload::default() };
+    let load = RefCell::new(zookeeper.load(&workload, Operation::Lock)?);
+    let theirs = |run| Ok(load.borrow_mut().run(Stop::After(run))?.throughput() / 2.0);
+    against(warlock, zookeeper, theirs, clients, plan)
+}
+
+/// `theirs` takes locks on `other` for so long, and returns how many a second.
+fn against(
+    warlock: &mut Warlock,
+    other: &dyn System,
+    theirs: impl Fn(Duration) -> Result<f64>,
+    clients: usize,
+    plan: Plan,
+) -> Result<Bar> {
+    let master = master_of(warlock)?;
+    let ours = |run| Ok(cycle(master, Way::Native, clients, run)?.0);
+    let warm =
+        |rate: &dyn Fn(Duration) -> Result<f64>| rate(plan.warm_up).and_then(|_| rate(plan.run));
+    let spreads = in_turns(plan, || warm(&ours), || warm(&theirs))?;
+    let bar = ratio("lock-rate", "native lock and release", Floor::None, spreads, "a second");
+    Ok(bar.between([(warlock.description(), spreads[1]), (other.description(), spreads[2])]))
 }
 
 /// Locks a second, against those of etcd.
@@ -167,9 +215,11 @@ pub(super) fn name(client: usize, round: usize) -> String {
 /// Has clients take and release locks; gives how many a second, and the median of the microseconds
 /// that both take together.
 fn cycle(address: SocketAddr, way: Way, clients: usize, run: Duration) -> Result<(f64, f64)> {
+    let (wait, replies_per_step) =
+        if matches!(way, Way::AwaitedScript) { ("\r\nWAIT 1 0", 2) } else { ("", 1) };
     let take = |name: String| match way {
         Way::Native => format!("LOCK.ACQUIRE {name} me PX 30000"),
-        Way::Script => format!("SET {name} me NX PX 30000"),
+        Way::Script | Way::AwaitedScript => format!("SET {name} me NX PX 30000{wait}"),
     };
     let (mut crowd, began) = (Crowd::connect(repeat_n(address, clients))?, Instant::now());
     // For each client how many replies it has had, and when it asked for its lock.
@@ -182,13 +232,19 @@ fn cycle(address: SocketAddr, way: Way, clients: usize, run: Duration) -> Result
             }
             let (replies, asked) = &mut states[client];
             *replies += 1;
-            let name = name(client, *replies / 2);
-            if *replies % 2 == 1 {
+            if *replies % replies_per_step != 0 {
+                return Ok(());
+            }
+            let steps = *replies / replies_per_step;
+            let name = name(client, steps / 2);
+            if steps % 2 == 1 {
                 return lines.send(
                     client,
                     &match way {
                         Way::Native => format!("LOCK.RELEASE {name} {}", reply_text(reply)),
-                        Way::Script => format!("EVALSHA {RELEASE_SHA} 1 {name} me"),
+                        Way::Script | Way::AwaitedScript => {
+                            format!("EVALSHA {RELEASE_SHA} 1 {name} me{wait}")
+                        }
                     },
                 );
             }

@@ -111,6 +111,10 @@ pub enum Case {
     Distance,
     /// For the manual: SET, GET, locks and BullMQ against Valkey.
     AgainstValkey,
+    /// For the manual: locks and writes against Valkey with two replicas and WAIT.
+    AgainstReplicatedValkey,
+    /// For the manual: locks and writes against ZooKeeper.
+    AgainstZookeeper,
     /// For the manual: calls on single keys and the lock service against etcd.
     AgainstEtcd,
     /// For the manual: TLS and a user against neither.
@@ -187,6 +191,8 @@ impl Case {
             Self::Registry => "registry",
             Self::Distance => "distance",
             Self::AgainstValkey => "against-valkey",
+            Self::AgainstReplicatedValkey => "against-replicated-valkey",
+            Self::AgainstZookeeper => "against-zookeeper",
             Self::AgainstEtcd => "against-etcd",
             Self::TlsCost => "tls-cost",
             Self::ReleaseCost => "release-cost",

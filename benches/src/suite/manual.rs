@@ -159,7 +159,7 @@ impl Suite {
     }
 
     /// Keeps only the ratio of throughputs: its rates have the other figures.
-    fn contest(
+    pub(super) fn contest(
         &mut self,
         case: Case,
         name: &str,
@@ -175,7 +175,7 @@ impl Suite {
     }
 
     /// Makes `bar` a row of `case`. Targets are a matter of the other cases.
-    fn show(&mut self, case: Case, figure: &str, bar: Bar) {
+    pub(super) fn show(&mut self, case: Case, figure: &str, bar: Bar) {
         let (case, figure) = (case.name().to_owned(), figure.to_owned());
         let (floor, verdict) = (Floor::None, Verdict::Informative);
         self.bars.push(Bar { case, figure, floor, verdict, ..bar });

@@ -3,8 +3,10 @@
 
 pub mod etcd;
 pub mod redis;
+pub mod replicated;
 pub mod rival;
 pub mod warlock;
+pub mod zookeeper;
 
 use std::path::Path;
 
