@@ -122,8 +122,8 @@ pub(super) async fn introduce_member<F: Future<Output = Result<Watched, Handshak
     let keys = credentials.keyring().keys();
     if !credentials.dials_tls() {
         let plain = prove(Stream::Plain(connect().await?), &keys, key, &hello).await?;
-        if !matches!(&plain.reply, Reply::Refuse { reason, .. } if Phrase::TlsRequired.is_in(reason))
-        {
+        let asks_for_tls = |reason| Phrase::TlsRequired.is_in(reason);
+        if !matches!(&plain.reply, Reply::Refuse { reason, .. } if asks_for_tls(reason)) {
             return Ok(plain);
         }
     }

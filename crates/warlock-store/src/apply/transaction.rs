@@ -21,7 +21,7 @@ use warlock_resp::{Protocol, ReplyWriter, Request, mutant};
 use super::rights::{judge_migration_step, judge_transaction};
 use crate::commands::databases::key_counts;
 use crate::commands::executor::{Executor, answer_here};
-use crate::commands::locks::once::{self, Call};
+use crate::commands::once::{self, Call};
 use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, ConnectionCommand};
 use crate::commands::step::Step;

@@ -35,6 +35,7 @@ pub(crate) mod meter;
 pub(crate) mod numbers;
 pub(crate) mod objects;
 pub(crate) mod observer;
+pub(crate) mod once;
 pub(crate) mod proxy;
 pub(crate) mod pubsub;
 mod random;

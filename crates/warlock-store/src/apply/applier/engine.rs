@@ -58,7 +58,7 @@ impl<'a> EngineView<'a> {
         self.disk().map_or(Ok(None), |disk| disk.label())
     }
 
-    /// That state, to be [installed](Applier::install) before anything is applied. It reads no item.
+    /// That state, to be [installed](Applier::install) before any batch. It reads no item.
     ///
     /// # Errors
     /// There is none, it contradicts itself, or the engine cannot be written.

@@ -1,7 +1,6 @@
 //! Commands on native locks. `docs/using/locks.md` tells users what they promise.
 
 pub(crate) mod listing;
-pub(crate) mod once;
 pub(crate) mod pages;
 pub(crate) mod sessions;
 

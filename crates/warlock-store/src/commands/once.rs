@@ -16,7 +16,7 @@ use warlock_keyspace::keyspace::scope::Scope;
 use warlock_resp::{ReplyWriter, Request, mutant};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::parse_number;
+use super::locks::parse_number;
 use crate::commands::executor::Executor;
 use crate::commands::room::{self, Route};
 use crate::commands::spec::{Class, CommandSpec, Group, KeyList, Listed, Wrapper};
