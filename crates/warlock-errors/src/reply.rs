@@ -113,8 +113,37 @@ impl Phrase {
     /// Whether a message has this meaning.
     #[must_use]
     pub fn is_in(self, message: &str) -> bool {
-        // What follows these may be a user's text.
-        let is_start = matches!(self, Self::DeniedInScript | Self::RedisRefuses);
-        if is_start { message.starts_with(self.text()) } else { message.contains(self.text()) }
+        match self {
+            // A node that does not serve yet adds to this text, and is no rival.
+            Self::GivesWay => message == self.text(),
+            // What follows these may be a user's text.
+            Self::DeniedInScript | Self::RedisRefuses | Self::TlsRequired => {
+                message.starts_with(self.text())
+            }
+            Self::AboutToken
+            | Self::ClosedUntilJoined
+            | Self::NoCluster
+            | Self::ProtectedMode
+            | Self::SecretReplaced
+            | Self::SyntaxError
+            | Self::TooManyClients
+            | Self::UnknownCommand
+            | Self::UnknownSubcommand
+            | Self::WrongCluster => message.contains(self.text()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Phrase;
+
+    #[test]
+    fn a_phrase_counts_only_where_releases_put_it() {
+        assert!(Phrase::GivesWay.is_in("this node gives way"));
+        assert!(!Phrase::GivesWay.is_in("this node gives way, and does not serve yet"));
+        assert!(Phrase::TlsRequired.is_in("TLS is required by tls-peers"));
+        assert!(!Phrase::TlsRequired.is_in("wrong cluster: TLS is required"));
+        assert!(Phrase::WrongCluster.is_in("refused: wrong cluster: dev"));
     }
 }
