@@ -146,6 +146,10 @@ impl World {
             return Ok(());
         }
         let Some(index) = find(self) else { return Ok(()) };
+        if self.lacks_hidden_key(index) {
+            self.nodes[index].memory_error = MemoryError::default();
+            return Ok(());
+        }
         if self.is_awaited_by_all(index)? {
             self.repair_memory(index);
             self.served = None;
@@ -154,6 +158,13 @@ impl World {
         let id = self.nodes[index].id;
         let sentence = format!("nobody notices that the state of {id} is wrong");
         Err(Violation::liveness("wrong states", &[id], sentence))
+    }
+
+    /// Whether the hidden write has left nothing to notice, as on a full node that refuses it.
+    /// The state of that node is then compared like any other.
+    fn lacks_hidden_key(&self, index: NodeIndex) -> bool {
+        let counts = self.nodes[index].process.as_ref().map(|it| it.shared.store.statistics());
+        counts.is_some_and(|it| it.databases[usize::from(HIDDEN)].keys == 0)
     }
 
     /// Whether all other members stand still behind a wrong node, which sends no snapshot.
