@@ -49,8 +49,8 @@ impl ZooKeeper {
         let clients = [free_address()?, free_address()?, free_address()?];
         let mut settings = SETTINGS.to_owned();
         for (id, client) in (1..).zip(clients) {
-            let (peer, election) = (free_address()?, free_address()?.port());
-            let _ = writeln!(settings, "server.{id}={peer}:{election};{client}");
+            let (host, peer, election) = (client.ip(), client.port() + 1, client.port() + 2);
+            let _ = writeln!(settings, "server.{id}={host}:{peer}:{election};{client}");
         }
         let spawn = |id| spawn(&directory.path().join(format!("n{id}")), id, &settings);
         let servers = (1..=clients.len()).map(spawn).collect::<Result<_>>()?;
