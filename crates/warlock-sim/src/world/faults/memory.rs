@@ -146,13 +146,13 @@ impl World {
             return Ok(());
         }
         let Some(index) = find(self) else { return Ok(()) };
-        if self.lacks_hidden_key(index) {
-            self.nodes[index].memory_error = MemoryError::default();
-            return Ok(());
-        }
         if self.is_awaited_by_all(index)? {
             self.repair_memory(index);
             self.served = None;
+            return Ok(());
+        }
+        if self.lacks_hidden_key(index) {
+            self.nodes[index].memory_error = MemoryError::default();
             return Ok(());
         }
         let id = self.nodes[index].id;
