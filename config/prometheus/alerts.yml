@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: >-
             Certificate {{ $labels.certificate }} of {{ $labels.instance }} is about to expire
-          description: It has less than 3 days left, or has expired.
+          description: It has less than 3 days left, has expired, or is not valid yet.
           runbook: /usr/share/doc/warlock/docs/operating/alerts.md#warlockcertificateexpiryimminent
 
       - alert: WarlockMemberDown

@@ -105,3 +105,15 @@ on() { # number, command to run as root...
     timeout --verbose --kill-after=10 "$WAIT_SECONDS" nsenter --target "$init" --all \
         env --ignore-environment --chdir=/root "PATH=$MACHINE_PATH" HOME=/root "${@:2}" </dev/null
 }
+
+prints() { # pattern of the output, machine, command...
+    local output
+    output=$(on "${@:2}" 2>&1) || true
+    # shellcheck disable=SC2053 # it is a pattern
+    [[ $output == $1 ]] || { echo "expected '$1', got '$output'" && return 1; }
+}
+replies() { # filter of jq that must hold, machine, arguments of warlock-admin...
+    local output
+    output=$(on "$2" warlock-admin --json "${@:3}") || true
+    jq --null-input --exit-status "input | $1" <<<"$output" || { echo "$output" && return 1; }
+}

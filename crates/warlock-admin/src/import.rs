@@ -1,4 +1,5 @@
-//! Imports the files of a Redis, or a running Redis into a cluster. `etcd` imports a running etcd.
+//! Imports the files of a Redis, or a running Redis into a cluster. `etcd` imports a running etcd,
+//! and `undo` the keys that a flush has removed.
 //!
 //! `job` runs the steps. `warlock-rdb` decodes the copy, `load` and `rewrite` turn it into
 //! commands, and `writer` executes them exactly once. A running Redis sends its copy and later
@@ -17,12 +18,14 @@ mod job;
 pub(crate) mod libraries;
 mod limits;
 mod load;
+mod marker;
 mod preflight;
 mod progress;
 mod report;
 mod rewrite;
 pub(crate) mod source;
 mod spool;
+pub(crate) mod undo;
 mod verify;
 mod writer;
 

@@ -76,6 +76,8 @@ pub enum Phrase {
     ClosedUntilJoined,
     DeniedInScript,
     GivesWay,
+    IsCopy,
+    Misplaced,
     NoCluster,
     ProtectedMode,
     RedisRefuses,
@@ -97,6 +99,8 @@ impl Phrase {
             Self::ClosedUntilJoined => "closed until it has founded or joined",
             Self::DeniedInScript => texts::DENIED_IN_SCRIPT,
             Self::GivesWay => "this node gives way",
+            Self::IsCopy => "it is a copy of a node that still runs",
+            Self::Misplaced => "this node serves no applications",
             Self::NoCluster => "this node belongs to no cluster yet",
             Self::ProtectedMode => "protected mode",
             Self::RedisRefuses => texts::REDIS_REFUSES,
@@ -122,6 +126,8 @@ impl Phrase {
             }
             Self::AboutToken
             | Self::ClosedUntilJoined
+            | Self::IsCopy
+            | Self::Misplaced
             | Self::NoCluster
             | Self::ProtectedMode
             | Self::SecretReplaced

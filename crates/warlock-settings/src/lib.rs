@@ -177,6 +177,10 @@ pub struct PeerSettings {
     pub listen: SocketAddr,
     /// The address at which other nodes reach this one, `host:port`.
     pub advertise: String,
+    /// `warlock-admin init` or `join` has set the node up, so its address follows the membership.
+    pub is_enrolled: bool,
+    /// An operator has confirmed `advertise`, and the membership does not have it yet.
+    pub is_moving: bool,
 }
 
 /// Section `[http]`.
@@ -331,7 +335,7 @@ impl Settings {
         };
         // A node that joins may have the settings of an initial member, and be elsewhere.
         let own = members.get(&node_id).filter(|_| start == ClusterStart::Members).cloned();
-        Self {
+        let mut settings = Self {
             node_id,
             data_dir: PathBuf::from(values.text("data_dir")),
             cluster: ClusterSettings {
@@ -349,6 +353,8 @@ impl Settings {
                     values.text("peer.advertise"),
                     own.unwrap_or_else(|| peer_listen.to_string()),
                 ),
+                is_enrolled: false,
+                is_moving: false,
             },
             http: HttpSettings { listen: values.socket("http.listen") },
             gateway: GatewaySettings::of(values),
@@ -382,6 +388,36 @@ impl Settings {
                 undo_bytes_max: values.number("wal.undo_bytes_max"),
             },
             warnings,
+        };
+        if settings.joins_on_request() {
+            settings.advertise_peer_host();
+        }
+        settings
+    }
+
+    /// Whether the node joins a cluster that the settings do not name, as after `init` and `join`.
+    #[must_use]
+    pub const fn joins_on_request(&self) -> bool {
+        matches!(self.cluster.start, ClusterStart::Join { address: None, .. })
+    }
+
+    /// Advertises the ports that listen on every interface with the host of `peer.advertise`.
+    fn advertise_peer_host(&mut self) {
+        let host = host_of(&self.peer.advertise);
+        let at = |it: SocketAddr| it.ip().is_unspecified().then(|| format!("{host}:{}", it.port()));
+        if let Some(address) = self.client.advertise.parse().ok().and_then(at) {
+            self.client.advertise = address;
+        }
+        self.etcd.advertise = self.etcd.advertise.take().or(self.etcd.listen.and_then(at));
+    }
+
+    /// Replaces `peer.advertise`, and its host in the other advertised addresses that have it.
+    pub fn move_to(&mut self, address: &str) {
+        let before = std::mem::replace(&mut self.peer.advertise, address.to_owned());
+        for other in [&mut self.client.advertise].into_iter().chain(&mut self.etcd.advertise) {
+            if host_of(other) == host_of(&before) {
+                other.replace_range(..host_of(&before).len(), host_of(address));
+            }
         }
     }
 
@@ -398,10 +434,8 @@ impl Settings {
 
     /// The hosts of `client.advertise` and `peer.advertise`.
     pub fn advertised_hosts(&self) -> [String; 2] {
-        [&self.client.advertise, &self.peer.advertise].map(|address| {
-            let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host);
-            host.trim_matches(['[', ']']).to_owned()
-        })
+        [&self.client.advertise, &self.peer.advertise]
+            .map(|address| host_of(address).trim_matches(['[', ']']).to_owned())
     }
 
     /// How many nodes may fail while the others go on.
@@ -467,6 +501,11 @@ fn cluster_start(values: &Values) -> ClusterStart {
         },
         _ => ClusterStart::Members,
     }
+}
+
+/// The host of `host:port`, with the brackets of an IPv6 address.
+fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 fn given_or(given: &str, otherwise: String) -> String {

@@ -6,6 +6,12 @@ use warlock_paxos::Slot;
 pub const IDENTITY_FILE: &str = "identity";
 /// The name of the file that keeps a node closed until its cluster is protected.
 pub const CHARTER_FILE: &str = "charter";
+/// The name of the file with the private keys of a member.
+pub const KEYRING_FILE: &str = "keyring";
+/// The name of the file with the peer address that a sole voter must have on an interface.
+pub const ADDRESS_FILE: &str = "address";
+/// The name of the file with new peer addresses that the membership does not have yet.
+pub const MOVES_FILE: &str = "moves";
 pub(crate) const MEMBERSHIP_FILE: &str = "membership";
 pub(crate) const LOG_END_FILE: &str = "log-end";
 /// The initial state of a new cluster, until it is installed as a snapshot.
@@ -19,6 +25,15 @@ pub(crate) const UNDO_POINTS_FILE: &str = "undo-points";
 pub(crate) const TEMPORARY_SUFFIX: &str = ".tmp";
 /// Suffix of snapshots that failed verification.
 pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
+
+/// The start of the names of subdirectories that hold earlier data. A number follows.
+pub(crate) const SET_ASIDE_PREFIX: &str = "set-aside-";
+
+/// Whether this subdirectory holds data that was [set aside](crate::FsDisk::set_aside).
+#[must_use]
+pub fn is_set_aside(name: &str) -> bool {
+    name.strip_prefix(SET_ASIDE_PREFIX).is_some_and(|number| number.parse::<u32>().is_ok())
+}
 
 /// The newest snapshot format that this program knows.
 pub(crate) const SNAPSHOT_VERSION: u32 = 1;

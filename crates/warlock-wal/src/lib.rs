@@ -27,15 +27,19 @@ pub use disk::anchored::{AnchoredPath, Displaced};
 #[cfg(feature = "faulty-disk")]
 pub use disk::faulty::{DiskImage, Failure, FaultyDisk, FaultyFile, Outcome};
 pub use disk::fs::{FsDisk, FsFile};
+pub use disk::read_only::ReadOnlyDisk;
 pub use disk::unreadable::read_lossy;
 pub use disk::{Disk, DiskFile};
 pub use error::{IoError, SnapshotError, WalError, is_unreadable};
 pub use identity::bootstrap::InitialState;
 pub use identity::key::{ClusterId, ClusterKey, Secret};
 pub use identity::lineage::{Claim, Lineage, Rivals};
-pub use identity::membership::holds_membership;
+pub use identity::membership::{holds_membership, recorded_addresses};
 pub use identity::{Identity, IdentityError, Notes, PeerBoots};
-pub use layout::{CHARTER_FILE, IDENTITY_FILE, snapshot_name};
+pub use layout::{
+    ADDRESS_FILE, CHARTER_FILE, IDENTITY_FILE, KEYRING_FILE, MOVES_FILE, is_set_aside,
+    snapshot_name,
+};
 pub use log::{
     BatchReader, FoundLog, LogReader, Note, Recovered, Replay, StoredBatch, StoredPValue, Tail,
     Wal, WalOptions, WalStats,

@@ -1,10 +1,14 @@
-//! The procedures of `docs/operating/rollback.md`, on every backend.
+//! The procedures of `docs/operating/rollback.md` and `undo.md`, on every backend.
 
+use std::process::Command;
 use std::{fs, thread};
 
 use serde_json::{Value as Json, json};
 use warlock_support::needs;
-use warlock_tests::{Client, Cluster, Node, Programs, eventually};
+use warlock_tests::{Client, Cluster, Node, Process, Programs, admin, eventually};
+
+/// A deadline in the year 2100.
+const DEADLINE: &str = "4102444800000";
 
 /// Runs `procedure` for each backend, with a node that bootstraps a cluster and one that joins it.
 /// A recovery mostly waits for other nodes, so the four clusters run at the same time.
@@ -59,6 +63,15 @@ fn assert_says(output: &str, phrases: &[&str]) {
     for phrase in phrases {
         assert!(output.contains(phrase), "no {phrase:?} in {output}");
     }
+}
+
+/// What `warlock-admin undo` prints, as an error if it fails.
+fn undo(node: &Node, slot: u64, flags: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(admin());
+    command.args(["--addr", &node.client.to_string(), "undo", &slot.to_string(), "--yes"]);
+    command.env("WARLOCK_BACKEND_KIND", thread::current().name().expect("it names the backend"));
+    let finished = Process::run(command.arg("--config").arg(&node.settings).args(flags));
+    if finished.code == Some(0) { Ok(finished.log) } else { Err(finished.log) }
 }
 
 fn token(node: &Node, owner: &str) -> u64 {
@@ -125,7 +138,9 @@ fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
             client.ok(&["SAVE"]);
             client.ok(&["DEL", "a", "b", "c"]);
         };
-        client.ok(&["SET", "page", "secret"]);
+        client.ok(&["MSET", "page", "secret", "taken", "earlier"]);
+        client.ok(&["SET", "mutex", "token", "PXAT", DEADLINE]);
+        client.ok(&["RPUSH", "queue", "first", "second"]);
         write_on(&mut client);
         client.ok(&["FLUSHDB"]);
         client.ok(&["ACL", "SETUSER", "bob", "on", ">secret"]);
@@ -139,6 +154,18 @@ fn a_flush_is_undone_after_writes_snapshots_and_a_restart() {
             let slot = reach["flushes"][0]["slot"].as_u64();
             slot.filter(|_| slot < reach["oldest_slot"].as_u64()).ok_or_else(|| reach.to_string())
         });
+        client.ok(&["SET", "taken", "later"]);
+        let report = undo(node, slot, &["--prefix", "old:"]).expect("the flush is within reach");
+        assert_says(&report, &["3 keys copied back", "1 key existed", "Redis locks: 1."]);
+        let values = ["page", "taken", "old:taken"].map(|key| client.text(&["GET", key]));
+        assert_eq!(values, ["secret", "later", "earlier"]);
+        assert_eq!(client.text(&["PEXPIRETIME", "mutex"]), DEADLINE);
+        assert_eq!(client.text(&["LINDEX", "queue", "1"]), "second");
+        client.ok(&["DEL", "page"]);
+        assert_says(&undo(node, slot, &[]).unwrap_err(), &["undone before", "--again"]);
+        assert_eq!(client.text(&["EXISTS", "page"]), "0");
+        let report = undo(node, slot, &["--again", "--match", "p*"]).expect("it is repeated");
+        assert_says(&report, &["1 key copied back"]);
         node.terminate();
 
         assert_eq!(find(&run(node, &["log", "--json"], 0), "FLUSHDB")["slot"], slot);

@@ -140,7 +140,10 @@ fn a_backup_is_restored() {
     let [dated] = page.take("Schedule backups");
     let [piped_backup, piped_restore] = page.take("Back up through a pipe");
     let [verify] = page.take("Verify a backup");
-    let [stop, restore, join, start] = page.take("Restore from a backup");
+    let [stop, restore, join, start] = page.take("Restore a cluster that was set up by hand");
+    // `scripts/stages/systemd-check` runs these.
+    let [_] = page.take("Restore from a backup");
+    let [_] = page.take("Users and certificates after a restore");
     let [copy] = page.take("Restore a copy for testing");
     page.assert_all_taken();
 
@@ -207,13 +210,13 @@ fn nodes_are_added_replaced_and_removed() {
     let page = Page::read("docs/operating/membership.md");
     let [settings, start] = page.take("Add a node");
     let [_, _, _] = page.take("Join tokens");
-    let [_, _] = page.take("Add or replace a machine");
+    let [_] = page.take("Add or replace a machine");
     let [promote] = page.take("Add an observer");
     let [replace] = page.take("Replace a node");
     let [remove] = page.take("Remove a node");
     let [remove_lost, restart] = page.take("Replace a node that lost its data");
     let [reset] = page.take("Reset a node");
-    let [readdress] = page.take("Change a node's address");
+    let [_, _, readdress] = page.take("Change a node's address");
     page.assert_all_taken();
     let add_observer = |machines: &mut Machines, number| {
         machines.delete_initial_members(number);

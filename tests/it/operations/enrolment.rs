@@ -19,12 +19,16 @@ struct Host {
     root: TempDir,
 }
 
+/// No other test of this process uses the same `number`, which is below 16.
+fn address(number: u32) -> String {
+    let [_, high, middle, low] = (process::id() % (1 << 18) * 16 + number).to_be_bytes();
+    format!("127.{}.{middle}.{low}", 64 | high)
+}
+
 impl Host {
-    /// No other test of this process uses the same `number`.
     fn new(number: u32) -> Self {
-        let [_, high, middle, low] = (process::id() % (1 << 19) * 8 + number).to_be_bytes();
         let root = TempDir::with_prefix("warlock-enrolment-").expect("a directory can be made");
-        let host = Self { node: None, address: format!("127.{}.{middle}.{low}", 64 | high), root };
+        let host = Self { node: None, address: address(number), root };
         fs::create_dir_all(host.path("etc/warlock")).expect("it is ours");
         fs::write(host.path(SETTINGS), include_str!("../../../config/warlock.toml"))
             .expect("it is ours");
@@ -97,6 +101,9 @@ fn machines_are_enrolled_and_a_cluster_is_founded_once() {
     let join = join_with(&founded);
     second.is_refused(&join, "[cannot-connect]");
     first.start(&founded);
+    let again = first.enrol("init --uses 1");
+    assert_eq!((&again["token"], &again["changed"]), (&founded["token"], &false.into()));
+    assert_eq!(first.enrol("init --uses 0").get("token"), None);
     let mut stranger = Client::connect(format!("{}:6379", first.address).parse().unwrap()).unwrap();
     assert!(format!("{:?}", stranger.call(&["GET", "k"])).contains("DENIED"));
 
@@ -131,6 +138,45 @@ fn machines_are_enrolled_and_a_cluster_is_founded_once() {
     fs::write(second.path(SETTINGS), &edited).unwrap();
     assert_eq!(second.enrol(&join_with(&first.enrol("init")))["node"], 3);
     assert_eq!(fs::read_to_string(second.path(SETTINGS)).unwrap(), edited);
+}
+
+#[test]
+fn all_machines_move_and_a_backup_is_restored_with_the_same_authority() {
+    let _machine = Machine::reserve();
+    let mut hosts = [5, 6].map(Host::new);
+    let [first, second] = &mut hosts;
+    let founded = first.enrol("init");
+    first.start(&founded);
+    let joined = second.enrol(&join_with(&founded));
+    second.start(&joined);
+    let (login, backup) = (first.path("app"), first.path("night.backup"));
+    first.awaits(&format!("user add app --prefix app: --out {}", login.display()), "REDIS_URL=");
+    first.awaits("exec SET app:day monday", "OK");
+    first.awaits("status", "healthy");
+
+    [first.address, second.address] = [7, 8].map(address);
+    let moves = format!("readdress n1 {} n2 {} --yes", first.address, second.address);
+    first.awaits(&moves, "on the machine of n2");
+    second.awaits(&moves, "n2 is reached");
+    first.awaits("status", &format!("{}:6379", second.address));
+    first.awaits(&format!("backup {}", backup.display()), "night.backup");
+
+    let restore = format!("init --restore {}", backup.display());
+    first.node.take().unwrap().kill();
+    first.awaits("status", "n1");
+    first.is_refused(&restore, "--yes");
+    first.is_refused(&format!("{restore} --yes"), &second.address);
+    second.node.take().unwrap().kill();
+    let restored = first.enrol(&format!("{restore} --yes"));
+    first.start(&restored);
+    assert!(first.path(DATA).join("set-aside-1/identity").exists());
+    let join = join_with(&first.enrol("init"));
+    second.is_refused(&join, "--yes");
+    let joined = second.enrol(&format!("{join} --yes"));
+    second.start(&joined);
+    let as_app = format!("--credentials {} --addr {}", login.display(), second.address);
+    second.awaits(&format!("{as_app} exec GET app:day"), "monday");
+    assert_eq!(first.admin("exec ACL USERS").log.matches("warlock-root").count(), 2);
 }
 
 #[test]

@@ -20,6 +20,8 @@ pub(super) const INIT: &str = "\
 Examples:
   sudo warlock-admin init                       prints the command for the other machines
   sudo warlock-admin init --uses 4 --etcd       for five machines, with the etcd API
+  sudo warlock-admin init --port 6380           beside a Redis; joining machines do the same
+  sudo warlock-admin init --restore night.backup
   sudo warlock-admin --json init | jq -r .token";
 
 pub(super) const JOIN: &str = "\
@@ -38,13 +40,36 @@ pub(crate) struct Init {
     /// Serve the HTTP API and the console on port 8379. Joining machines do the same.
     #[arg(long)]
     pub(crate) gateway: bool,
-    /// How many machines the token admits, up to 32.
+    /// How many machines the token admits, up to 32. With 0, there is no token.
     #[arg(long, value_name = "NUMBER", default_value_t = 2)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(TOKEN_USES_MAX)))]
+    #[arg(value_parser = clap::value_parser!(u16).range(0..=i64::from(TOKEN_USES_MAX)))]
     pub(crate) uses: u16,
     /// How long the token is valid, such as 10m or 24h. The limit is 365d.
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = token_ttl)]
     pub(crate) ttl: Duration,
+    #[command(flatten)]
+    pub(crate) restore: Restore,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Restore")]
+pub(crate) struct Restore {
+    /// Begin a new cluster with the data and users of this backup, or - for standard input. First
+    /// stop all old nodes and all lock holders. The CA stays if this machine still has its key.
+    #[arg(id = "restore", long, value_name = "FILE")]
+    pub(crate) file: Option<PathBuf>,
+    /// Keep the CA, with the key that `cert save-key` has saved.
+    #[arg(long, value_name = "FILE", requires = "restore", conflicts_with_all = ["copy", "new_ca"])]
+    pub(crate) ca_key: Option<PathBuf>,
+    /// Make a new CA. Every application then needs its certificate.
+    #[arg(long, requires = "restore")]
+    pub(crate) new_ca: bool,
+    /// Make a copy with a new CA, which runs beside the original cluster.
+    #[arg(long, requires = "restore")]
+    pub(crate) copy: bool,
+    /// Restore although old nodes do not answer. They must never run again.
+    #[arg(long, requires = "restore", conflicts_with = "copy")]
+    pub(crate) force: bool,
 }
 
 #[derive(Debug, Args)]
@@ -65,15 +90,27 @@ pub(crate) struct Join {
 }
 
 /// Where the node of this machine is.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, PartialEq, Eq, Args)]
 pub(crate) struct Place {
-    /// The IP address or host name at which other machines reach this one. The default is its only
-    /// address, or for `join` the one that leads to the cluster.
+    /// The IP address or host name at which other machines reach this one, also through NAT. The
+    /// default is its only address, or for `join` the one that leads to the cluster.
     #[arg(long, value_name = "HOST", value_parser = advertised)]
     pub(crate) advertise: Option<String>,
     /// The directory for the data of this machine. The default is /var/lib/warlock.
     #[arg(long, value_name = "DIR", value_parser = data_dir)]
     pub(crate) data_dir: Option<PathBuf>,
+    /// The value of the common flag `--port`.
+    #[arg(skip)]
+    pub(crate) client_port: Option<u16>,
+    /// The port for other nodes, in place of 7379. --port sets that for clients.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) peer_port: Option<u16>,
+    /// The port for metrics and health checks, in place of 9379.
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    pub(crate) http_port: Option<u16>,
+    /// Do not ask before the data of another cluster, or of a cloned machine, is set aside.
+    #[arg(long)]
+    pub(crate) yes: bool,
 }
 
 /// What `join` was given.
@@ -111,7 +148,7 @@ fn is_cut_token(text: &str) -> bool {
         || rest.is_some_and(|(version, rest)| is_hex(version) && is_hex(rest))
 }
 
-/// A host, with IPv6 in brackets. The ports are fixed, so only those may follow it.
+/// A host, with IPv6 in brackets. Only the usual ports may follow it.
 fn advertised(text: &str) -> Result<String, String> {
     let is_bare = text.parse::<Ipv6Addr>().is_ok();
     let without_port = text.strip_suffix(":7379").or(text.strip_suffix(":6379"));
@@ -121,7 +158,10 @@ fn advertised(text: &str) -> Result<String, String> {
         Ok(IpAddr::V4(ip)) => Ok(ip.to_string()),
         Err(_) if host == "localhost" => Ok("127.0.0.1".to_owned()),
         Err(_) if DnsName::try_from(host).is_ok() => Ok(host.to_owned()),
-        Err(_) => Err("write one IP address or host name, without a port".to_owned()),
+        Err(_) => {
+            Err("write one IP address or host name. --port and --peer-port set the ports"
+                .to_owned())
+        }
     }
 }
 
@@ -151,7 +191,7 @@ mod tests {
     #[test]
     fn a_host_is_never_taken_for_a_token_nor_a_cut_token_for_a_host() {
         let is_token = |text: &str| {
-            let place = Place { advertise: None, data_dir: None };
+            let place = Place::default();
             let target = Some(text.to_owned());
             let join = Join { target, token_file: None, observer: false, place };
             join.target() == Target::Token(text)

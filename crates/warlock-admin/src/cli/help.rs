@@ -20,8 +20,14 @@ Examples:
 
 pub(super) const CHECK: &str = "\
 Examples:
-  warlock-admin check && sudo systemctl restart warlockd
+  warlock-admin check --can-stop && sudo systemctl restart warlockd
   warlock-admin --json check n3 | jq .can_stop";
+
+pub(super) const READDRESS: &str = "\
+Examples:
+  sudo warlock-admin readdress                  this machine has moved
+  warlock-admin readdress n3 10.0.1.3:7379
+  sudo warlock-admin readdress n1 10.0.1.1 n2 10.0.1.2 n3 10.0.1.3";
 
 pub(super) const REMOVE: &str = "\
 Examples:
@@ -34,7 +40,7 @@ Examples:
   warlock-admin --json backup all.backup --overwrite | jq .applied
   warlock-admin backup - | gzip >all.gz         use set -o pipefail in a script
   warlock-admin verify all.backup               check the file and show its contents
-  warlockd restore all.backup --config w.toml   start a new cluster from it";
+  sudo warlock-admin init --restore all.backup  start a new cluster from it";
 
 pub(super) const EXPORT: &str = "\
 Examples:

@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches};
 use warlock_client::internal::Address;
 
-use super::enrol::{Join, Target};
+use super::enrol::{Init, Join, Place, Target};
 use super::{Action, Arguments, values};
 
 /// Parses a command line, which starts with the name of the program. As in clap, a request for help
@@ -49,13 +49,24 @@ pub(crate) fn parse(words: &[OsString]) -> Result<Arguments, clap::Error> {
     let mut has_token = false;
     if let Action::Join(join) = &arguments.action {
         has_token = !matches!(join.target(), Target::Member(_));
-        if !has_token && (join.place.advertise.is_some() || join.place.data_dir.is_some()) {
-            let message = "--advertise and --data-dir need a token, and this is not one";
+        if !has_token && join.place != Place::default() {
+            let message = "the flags that set up this machine need a token, and this is not one";
             return Err(command.error(ErrorKind::ArgumentConflict, message));
         }
     }
-    if let Action::Join(Join { target: Some(text), .. }) | Action::Readdress { peer: text, .. } =
+    if let Action::Init(Init { place, .. }) | Action::Join(Join { place, .. }) =
         &mut arguments.action
+        && (has_token || !keeps_url)
+    {
+        // Here the port is that of the node which is set up.
+        place.client_port = arguments.port;
+        arguments.names_node &= arguments.port.is_none() || arguments.host.is_some();
+    }
+    if let Action::Readdress { words, moves, .. } = &mut arguments.action {
+        *moves =
+            values::moves(words).map_err(|it| command.error(ErrorKind::ValueValidation, it))?;
+    }
+    if let Action::Join(Join { target: Some(text), .. }) = &mut arguments.action
         && !has_token
     {
         let peer = values::peer_address(text).map_err(|mistake| {

@@ -8,10 +8,12 @@ mod host;
 pub(crate) mod placement;
 pub(crate) mod quota;
 pub(crate) mod security;
+pub(crate) mod undo;
 pub(crate) mod user;
 pub(crate) mod values;
 pub(crate) mod watch;
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -148,6 +150,9 @@ pub(crate) enum Action {
         /// The node to stop, as n3 or 3. The default is the node at --addr.
         #[arg(value_parser = values::node)]
         node: Option<u16>,
+        /// Exit with 0 if the cluster can lose this node, whatever else is wrong.
+        #[arg(long)]
+        can_stop: bool,
     },
     /// List the members with their addresses and their lag behind the master.
     Members,
@@ -193,8 +198,8 @@ pub(crate) enum Action {
     /// and returns when the node serves. The cluster requires TLS and a login, and root on this
     /// machine is an administrator.
     ///
-    /// It never replaces data or edited settings. On a member it founds nothing: it starts the
-    /// node, repairs the login of root, and prints a new token.
+    /// It never deletes data or replaces edited settings. On a member it founds nothing: it starts
+    /// the node, repairs the login of root, and prints the same token while that is valid.
     #[command(after_help = enrol::INIT)]
     Init(enrol::Init),
     /// Add this machine, or a running node, to a cluster.
@@ -215,7 +220,8 @@ pub(crate) enum Action {
     App(app::AppAction),
     /// Remove the node at --addr from the cluster.
     ///
-    /// A master transfers the leadership first. The node stops when it is no longer a member.
+    /// A master transfers the leadership first. The node stops when it is no longer a member. Under
+    /// sudo on its machine, the unit is disabled too.
     Leave(Consent),
     /// Remove a node from the cluster, whether it is up or down.
     ///
@@ -249,17 +255,21 @@ pub(crate) enum Action {
         #[command(flatten)]
         consent: Consent,
     },
-    /// Change the peer address of a node that has moved.
+    /// Record the new address of a node that has moved.
     ///
-    /// First start the node at the new address, with its data directory: the master checks that it
-    /// is there. It keeps its id and its vote. The other voters must form a majority without it.
+    /// After `init` or `join`, run it with sudo on each machine that has moved. If a majority has
+    /// moved, name all new addresses each time.
+    ///
+    /// Otherwise first start the node at the new address, with its data directory: the master
+    /// checks that it is there. The other voters must form a majority without it.
+    #[command(after_help = help::READDRESS)]
     Readdress {
-        /// The node, as n3 or 3.
-        #[arg(value_parser = values::node)]
-        node: u16,
-        /// Its new peer address, such as node3:7379.
-        #[arg(value_name = "HOST:PORT")]
-        peer: String,
+        /// Each node, as n3 or 3, with its new peer address. The default is the node of this
+        /// machine, at the address that leads to the cluster.
+        #[arg(value_name = "NODE HOST:PORT")]
+        words: Vec<String>,
+        #[arg(skip)]
+        moves: BTreeMap<u16, String>,
         #[command(flatten)]
         consent: Consent,
     },
@@ -341,6 +351,16 @@ pub(crate) enum Action {
         /// A file that `backup` wrote, or - for standard input. A pipe is copied into TMPDIR first.
         file: PathBuf,
     },
+    /// Copy the keys of a FLUSHALL or FLUSHDB back, while the cluster serves.
+    ///
+    /// Without a slot, it lists the flushes that can be undone. With one, run it with sudo on a
+    /// node that has the flush. The keys keep their deadlines, and no existing key is overwritten.
+    /// Native locks and the keys of sessions do not return. An interrupted run can be resumed.
+    ///
+    /// A second process rebuilds the old state with the node's backend, and needs as much memory as
+    /// that state took. The keys then wait in TMPDIR.
+    #[command(after_help = undo::EXAMPLES)]
+    Undo(undo::Undo),
     /// Import an RDB file, an AOF, or the data of a running Redis, Valkey or etcd.
     ///
     /// The import copies all databases, with TTLs and values of any size, even if nodes fail
@@ -410,11 +430,9 @@ pub(crate) enum UpgradeAction {
 pub(crate) enum TokenAction {
     /// Print a token that lets a node join.
     ///
-    /// Put it into the file that cluster.token_file names on the new node. It is shown only once,
-    /// because the cluster keeps only its hash. The cluster needs a CA: see `secure init`.
-    ///
-    /// Under sudo on a machine that `init` or `join` has set up, the token is also one for `sudo
-    /// warlock-admin join TOKEN`.
+    /// Pass it to `sudo warlock-admin join`, or put it into the file that cluster.token_file names
+    /// on the new node. It is shown only once, because the cluster keeps only its hash. The cluster
+    /// needs a CA: see `secure init`.
     Create {
         /// How long the token is valid, such as 10m or 24h. The limit is 365d.
         #[arg(long, value_name = "TIME", default_value = "1h", value_parser = values::duration)]
@@ -559,6 +577,14 @@ pub(crate) struct Consent {
     pub(crate) yes: bool,
 }
 
+impl Action {
+    /// Whether the result depends on which node is asked.
+    pub(crate) const fn is_about_one_node(&self) -> bool {
+        use Action::{Digest, Exec, Join, Leave, Reset, Snapshot, WaitReady};
+        matches!(self, Digest | Exec { .. } | Join(_) | Leave(_) | Reset | Snapshot | WaitReady)
+    }
+}
+
 impl Arguments {
     /// The value of `--timeout`, or the default of the subcommand.
     pub(crate) fn timeout(&self) -> Duration {
@@ -566,14 +592,15 @@ impl Arguments {
             // These may have to copy all data.
             Action::Join(_) | Action::Reset | Action::Backup { .. } | Action::Export(_) => 600,
             Action::Init(_) | Action::Quota { action: Some(QuotaAction::Set { .. }) } => 600,
+            Action::Readdress { ref moves, .. } => 30 * moves.len().max(1) as u64,
             Action::WaitReady
             | Action::App(_)
             | Action::Import(_)
+            | Action::Undo(_)
             | Action::Leave(_)
             | Action::Remove { .. }
             | Action::Replace { .. }
             | Action::Promote { .. }
-            | Action::Readdress { .. }
             | Action::Lease { length: Some(_) }
             | Action::Upgrade(UpgradeAction::Finish)
             | Action::Secure(SecureAction::Init { .. } | SecureAction::Rotate)

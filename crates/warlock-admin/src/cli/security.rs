@@ -64,6 +64,17 @@ pub(crate) enum CertAction {
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
     },
+    /// Save the private key of the authority, so that a restore on a new machine can keep it.
+    ///
+    /// Run it with sudo on a member, and again after `cert rotate-ca` or `secure rotate`. Whoever
+    /// has the file can pose as a member, so keep it apart from the backups.
+    SaveKey {
+        /// The file to create. Only its owner can read it.
+        file: PathBuf,
+        /// The data directory of the member, unless `init` or `join` has set it up.
+        #[arg(long, value_name = "DIR")]
+        data_dir: Option<PathBuf>,
+    },
     /// Replace the certificate authority, in two steps.
     ///
     /// For the first step, every member must be up. The cluster then trusts both authorities. Give

@@ -1,5 +1,6 @@
 //! Parsers for the values of arguments.
 
+use std::collections::BTreeMap;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
@@ -31,6 +32,17 @@ pub(crate) fn peer_address(text: &str) -> Result<String, &'static str> {
         true => Err("nodes reach each other by TCP: write it as HOST:PORT, such as node3:7379"),
         false => Ok(node),
     }
+}
+
+/// Parses pairs of a node and its peer address.
+pub(super) fn moves(words: &[String]) -> Result<BTreeMap<u16, String>, String> {
+    let parse = |pair: &[String]| {
+        let id = node(&pair[0]).map_err(|mistake| format!("invalid node: {mistake}"))?;
+        let address = pair.get(1).ok_or(format!("n{id} needs its new peer address"))?;
+        Ok((id, peer_address(address).map_err(|it| format!("invalid peer address: {it}"))?))
+    };
+    let moves = words.chunks(2).map(parse).collect::<Result<BTreeMap<_, _>, String>>()?;
+    if 2 * moves.len() == words.len() { Ok(moves) } else { Err("name each node once".to_owned()) }
 }
 
 /// Parses a node, written as `n3` or `3`.

@@ -7,13 +7,15 @@ use std::iter;
 
 use serde::Serialize;
 use warlock_errors::texts::NO_MASTER;
-use warlock_node::status::{Role, ShortLease, State};
+use warlock_node::status::{Role, ShortLease, State, Trouble};
 
 use super::status::{CertificateNotice, Node, Status};
-use crate::output::{failures, printable};
+use crate::output::{failures, known, printable};
 
 /// No cluster has more voters.
 const VOTERS_MAX: usize = 7;
+
+const SILENT: &str = "it gives this machine no answer at";
 
 /// The state of a cluster, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -77,6 +79,24 @@ impl Survey {
         self.status.certificates.push(CertificateNotice { node, kind, is_unusable: true, message });
     }
 
+    /// Notes a node whose client port gave no answer, whatever its peers still believe.
+    pub(crate) fn note_silence(&mut self, id: u16) {
+        let reports = iter::once(&mut self.status).chain(self.others.iter_mut().map(|(_, it)| it));
+        for node in reports.flat_map(|it| &mut it.nodes).filter(|it| it.id == id && it.is_healthy())
+        {
+            let reason = format!("{SILENT} {}", known(&node.addr));
+            node.state = State::Faulty;
+            node.trouble = Some(Trouble { reason, is_refused: false, lasts_ms: None, remedy: "" });
+        }
+    }
+
+    /// A line for each such node.
+    pub(crate) fn silences(&self) -> impl Iterator<Item = String> {
+        let reasons =
+            self.status.nodes.iter().filter_map(|it| Some((it.id, &it.trouble.as_ref()?.reason)));
+        reasons.filter(|(_, it)| it.starts_with(SILENT)).map(|(id, it)| format!("n{id}: {it}"))
+    }
+
     /// The nodes with a certificate that clients or peers refuse.
     fn uncertified(&self) -> BTreeSet<u16> {
         self.status.certificates.iter().filter(|it| it.is_unusable).map(|it| it.node).collect()
@@ -106,6 +126,7 @@ impl Survey {
     pub(crate) fn health(&self) -> Health {
         match self.status.master {
             None => Health::Stopped,
+            Some(_) if self.status.is_misplaced() => Health::Degraded,
             Some(_) if self.lacks_voter() || self.voters().any(Node::is_full) => Health::Degraded,
             Some(_) if self.short_lease().is_some() || !self.uncertified().is_empty() => {
                 Health::Degraded
@@ -301,6 +322,14 @@ mod tests {
         assert_eq!(survey.verdict(), "degraded, survives no failure: n3 is faulty");
         survey.status.nodes[1].state = State::Down;
         assert_eq!(survey.verdict(), "takes no writes: n3 is faulty");
+    }
+
+    #[test]
+    fn a_voter_that_does_not_answer_is_not_healthy_whatever_its_peers_say() {
+        let mut survey = Survey::new(2, status(&[], &[]), vec![(3, status(&[], &[]))]);
+        survey.note_silence(1);
+        assert_eq!(survey.verdict(), "degraded, survives no failure: n1 is faulty");
+        assert_eq!([1, 2, 3].map(|node| survey.can_spare(node)), [true, false, false]);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The cluster as `status` prints it: the reply of any release to `WARLOCK STATUS`, in one form.
 
 use serde::{Deserialize, Deserializer, Serialize};
+use warlock_errors::Phrase;
 use warlock_node::status::{
     EtcdStatus, LeaseStatus, LimitUse, MemoryStatus, Role, RollbackStatus, SnapshotProgress,
     SnapshotStage, State, Trouble,
@@ -31,6 +32,9 @@ pub(crate) struct Status {
     pub(crate) memory: Option<MemoryStatus>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) etcd: Option<EtcdStatus>,
+    /// Whether the node that replied has a gateway. Releases before 0.5.0 do not report it.
+    #[serde(default, skip_serializing)]
+    pub(crate) has_gateway: bool,
     /// Of the node that replied. Releases before 0.4.0 do not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) rollback: Option<RollbackStatus>,
@@ -110,6 +114,11 @@ pub(crate) struct Node {
 impl Status {
     pub(crate) fn node(&self, id: u16) -> Option<&Node> {
         self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Whether the node is a sole voter that is not at its recorded address.
+    pub(crate) fn is_misplaced(&self) -> bool {
+        self.unready.as_ref().is_some_and(|it| Phrase::Misplaced.is_in(it))
     }
 
     /// The nodes whose addresses may be followed. None if the node belongs to no cluster: there is

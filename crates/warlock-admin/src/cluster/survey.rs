@@ -31,9 +31,10 @@ pub(crate) async fn survey(
     let began = Instant::now();
     loop {
         let (membership, mut status) = report(client).await?;
-        let (mut others, mut outdated) = (Vec::new(), Vec::new());
+        let (mut others, mut outdated, mut silent) = (Vec::new(), Vec::new(), Vec::new());
         for (node, answer) in ask_others(membership.node, &status, client).await {
             match answer {
+                Err(failure) if failure.code == ErrorCode::TimedOut => silent.push(node),
                 Ok(status) => others.push((node, status)),
                 Err(failure) if is_outdated(&failure) => outdated.push((node, failure.message)),
                 Err(_) => {}
@@ -45,6 +46,7 @@ pub(crate) async fn survey(
         }
         let mut survey = Survey::new(membership.node, status, others);
         outdated.into_iter().for_each(|(node, why)| survey.note_refused_certificate(node, why));
+        silent.into_iter().for_each(|node| survey.note_silence(node));
         if !survey.lacks_voter() || began.elapsed() > patience {
             return Ok((membership, survey));
         }
@@ -86,6 +88,18 @@ async fn report(client: &Client) -> Result<(MembershipFacts, Status), Failure> {
     Ok((describe(client, "MEMBERSHIP").await?, describe(client, "STATUS").await?))
 }
 
+/// Every failure that takes all of the `patience` is a timeout.
+async fn report_within(
+    client: &Client,
+    patience: Duration,
+) -> Result<(MembershipFacts, Status), Failure> {
+    let began = Instant::now();
+    match timeout(patience, report(client)).await {
+        Ok(answer) if answer.is_ok() || began.elapsed() < patience => answer,
+        Ok(_) | Err(_) => Err(Failure::new(ErrorCode::TimedOut, "no answer")),
+    }
+}
+
 /// A client of one node that tries to connect only once. `node` is that node in a status.
 pub(crate) fn single_try(address: String, client: &Client, node: Option<&Node>) -> Client {
     let distance = Distance::of(client).and_on(node.and_then(|node| node.round_trip_ms));
@@ -114,9 +128,14 @@ async fn ask_others(
     for node in status.members().iter().filter(|node| node.id != asked) {
         let Some(address) = node.addr.clone() else { continue };
         let client = single_try(address, client, Some(node));
-        let (id, patience) = (node.id, client.options().call_timeout);
+        let (id, is_up, patience) = (node.id, !node.is_down(), client.options().call_timeout);
         answers.spawn(async move {
-            let answer = timeout(patience, report(&client)).await.ok()?;
+            let mut answer = report_within(&client, patience).await;
+            // The others may not have noticed yet that it hangs. Or it is only slow.
+            if is_up && answer.as_ref().is_err_and(|it| it.code == ErrorCode::TimedOut) {
+                answer =
+                    report_within(&client.with_options(client.options().clone()), patience).await;
+            }
             // From here, an address such as 127.0.0.1 may lead to a different node.
             let is_other = answer.as_ref().is_ok_and(|(membership, _)| membership.node != id);
             (!is_other).then(|| (id, answer.map(|(_, status)| status)))

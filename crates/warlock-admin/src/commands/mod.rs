@@ -18,6 +18,7 @@ mod status;
 mod token;
 mod top;
 mod transfer;
+mod undo;
 mod upgrade;
 mod usage;
 mod watch;
@@ -58,6 +59,7 @@ pub(crate) async fn run(arguments: &mut Arguments, output: &Output) -> Result<Ex
     if uses_cluster(&arguments.action) {
         root_user::apply(arguments);
     }
+    membership::moves::prepare(arguments, output).await?;
     if matches!((&arguments.action, &arguments.login.stored), (Action::WaitReady, Stored::Unusable))
     {
         let (limit, began) = (arguments.timeout(), Instant::now());
@@ -99,6 +101,7 @@ const fn uses_cluster(action: &Action) -> bool {
     !matches!(
         action,
         Action::Verify { .. }
+            | Action::Cert(CertAction::SaveKey { .. })
             | Action::Export(Export { from: Some(_), .. })
             | Action::Completions { .. }
             | Action::Man { .. }
@@ -122,7 +125,8 @@ const fn needs_operator(action: &Action) -> bool {
         Action::Secure(SecureAction::Status)
             | Action::Cert(CertAction::Ca | CertAction::Issue { .. })
     );
-    let has_own_client = matches!(action, Locks(_) | Upgrade(UpgradeAction::Status));
+    let has_own_client =
+        matches!(action, Locks(_) | Upgrade(UpgradeAction::Status) | Action::Undo(_));
     uses_cluster(action) && !(reads || copies || is_one_call || asks_security || has_own_client)
 }
 
@@ -142,7 +146,9 @@ async fn dispatch(
     let change = |operator, consent: &Consent| Change::new(operator, *consent, output);
     match action {
         Action::Status => return status::status(&client, output).await,
-        Action::Check { node } => return status::check(&client, *node, output).await,
+        &Action::Check { node, can_stop } => {
+            return status::check(&client, node, can_stop, output).await;
+        }
         Action::Members => status::members(&client, output).await?,
         Action::Usage => usage::usage(&client, output).await?,
         Action::Top { once } => top::top(*once || arguments.json, &client, output).await?,
@@ -158,7 +164,7 @@ async fn dispatch(
         Action::Token(action) => token::run(action, &arguments.login, &client, output).await?,
         Action::App(action) => app::run(action, &client, output).await?,
         Action::Reset => catch_up::reset(&operator.of_one_node().await?, output).await?,
-        Action::Leave(consent) => change(operator, consent).leave().await?,
+        Action::Leave(consent) => change(operator, consent).leave(&arguments.login).await?,
         Action::Remove { node, consent } => {
             change(operator, consent).run(&["REMOVE", &node.to_string()]).await?;
         }
@@ -168,8 +174,8 @@ async fn dispatch(
         Action::Promote { node, consent } => {
             change(operator, consent).run(&["PROMOTE", &node.to_string()]).await?;
         }
-        Action::Readdress { node, peer, consent } => {
-            change(operator, consent).readdress(*node, peer).await?;
+        Action::Readdress { moves, consent, .. } => {
+            change(operator, consent).readdress_all(moves, arguments).await?;
         }
         Action::TransferMaster { node } => transfer::transfer(operator, *node, output).await?,
         Action::Priority(request) => placement::priority(*request, &operator, output).await?,
@@ -182,6 +188,7 @@ async fn dispatch(
         Action::Export(export) => return backup::export(&client, export, output).await,
         Action::Verify { file } => backup::verify(file, output)?,
         Action::Import(request) => return import(arguments, login, request, output).await,
+        Action::Undo(request) => undo::undo(request, &client, login, output).await?,
         Action::Locks(action) => return locks::run(action, &client, output).await,
         Action::Watch(request) => watch::watch(request, arguments.timeout, &client, output).await?,
         Action::Feeds => watch::feeds(&client, output).await?,

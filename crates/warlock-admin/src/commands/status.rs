@@ -1,6 +1,5 @@
 //! `status`, `members` and `check`: the state of the cluster as tables, JSON and exit statuses.
 
-use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color};
@@ -12,6 +11,7 @@ use warlock_node::status::{
     EtcdStatus, FeedStatus, MembershipFacts, MemoryStatus, Role, State, Trouble,
 };
 
+use super::undo::flushes;
 use super::upgrade::Progress;
 use super::{lease, placement, usage};
 use crate::cluster::health::Health;
@@ -88,6 +88,7 @@ pub(super) async fn members(client: &Client, output: &Output) -> Result<(), Fail
 pub(super) async fn check(
     client: &Client,
     node: Option<u16>,
+    is_only_about_stop: bool,
     output: &Output,
 ) -> Result<ExitCode, Failure> {
     let asked = describe::<MembershipFacts>(client, "MEMBERSHIP").await?.node;
@@ -105,6 +106,7 @@ pub(super) async fn check(
         (false, true) => format!("{verdict}\nif n{node} stops, the cluster keeps running\n"),
         (false, false) => format!("{verdict}\nif n{node} stops, the cluster stops\n"),
     };
+    text.extend(survey.silences().map(|it| format!("{it}\n")));
     text.extend(certificates(survey.status()));
     let mut object =
         json!({ "health": health, "verdict": verdict, "node": node, "can_stop": can_stop });
@@ -114,6 +116,8 @@ pub(super) async fn check(
     output.show(&object, &text);
     Ok(ExitCode::from(match health {
         Health::Stopped => AdminExit::NoMaster.code(),
+        _ if is_only_about_stop && can_stop => 0,
+        _ if is_only_about_stop => AdminExit::NodeNeeded.code(),
         _ if survey.write_obstacle(None).is_some() => AdminExit::RejectsWrites.code(),
         _ if !can_stop => AdminExit::NodeNeeded.code(),
         Health::Degraded => AdminExit::Degraded.code(),
@@ -198,15 +202,7 @@ fn rollback_summary(nodes: &[Node]) -> Option<String> {
     let time = farthest.oldest_time.as_ref().map(|time| format!(" ({time})")).unwrap_or_default();
     let slot = farthest.oldest_slot;
     let mut text = format!("\nrecover --before reaches back to slot {slot}{time} on n{id}\n");
-    let mut flushes = BTreeMap::new();
-    for (id, report) in reports() {
-        for flush in &report.flushes {
-            flushes.entry(flush.slot).or_insert((flush, Vec::new())).1.push(format!("n{id}"));
-        }
-    }
-    for (flush, holders) in flushes.values() {
-        text += &format!("  {flush}: can be undone on {}\n", holders.join(", "));
-    }
+    text.extend(flushes(nodes).iter().map(|it| format!("  {it}\n")));
     Some(text)
 }
 

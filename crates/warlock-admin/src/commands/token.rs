@@ -5,12 +5,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use warlock_client::Client;
+use warlock_errors::ErrorCode;
 
 use super::enrol::Invitation;
 use crate::cli::{LoginFlags, Stored, TokenAction};
 use crate::cluster::query::{parse, warlock};
 use crate::machine::Machine;
-use crate::machine::settings::{Found, SharedSettings};
+use crate::machine::settings::SharedSettings;
 use crate::output::failure::Failure;
 use crate::output::{Output, counted, render};
 
@@ -47,34 +48,25 @@ pub(super) async fn run(
     client: &Client,
     output: &Output,
 ) -> Result<(), Failure> {
-    let command = warlock("TOKEN");
     match action {
         TokenAction::Create { ttl, uses } => {
-            let shared = match &login.stored {
-                Stored::Used(_) if let Found::Written(file) = Found::on(&Machine::this())? => {
-                    Some(file.settings.shared)
-                }
-                Stored::Used(_) | Stored::Unused | Stored::OnlyForRoot | Stored::Unusable => None,
-            };
-            let is_for_machines = shared.is_some();
-            let created = create(client, *ttl, *uses, shared).await?;
+            let own = Machine::this().member().filter(|_| matches!(login.stored, Stored::Used(_)));
+            let created =
+                create(client, *ttl, *uses, own.map(|(it, _)| it.settings.shared)).await?;
             // Standard output has only the token, so that it can go straight into a file.
             output.show(&created, &format!("{}\n", created.token));
-            if !output.json && is_for_machines {
-                let advice = "On a new machine, run `sudo warlock-admin join` with this token.";
-                output.remark(&format!("{advice} {}", created.terms()), &json!({}));
-            } else if !output.json {
-                let Created { id, ttl_seconds, uses, .. } = created;
-                let nodes = if uses == 1 { "one node".to_owned() } else { counted(uses, "node") };
+            if !output.json {
                 let advice = format!(
-                    "token {id} admits {nodes} within {ttl_seconds} s: put it into the file that \
-                     cluster.token_file names there"
+                    "On a new machine, run `sudo warlock-admin join` with the token {}, or put it \
+                     into the file that cluster.token_file names. {}",
+                    created.id,
+                    created.terms()
                 );
                 output.remark(&advice, &json!({}));
             }
         }
         TokenAction::List => {
-            let listed: Listed = parse(&client.call(&command.arg("LIST")).await?, "TOKEN")?;
+            let listed = list(client).await?;
             let mut table = output.table(&["ID", "STATE", "EXPIRES", "NODE"]);
             for Token { id, state, expires, node, .. } in &listed.tokens {
                 let node = node.map(|node| format!("n{node}")).unwrap_or_default();
@@ -84,14 +76,28 @@ pub(super) async fn run(
             output.show(&listed, &if is_empty { "no tokens\n".to_owned() } else { render(&table) });
         }
         TokenAction::Revoke { id } => {
-            client.call(&command.args(["REVOKE", id])).await?;
+            revoke(client, id).await?;
             output.show(&json!({ "revoked": id }), &format!("token {id} is revoked\n"));
         }
     }
     Ok(())
 }
 
-/// Creates a token. With the `shared` settings of the cluster, it is one for `join TOKEN`.
+async fn list(client: &Client) -> Result<Listed, Failure> {
+    parse(&client.call(&warlock("TOKEN").arg("LIST")).await?, "TOKEN")
+}
+
+/// How many more machines the token with this id admits.
+pub(super) async fn uses_left(client: &Client, id: &str) -> Result<u16, Failure> {
+    let mut tokens = list(client).await?.tokens.into_iter();
+    Ok(tokens.find(|it| it.id == id && it.state == "unused").map_or(0, |it| it.uses_left))
+}
+
+pub(super) async fn revoke(client: &Client, id: &str) -> Result<(), Failure> {
+    Ok(client.call(&warlock("TOKEN").args(["REVOKE", id])).await.map(drop)?)
+}
+
+/// Creates a token. Without the `shared` settings of the cluster, its node is asked for them.
 pub(super) async fn create(
     client: &Client,
     ttl: Duration,
@@ -101,8 +107,10 @@ pub(super) async fn create(
     let seconds = ttl.as_millis().div_ceil(1000).to_string();
     let words = ["CREATE", "TTL", &seconds, "USES", &uses.to_string()];
     let mut created: Created = parse(&client.call(&warlock("TOKEN").args(words)).await?, "TOKEN")?;
-    if let Some(shared) = shared {
-        created.token = Invitation::new(created.token, shared, client).await?.expose();
+    match Invitation::new(created.token.clone(), shared, client).await {
+        // A user who may only create tokens still gets one for cluster.token_file.
+        Err(failure) if failure.code == ErrorCode::NoPerm => {}
+        invitation => created.token = invitation?.expose(),
     }
     Ok(created)
 }
@@ -111,7 +119,9 @@ impl Created {
     /// What a token for `join TOKEN` allows.
     pub(super) fn terms(&self) -> String {
         let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
-        let unit = units.into_iter().find(|(length, _)| self.ttl_seconds.is_multiple_of(*length));
+        let fits =
+            |length: u64| self.ttl_seconds.is_multiple_of(length) || self.ttl_seconds > 5 * length;
+        let unit = units.into_iter().find(|(length, _)| fits(*length));
         let (length, unit) = unit.unwrap_or((1, "second"));
         format!(
             "The token admits {} and expires in {}. Keep it secret: root on a machine that joins \

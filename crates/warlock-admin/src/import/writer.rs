@@ -1,9 +1,6 @@
 //! Executes each command in the cluster exactly once and in order, even if nodes fail.
 //!
-//! Commands are sent in transactions, one at a time. Each watches a marker key, is sent only if the
-//! marker holds the number of the previous transaction, and sets it to its own number. After a lost
-//! reply the marker shows what happened, and a transaction that lingers in a paused node fails once
-//! another has replaced it.
+//! Commands are sent in transactions, one at a time, each guarded by a [`Marker`].
 //!
 //! Short strings of the copy use a plain pipeline, which costs the nodes half as much. It can be
 //! sent again after a failure, because nothing else writes these keys before it has been answered.
@@ -12,24 +9,21 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Instant;
 
-use warlock_errors::texts::EXEC_REFUSED;
-use warlock_errors::{ErrorCode, Phrase};
+use warlock_errors::Phrase;
 use warlock_resp::{ReplyLimits, ReplyParser, Value, encode_request};
 
 use super::cluster::{AttemptError, Cluster};
 use super::connection::{Requests, bytes, items, parse};
 use super::endpoint::Endpoint;
 use super::limits::{
-    BATCH_COMMANDS, BATCH_LENGTH, DATABASES, PIPELINE_COMMANDS, PIPELINE_LENGTH, REPLY_TIMEOUT,
-    REQUEST_LENGTH,
+    BATCH_COMMANDS, BATCH_LENGTH, PIPELINE_COMMANDS, PIPELINE_LENGTH, REQUEST_LENGTH,
 };
+use super::marker::{MARKER_DATABASE, Marker, Outcome, refuse_full};
 use super::report::{Reason, Tally};
 use crate::output::failure::Failure;
 
 /// The marker, which is there as long as an import runs.
 pub(super) const MARKER: &[u8] = b"warlock-admin:import";
-/// Its database: the one that applications use least.
-pub(super) const MARKER_DATABASE: u64 = DATABASES as u64 - 1;
 
 /// Batches commands and executes them.
 pub(super) struct Writer {
@@ -45,9 +39,7 @@ pub(super) struct Writer {
     /// Distinguishes this import from others.
     name: String,
     transactions: u64,
-    /// What the marker holds.
-    marker: Value,
-    has_sent: bool,
+    marker: Marker,
     bytes: Vec<u8>,
     entries: Vec<Entry>,
     /// Those that need no transaction, and their bytes.
@@ -79,14 +71,6 @@ struct Entry {
     place: Range<usize>,
 }
 
-/// What became of a transaction.
-enum Outcome {
-    /// It was executed, with these replies to its commands; none if they were lost.
-    Executed(Vec<Value>),
-    /// It was not, for this reason; with what was said to each command when it was queued.
-    Refused(String, Vec<Value>),
-}
-
 impl Writer {
     pub(super) fn new(mut cluster: Cluster) -> Result<Self, Failure> {
         let limit = cluster.call(&[b"CONFIG", b"GET", b"proto-max-bulk-len"])?;
@@ -98,8 +82,7 @@ impl Writer {
             request_length_max: limit.unwrap_or(REQUEST_LENGTH),
             name: format!("{}-{}", super::now_ms(), std::process::id()),
             transactions: 0,
-            marker: Value::Null,
-            has_sent: false,
+            marker: Marker::new(MARKER),
             bytes: Vec::new(),
             entries: Vec::new(),
             plain: Vec::new(),
@@ -164,19 +147,7 @@ impl Writer {
     pub(super) fn finish(&mut self) -> Result<(), Failure> {
         self.flush()?;
         self.claim()?;
-        // The back end `redis` may lack `DELIFEQ`, and a repeated `DEL` could hit the next import.
-        let mut delete = Requests::of(&[b"MULTI"]);
-        delete.push(&[b"DEL", MARKER]);
-        delete.push(&[b"EXEC"]);
-        let began = Instant::now();
-        while self.watch_marker()? == self.marker {
-            match self.cluster.attempt(&delete) {
-                Ok(replies) if matches!(replies.last(), Some(Value::Array(_))) => break,
-                Ok(_) => self.cluster.pause(began, "it does not delete the marker")?,
-                Err(reason) => self.cluster.recover(began, &reason)?,
-            }
-        }
-        Ok(())
+        self.marker.remove(&mut self.cluster)
     }
 
     /// Whether what waits would fill so many transactions, or a pipeline.
@@ -189,7 +160,7 @@ impl Writer {
 
     /// Whether the cluster may have been changed.
     pub(super) const fn has_sent(&self) -> bool {
-        self.has_sent
+        self.marker.has_sent
     }
 
     /// Sends commands until all of them were answered.
@@ -199,7 +170,7 @@ impl Writer {
         requests.select(first.database);
         self.append(entries, first.database, &mut requests, &mut positions);
         let began = Instant::now();
-        self.has_sent = true;
+        self.marker.has_sent = true;
         let replies = loop {
             // A node that is silent already is found out before it is given anything.
             self.cluster.call(&[b"PING"])?;
@@ -214,9 +185,7 @@ impl Writer {
                 }
             }
         };
-        if let Some(full) = replies.iter().map(bytes).find(|text| is_out_of_memory(text)) {
-            return Err(cluster_full(full));
-        }
+        refuse_full(&replies)?;
         entries.iter().zip(positions).for_each(|(entry, at)| self.note(entry, &replies[at]));
         Ok(())
     }
@@ -271,71 +240,15 @@ impl Writer {
     /// Tries until it is known whether the transaction was executed.
     fn transact(&mut self, entries: &[Entry]) -> Result<Outcome, Failure> {
         self.transactions += 1;
-        let marker = format!("{} {}", self.name, self.transactions).into_bytes();
-        let (transaction, positions) = self.transaction(entries, &marker);
-        let marker = Value::Bulk(marker);
-        let began = Instant::now();
-        loop {
-            let found = self.watch_marker()?;
-            if found == marker {
-                self.marker = marker;
-                self.cluster.call(&[b"UNWATCH"])?;
-                return Ok(Outcome::Executed(Vec::new()));
-            }
-            if found != self.marker {
-                return Err(displaced());
-            }
-            self.has_sent = true;
-            let mut queued = match self.cluster.attempt(&transaction) {
-                Ok(replies) => replies,
-                Err(reason) => {
-                    self.cluster.recover(began, &reason)?;
-                    continue;
-                }
-            };
-            if let Some(full) = queued.iter().map(bytes).find(|text| is_out_of_memory(text)) {
-                return Err(cluster_full(full));
-            }
-            match queued.pop() {
-                Some(Value::Array(replies)) if replies.len() + 1 == queued.len() => {
-                    self.marker = marker;
-                    let replies = positions.iter().map(|position| replies[position - 1].clone());
-                    return Ok(Outcome::Executed(replies.collect()));
-                }
-                Some(Value::Error(reason)) => {
-                    let queued = positions.iter().map(|position| queued[*position].clone());
-                    return Ok(Outcome::Refused(reason, queued.collect()));
-                }
-                // Keys are watched in groups, so the writes of others now and then spoil a try.
-                Some(Value::Null) if began.elapsed() < REPLY_TIMEOUT => {}
-                _ => self.cluster.pause(began, "other clients write too much")?,
-            }
-        }
-    }
-
-    /// Selects the database of the marker, watches it, and returns what it holds.
-    fn watch_marker(&mut self) -> Result<Value, Failure> {
-        let mut watch = Requests::of(&[b"WATCH", MARKER]);
-        watch.push(&[b"GET", MARKER]);
-        let mut replies = self.cluster.read(MARKER_DATABASE, &watch)?;
-        if let Value::Error(text) = &replies[0] {
-            return Err(super::refusal("WATCH", text));
-        }
-        Ok(replies.remove(1))
-    }
-
-    /// The requests from `MULTI` to `EXEC`, and which of them each entry is.
-    fn transaction(&self, entries: &[Entry], marker: &[u8]) -> (Requests, Vec<usize>) {
-        let mut requests = Requests::of(&[b"MULTI"]);
-        // A `SWAPDB` among the commands would take it elsewhere.
-        requests.push(&[b"DEL", MARKER]);
-        let mut positions = Vec::new();
-        self.append(entries, MARKER_DATABASE, &mut requests, &mut positions);
-        requests.select(MARKER_DATABASE);
-        // With `NX` it is a key that no eviction takes.
-        requests.push(&[b"SET", MARKER, marker, b"NX"]);
-        requests.push(&[b"EXEC"]);
-        (requests, positions)
+        let (mut commands, mut positions) = (Requests::default(), Vec::new());
+        self.append(entries, MARKER_DATABASE, &mut commands, &mut positions);
+        let next = format!("{} {}", self.name, self.transactions);
+        let own =
+            |all: Vec<Value>| positions.iter().filter_map(|at| all.get(*at).cloned()).collect();
+        Ok(match self.marker.transact(&mut self.cluster, &commands, next)? {
+            Outcome::Executed(replies) => Outcome::Executed(own(replies)),
+            Outcome::Refused(reason, queued) => Outcome::Refused(reason, own(queued)),
+        })
     }
 
     /// Adds entries to requests that end in the database `selected`, and notes where each is.
@@ -388,28 +301,5 @@ impl Writer {
         let is_second = matches!(name.as_str(), "BITOP" | "MSETEX" | "XGROUP");
         let key = word(if is_second { 2 } else { 1 }).to_vec();
         (name, key)
-    }
-}
-
-fn is_out_of_memory(text: &[u8]) -> bool {
-    text.strip_prefix(EXEC_REFUSED.as_bytes()).unwrap_or(text).starts_with(b"OOM")
-}
-
-fn cluster_full(text: &[u8]) -> Failure {
-    Failure {
-        code: ErrorCode::OutOfMemory,
-        message: format!("the cluster is full: {}", String::from_utf8_lossy(text)),
-        next: "Raise backend.memory_max, or free disk space, and import again.",
-    }
-}
-
-fn displaced() -> Failure {
-    Failure {
-        code: ErrorCode::ImportFailed,
-        message: format!(
-            "another client has changed or deleted the key {} in database {MARKER_DATABASE}",
-            MARKER.escape_ascii()
-        ),
-        next: "Run one import at a time, and do not flush the cluster while it runs.",
     }
 }

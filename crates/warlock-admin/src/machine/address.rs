@@ -19,17 +19,28 @@ pub(crate) fn choose(members: &[String]) -> Result<String, Failure> {
     pick(&choices(interfaces()), routed).map(as_host)
 }
 
-/// Checks the value of `--advertise`.
+/// Checks the value of `--advertise`. Behind NAT, it is no address of this machine.
 pub(crate) fn check(host: &str) -> Result<(), Failure> {
     let why = match ip_of(host) {
-        Some(ip) if !ip.is_unspecified() && UdpSocket::bind((ip, 0)).is_ok() => return Ok(()),
-        Some(_) => "is not an address of this machine".to_owned(),
+        Some(ip) if ip.is_unspecified() || ip.is_multicast() => "names no machine".to_owned(),
+        Some(_) => return Ok(()),
         None => match (host, 0).to_socket_addrs() {
             Ok(_) => return Ok(()),
             Err(error) => format!("does not resolve ({error})"),
         },
     };
     Err(unclear(&format!("{host} {why}"), &choices(interfaces())))
+}
+
+/// Whether the host is an address of this machine, or the name of one.
+pub(crate) fn is_local(host: &str) -> bool {
+    let resolved = format!("{host}:0").to_socket_addrs();
+    resolved.is_ok_and(|mut all| all.any(|it| UdpSocket::bind(it).is_ok()))
+}
+
+/// The host of `host:port`.
+pub(crate) fn host_of(address: &str) -> &str {
+    address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
 
 /// The IP address that a host is, unless it is a name.

@@ -1,17 +1,18 @@
 //! Tells what a data directory holds, without locking or changing it.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::{MetadataExt as _, lchown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::{fs, io};
 
 use warlock_errors::ErrorCode;
-use warlock_wal::{Disk, FsFile, Identity};
+use warlock_wal::{Disk, Identity, ReadOnlyDisk, is_set_aside, recorded_addresses};
 
 use super::{Account, not_written};
 use crate::output::failure::Failure;
 
 /// What a directory may have before a node has stored its identity there.
-const NO_DATA: [&str; 3] = ["lost+found", "lock", "identity.tmp"];
+const NO_DATA: [&str; 4] = ["lost+found", "lock", "reserve", "identity.tmp"];
 
 /// The content of a data directory.
 #[derive(Debug)]
@@ -30,6 +31,8 @@ pub(crate) enum Content {
 pub(crate) struct Member {
     pub(crate) node: u16,
     pub(crate) cluster_id: String,
+    /// The peer addresses of the members, as far as the directory has recorded them.
+    pub(crate) addresses: BTreeMap<u16, String>,
     /// The ids of the clusters from which this one was restored or recovered.
     former_ids: Vec<String>,
 }
@@ -40,21 +43,23 @@ impl Content {
             let message = format!("cannot use the data directory {}: {error}", path.display());
             Failure::new(ErrorCode::DataDirUnusable, message)
         };
-        let disk = ReadOnly(path.to_owned());
+        let disk = ReadOnlyDisk(path.to_owned());
         let names = match disk.list() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::Nothing),
             names => names.map_err(|it| unusable(&it))?,
         };
         let Some(identity) = Identity::load(disk).map_err(|it| unusable(&it))? else {
-            let other = names.into_iter().find(|it| !NO_DATA.contains(&it.as_str()));
+            let other =
+                names.into_iter().find(|it| !NO_DATA.contains(&it.as_str()) && !is_set_aside(it));
             return Ok(other.map_or(Self::Nothing, Self::Other));
         };
         let node = identity.node().number();
         let former_ids = identity.lineage().ends().iter().map(|it| it.id.to_string()).collect();
-        Ok(match identity.key() {
-            Some(key) => Self::Member(Member { node, cluster_id: key.id.to_string(), former_ids }),
-            None => Self::Unjoined(node),
-        })
+        let Some(cluster_id) = identity.key().map(|key| key.id.to_string()) else {
+            return Ok(Self::Unjoined(node));
+        };
+        let addresses = recorded_addresses(path).into_iter().map(|(id, it)| (id.number(), it));
+        Ok(Self::Member(Member { node, cluster_id, addresses: addresses.collect(), former_ids }))
     }
 
     pub(crate) fn member(self) -> Option<Member> {
@@ -63,9 +68,10 @@ impl Content {
 }
 
 impl Member {
-    /// Whether its cluster was restored or recovered.
-    pub(crate) const fn is_successor(&self) -> bool {
-        !self.former_ids.is_empty()
+    /// The peer addresses of the other members.
+    pub(crate) fn others(&self) -> Vec<String> {
+        let others = self.addresses.iter().filter(|(node, _)| **node != self.node);
+        others.map(|(_, address)| address.clone()).collect()
     }
 
     /// Whether its cluster is the one with this id, or has taken over its state and users.
@@ -90,57 +96,4 @@ pub(crate) fn hand_over(path: &Path, account: Account) -> Result<(), Failure> {
     }
     let is_given = fs::metadata(path).is_ok_and(|it| it.uid() == account.user);
     if is_given { Ok(()) } else { give(path, account).map_err(|it| not_written(path, &it)) }
-}
-
-/// A directory in which a node may be running.
-#[derive(Clone, Debug)]
-struct ReadOnly(PathBuf);
-
-fn refused<T>() -> io::Result<T> {
-    Err(io::ErrorKind::ReadOnlyFilesystem.into())
-}
-
-impl Disk for ReadOnly {
-    type File = FsFile;
-
-    fn open(&self, name: &str) -> io::Result<FsFile> {
-        FsFile::open(&self.0.join(name))
-    }
-
-    fn open_for_parts(&self, name: &str) -> io::Result<FsFile> {
-        self.open(name)
-    }
-
-    fn list(&self) -> io::Result<Vec<String>> {
-        let name = |entry: fs::DirEntry| entry.file_name().to_string_lossy().into_owned();
-        fs::read_dir(&self.0)?.map(|entry| entry.map(name)).collect()
-    }
-
-    fn create(&self, _: &str) -> io::Result<FsFile> {
-        refused()
-    }
-
-    fn rename(&self, _: &str, _: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn remove(&self, _: &str) -> io::Result<()> {
-        refused()
-    }
-
-    fn reserve(&self, _: u64, _: u64) -> io::Result<u64> {
-        refused()
-    }
-
-    fn spare_bytes(&self) -> io::Result<u64> {
-        refused()
-    }
-
-    fn sync_directory(&self) -> io::Result<()> {
-        refused()
-    }
-
-    fn sync_all(&self) -> io::Result<()> {
-        refused()
-    }
 }

@@ -15,6 +15,8 @@ use std::{env, fmt};
 
 use warlock_errors::ErrorCode;
 
+use self::directory::{Content, Member};
+use self::settings::{Found, Written};
 use crate::output::failure::Failure;
 
 /// Names a directory that stands in for `/`. Tests run machines without root and systemd in it.
@@ -57,6 +59,13 @@ impl Machine {
         self.path("var/lib/warlock")
     }
 
+    /// The settings and the identity of the member that `init` or `join` has set up here.
+    pub(crate) fn member(&self) -> Option<(Written, Member)> {
+        let Ok(Found::Written(file)) = Found::on(self) else { return None };
+        let member = Content::of(&file.settings.data_dir).ok()?.member()?;
+        Some((file, member))
+    }
+
     /// The user `warlock`, if the machine has one.
     pub(crate) fn node_account(&self) -> Option<Account> {
         let number = |flag| {
@@ -85,11 +94,15 @@ pub(crate) fn warlockd() -> PathBuf {
 }
 
 /// Replaces a file atomically and durably.
-pub(crate) fn write_file(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+pub(crate) fn write_file(
+    path: &Path,
+    content: &impl AsRef<[u8]>,
+    mode: u32,
+) -> Result<(), Failure> {
     let write = || {
         let directory = path.parent().unwrap_or(Path::new("."));
         let mut draft = tempfile::Builder::new().suffix(".tmp").tempfile_in(directory)?;
-        draft.write_all(text.as_bytes())?;
+        draft.write_all(content.as_ref())?;
         draft.as_file().set_permissions(Permissions::from_mode(mode))?;
         draft.as_file().sync_all()?;
         draft.persist(path)?;

@@ -14,13 +14,15 @@ use warlock_client::Credentials;
 use warlock_client::internal::{Address, Tls, is_socket_path};
 use warlock_errors::ErrorCode;
 
-use super::directory::{Content, Member};
+use super::address::host_of;
+use super::directory::Member;
 use super::settings::{Found, Written};
 use super::{Machine, write_file};
-use crate::cli::{Arguments, Stored};
+use crate::cli::{Action, Arguments, Stored};
 use crate::output::failure::Failure;
 
 const FILE: &str = "root.credentials";
+const NAME_PREFIX: &str = "warlock-root-n";
 
 /// The comment before the id of the cluster.
 const CLUSTER: &str = "# Only for the cluster ";
@@ -39,7 +41,12 @@ const LOOK_PAUSE: Duration = Duration::from_millis(20);
 
 /// The name of the user of the machine with this node.
 pub(crate) fn name(node: u16) -> String {
-    format!("warlock-root-n{node}")
+    format!("{NAME_PREFIX}{node}")
+}
+
+/// The node whose machine has this user.
+pub(crate) fn node_of(user: &str) -> Option<u16> {
+    user.strip_prefix(NAME_PREFIX)?.parse().ok()
 }
 
 pub(crate) fn file(machine: &Machine) -> PathBuf {
@@ -115,18 +122,42 @@ pub(crate) fn apply(arguments: &mut Arguments) {
             if arguments.is_addr_default {
                 arguments.login.stored = Stored::Unusable;
             }
-            let Ok(Found::Written(written)) = Found::on(&machine) else { return };
-            let Some(credentials) = complete(&machine, &written.settings.data_dir) else { return };
-            if arguments.is_addr_default
-                && let Ok(local) = Address::parse(&written.local_address)
-            {
-                (arguments.addr, arguments.urls) = (vec![local.node.clone()], vec![local]);
+            let Some((written, member)) = machine.member() else { return };
+            let credentials = read(&machine, &member);
+            let Some(credentials) =
+                credentials.and_then(|it| with_ca(it, &written.settings.data_dir))
+            else {
+                return;
+            };
+            if arguments.is_addr_default {
+                choose_nodes(arguments, &written, &member);
             }
-            if leads_to_cluster(&arguments.addr, &written, &credentials) {
+            if arguments.is_addr_default
+                || leads_to_cluster(&arguments.addr, &written, &credentials)
+            {
                 arguments.login.stored = Stored::Used(credentials);
             }
         }
     }
+}
+
+/// Addresses the node of this machine. If that is stopped, a command about the whole cluster goes
+/// to the other members.
+fn choose_nodes(arguments: &mut Arguments, written: &Written, member: &Member) {
+    let port = written.settings.shared.ports.client;
+    let mut nodes =
+        Vec::from_iter(member.others().iter().map(|it| format!("{}:{port}", host_of(it))));
+    let is_stopped = || {
+        let connected = TcpStream::connect(&written.local_address);
+        connected.is_err_and(|it| it.kind() == io::ErrorKind::ConnectionRefused)
+    };
+    if nodes.is_empty() || arguments.action.is_about_one_node() || !is_stopped() {
+        nodes = vec![written.local_address.clone()];
+    } else if let Action::Check { node, .. } = &mut arguments.action {
+        node.get_or_insert(member.node);
+    }
+    arguments.urls = nodes.iter().filter_map(|it| Address::parse(it).ok()).collect();
+    arguments.addr = nodes;
 }
 
 /// Waits until the stored login trusts all of `bundle`. The node writes `ca.pem` a moment after a
@@ -143,18 +174,12 @@ pub(crate) async fn await_trust(bundle: &str) {
 /// Waits while the stored login lacks only `ca.pem`, which a node writes when it first serves.
 pub(crate) async fn await_authority(limit: Duration) {
     let (machine, deadline) = (Machine::this(), Instant::now() + limit);
-    let Ok(Found::Written(written)) = Found::on(&machine) else { return };
+    let Some((written, member)) = machine.member() else { return };
     let data_dir = &written.settings.data_dir;
-    let Ok(Content::Member(member)) = Content::of(data_dir) else { return };
     let Some(credentials) = read(&machine, &member) else { return };
     while with_ca(credentials.clone(), data_dir).is_none() && Instant::now() < deadline {
         tokio::time::sleep(LOOK_PAUSE).await;
     }
-}
-
-fn complete(machine: &Machine, data_dir: &Path) -> Option<Credentials> {
-    let member = Content::of(data_dir).ok()?.member()?;
-    with_ca(read(machine, &member)?, data_dir)
 }
 
 /// systemd hands the file to the backup unit, which does not run as root.

@@ -9,6 +9,7 @@ use toml::{Table, Value};
 use warlock_errors::ErrorCode;
 
 use super::{Machine, address, root_user};
+use crate::cli::enrol::Place;
 use crate::output::failure::Failure;
 
 const HEADER: &str = "# Written by warlock-admin init or join.";
@@ -23,9 +24,6 @@ const SHIPPED_EARLIER: [&str; 5] = [
     "dfc5decbe33373deaa1c941633fac35268bb28d870a8d01b0b8edcd537e37618",
     "9c5970bec7d3c94c3ea509cba5cebc7f77e98e53d1fb8515d066c5bc6d4bc997",
 ];
-
-const CLIENT_PORT: u16 = 6379;
-const PEER_PORT: u16 = 7379;
 
 /// What the commands choose for a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +42,15 @@ pub(crate) struct SharedSettings {
     pub(crate) name: String,
     pub(crate) has_etcd: bool,
     pub(crate) has_gateway: bool,
+    pub(crate) ports: Ports,
+}
+
+/// The ports of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Ports {
+    pub(crate) client: u16,
+    pub(crate) peer: u16,
+    pub(crate) http: u16,
 }
 
 /// A settings file that one of the commands has written. It may have been edited since.
@@ -65,16 +72,29 @@ pub(crate) enum Found {
     ByHand,
 }
 
+impl Ports {
+    pub(crate) const USUAL: Self = Self { client: 6379, peer: 7379, http: 9379 };
+
+    /// These ports, with those that the flags name instead.
+    pub(crate) fn or_given(self, place: &Place) -> Self {
+        Self {
+            client: place.client_port.unwrap_or(self.client),
+            peer: place.peer_port.unwrap_or(self.peer),
+            http: place.http_port.unwrap_or(self.http),
+        }
+    }
+}
+
 impl NodeSettings {
     pub(crate) fn client_address(&self) -> String {
-        format!("{}:{CLIENT_PORT}", self.host)
+        format!("{}:{}", self.host, self.shared.ports.client)
     }
 
     /// The settings file. Its node never founds a cluster, and joins only the one that its data
     /// directory names.
     pub(crate) fn to_file(&self) -> Written {
         let Self { node, host, shared, .. } = self;
-        let listen = address::listening(host);
+        let (listen, Ports { client, peer, http }) = (address::listening(host), shared.ports);
         let data_dir = Value::from(self.data_dir.to_string_lossy().as_ref());
         let name = Value::from(shared.name.as_str());
         let seat = if self.is_observer { "observer" } else { "voter" };
@@ -85,10 +105,11 @@ impl NodeSettings {
              [cluster]\nname = {name}\n\
              # Keep this: without its data, the node then waits, and founds no second cluster.\n\
              start = \"join\"\njoin_as = \"{seat}\"\n\n\
-             [client]\nlisten = \"{listen}:{CLIENT_PORT}\"\n\
-             advertise = \"{host}:{CLIENT_PORT}\"\n\n\
-             [peer]\nlisten = \"{listen}:{PEER_PORT}\"\nadvertise = \"{host}:{PEER_PORT}\"\n\n\
-             [http]\nlisten = \"{listen}:9379\"\n\n\
+             [client]\nlisten = \"{listen}:{client}\"\n\n\
+             [peer]\nlisten = \"{listen}:{peer}\"\n\
+             # Clients are told the same host. To change it, run `warlock-admin readdress`.\n\
+             advertise = \"{host}:{peer}\"\n\n\
+             [http]\nlisten = \"{listen}:{http}\"\n\n\
              [backend]\nkind = \"memory\"\n\n\
              [security]\nprotected = \"on\"\n"
         );
@@ -96,16 +117,21 @@ impl NodeSettings {
             text += &format!("\n[gateway]\nlisten = \"{listen}:8379\"\n");
         }
         if shared.has_etcd {
-            text += &format!("\n[etcd]\nlisten = \"{listen}:2379\"\nadvertise = \"{host}:2379\"\n");
+            text += &format!("\n[etcd]\nlisten = \"{listen}:2379\"\n");
         }
-        let local_address = local_address(&format!("{listen}:{CLIENT_PORT}"));
+        let local_address = local_address(&format!("{listen}:{client}"));
         Written { settings: self.clone(), text, local_address }
     }
 }
 
 impl Default for SharedSettings {
     fn default() -> Self {
-        Self { name: "warlock".to_owned(), has_etcd: false, has_gateway: false }
+        Self {
+            name: "warlock".to_owned(),
+            has_etcd: false,
+            has_gateway: false,
+            ports: Ports::USUAL,
+        }
     }
 }
 
@@ -118,7 +144,17 @@ impl Written {
         };
         string("cluster", "start").filter(|it| *it == "join")?;
         let advertised = string("peer", "advertise").or(string("peer", "listen"))?;
+        let port = |section, usual| {
+            let first = string(section, "listen").and_then(|it| it.split([',', ' ']).next());
+            first.and_then(|it| it.rsplit_once(':')?.1.parse().ok()).unwrap_or(usual)
+        };
+        let Ports { client, peer, http } = Ports::USUAL;
         let shared = SharedSettings {
+            ports: Ports {
+                client: port("client", client),
+                peer: port("peer", peer),
+                http: port("http", http),
+            },
             name: string("cluster", "name").unwrap_or("warlock").to_owned(),
             has_etcd: string("etcd", "listen").is_some(),
             has_gateway: string("gateway", "listen").is_some(),
@@ -126,7 +162,7 @@ impl Written {
         let settings = NodeSettings {
             node: table.get("node_id")?.as_integer()?.try_into().ok()?,
             data_dir: table.get("data_dir")?.as_str()?.into(),
-            host: advertised.rsplit_once(':').map_or(advertised, |(host, _)| host).to_owned(),
+            host: address::host_of(advertised).to_owned(),
             is_observer: string("cluster", "join_as") == Some("observer"),
             shared,
         };
@@ -135,7 +171,23 @@ impl Written {
     }
 
     pub(crate) fn is_edited(&self) -> bool {
-        self.settings.to_file().text != self.text
+        // Release 0.4.0 has written the host once for each port.
+        let host = format!("advertise = \"{}:", self.settings.host);
+        let counts =
+            |line: &&str| !line.starts_with(&host) && !line.starts_with("# Clients are told");
+        !self.settings.to_file().text.lines().filter(counts).eq(self.text.lines().filter(counts))
+    }
+
+    /// The same file for a node at another host.
+    pub(crate) fn moved_to(&self, host: &str) -> Self {
+        let old = &self.settings.host;
+        let hosts = [(&**old, host), (address::listening(old), address::listening(host))];
+        let lines = self.text.split_inclusive('\n').map(|line| {
+            let (old, new) =
+                hosts[usize::from(line.starts_with("listen") && hosts[1].0 != hosts[0].0)];
+            line.replace(&format!("\"{old}:"), &format!("\"{new}:"))
+        });
+        Self::parse(&String::from_iter(lines)).unwrap_or_else(|| self.clone())
     }
 }
 
@@ -194,7 +246,9 @@ mod tests {
     use super::*;
 
     fn settings(host: &str) -> NodeSettings {
-        let shared = SharedSettings { name: "a \"b\"".into(), has_etcd: true, has_gateway: true };
+        let ports = Ports { client: 6380, peer: 7380, http: 9380 };
+        let shared =
+            SharedSettings { name: "a \"b\"".into(), has_etcd: true, has_gateway: true, ports };
         let data_dir = "/srv/my data".into();
         NodeSettings { node: 7, data_dir, host: host.to_owned(), is_observer: true, shared }
     }
@@ -207,9 +261,19 @@ mod tests {
             let text = settings(host).to_file().text;
             let Found::Written(read) = Found::in_bytes(text.as_bytes(), false) else { panic!() };
             assert_eq!(read.settings, settings(host));
-            assert_eq!(read.local_address, format!("{local}:6379"));
+            assert_eq!(read.local_address, format!("{local}:6380"));
             assert!(!read.is_edited());
             assert!(Written::parse(&format!("{text}# mine\n")).unwrap().is_edited());
+        }
+    }
+
+    #[test]
+    fn a_move_changes_only_the_host() {
+        for (old, new) in
+            [("10.0.0.1", "10.0.0.11"), ("10.0.0.1", "[fd00::1]"), ("127.0.0.9", "127.0.0.8")]
+        {
+            let edited = |host| settings(host).to_file().text + "# Mine, at 10.0.0.1.\n";
+            assert_eq!(Written::parse(&edited(old)).unwrap().moved_to(new).text, edited(new));
         }
     }
 

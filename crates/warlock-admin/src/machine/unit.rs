@@ -73,6 +73,10 @@ impl Unit {
         systemctl(&["stop", UNIT]).map(drop)
     }
 
+    pub(crate) fn disable(self) -> Result<(), Failure> {
+        systemctl(&["disable", UNIT]).map(drop)
+    }
+
     pub(crate) fn activity(self) -> Result<Activity, Failure> {
         let names = "--property=Job,ActiveState,SubState,ExecMainStatus,StatusText";
         systemctl(&["show", names, UNIT]).map(|text| Activity::parse(&text))

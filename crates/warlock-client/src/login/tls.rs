@@ -15,6 +15,12 @@ use crate::login::address::host_of;
 use crate::login::credentials::Credentials;
 use crate::login::verifier::Verifier;
 
+/// The start of the name of a cluster's built-in authority.
+pub const AUTHORITY_NAME: &str = "Warlock CA ";
+
+/// A client offers this protocol to get the node's built-in certificate instead of `tls.cert_file`.
+pub const BUILT_IN_ALPN: &[u8] = b"warlock-built-in";
+
 /// Whom a client trusts, and the certificate that it shows. Names are verified if there are any.
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<ClientConfig>);
@@ -38,7 +44,7 @@ impl Tls {
                 builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
             }
         };
-        let config = match (&credentials.certificate, &credentials.key) {
+        let mut config = match (&credentials.certificate, &credentials.key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(chain), Some(key)) => {
                 let chain = certificates(chain).ok_or("the client certificate is not PEM")?;
@@ -50,6 +56,17 @@ impl Tls {
             }
             _ => return Err("a client certificate and its key must be given together"),
         };
+        let name = AUTHORITY_NAME.as_bytes();
+        let is_built_in = |it: &CertificateDer<'_>| it.windows(name.len()).any(|part| part == name);
+        // Such a client could accept no other certificate.
+        if credentials
+            .ca
+            .as_deref()
+            .and_then(certificates)
+            .is_some_and(|it| it.iter().all(is_built_in))
+        {
+            config.alpn_protocols = vec![BUILT_IN_ALPN.to_vec()];
+        }
         Ok(Self(Arc::new(config)))
     }
 

@@ -156,6 +156,9 @@ pub(super) enum Action {
     /// the same name. Start the node as usual, and join the others to it with empty data
     /// directories, whatever cluster.initial_members says.
     ///
+    /// The CA stays if its key is found in old data beside the directory, such as warlock.old.
+    /// After `warlock-admin init` or `join`, use `warlock-admin init --restore` instead.
+    ///
     /// As in Redis, TTLs keep running: keys that would have expired since the backup are removed.
     Restore(RestoreArguments),
     /// Continue with this node's data without a majority, or from before a bad command
@@ -166,8 +169,8 @@ pub(super) enum Action {
     /// responds.
     ///
     /// With --before, the new cluster gets the state before that slot. This gets past a command at
-    /// which every node fails, and undoes a mistake such as FLUSHALL. Stop all nodes and all lock
-    /// holders first. The old files are kept in the subdirectory pre-recovery-N.
+    /// which every node fails, and rolls a mistake back. Stop all nodes and all lock holders
+    /// first. The old files are kept in the subdirectory pre-recovery-N.
     Recover(RecoverArguments),
     /// List the commands in the log of a stopped node
     ///
@@ -193,6 +196,9 @@ pub(super) enum Action {
         /// The shell
         shell: Shell,
     },
+    /// Write the data from before a flush as an RDB file, for `warlock-admin undo`
+    #[command(hide = true)]
+    Flushed(FlushedArguments),
     /// Write the manual pages into a directory
     #[command(hide = true)]
     Man { directory: PathBuf },
@@ -215,6 +221,25 @@ pub(super) struct RestoreArguments {
     /// Restore even if a node of the old cluster may be running
     #[arg(long, conflicts_with = "copy")]
     pub(super) force: bool,
+
+    /// Keep the CA, with the key that `warlock-admin cert save-key` has saved
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["copy", "new_ca"])]
+    pub(super) ca_key: Option<PathBuf>,
+
+    /// Make a new CA, even if the key of the old one is found
+    #[arg(long)]
+    pub(super) new_ca: bool,
+
+    /// Set existing data aside, for `warlock-admin init --restore`
+    #[arg(long, hide = true)]
+    pub(super) for_init: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct FlushedArguments {
+    #[arg(value_parser = parse_slot)]
+    pub(super) slot: Slot,
+    pub(super) cluster_id: String,
 }
 
 #[derive(Debug, Args)]

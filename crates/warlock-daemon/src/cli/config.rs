@@ -12,6 +12,7 @@ use warlock_wal::holds_membership;
 
 use super::stand_in::{self, Purpose};
 use super::{Failure, Flags, complain, print};
+use crate::cluster::address;
 use crate::cluster::bootstrap_policy::check_files;
 use crate::cluster::join_file::is_migrating;
 use crate::first_release::is_first_release;
@@ -55,7 +56,8 @@ pub(super) fn read_offline(
 ) -> Result<(Settings, Option<Unit>), Failure> {
     let mut layers = layers(file, flags)?;
     let unit = stand_in::find_unit(&mut layers, Purpose::Open)?;
-    let settings = layers.settings_over(|_| true).map_err(|it| Failure::usage(&it))?;
+    let mut settings = layers.settings_over(|_| true).map_err(|it| Failure::usage(&it))?;
+    address::follow_if_stale(&mut settings, file);
     settings.warnings.iter().for_each(|warning| complain(warning));
     Ok((settings, unit))
 }

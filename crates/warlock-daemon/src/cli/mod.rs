@@ -100,6 +100,7 @@ fn run(version: &'static str) -> Result<(), Failure> {
         Some(Action::Restore(arguments)) => offline::restore(arguments, cli, flags),
         Some(Action::Recover(arguments)) => offline::recover(arguments, cli, flags),
         Some(Action::Log(arguments)) => offline::log(arguments, cli, flags),
+        Some(Action::Flushed(arguments)) => offline::flushed(arguments, cli, flags),
         Some(Action::Migrate(arguments)) => offline::migrate(arguments, cli, flags),
         Some(Action::ResetAdmin(arguments)) => offline::reset_admin(arguments, cli, flags),
         Some(Action::Completions { shell }) => print(&manual::completions(command(), shell)),

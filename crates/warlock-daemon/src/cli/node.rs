@@ -20,6 +20,7 @@ use warlock_wal::AnchoredPath;
 use super::stand_in::{self, Purpose};
 use super::waiting::{self, Missing};
 use super::{Cli, Failure, Flags, child, config, reload};
+use crate::cluster::address;
 use crate::cluster::join_file::follow_join_file;
 use crate::daemon::{self, Restart, RunError};
 use crate::unit::volume::VolumeNote;
@@ -56,6 +57,7 @@ pub(super) fn run(cli: Cli, flags: Flags) -> Result<(), Failure> {
             None => return Err(failure),
         },
     };
+    address::follow(&mut settings, cli.config.as_deref());
     if !names_member {
         follow_join_file(&mut settings);
     }

@@ -7,13 +7,15 @@ use warlock_settings::Settings;
 use warlock_wal::open_backup;
 
 use super::arguments::{
-    LogArguments, MigrateArguments, RecoverArguments, ResetAdminArguments, RestoreArguments,
+    FlushedArguments, LogArguments, MigrateArguments, RecoverArguments, ResetAdminArguments,
+    RestoreArguments,
 };
 use super::stand_in::{Purpose, become_user};
 use super::{Cli, Failure, Flags, complain, config, print};
 use crate::cluster::migrate::Migration;
 use crate::cluster::recover::Survey;
-use crate::cluster::{listing, restore};
+use crate::cluster::restore::{KeyFile, Order};
+use crate::cluster::{flushed, listing, restore};
 use crate::security;
 
 /// Explains the pause of a few seconds that follows.
@@ -38,7 +40,7 @@ pub(super) fn log(arguments: LogArguments, cli: Cli, flags: Flags) -> Result<(),
 }
 
 pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
-    let RestoreArguments { file, config, copy, force } = arguments;
+    let RestoreArguments { file, config, copy, force, ca_key, new_ca, for_init } = arguments;
     let (settings, unit) = config::read_offline(config.or(cli.config).as_deref(), flags)?;
     if file.extension().is_some_and(|it| it == "unconfirmed") {
         complain("no master confirmed this backup: it may lack acknowledged writes");
@@ -46,12 +48,27 @@ pub(super) fn restore(arguments: RestoreArguments, cli: Cli, flags: Flags) -> Re
     if !force && file.is_file() {
         complain(LOOKING);
     }
-    // Only root may be able to read it.
+    // Only root may be able to read these.
     let input = open_backup(&file, tempfile::tempfile);
+    let keys = match &ca_key {
+        Some(path) => vec![KeyFile::read(path).map_err(|it| format!("--ca-key: {it}"))?],
+        None if copy || new_ca => Vec::new(),
+        None => KeyFile::near(&settings.data_dir),
+    };
+    let names_key = ca_key.is_some();
+    let order = Order { is_copy: copy, is_forced: force, is_for_init: for_init, keys, names_key };
     if input.is_ok() {
         become_user(unit.as_ref(), &settings.data_dir, Purpose::Fill)?;
     }
-    print(restore::restore(&settings, (&file, input), copy, force)?.as_bytes())
+    print(restore::restore(&settings, (&file, input), &order)?.as_bytes())
+}
+
+pub(super) fn flushed(arguments: FlushedArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {
+    // If the memory does not suffice, the kernel must end this process and not the node.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "1000");
+    let settings = open(cli.config.as_deref(), flags)?;
+    let FlushedArguments { slot, cluster_id } = arguments;
+    Ok(flushed::export(settings, &cluster_id, slot, &mut io::stdout().lock(), &complain)?)
 }
 
 pub(super) fn recover(arguments: RecoverArguments, cli: Cli, flags: Flags) -> Result<(), Failure> {

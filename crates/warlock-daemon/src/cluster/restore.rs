@@ -1,5 +1,8 @@
 //! `warlockd restore`: starts a new cluster from a backup.
 
+mod authority;
+
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs::File;
 use std::io;
@@ -11,11 +14,16 @@ use warlock_paxos::Incarnation;
 use warlock_runtime::backend::redis;
 use warlock_runtime::peer::{self, HandshakeError};
 use warlock_runtime::process::clock;
+use warlock_runtime::process::files::{PRIVATE, replace};
 use warlock_runtime::runtime::local_identity;
 use warlock_settings::{BackendKind, Durability, Settings};
 use warlock_store::RestoreError;
-use warlock_wal::{AnchoredPath, Claim, FsFile, IDENTITY_FILE, Lineage, Rivals, SnapshotReader};
+use warlock_wal::{
+    AnchoredPath, Claim, FsDisk, FsFile, IDENTITY_FILE, KEYRING_FILE, Lineage, Rivals,
+    SnapshotReader, recorded_addresses,
+};
 
+pub(crate) use self::authority::KeyFile;
 use super::bootstrap_policy::{self, BootstrapPolicy};
 use super::directory::{self, DirectoryError};
 use super::offline::{self, InDirectory, OfflineError};
@@ -58,98 +66,174 @@ pub(crate) enum Refusal {
          it is permanently stopped, add --force"
     )]
     MayRun(HandshakeError),
+    #[error("{} lacks the key of the backup's CA. To make a new CA, leave --ca-key out", .0.display())]
+    OtherKey(PathBuf),
+    #[error("the cluster of the backup had no built-in CA: restore it with `warlockd restore`")]
+    Unsecured,
+}
+
+/// How a backup is restored.
+#[derive(Debug)]
+pub(crate) struct Order {
+    /// The new cluster runs beside the original one.
+    pub(crate) is_copy: bool,
+    /// Running nodes are no obstacle.
+    pub(crate) is_forced: bool,
+    /// `warlock-admin init` asks for it: existing data is set aside, and all old nodes are asked.
+    pub(crate) is_for_init: bool,
+    /// Files that may have the key of the backup's CA.
+    pub(crate) keys: Vec<KeyFile>,
+    /// The operator has named the only one, so it must fit.
+    pub(crate) names_key: bool,
 }
 
 /// Writes the backup in `file` into the empty data directory, and returns a report with the next
-/// steps. A copy runs beside the original cluster. If `forced`, running nodes are not looked for.
+/// steps.
 pub(crate) fn restore(
     settings: &Settings,
     (file, input): (&Path, io::Result<File>),
-    is_copy: bool,
-    forced: bool,
+    order: &Order,
 ) -> Result<String, OfflineError<Refusal>> {
     if is_first_release(&settings.data_dir) {
         return Err(DirectoryError::FirstRelease).in_directory(settings);
     }
     let has_redis = settings.backend.kind == BackendKind::Redis;
+    let invalid = |error| OfflineError::Refused(Refusal::Backup(file.to_owned(), error));
     // The backup is verified before the directory is touched.
-    let (backup, reader) = verify(input, has_redis)
-        .map_err(|error| OfflineError::Refused(Refusal::Backup(file.to_owned(), error)))?;
-    let options = directory::recovery_options(settings).in_directory(settings)?;
-    let address = &settings.peer.advertise;
-    let lineage = lineage_after(&reader, address, Claim::NONE);
-    if !forced {
-        offline::block_on(refuse_running(settings, &lineage, is_copy))??;
+    let input = input.map_err(|error| invalid(error.into()))?;
+    let (backup, reader) = verify(&input, has_redis).map_err(invalid)?;
+    let authorities = match order.is_for_init || !order.keys.is_empty() {
+        true => authority::authorities(input).map_err(|error| invalid(error.into()))?,
+        false => Vec::new(),
+    };
+    let mut key = order.keys.iter().find(|it| it.has_keys_of(&authorities));
+    if order.is_for_init && authorities.is_empty() {
+        return Err(OfflineError::Refused(Refusal::Unsecured));
+    } else if order.names_key && key.is_none() {
+        return Err(OfflineError::Refused(Refusal::OtherKey(order.keys[0].path.clone())));
     }
-    let warning = if is_copy || lineage.addresses().next().is_some() { "" } else { ELSEWHERE };
-    let now = clock::wall().date_micros();
-    let is_ahead = backup.meta.log_time.date_micros() > now + CLOCK_SKEW_MICROS;
-    let tokens = if is_ahead { DATED_AHEAD } else { "" };
-    let claim = if is_copy { Claim::NONE } else { offline::claim_against(Rivals::Anybody) };
+    let claim = if order.is_copy { Claim::NONE } else { offline::claim_against(Rivals::Anybody) };
+    let mut lineage = lineage_after(&reader, claim);
+    // Applications that trust both clusters could use both, wherever the new one is.
+    if key.is_none() && (order.is_copy || !order.is_for_init) {
+        lineage = lineage.seen_from(&settings.peer.advertise);
+    }
+    if !order.is_forced || key.is_some() {
+        match offline::block_on(refuse_running(settings, &lineage, order))? {
+            Err(OfflineError::Refused(Refusal::Running(_) | Refusal::Calling(_)))
+                if order.is_forced =>
+            {
+                (key, lineage) = (None, lineage.seen_from(&settings.peer.advertise));
+            }
+            Err(_) if order.is_forced => {}
+            verdict => verdict?,
+        }
+    }
+    let warning =
+        if order.is_copy || lineage.addresses().next().is_some() { "" } else { ELSEWHERE };
     let disk = directory::open(&settings.data_dir, Durability::Fsync).in_directory(settings)?;
-    let data_dir = disk.path().clone();
-    // A directory that is in use is refused below, and must keep its own bootstrap policy.
-    let is_secured = backup.contents.has_access;
+    let aside = order.is_for_init.then(|| disk.set_aside()).transpose().in_directory(settings)?;
+    let mut report = summary(settings, &backup) + warning;
+    fill(settings, disk, (&backup, reader), lineage, key).in_directory(settings)?;
+    report.extend(aside.flatten().map(|it| format!("The earlier data is in {}.\n", it.display())));
+    if order.is_for_init {
+        return Ok(report + &about_authority(settings, key));
+    }
+    report += &offline::next_steps(settings, settings.node_id);
+    Ok(match (backup.contents.has_access, settings.security.is_protected) {
+        (true, _) => report + &way_in(settings, key),
+        (false, true) => report + STAYS_OPEN,
+        (false, false) => report,
+    })
+}
+
+/// Makes the directory that of a new cluster.
+fn fill(
+    settings: &Settings,
+    disk: FsDisk,
+    (backup, reader): (&Backup, SnapshotReader<FsFile>),
+    lineage: Lineage,
+    key: Option<&KeyFile>,
+) -> Result<(), DirectoryError> {
+    let (options, data_dir) = (directory::recovery_options(settings)?, disk.path().clone());
     // Clients of the etcd API may have come only after the backup (E8).
-    let has_policy =
-        is_secured || backup.contents.etcd_keys.is_some() || settings.etcd.listen.is_some();
+    let has_policy = backup.contents.has_access
+        || backup.contents.etcd_keys.is_some()
+        || settings.etcd.listen.is_some();
+    // A directory that is in use is refused below, and must keep its own bootstrap policy.
     if has_policy && !data_dir.join(IDENTITY_FILE).exists() {
         let incarnation = incarnation_of(&options.seed);
         let policy = BootstrapPolicy::Inherit(incarnation.bits());
-        bootstrap_policy::store(&data_dir, incarnation, Some(&policy)).in_directory(settings)?;
+        bootstrap_policy::store(&data_dir, incarnation, Some(&policy))?;
     }
-    warlock_node::restore(disk, &options, address, reader, claim).in_directory(settings)?;
-    if has_redis {
-        redis::make_directory(&data_dir).in_directory(settings)?;
+    warlock_node::restore(disk, &options, &settings.peer.advertise, reader, lineage)?;
+    if let Some(key) = key {
+        replace(&data_dir.join(KEYRING_FILE), &key.bytes, PRIVATE)?;
+    }
+    if settings.backend.kind == BackendKind::Redis {
+        redis::make_directory(&data_dir)?;
     }
     offline::give_to_owner(&data_dir);
-    data_dir.check().in_directory(settings)?;
+    Ok(data_dir.check()?)
+}
+
+fn summary(settings: &Settings, backup: &Backup) -> String {
+    let now = clock::wall().date_micros();
+    let is_ahead = backup.meta.log_time.date_micros() > now + CLOCK_SKEW_MICROS;
     let keys =
         backup.contents.keys.map(|it| format!(": {}", offline::keys(it))).unwrap_or_default();
     let etcd = backup.contents.etcd_keys.filter(|keys| *keys > 0);
     let keys =
         etcd.iter().fold(keys, |all, it| format!("{all}, and {} of etcd", offline::keys(*it)));
-    Ok(format!(
+    format!(
         "The data of cluster {:?} as of {} is in {}{keys}\nKeys that have expired by this \
          machine's clock, which shows {}, are removed when the node starts.\nLocks and sessions \
-         are those of the backup: stop all clients that hold later ones.\n{tokens}{warning}{}{}",
+         are those of the backup: stop all clients that hold later ones.\n{}",
         backup.meta.cluster,
         backup.date(),
         settings.data_dir.display(),
         Date(now),
-        offline::next_steps(settings, options.node),
-        match (is_secured, settings.security.is_protected) {
-            (true, _) => way_in(settings),
-            (false, true) => STAYS_OPEN.to_owned(),
-            (false, false) => String::new(),
-        }
-    ))
+        if is_ahead { DATED_AHEAD } else { "" },
+    )
 }
 
 /// Tells the operator how to reach a cluster that was restored with its users.
-fn way_in(settings: &Settings) -> String {
+fn way_in(settings: &Settings, key: Option<&KeyFile>) -> String {
     format!(
         "Users, passwords and security settings are those of the backup, whatever \
-         security.protected says: `CONFIG SET protected-mode yes` changes that.\nIf the cluster \
-         had a built-in CA, the node makes a NEW one when it starts: connect with\n  \
-         warlock-admin --addr rediss://USER@{} --tls-ca {}\nand WARLOCK_PASSWORD. Give that file \
-         to all TLS clients, and issue their certificates again.\n{}",
+         security.protected says: `CONFIG SET protected-mode yes` changes that.\n{}Connect with \
+         WARLOCK_PASSWORD and\n  warlock-admin --addr rediss://USER@{} --tls-ca {}\n{}",
+        about_authority(settings, key),
         settings.client.advertise,
         settings.data_dir.join("ca.pem").display(),
         offline::NEW_TOKENS
     )
 }
 
+fn about_authority(settings: &Settings, key: Option<&KeyFile>) -> String {
+    match key {
+        Some(KeyFile { path, .. }) => format!(
+            "The CA stays, with its key from {}. Applications connect as before, and trust the old \
+             cluster too: never start its nodes again.\n",
+            path.display()
+        ),
+        None => format!(
+            "If the cluster had a built-in CA, the node makes a NEW one when it starts. Give {} to \
+             all TLS clients, and issue their certificates again.\n",
+            settings.data_dir.join("ca.pem").display()
+        ),
+    }
+}
+
 fn verify(
-    input: io::Result<File>,
+    file: &File,
     has_redis: bool,
 ) -> Result<(Backup, SnapshotReader<FsFile>), Box<dyn Error>> {
-    let file = input?;
     let backup = Backup::read(FsFile::from(file.try_clone()?))?;
     if has_redis != backup.contents.keys.is_none() {
         return Err(RestoreError::OtherKind.into());
     }
-    Ok((backup, SnapshotReader::open(FsFile::from(file), "the backup")?))
+    Ok((backup, SnapshotReader::open(FsFile::from(file.try_clone()?), "the backup")?))
 }
 
 /// Refuses while a node runs that the settings or the backup name, or that dials this address. A
@@ -157,19 +241,26 @@ fn verify(
 async fn refuse_running(
     settings: &Settings,
     lineage: &Lineage,
-    is_copy: bool,
+    order: &Order,
 ) -> Result<(), OfflineError<Refusal>> {
     let (local, refuse) =
         (local_identity(settings, Incarnation::new(1)), |it| Err(OfflineError::Refused(it)));
-    for address in rivals::addresses(settings, lineage).into_iter().filter(|_| !is_copy) {
+    // Members may have joined or moved since the backup.
+    let recorded = recorded_addresses(&settings.data_dir);
+    let mut addresses = BTreeSet::from_iter(recorded.values().map(String::as_str));
+    addresses.retain(|it| order.is_for_init && *it != settings.peer.advertise);
+    addresses.extend(rivals::addresses(settings, lineage));
+    let mut silence = None;
+    for address in addresses.into_iter().filter(|_| !order.is_copy) {
         match peer::request::probe(address, &local).await {
             Ok(BootstrapReply::Taken) => return refuse(Refusal::Running(address.to_owned())),
-            Err(error) if error.may_run() => return refuse(Refusal::MayRun(error)),
+            Err(error) if error.may_run() => silence = silence.or(Some(Refusal::MayRun(error))),
             Ok(_) | Err(_) => {}
         }
     }
     // It is only read, and may not exist yet.
     let data_dir = AnchoredPath::plain(&settings.data_dir);
     let callers = offline::await_callers(settings, &data_dir, None).await?;
-    callers.foreign.into_values().next().map_or(Ok(()), |from| refuse(Refusal::Calling(from)))
+    let caller = callers.foreign.into_values().next().map(Refusal::Calling);
+    caller.or(silence).map_or(Ok(()), refuse)
 }

@@ -60,6 +60,8 @@ pub(crate) enum Restart {
     Recompute,
     #[error("the node starts again with the id that its cluster assigned")]
     Renamed,
+    #[error("the node starts again with its new address")]
+    Moved,
     #[error("the node starts again with the directory that data_dir names now")]
     Directory,
     /// For this many times in a row.

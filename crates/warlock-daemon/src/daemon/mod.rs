@@ -133,7 +133,7 @@ async fn serve(
         () = requested => (true, Ok(())),
         Some(how) = displaced.recv() => (false, Err(data_dir::leave(settings, how))),
         Some(fatal) = node.fatals.recv() => {
-            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute);
+            let orderly = matches!(fatal, Fatal::Reset(_) | Fatal::Recompute | Fatal::Moved);
             (orderly, outcome_of(fatal, settings, data_dir, node_removed))
         }
         fault = redis::fault() => {
@@ -195,6 +195,7 @@ fn outcome_of(
         Fatal::Retired => return removed.map_or(Ok(()), |why| Err(RunError::Removed(why))),
         Fatal::Reset(below) => Restart::Reset(below).into(),
         Fatal::Renamed => Restart::Renamed.into(),
+        Fatal::Moved => Restart::Moved.into(),
         Fatal::Recompute => {
             // A file that was replaced by another has a right checksum in each of its parts.
             if settings.backend.kind == BackendKind::Disk {

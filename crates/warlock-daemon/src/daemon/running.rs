@@ -37,6 +37,7 @@ use super::listeners::Listeners;
 use super::options::{
     front_identity, front_limits, host_options, other_members, overview, reply_limits,
 };
+use crate::cluster::address::AddressKeeper;
 use crate::cluster::bootstrap::Bootstrapper;
 use crate::cluster::bootstrap_policy::{PolicyKeeper, Protection};
 use crate::cluster::join::Joiner;
@@ -93,6 +94,7 @@ impl Running {
         let shared = Arc::new(shared(&recovery, settings, &membership));
         let data_dir = &recovery.identity.disk().path().clone();
         let hints = secure(settings, data_dir, &shared, &listeners, (&credentials, &protection))?;
+        let address = AddressKeeper::new(settings, &recovery, &shared);
         let metrics: SharedMetrics = Arc::new(Metrics::new(other_members(settings)));
         let ((asks, requests), (joins, join_queue)) = (unbounded_channel(), unbounded_channel());
         let (peer_inbox, peer_events) = unbounded_channel();
@@ -134,7 +136,7 @@ impl Running {
         let _watch = directory::watch_applying(manager, &shared)?;
         let keeper = PolicyKeeper::start(protection, &shared, &router);
         let joiner = Joiner::new(settings, Arc::clone(&identity), &membership);
-        spawn_watchers(settings, &identity, &shared, &router);
+        spawn_watchers(settings, &identity, address, &shared, &router);
         roles::spawn(&router, roles, replay, Reporter::new(manager.clone(), Arc::clone(&shared)));
         spawn_local(joiner.run(Rc::clone(&keeper), join_queue));
         spawn_local(Bootstrapper::new(settings, bootstrap, identity, keeper).run(statements));
@@ -262,13 +264,17 @@ fn secure(
     Ok(SecurityHints { has_token, keyring: Arc::clone(credentials.keyring()) })
 }
 
-/// Looks for rival clusters, and keeps the keyring in step with the state.
+/// Looks for rival clusters, and keeps the keyring and the address in step with the cluster.
 fn spawn_watchers(
     settings: &Settings,
     identity: &Arc<Mutex<warlock_wal::Identity<FsDisk>>>,
+    address: AddressKeeper,
     shared: &Arc<Shared>,
     router: &Rc<Router>,
 ) {
+    if settings.peer.is_enrolled {
+        spawn_local(address.run(Rc::clone(router)));
+    }
     let (copy, file) = (settings.clone(), Arc::clone(identity));
     spawn_local(rivals::watch(copy, file, Arc::clone(shared), Rc::clone(router)));
     spawn_local(KeyKeeper::new(settings.node_id, Arc::clone(shared), Rc::clone(router)).run());

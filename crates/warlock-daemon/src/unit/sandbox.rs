@@ -1,4 +1,4 @@
-//! Finds the paths in the settings that the sandbox or the user of a unit defeats.
+//! Finds the paths and ports in the settings that the sandbox or the user of a unit defeats.
 
 use std::path::{Path, PathBuf};
 
@@ -31,7 +31,7 @@ enum Rule {
     Hidden(&'static str),
 }
 
-/// One sentence for each path with which the node would not work under `unit`.
+/// One sentence for each path or port with which the node would not work under `unit`.
 pub(crate) fn conflicts(unit: &Unit, settings: &Settings) -> Vec<String> {
     let (rules, account) = (rules(unit), unit.account());
     let judge = |(key, path, need): (&str, &Path, Need)| {
@@ -40,7 +40,34 @@ pub(crate) fn conflicts(unit: &Unit, settings: &Settings) -> Vec<String> {
         let why = loss.or_else(|| obstacle(unit, &rules, account.as_ref(), path, need))?;
         Some(format!("{key} = {}: {why}", path.display()))
     };
-    paths(settings).into_iter().filter_map(judge).collect()
+    let first = std::fs::read_to_string("/proc/sys/net/ipv4/ip_unprivileged_port_start");
+    let first = first.ok().and_then(|it| it.trim().parse().ok()).unwrap_or(1024);
+    let ports = privileged_ports(unit, settings, first);
+    paths(settings).into_iter().filter_map(judge).chain(ports).collect()
+}
+
+/// One sentence for each port below `first` that the unit cannot open.
+fn privileged_ports(unit: &Unit, settings: &Settings, first: u16) -> impl Iterator<Item = String> {
+    let may_bind = !unit.has("User")
+        || (unit.words("AmbientCapabilities").any(|it| it == "cap_net_bind_service")
+            && unit.property("PrivateUsers") != "yes");
+    let others = [
+        ("peer.listen", Some(settings.peer.listen.port())),
+        ("http.listen", Some(settings.http.listen.port())),
+        ("gateway.listen", settings.gateway.listen.map(|it| it.port())),
+        ("gateway.port_of_app", settings.gateway.port_of_app.as_ref().map(|it| it.0)),
+        ("etcd.listen", settings.etcd.listen.map(|it| it.port())),
+    ];
+    let ports = settings.client.addresses().map(|it| ("client.listen", Some(it.port())));
+    ports.chain(others).filter_map(move |(key, port)| {
+        let (port, name) = (port.filter(|it| *it < first && !may_bind)?, &unit.name);
+        Some(format!(
+            "{key} has port {port}, and {name} cannot open a port below {first}. Choose another, \
+             or add AmbientCapabilities=CAP_NET_BIND_SERVICE, \
+             CapabilityBoundingSet=CAP_NET_BIND_SERVICE and PrivateUsers=no with `systemctl edit \
+             {name}`"
+        ))
+    })
 }
 
 /// The sentence for a data directory that does not outlast the node, which works with it.
@@ -245,6 +272,18 @@ mod tests {
     const SHIPPED: &str = "ProtectSystem=strict\nProtectHome=yes\nPrivateTmp=yes\nRemoveIPC=yes\n\
                            StateDirectory=warlock\nRuntimeDirectory=warlock\n\
                            RuntimeDirectoryPreserve=no\n";
+
+    #[test]
+    fn a_low_port_needs_a_capability_outside_of_a_user_namespace() {
+        let flags = [("node_id", "1"), ("cluster.start", "bootstrap"), ("gateway.listen", ":443")];
+        let flags = flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        let settings = Layers { flags, ..Layers::default() }.settings().unwrap();
+        let found = |text: &str| String::from_iter(privileged_ports(&unit(text), &settings, 1024));
+        let able = "User=warlock\nAmbientCapabilities=cap_net_bind_service\n";
+        assert!(found("User=warlock").starts_with("gateway.listen has port 443"));
+        assert!(found(&format!("{able}PrivateUsers=yes")).contains("443"));
+        assert_eq!(found(able), "");
+    }
 
     #[test]
     fn paths_are_judged_by_the_innermost_option() {

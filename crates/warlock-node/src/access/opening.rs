@@ -27,6 +27,11 @@ pub enum Until {
     Founded(u128),
     /// Clients need a password, as the settings of the node ask.
     Password,
+    /// This sole voter is at its recorded address, so that no copy of it serves as well.
+    Addressed {
+        /// Another node with the same data directory answers there.
+        is_copy: bool,
+    },
 }
 
 /// The closure of a node, if it has one.
@@ -42,6 +47,8 @@ struct Reasons {
     closure: Option<Closure>,
     /// The node is also closed whenever its state lets clients in without a login.
     needs_password: bool,
+    /// It counts once the other reasons are gone.
+    misplacement: Option<Until>,
 }
 
 impl Opening {
@@ -59,8 +66,16 @@ impl Opening {
         self.publish(&own);
     }
 
+    /// Says whether the node waits until it is [addressed](Until::Addressed).
+    pub fn set_misplacement(&self, until: Option<Until>) {
+        let mut own = self.reasons.lock();
+        own.misplacement = until;
+        self.publish(&own);
+    }
+
     fn publish(&self, own: &Reasons) {
-        self.is_closed.store(own.closure.is_some() || own.needs_password, Ordering::Release);
+        let is_closed = own.closure.is_some() || own.needs_password || own.misplacement.is_some();
+        self.is_closed.store(is_closed, Ordering::Release);
     }
 
     /// The closure, unless the state has ended it. Read the users only after this call.
@@ -71,7 +86,7 @@ impl Opening {
         }
         let (mut own, access) = (self.reasons.lock(), store.access());
         own.closure.take_if(|it| match it.until {
-            Until::Member | Until::Password => false,
+            Until::Member | Until::Password | Until::Addressed { .. } => false,
             Until::Founded(id) => access.founded == Some(id),
         });
         self.publish(&own);
@@ -79,7 +94,7 @@ impl Opening {
             let until = own.closure.map_or(Until::Password, |it| it.until);
             return Some(Closure { is_total: true, until });
         }
-        own.closure
+        own.closure.or(own.misplacement.map(|until| Closure { is_total: true, until }))
     }
 }
 
@@ -100,6 +115,18 @@ impl Closure {
                 "this node is closed until its cluster has a password, because security.password \
                  is set. A master with that setting sets it; or run CONFIG SET requirepass on \
                  another node"
+            }
+            Until::Addressed { is_copy: false } => {
+                "this node serves no applications, because it is the only voter and is not at its \
+                 recorded address: see `sudo warlock-admin status`. If the machine has moved, run \
+                 `sudo warlock-admin readdress` on it. If it is a copy of another machine, run \
+                 `sudo warlock-admin join --yes TOKEN`"
+            }
+            Until::Addressed { is_copy: true } => {
+                "this node serves no applications, because it is a copy of a node that still runs \
+                 at the address in `sudo warlock-admin status`. To make it a second member, run \
+                 `sudo warlock-admin join --yes TOKEN`. To replace the original, stop that, and \
+                 run `sudo warlock-admin readdress`"
             }
         }
     }

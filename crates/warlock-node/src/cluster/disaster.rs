@@ -14,7 +14,7 @@ use warlock_store::Audit;
 use warlock_store::access::Access;
 use warlock_wal::{
     BatchReader, CHARTER_FILE, Claim, Disk, DiskFile, Identity, InitialState, Lineage, Recovered,
-    SnapshotMeta, SnapshotReader, Snapshots, WalOptions,
+    SnapshotMeta, SnapshotReader, Snapshots, WalOptions, is_set_aside,
 };
 
 use crate::apply::machine::Machine;
@@ -29,7 +29,7 @@ use crate::cluster::recovery::{RecoveryOptions, own_identity, wal_options};
 use crate::util::date::Date;
 
 /// Starts a new cluster from a backup, in the empty directory on `disk`. Peers reach this node at
-/// `address`. `claim` names the clusters that must not continue beside the new one.
+/// `address`.
 ///
 /// # Errors
 /// If the backup or the directory cannot be used. The directory then belongs to the new cluster, or
@@ -39,34 +39,32 @@ pub fn restore<D: Disk, F: DiskFile>(
     options: &RecoveryOptions<'_>,
     address: &str,
     mut backup: SnapshotReader<F>,
-    claim: Claim,
+    lineage: Lineage,
 ) -> Result<(), RecoveryError> {
     refuse_used(&disk)?;
     let meta = backup.meta().clone();
     let node = options.node;
     // Nothing else is known of the clock of the machine that made the backup.
-    let past =
-        Past { lineage: lineage_after(&backup, address, claim), clocks: Some(meta.log_time) };
+    let past = Past { lineage, clocks: Some(meta.log_time) };
     start_cluster(disk, options, (node, address), past, meta, || Ok(backup.next_chunk()?))
 }
 
-/// The lineage of a cluster that starts at `address` from a backup.
+/// The lineage of a cluster that starts from a backup. `claim` names the clusters that must not
+/// continue beside it.
 #[must_use]
-pub fn lineage_after<F: DiskFile>(
-    backup: &SnapshotReader<F>,
-    address: &str,
-    claim: Claim,
-) -> Lineage {
+pub fn lineage_after<F: DiskFile>(backup: &SnapshotReader<F>, claim: Claim) -> Lineage {
     let record = decode_membership(&backup.meta().membership).ok();
     let members = record.iter().flat_map(|it| &it.members).map(|it| it.address.as_str());
-    backup.lineage().continued(claim, backup.ended().clone(), members).seen_from(address)
+    backup.lineage().continued(claim, backup.ended().clone(), members)
 }
 
 /// Refuses a directory that holds anything but the remains of an interrupted restore.
 fn refuse_used(disk: &impl Disk) -> Result<(), RecoveryError> {
     let names = disk.list()?;
     let is_nothing = |name: &&String| {
-        name.ends_with(".tmp") || ["lost+found", CHARTER_FILE].contains(&name.as_str())
+        name.ends_with(".tmp")
+            || is_set_aside(name)
+            || ["lost+found", CHARTER_FILE].contains(&name.as_str())
     };
     let used = names.iter().find(|name| !is_nothing(name));
     used.map_or(Ok(()), |name| Err(RecoveryError::NotEmpty(name.clone())))

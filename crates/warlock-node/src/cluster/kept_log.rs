@@ -42,7 +42,10 @@ impl<D: Disk> KeptLog<D> {
 }
 
 /// The batches of these slots, up to the first that cannot be read.
-fn read<D: Disk>(disk: &D, mut slots: Range<Slot>) -> impl Iterator<Item = (Slot, Batch)> {
+pub(super) fn read<D: Disk>(
+    disk: &D,
+    mut slots: Range<Slot>,
+) -> impl Iterator<Item = (Slot, Batch)> {
     let (mut reader, mut ready) = (LogReader::for_undo(disk.clone()), Vec::new().into_iter());
     iter::from_fn(move || {
         let slot = Some(slots.start).filter(|slot| *slot < slots.end)?;

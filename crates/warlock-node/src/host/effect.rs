@@ -26,6 +26,8 @@ pub enum Fatal {
     Retired,
     /// The cluster assigned another node id: restart under that id.
     Renamed,
+    /// The node has another address: restart with it.
+    Moved,
     /// No cluster admits the node.
     NotAdmitted(String),
     /// Another cluster continues from the same state. The text gives the remedy.

@@ -1,7 +1,7 @@
 //! A cluster begins anew with a backup, or with what a survivor has; the power fails at every step
 //! of it.
 
-use warlock_node::{Recovery, Survivor, incarnation_of, restore};
+use warlock_node::{Recovery, Survivor, incarnation_of, lineage_after, restore};
 use warlock_paxos::{
     Batch, FeatureVersion, Incarnation, LogTime, NodeId, Origin, PValue, Proposal, Record, Run,
     Slot, Stamp,
@@ -32,9 +32,15 @@ fn backup() -> SnapshotReader<FaultyFile> {
 
 /// A directory that was founded with a backup.
 pub(crate) fn restored(disk: FaultyDisk, number: u8) -> Result<FaultyDisk, String> {
-    restore(disk.clone(), &options(number), ADDRESS, backup(), Claim::NONE)
-        .map(|()| disk)
-        .map_err(|error| error.to_string())
+    restore(
+        disk.clone(),
+        &options(number),
+        ADDRESS,
+        backup(),
+        lineage_after(&backup(), Claim::NONE),
+    )
+    .map(|()| disk)
+    .map_err(|error| error.to_string())
 }
 
 #[test]

@@ -53,6 +53,11 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Keys, Flaw> {
 }
 
 impl Keys {
+    /// The keys in the content of a keyring file.
+    pub fn from_file(bytes: &[u8]) -> Option<Self> {
+        parse(bytes).ok()
+    }
+
     /// Length of the longest encoding, in bytes.
     pub(crate) const LENGTH_MAX: usize = 32
         + (2 + NAMED_AUTHORITIES_MAX) * 32

@@ -13,12 +13,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use warlock_wal::{AnchoredPath, ClusterId, Secret, is_unreadable};
+use warlock_wal::{AnchoredPath, ClusterId, KEYRING_FILE, Secret, is_unreadable};
 
 use crate::process::files::{PRIVATE, replace};
 pub use keys::{Fingerprint, Keys, Standing, fingerprint};
-
-const FILE: &str = "keyring";
 
 /// More than the longest file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
@@ -38,7 +36,7 @@ pub struct Keyring {
 impl Keyring {
     /// Reads the keyring of a data directory that belongs to `cluster`, or to none yet.
     pub fn open(directory: &AnchoredPath, cluster: Option<ClusterId>) -> io::Result<Arc<Self>> {
-        let mut keys = read(&directory.join(FILE))?;
+        let mut keys = read(&directory.join(KEYRING_FILE))?;
         keys.move_to(cluster);
         let (directory, keys) = (directory.clone(), watch::Sender::new(Arc::new(keys)));
         Ok(Arc::new(Self { directory, keys, writing: Mutex::default() }))
@@ -91,8 +89,8 @@ impl Keyring {
         change(&mut keys);
         let bytes = format::file(&keys);
         if bytes != format::file(&before) {
-            replace(&self.directory.join(FILE), &bytes, PRIVATE)
-                .map_err(|error| named(&self.directory.join(FILE), &error))?;
+            replace(&self.directory.join(KEYRING_FILE), &bytes, PRIVATE)
+                .map_err(|error| named(&self.directory.join(KEYRING_FILE), &error))?;
             self.keys.send_replace(Arc::new(keys));
         }
         Ok(())

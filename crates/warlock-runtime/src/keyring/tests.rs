@@ -31,7 +31,7 @@ fn keys_survive_a_restart_in_a_file_that_only_the_owner_reads() {
     let directory = tempfile::tempdir().unwrap();
     let (keyring, path) = (
         Keyring::open(&AnchoredPath::plain(directory.path()), CLUSTER).unwrap(),
-        directory.path().join(FILE),
+        directory.path().join(KEYRING_FILE),
     );
     keyring.follow(&Standing { cluster: CLUSTER, version: 3, ..Standing::default() }).unwrap();
     assert!(!path.exists(), "a cluster without keys has no keyring");

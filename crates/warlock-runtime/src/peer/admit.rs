@@ -159,6 +159,10 @@ async fn admit_member(
             return Err(Closed::Member(node, mismatch));
         }
     };
+    if let Some(address) = hello.identity.moved_to.clone().filter(|it| !link.addresses.contains(it))
+    {
+        context.report(PeerEvent::Moved { node, address });
+    }
     let number = if matches!(hello.purpose, Purpose::Renewal(_)) {
         *link.lane(lane).newest.borrow()
     } else {

@@ -46,6 +46,8 @@ pub enum PeerEvent {
     Refused { node: NodeId, reason: String },
     /// The member refuses this node's secret, because it has been replaced.
     SecretReplaced { node: NodeId },
+    /// The member has a peer address that the membership may not have yet.
+    Moved { node: NodeId, address: String },
     /// The process of this boot of a node has ended.
     Died { node: NodeId, start: Boot },
 }

@@ -45,6 +45,7 @@ fn node(number: u16) -> NodeId {
 
 fn identity(number: u16) -> LocalIdentity {
     LocalIdentity {
+        moved_to: None,
         cluster: "blue".into(),
         node: node(number),
         incarnation: Incarnation::new(number.into()),

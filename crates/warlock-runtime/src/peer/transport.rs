@@ -232,6 +232,10 @@ impl Transport {
         self.peers().into_iter().for_each(|peer| self.send(peer, &self.context.boots.met(peer)));
     }
 
+    pub(crate) fn membership(&self) -> Membership {
+        self.context.membership.lock().clone()
+    }
+
     pub(crate) fn is_only_voter(&self) -> bool {
         **self.context.membership.lock().voters() == [self.context.local.node]
     }

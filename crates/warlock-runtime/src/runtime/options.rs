@@ -24,5 +24,6 @@ pub fn local_identity(settings: &Settings, incarnation: Incarnation) -> LocalIde
         version: VERSION.to_owned(),
         client_address: settings.client.advertise.clone(),
         backend: settings.backend.name.to_owned(),
+        moved_to: settings.peer.is_moving.then(|| settings.peer.advertise.clone()),
     }
 }

@@ -76,8 +76,8 @@ pub struct Router {
     too_new: RefCell<LogThrottle>,
     /// Another cluster has the same state: nothing more may be decided while this node stops.
     is_contested: Cell<bool>,
-    /// The peer addresses in the settings.
-    addresses: BTreeMap<NodeId, String>,
+    /// The peer addresses in the settings, and those to which members have moved.
+    addresses: RefCell<BTreeMap<NodeId, String>>,
 }
 
 impl Router {
@@ -111,7 +111,7 @@ impl Router {
             retirement: RefCell::default(),
             too_new: RefCell::default(),
             is_contested: Cell::new(false),
-            addresses: settings.cluster.initial_members.clone(),
+            addresses: RefCell::new(settings.cluster.initial_members.clone()),
         }
     }
 
@@ -119,6 +119,12 @@ impl Router {
     pub fn set_key(&self, key: ClusterKey) {
         self.host.borrow().note_cluster(key.id);
         self.transport.set_key(key);
+    }
+
+    /// Dials a member at its new address too. Without it there may be no majority to record that.
+    pub(super) fn note_move(&self, node: NodeId, address: String) {
+        self.addresses.borrow_mut().insert(node, address);
+        self.transport.enter(&self.transport.membership(), &self.addresses.borrow());
     }
 
     /// Calls the host, and carries out its effects.
@@ -394,9 +400,11 @@ impl Embedder for &Router {
 
     fn control(&mut self, control: Control) {
         match control {
-            Control::Members(membership) => self.transport.enter(&membership, &self.addresses),
+            Control::Members(membership) => {
+                self.transport.enter(&membership, &self.addresses.borrow());
+            }
             Control::Retired(membership) => {
-                self.transport.enter(&membership, &self.addresses);
+                self.transport.enter(&membership, &self.addresses.borrow());
                 self.retirement.replace(Some(Retirement::new(membership)));
             }
             Control::Join { address, observer } => _ = self.outlets.joins.send((address, observer)),

@@ -99,6 +99,7 @@ async fn run_peers(
             // A secret is replaced only when all members hold it, so for a removed node this means
             // that the peer is in a view without it.
             PeerEvent::SecretReplaced { node } => router.note_view(node, None),
+            PeerEvent::Moved { node, address } => router.note_move(node, address),
             PeerEvent::Died { node, start } => {
                 if assembly::handle_death(&mut &*router, node, start) {
                     tracing::info!(%node, "the master's process has ended, so its lease is void");

@@ -35,7 +35,7 @@ pub enum IssueError {
 pub fn generate() -> Result<(Authority, String), IssueError> {
     let key = KeyPair::generate()?;
     // Verifiers look up an issuer by its name, so two authorities in one file must differ in it.
-    let name = super::subject::AUTHORITY_NAME.to_owned()
+    let name = warlock_client::internal::AUTHORITY_NAME.to_owned()
         + &hex::encode(&Sha256::digest(key.public_key_raw())[..8]);
     let mut params = parameters(&name, date(), AUTHORITY_LIFETIME);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

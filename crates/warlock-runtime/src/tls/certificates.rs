@@ -13,6 +13,7 @@ use warlock_settings::Settings;
 use warlock_store::access::{Authority, Fingerprint, Trust};
 use warlock_wal::AnchoredPath;
 
+use super::dates::ClientDates;
 use super::files::{Files, Loaded};
 use super::hosts::Hosts;
 use super::limits::RENEWAL_AGE;
@@ -39,6 +40,7 @@ pub(super) struct State {
     hosts: Vec<String>,
     bundle: String,
     built_in: Option<BuiltIn>,
+    clients: Arc<ClientDates>,
     /// Empty after a change.
     current: Option<Arc<Current>>,
     failures: LogThrottle,
@@ -88,15 +90,30 @@ impl Certificates {
         state.current()
     }
 
-    /// The seconds until each kind of certificate expires; negative once it has.
+    /// The seconds until each kind of certificate expires; negative while it is not valid.
     pub fn seconds_left(&self) -> Vec<(&'static str, f64)> {
-        let (current, now) = (self.current(), date().as_secs() as f64);
-        current.expiries.iter().map(|(kind, at)| (*kind, at.as_secs_f64() - now)).collect()
+        let (current, now) = (self.current(), date());
+        let client = current.clients.ending(now).first().map(|it| ("client", it.ends));
+        let left = |(kind, end): (_, Duration)| match current
+            .dates
+            .iter()
+            .find_map(|it| it.wait(kind, now))
+        {
+            Some(wait) => (kind, -wait.as_secs_f64()),
+            None => (kind, end.as_secs_f64() - now.as_secs() as f64),
+        };
+        current.expiries.iter().copied().chain(client).map(left).collect()
     }
 
     /// The certificates that have expired, or soon will.
     pub fn notices(&self) -> Vec<CertificateNotice> {
-        self.current().dates.iter().filter_map(|it| it.notice(date())).collect()
+        let (current, now) = (self.current(), date());
+        current
+            .dates
+            .iter()
+            .filter_map(|it| it.notice(now))
+            .chain(current.clients.notices(now))
+            .collect()
     }
 
     /// Whether the settings or the machine give the node this host name.
@@ -142,8 +159,8 @@ impl Certificates {
 
 impl State {
     pub(super) fn new(files: Loaded, hosts: Vec<String>) -> Self {
-        let (bundle, built_in, current, failures) = Default::default();
-        Self { files, hosts, bundle, built_in, current, failures }
+        let (bundle, built_in, clients, current, failures) = Default::default();
+        Self { files, hosts, bundle, built_in, clients, current, failures }
     }
 
     /// Adapts to the authorities of `trust`, and to the date `now`.
@@ -189,7 +206,11 @@ impl State {
 
     pub(super) fn current(&mut self) -> Arc<Current> {
         let built_in = || self.built_in.as_ref().map(|it| Arc::clone(&it.chain));
-        let make = || Arc::new(Current::new(&self.files, &self.bundle, built_in()));
+        let make = || {
+            let mut current = Current::new(&self.files, &self.bundle, built_in());
+            current.clients = Arc::clone(&self.clients);
+            Arc::new(current)
+        };
         Arc::clone(self.current.get_or_insert_with(make))
     }
 }

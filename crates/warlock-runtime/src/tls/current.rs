@@ -10,10 +10,11 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
+use warlock_client::internal::BUILT_IN_ALPN;
 use warlock_node::client::CertificateNames;
 use warlock_settings::TlsSettings;
 
-use super::dates::Dates;
+use super::dates::{ClientDates, Dates};
 use super::files::{FileError, Files, Loaded};
 use super::{provider, subject};
 
@@ -21,6 +22,8 @@ use super::{provider, subject};
 #[derive(Debug)]
 pub struct Current {
     pub(super) dates: Vec<Dates>,
+    /// Shared with the values before and after this one.
+    pub(super) clients: Arc<ClientDates>,
     /// For the client port. It asks for a certificate if any authority could have signed one.
     pub(crate) for_clients: Arc<ServerConfig>,
     /// For the HTTP port. It asks for no certificate, which would make browsers prompt for one.
@@ -65,7 +68,7 @@ impl Current {
             mapped: verifier(of_etcd.clone()),
             ordinary: ordinary.clone().next().map(|_| Arc::clone(&of_clients)),
         });
-        let shown = Arc::new(Shown(files.own.clone().or_else(|| built_in.clone())));
+        let shown = Arc::new(Shown { own: files.own.clone(), built_in: built_in.clone() });
         let expiries = [
             ("node", built_in.as_ref().map_or(&[][..], |it| &it.cert[..1])),
             ("ca", &authorities[..]),
@@ -85,6 +88,7 @@ impl Current {
         Self {
             expiries: expiries.collect(),
             dates: Dates::of(files, &authorities),
+            clients: Arc::default(),
             for_clients,
             for_gateway: Arc::new(for_gateway),
             for_etcd: Arc::new(for_etcd),
@@ -105,7 +109,9 @@ impl Current {
     /// own certificate has none, although one authority often signs it and those of clients.
     pub fn names(&self, chain: &[CertificateDer<'_>]) -> Option<CertificateNames> {
         let is_own = self.own.as_ref().is_some_and(|own| own.cert.first() == chain.first());
-        chain.first().filter(|_| !is_own).and_then(subject::names)
+        let leaf = chain.first().filter(|_| !is_own)?;
+        self.clients.note(leaf);
+        subject::names(leaf)
     }
 
     /// The same on the port with this configuration. The names in a certificate of
@@ -131,11 +137,16 @@ impl Current {
 
 /// The certificate that clients get. Without one, each handshake ends with an alert.
 #[derive(Debug)]
-struct Shown(Option<Arc<CertifiedKey>>);
+struct Shown {
+    own: Option<Arc<CertifiedKey>>,
+    built_in: Option<Arc<CertifiedKey>>,
+}
 
 impl ResolvesServerCert for Shown {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        self.0.clone()
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let is_asked_for = hello.alpn().is_some_and(|mut all| all.any(|it| it == BUILT_IN_ALPN));
+        let asked = self.built_in.as_ref().filter(|_| is_asked_for);
+        asked.or(self.own.as_ref()).or(self.built_in.as_ref()).cloned()
     }
 }
 

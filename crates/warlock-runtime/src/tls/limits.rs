@@ -16,7 +16,11 @@ pub(super) const RENEWAL_AGE: Duration = DAY.saturating_mul(60);
 /// So long before its end, a certificate is named in the status and in the log.
 pub(super) const NOTICE_MAX: Duration = DAY.saturating_mul(14);
 
-/// How often the log repeats that.
+/// Subjects of client certificates whose dates a node remembers, and those that it names at a time.
+pub(super) const CLIENTS_MAX: usize = 1024;
+pub(super) const CLIENT_NOTICES_MAX: usize = 10;
+
+/// How often the log repeats a notice.
 pub(super) const NOTICE_REPEATED: Duration = Duration::from_secs(3600);
 
 /// A certificate is valid from this long before it was made, for verifiers whose clock is behind.

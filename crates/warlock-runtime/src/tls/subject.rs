@@ -4,14 +4,12 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use rustls::pki_types::CertificateDer;
+use warlock_client::internal::AUTHORITY_NAME;
 use warlock_node::client::CertificateNames;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
 use super::limits::CLOCK_SKEW_MAX;
-
-/// The start of the name of a built-in authority.
-pub(super) const AUTHORITY_NAME: &str = "Warlock CA ";
 
 /// The start of a URI that names a user. A user's name is usually no URI by itself, and strict
 /// parsers refuse a certificate with an invalid one.
@@ -62,7 +60,7 @@ pub(super) fn names(certificate: &CertificateDer<'_>) -> Option<CertificateNames
 }
 
 /// Whom a certificate names, and its first and last moment from the Unix epoch.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Validity {
     pub(super) subject: String,
     pub(super) begins: Duration,

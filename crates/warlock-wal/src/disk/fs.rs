@@ -18,6 +18,7 @@ use crate::disk::anchored::AnchoredPath;
 use crate::disk::page_writer::PageWriter;
 use crate::disk::reclaim::Reclaimer;
 use crate::disk::{Disk, DiskFile, removed};
+use crate::layout::{IDENTITY_FILE, SET_ASIDE_PREFIX};
 
 const LOCK_FILE: &str = "lock";
 
@@ -117,6 +118,29 @@ impl FsDisk {
     #[must_use]
     pub fn path(&self) -> &AnchoredPath {
         &self.directory.path
+    }
+
+    /// Moves all files into a new subdirectory, and returns its path unless there were none. The
+    /// directory itself stays, because it may be a mount point. A second call finishes an
+    /// interrupted one.
+    pub fn set_aside(&self) -> io::Result<Option<AnchoredPath>> {
+        let named = |end: &str| format!("{SET_ASIDE_PREFIX}{end}");
+        let (staged, mut names) = (self.file_path(&named("incomplete")), self.list()?);
+        names.retain(|it| !it.starts_with(SET_ASIDE_PREFIX) && it != "lost+found");
+        if names.is_empty() && !staged.exists() {
+            return Ok(None);
+        }
+        // Without its identity, no node starts with the files that are left.
+        names.sort_by_key(|it| it != IDENTITY_FILE);
+        fs::create_dir_all(&staged)?;
+        for name in names {
+            fs::rename(self.file_path(&name), staged.join(&name))?;
+            File::open(&staged)?.sync_all()?;
+        }
+        let mut paths = (1..=u32::MAX).map(|it| self.file_path(&named(&it.to_string())));
+        let path = paths.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists)?;
+        fs::rename(&staged, &path)?;
+        self.directory.handle.sync_all().map(|()| Some(path))
     }
 
     /// Size of the file system that the directory is on, in bytes.

@@ -6,6 +6,7 @@ pub(crate) mod block;
 pub(crate) mod faulty;
 pub(crate) mod fs;
 mod page_writer;
+pub(crate) mod read_only;
 mod reclaim;
 pub(crate) mod unreadable;
 pub(crate) mod zeros;

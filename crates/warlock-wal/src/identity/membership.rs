@@ -3,15 +3,17 @@
 //! The membership changes rarely and must outlive every truncation of the log, so it has its own
 //! file, which is replaced as a whole. It is made durable before the frame that depends on it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 
 use bytes::{Buf, BufMut};
 use warlock_paxos::{
-    Ballot, MembershipRecord, Reconfiguration, decode_membership, encode_membership,
+    Ballot, MembershipRecord, NodeId, Reconfiguration, decode_membership, encode_membership,
 };
 
 use crate::disk::block::{self, HEAD_LENGTH};
+use crate::disk::read_only::ReadOnlyDisk;
 use crate::disk::unreadable::read_lossy;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Doing, IoError, WalError};
@@ -28,6 +30,13 @@ const FILE_BYTES_MAX: u64 = 4 * (MEMBERSHIP_BYTES_MAX as u64 + PAGE as u64);
 #[must_use]
 pub fn holds_membership(path: &Path) -> bool {
     path.join(MEMBERSHIP_FILE).is_file()
+}
+
+/// The peer addresses in the membership file at `path`; none if that cannot be read.
+#[must_use]
+pub fn recorded_addresses(path: &Path) -> BTreeMap<NodeId, String> {
+    let stored = StoredMembership::load(&ReadOnlyDisk(path.to_owned())).unwrap_or_default();
+    stored.in_force.into_iter().flat_map(|it| it.members).map(|it| (it.node, it.address)).collect()
 }
 
 /// The content of the membership file.

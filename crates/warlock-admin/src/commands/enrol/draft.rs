@@ -8,7 +8,7 @@ use std::fs::{self, File, Metadata, Permissions};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 
 use warlock_errors::ErrorCode;
 
@@ -40,6 +40,8 @@ pub(super) struct Draft<'a> {
     created: Vec<PathBuf>,
     /// Whether the machine had no draft before.
     is_first: bool,
+    /// Whether the data directory was that of a member before this run.
+    had_member: bool,
     /// Whether the unit was stopped for this run.
     has_stopped_unit: bool,
     /// Whether the data directory is needed to continue, so that nothing in it may be undone.
@@ -68,7 +70,7 @@ impl<'a> Draft<'a> {
         file: &Written,
     ) -> Result<Self, Failure> {
         let (machine, data_dir) = (&enrolment.machine, &file.settings.data_dir);
-        let is_empty = matches!(Content::of(data_dir)?, Content::Nothing);
+        let is_empty = matches!(Content::of(data_dir), Ok(Content::Nothing));
         let mut draft = Self {
             enrolment,
             kind,
@@ -77,6 +79,7 @@ impl<'a> Draft<'a> {
             empty: None,
             created: Vec::new(),
             is_first: !directory(machine).exists(),
+            had_member: is_member(data_dir),
             has_stopped_unit: false,
             is_kept: false,
         };
@@ -99,9 +102,9 @@ impl<'a> Draft<'a> {
     }
 
     /// Writes a file that only root and the node can read, for this run.
-    pub(super) fn hand(&self, name: &str, text: &str) -> Result<PathBuf, Failure> {
+    pub(super) fn hand(&self, name: &str, content: &impl AsRef<[u8]>) -> Result<PathBuf, Failure> {
         let path = self.path(name);
-        write_file(&path, text, 0o644).map(|()| path)
+        write_file(&path, content, 0o644).map(|()| path)
     }
 
     /// Starts the node. `configure` adds what differs from the draft.
@@ -136,12 +139,33 @@ impl<'a> Draft<'a> {
     pub(super) fn check(&mut self) -> Result<(), Failure> {
         let exited = self.node.as_mut().and_then(|it| it.try_wait().ok().flatten());
         let Some(status) = exited else { return Ok(()) };
-        let log = fs::read_to_string(self.path(LOG)).unwrap_or_default();
-        let lines = Vec::from_iter(log.lines().filter_map(|it| it.strip_prefix("warlockd: ")));
-        let text = if lines.is_empty() { status.to_string() } else { lines.join("\n") };
+        let text = self.complaint(status);
         let code = ErrorCode::of_reply(&format!("REFUSED {text}")).unwrap_or(ErrorCode::Refused);
         let why = text.strip_suffix(&format!(" [{code}]")).unwrap_or(&text);
-        Err(Failure::new(code, format!("the node does not start: {why}")))
+        let failure = Failure::new(code, format!("the node does not start: {why}"));
+        Err(match code == ErrorCode::CannotListen {
+            true => failure.advise("Choose other ports with --port, --peer-port and --http-port."),
+            false => failure,
+        })
+    }
+
+    /// Waits for a command that ends by itself. Returns its output, or else its error.
+    pub(super) async fn finish(&mut self) -> Result<String, String> {
+        loop {
+            match self.node.as_mut().and_then(|it| it.try_wait().ok().flatten()) {
+                Some(status) if status.success() => {
+                    return fs::read_to_string(self.path(REPORTS)).map_err(|it| it.to_string());
+                }
+                Some(status) => return Err(self.complaint(status)),
+                None => tokio::time::sleep(super::PAUSE).await,
+            }
+        }
+    }
+
+    fn complaint(&self, status: ExitStatus) -> String {
+        let log = fs::read_to_string(self.path(LOG)).unwrap_or_default();
+        let lines = Vec::from_iter(log.lines().filter_map(|it| it.strip_prefix("warlockd: ")));
+        if lines.is_empty() { status.to_string() } else { lines.join("\n") }
     }
 
     /// The last whole line that the node has printed.
@@ -187,7 +211,9 @@ impl<'a> Draft<'a> {
         }
         let entries = fs::read_dir(&self.data_dir)?.collect::<Result<Vec<_>, _>>()?;
         let mut paths = Vec::from_iter(entries.iter().map(fs::DirEntry::path));
-        paths.retain(|it| !it.ends_with("lost+found"));
+        let name =
+            |path: &PathBuf| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        paths.retain(|it| !it.ends_with("lost+found") && !warlock_wal::is_set_aside(&name(it)));
         // While the identity is there, the next run knows the directory for that of a node.
         paths.sort_by_key(|it| it.ends_with(warlock_wal::IDENTITY_FILE));
         for path in paths {
@@ -209,7 +235,7 @@ impl Drop for Draft<'_> {
         let is_undone = match &self.empty {
             _ if self.is_kept => false,
             Some(before) => self.empty_again(before).is_ok(),
-            None => self.is_first && !matches!(Content::of(&self.data_dir), Ok(Content::Member(_))),
+            None => self.is_first && (self.had_member || !is_member(&self.data_dir)),
         };
         if is_undone {
             discard(machine);
@@ -221,6 +247,10 @@ impl Drop for Draft<'_> {
             let _failed = unit.start();
         }
     }
+}
+
+fn is_member(data_dir: &Path) -> bool {
+    matches!(Content::of(data_dir), Ok(Content::Member(_)))
 }
 
 fn directory(machine: &Machine) -> PathBuf {

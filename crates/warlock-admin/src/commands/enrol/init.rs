@@ -3,46 +3,55 @@
 use std::path::Path;
 
 use serde_json::json;
-use warlock_client::Credentials;
+use warlock_client::{Client, Command, Credentials};
 use warlock_errors::ErrorCode;
+use warlock_node::status::MembershipFacts;
 
 use super::draft::{self, Draft, Kind};
 use super::member::{self, Serving};
-use super::{Enrolment, occupied};
+use super::{Enrolment, occupied, restore, standing_token};
 use crate::cli::enrol::Init;
-use crate::commands::token::{self, Created};
+use crate::cluster::query::describe;
+use crate::commands::token::Created;
 use crate::machine::directory::{Content, Member};
-use crate::machine::settings::{NodeSettings, SharedSettings, Written};
-use crate::machine::{address, root_user, write_file};
+use crate::machine::settings::{NodeSettings, Ports, SharedSettings, Written};
+use crate::machine::{root_user, write_file};
 use crate::output::failure::Failure;
 
 pub(super) async fn init(enrolment: &Enrolment, request: &Init) -> Result<(), Failure> {
-    let unfinished = Kind::Init.unfinished(&enrolment.machine);
-    let written = enrolment.written(unfinished.as_ref())?;
-    let is_new = written.is_none();
-    let (file, member, mut created) = match written {
-        Some(file) => {
-            let data_dir = &file.settings.data_dir;
-            let member = Content::of(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
-            require_same(enrolment, &file.settings, request)?;
-            (file, member, None)
-        }
-        None => {
-            let file = choose(enrolment, request, unfinished)?.to_file();
-            let (member, created) = found(enrolment, &file, request).await?;
-            (file, member, created)
-        }
+    let (machine, output) = (&enrolment.machine, &enrolment.output);
+    let unfinished = Kind::Init.unfinished(machine);
+    let (mut is_new, mut token) = (true, None);
+    let (file, member) = if let Some(backup) = &request.restore.file {
+        restore::restore(enrolment, request, backup).await?
+    } else if let Some(file) = enrolment.written(unfinished.as_ref())? {
+        let data_dir = &file.settings.data_dir;
+        let member = Content::of(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
+        require_same(enrolment, &file.settings, request)?;
+        is_new = false;
+        (file, member)
+    } else {
+        let file = choose(enrolment, request, unfinished)?.to_file();
+        let (member, created) = found(enrolment, &file, request).await?;
+        token = created;
+        (file, member)
     };
     let serving = member::start(enrolment, &file, &member).await?;
-    if let Some(serving) = &serving {
-        created = Some(invite(serving, &file, request).await?);
+    if let Some(Serving { client, .. }) = &serving {
+        delete_former_roots(client).await?;
+        token = standing_token::get(machine, client, request, &file.settings.shared).await?;
     }
     let (mut object, text) = member::outcome(enrolment, (&file, &member), serving.as_ref(), is_new);
-    let output = &enrolment.output;
-    let Some(created) = created else {
-        output.show(&object, &format!("{text}\nThen run this command again for a token.\n"));
+    let Some((created, is_token_new)) = token else {
+        let next = if request.uses == 0 {
+            ""
+        } else {
+            "\nThen run `sudo warlock-admin init` for a token.\n"
+        };
+        output.show(&object, &(text + next));
         return Ok(());
     };
+    object["changed"] = json!(is_new || is_token_new);
     let command = format!("sudo warlock-admin join {}", created.token);
     if output.json {
         object["token"] = json!(created.token);
@@ -70,19 +79,20 @@ fn choose(
     let data_dir = place.data_dir.clone().unwrap_or_else(|| machine.default_data_dir());
     let is_resumed = draft::names(unfinished.as_ref(), &data_dir);
     let node = enrolment.check_directory(&data_dir, is_resumed)?.unwrap_or(1);
-    let host = match &place.advertise {
-        Some(host) => address::check(host).map(|()| host.clone())?,
-        None => address::choose(&[])?,
-    };
+    let host = enrolment.choose_host(place, None, &[])?;
     let is_founded = Content::of(&data_dir)?.member().is_some();
     if let Some(earlier) = unfinished.filter(|it| is_founded && it.settings.host != host) {
         let what =
             format!("the cluster that an interrupted init began at {}", earlier.settings.host);
         return Err(occupied(&data_dir, &what));
     }
+    Ok(NodeSettings { node, data_dir, host, is_observer: false, shared: shared(request) })
+}
+
+pub(super) fn shared(request: &Init) -> SharedSettings {
     let (has_etcd, has_gateway) = (request.etcd, request.gateway);
-    let shared = SharedSettings { has_etcd, has_gateway, ..SharedSettings::default() };
-    Ok(NodeSettings { node, data_dir, host, is_observer: false, shared })
+    let ports = Ports::USUAL.or_given(&request.place);
+    SharedSettings { has_etcd, has_gateway, ports, ..SharedSettings::default() }
 }
 
 /// Founds a cluster that is closed from its first moment, and gives the machine its settings.
@@ -91,7 +101,7 @@ async fn found(
     enrolment: &Enrolment,
     file: &Written,
     request: &Init,
-) -> Result<(Member, Option<Created>), Failure> {
+) -> Result<(Member, Option<(Created, bool)>), Failure> {
     let (machine, NodeSettings { node, data_dir, host, .. }) = (&enrolment.machine, &file.settings);
     enrolment
         .step(&format!("founding a cluster at {host}, with its data in {}", data_dir.display()));
@@ -118,7 +128,9 @@ async fn found(
     let member = Content::of(data_dir)?.member().ok_or_else(|| lacks_data(data_dir))?;
     let created = match enrolment.unit {
         Some(_) => None,
-        None => Some(invite(&serving, file, request).await?),
+        None => {
+            standing_token::get(machine, &serving.client, request, &file.settings.shared).await?
+        }
     };
     draft.is_kept = true;
     root_user::store(machine, &member, &password)?;
@@ -127,12 +139,20 @@ async fn found(
     Ok((member, created))
 }
 
-async fn invite(serving: &Serving, file: &Written, request: &Init) -> Result<Created, Failure> {
-    let shared = Some(file.settings.shared.clone());
-    token::create(&serving.client, request.ttl, request.uses, shared).await
+/// A restored or recovered cluster has the users of machines that are no members of it.
+async fn delete_former_roots(client: &Client) -> Result<(), Failure> {
+    // In this order, a machine that joins meanwhile keeps its user.
+    let users: Vec<String> = client.query(&Command::new("ACL").arg("USERS")).await?;
+    let facts: MembershipFacts = describe(client, "MEMBERSHIP").await?;
+    let is_former =
+        |user: &&String| root_user::node_of(user).is_some_and(|it| facts.address(it).is_none());
+    for user in users.iter().filter(is_former) {
+        client.call(&Command::new("ACL").args(["DELUSER", user])).await?;
+    }
+    Ok(())
 }
 
-fn require_same(
+pub(super) fn require_same(
     enrolment: &Enrolment,
     settings: &NodeSettings,
     request: &Init,
@@ -151,8 +171,8 @@ fn lacks_data(data_dir: &Path) -> Failure {
         data_dir.display()
     );
     Failure::new(ErrorCode::DataDirUnusable, message).advise(
-        "Mount the volume with the data, run `join` with a token from a member, or restore a \
-         backup. If the cluster is gone for good, delete /etc/warlock/warlock.toml and run `init` \
+        "Mount the volume with the data, run `join` with a token from a member, or add --restore. \
+         If the cluster is gone for good, delete /etc/warlock/warlock.toml and run `init` \
          again.",
     )
 }

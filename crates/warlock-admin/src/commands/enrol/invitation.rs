@@ -21,7 +21,8 @@ use warlock_node::{TokenError, TokenFile};
 
 use crate::cli::enrol::TOKEN_MARK;
 use crate::cluster::query::describe;
-use crate::machine::settings::SharedSettings;
+use crate::cluster::status::Status;
+use crate::machine::settings::{Ports, SharedSettings};
 use crate::output::failure::Failure;
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b':').remove(b'-').remove(b'_');
@@ -49,13 +50,17 @@ impl Invitation {
     /// Adds what the node of `client` knows to a `join_token`.
     pub(in crate::commands) async fn new(
         join_token: String,
-        shared: SharedSettings,
+        shared: Option<SharedSettings>,
         client: &Client,
     ) -> Result<Self, Failure> {
         let facts: MembershipFacts = describe(client, "MEMBERSHIP").await?;
         let others = facts.seated("voter").into_iter().filter(|it| *it != facts.node);
         let members = [facts.node].into_iter().chain(others).filter_map(|it| facts.address(it));
         let members = members.take(MEMBERS_MAX).map(str::to_owned).collect();
+        let shared = match shared {
+            Some(shared) => shared,
+            None => shared_by(client, &facts).await?,
+        };
         let cluster_id = facts.cluster_id.ok_or_else(|| Failure::unexpected("MEMBERSHIP"))?;
         Ok(Self { join_token, cluster_id, shared, members })
     }
@@ -102,12 +107,21 @@ impl Invitation {
         }
     }
 
+    /// Whether the token has the address at which this node is recorded.
+    pub(super) fn names(&self, facts: &MembershipFacts, node: u16) -> bool {
+        self.members.iter().any(|it| Some(it.as_str()) == facts.address(node))
+    }
+
     /// The text of the token. It contains the secret.
     pub(in crate::commands) fn expose(&self) -> String {
         let Self { join_token, cluster_id, shared, members } = self;
         let escape = |it: &String| utf8_percent_encode(it, ESCAPED).to_string();
         let options = [("etcd", shared.has_etcd), ("gateway", shared.has_gateway)];
-        let options = Vec::from_iter(options.iter().filter(|it| it.1).map(|it| it.0)).join(",");
+        let (own, usual) = (named_ports(shared.ports), named_ports(Ports::USUAL));
+        let ports =
+            own.iter().filter(|it| !usual.contains(it)).map(|(name, it)| format!("{name}{it}"));
+        let options = options.iter().filter(|it| it.1).map(|it| it.0.to_owned()).chain(ports);
+        let options = Vec::from_iter(options).join(",");
         let (name, members) = (escape(&shared.name), Vec::from_iter(members.iter().map(escape)));
         let body = format!("{join_token}+{cluster_id}+{name}+{options}+{}", members.join(","));
         format!("{body}+{}", check(&body))
@@ -124,13 +138,39 @@ impl Invitation {
         let unescape = |it| Some(percent_decode_str(it).decode_utf8().ok()?.into_owned());
         let has = |option| options.split(',').any(|it| it == option);
         let (has_etcd, has_gateway) = (has("etcd"), has("gateway"));
+        let [client, peer, http] = named_ports(Ports::USUAL).map(|(name, usual)| {
+            options.split(',').find_map(|it| it.strip_prefix(name)?.parse().ok()).unwrap_or(usual)
+        });
+        let ports = Ports { client, peer, http };
         Some(Self {
             join_token: join_token.to_owned(),
             cluster_id: cluster_id.to_owned(),
-            shared: SharedSettings { name: unescape(name)?, has_etcd, has_gateway },
+            shared: SharedSettings { name: unescape(name)?, has_etcd, has_gateway, ports },
             members: members.split(',').take(MEMBERS_MAX).map(unescape).collect::<Option<_>>()?,
         })
     }
+}
+
+/// How the options of a token name the ports.
+const fn named_ports(ports: Ports) -> [(&'static str, u16); 3] {
+    [("port:", ports.client), ("peer:", ports.peer), ("http:", ports.http)]
+}
+
+/// What a node tells of the settings that a new machine inherits.
+async fn shared_by(client: &Client, facts: &MembershipFacts) -> Result<SharedSettings, Failure> {
+    let status: Status = describe(client, "STATUS").await?;
+    let port = |address: Option<&str>| address?.rsplit_once(':')?.1.parse().ok();
+    let own = status.node(facts.node).and_then(|it| it.addr.as_deref());
+    let usual = Ports::USUAL;
+    let (client, peer) = (port(own), port(facts.address(facts.node)));
+    let ports =
+        Ports { client: client.unwrap_or(usual.client), peer: peer.unwrap_or(usual.peer), ..usual };
+    Ok(SharedSettings {
+        has_etcd: status.etcd.is_some(),
+        has_gateway: status.has_gateway,
+        name: status.cluster,
+        ports,
+    })
 }
 
 /// Catches mistakes in copying. The pin in the join token is what identifies the cluster.
@@ -150,7 +190,12 @@ mod tests {
         Invitation {
             join_token: format!("warlock-join-1.{}.{}", "ab".repeat(32), "cd".repeat(32)),
             cluster_id: "0123".repeat(8),
-            shared: SharedSettings { name: "a+b c".to_owned(), has_etcd: true, has_gateway: false },
+            shared: SharedSettings {
+                name: "a+b c".to_owned(),
+                has_etcd: true,
+                has_gateway: false,
+                ports: Ports { client: 6380, ..Ports::USUAL },
+            },
             members: vec!["[fd00::1]:7379".to_owned(), "db-2:7379".to_owned()],
         }
     }

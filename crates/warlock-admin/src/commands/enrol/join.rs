@@ -4,13 +4,16 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use warlock_errors::{ErrorCode, Phrase};
+use warlock_wal::FsDisk;
 
 use super::draft::{self, Draft, Kind};
 use super::invitation::{Invitation, NEW_TOKEN};
-use super::{Enrolment, member, occupied};
+use super::member::{self, Serving};
+use super::{Enrolment, MOVE_ASIDE, occupied};
 use crate::cli::enrol::Join;
 use crate::machine::directory::{Content, Member};
-use crate::machine::settings::{NodeSettings, Written};
+use crate::machine::settings::{NodeSettings, Ports, SharedSettings, Written};
+use crate::machine::unit::Unit;
 use crate::machine::{address, root_user, write_file};
 use crate::output::failure::Failure;
 
@@ -22,7 +25,30 @@ const ADMISSION: &str = "_WARLOCK_ADMISSION";
 const UNREACHABLE_MAX: Duration = Duration::from_secs(5);
 const WAITING_MAX: Duration = Duration::from_secs(30);
 
+/// Data that cannot be that of a member is set aside, if the operator agrees.
 pub(super) async fn join(
+    enrolment: &Enrolment,
+    request: &Join,
+    invitation: &Invitation,
+) -> Result<(), Failure> {
+    let Err(failure) = attempt(enrolment, request, invitation).await else { return Ok(()) };
+    let is_in_the_way = failure.next == MOVE_ASIDE || failure.code == ErrorCode::RivalCluster;
+    let may_confirm = request.place.yes || enrolment.output.can_ask;
+    let own = enrolment.machine.member().filter(|_| is_in_the_way && may_confirm);
+    let Some((file, _)) = own else { return Err(failure) };
+    let data_dir = &file.settings.data_dir;
+    enrolment.step(&failure.message);
+    enrolment.confirm_setting_aside(data_dir, "Its node stops, and joins anew.", &request.place)?;
+    enrolment.unit.map_or(Ok(()), Unit::stop)?;
+    let aside = FsDisk::open(data_dir).and_then(|disk| disk.set_aside()).map_err(|error| {
+        Failure::new(ErrorCode::DataDirUnusable, format!("cannot set the data aside: {error}"))
+            .advise("Stop the node, and run this command again.")
+    })?;
+    aside.iter().for_each(|it| enrolment.step(&format!("the earlier data is in {}", it.display())));
+    attempt(enrolment, request, invitation).await
+}
+
+async fn attempt(
     enrolment: &Enrolment,
     request: &Join,
     invitation: &Invitation,
@@ -44,6 +70,15 @@ pub(super) async fn join(
         }
     };
     let serving = member::start(enrolment, &file, &member).await?;
+    if let Some(Serving { facts, .. }) = &serving {
+        // With a majority of several voters, the node is known to them.
+        if facts.seated("voter") == [facts.node] && !invitation.names(facts, facts.node) {
+            let what = "a cluster whose only voter is not named in the token";
+            return Err(occupied(&file.settings.data_dir, what));
+        }
+    } else if !is_new && member.addresses.len() == 1 && !address::is_local(&file.settings.host) {
+        return Err(occupied(&file.settings.data_dir, "the data of a node at another address"));
+    }
     let (object, text) = member::outcome(enrolment, (&file, &member), serving.as_ref(), is_new);
     enrolment.output.show(&object, &text);
     Ok(())
@@ -59,9 +94,15 @@ fn choose(
     unfinished: Option<&Written>,
 ) -> Result<Written, Failure> {
     if let Some(file) = written.as_ref().filter(|it| it.is_edited()) {
+        let host = enrolment.choose_host(
+            &request.place,
+            Some(&file.settings.host),
+            &invitation.members,
+        )?;
+        let file = file.moved_to(&host);
         require_same(enrolment, &file.settings, request)?;
         enrolment.check_directory(&file.settings.data_dir, false)?;
-        return Ok(file.clone());
+        return Ok(file);
     }
     let (place, earlier) = (&request.place, written.map(|it| it.settings));
     let data_dir = place.data_dir.clone().or(earlier.as_ref().map(|it| it.data_dir.clone()));
@@ -69,12 +110,13 @@ fn choose(
     let ran = enrolment.check_directory(&data_dir, draft::names(unfinished, &data_dir))?;
     // The cluster assigns another id if this one was ever used.
     let node = ran.or(earlier.as_ref().map(|it| it.node)).unwrap_or(1);
-    let host = match (&place.advertise, earlier) {
-        (Some(host), _) => address::check(host).map(|()| host.clone())?,
-        (None, Some(it)) if address::check(&it.host).is_ok() => it.host,
-        (None, _) => address::choose(&invitation.members)?,
-    };
-    let (is_observer, shared) = (request.observer, invitation.shared.clone());
+    let host =
+        enrolment.choose_host(place, earlier.as_ref().map(|it| &*it.host), &invitation.members)?;
+    // Ports that this machine has chosen for itself stay.
+    let ports = earlier.map(|it| it.shared.ports).filter(|it| *it != Ports::USUAL);
+    let ports = ports.unwrap_or(invitation.shared.ports).or_given(place);
+    let (is_observer, shared) =
+        (request.observer, SharedSettings { ports, ..invitation.shared.clone() });
     Ok(NodeSettings { node, data_dir, host, is_observer, shared }.to_file())
 }
 
@@ -103,12 +145,9 @@ async fn enter(
     root_user::renew(machine, data_dir, &member)?;
     let file = match file.is_edited() {
         true => file,
-        false => {
-            let file = NodeSettings { node: member.node, ..file.settings }.to_file();
-            write_file(&machine.settings_file(), &file.text, 0o644)?;
-            file
-        }
+        false => NodeSettings { node: member.node, ..file.settings }.to_file(),
     };
+    write_file(&machine.settings_file(), &file.text, 0o644)?;
     draft.conclude();
     enrolment.step(&format!("admitted as n{}", member.node));
     Ok((file, member))
@@ -147,7 +186,7 @@ async fn await_admission(enrolment: &Enrolment, draft: &mut Draft<'_>) -> Result
     }
 }
 
-const UNREACHABLE: &str = "Check that the member runs, and that port 7379 is open between the \
+const UNREACHABLE: &str = "Check that the member runs, and that its peer port is open between the \
                            machines. Then run this command again. --timeout waits longer.";
 
 fn refusal(reason: &str) -> Failure {

@@ -1,11 +1,11 @@
 //! Starts the node of a machine that has its settings, and waits until it has its seat.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use warlock_client::{Client, Credentials, Options};
-use warlock_errors::{DaemonExit, ErrorCode};
+use warlock_errors::{DaemonExit, ErrorCode, Phrase};
 use warlock_node::status::MembershipFacts;
 
 use super::{Enrolment, draft};
@@ -21,6 +21,9 @@ use crate::output::failure::Failure;
 /// How long one request may take.
 const REQUEST_MAX: Duration = Duration::from_secs(5);
 
+/// How long a sole voter takes to check its address.
+const CHECK_MAX: Duration = Duration::from_secs(5);
+
 const REJOIN: &str = "To add this machine again, move its data directory aside, and run `sudo \
                       warlock-admin join` with a new token from `sudo warlock-admin token create`.";
 
@@ -28,6 +31,7 @@ const REJOIN: &str = "To add this machine again, move its data directory aside, 
 pub(super) struct Serving {
     /// Logged in as root of the machine.
     pub(super) client: Client,
+    pub(super) facts: MembershipFacts,
     is_voter: bool,
 }
 
@@ -53,6 +57,7 @@ pub(super) async fn start(
     } else if TcpStream::connect(&file.local_address).await.is_err() {
         return Ok(None);
     }
+    let mut misplaced = None;
     loop {
         let status = enrolment.unit.map(|it| status_of(it, member)).transpose()?;
         let why = match log_in(file, root_user::read(machine, member)).await {
@@ -65,6 +70,15 @@ pub(super) async fn start(
                 root_user::renew(machine, data_dir, member)?;
                 is_renewed = true;
                 failure.message
+            }
+            // It is closed for a moment after each start.
+            Err(failure)
+                if Phrase::Misplaced.is_in(&failure.message)
+                    && misplaced.get_or_insert_with(Instant::now).elapsed() > CHECK_MAX =>
+            {
+                let message = failure.message.trim_start_matches("LOADING ");
+                return Err(Failure::new(ErrorCode::RivalCluster, message)
+                    .advise("Follow the advice in the message."));
             }
             Err(failure) => failure.message,
         };
@@ -89,7 +103,7 @@ pub(super) async fn log_in(file: &Written, root: Option<Credentials>) -> Result<
         return Err(Failure::new(ErrorCode::ClusterDown, "the membership is changing"));
     }
     let is_voter = facts.seated("voter").contains(&facts.node);
-    Ok(Serving { client: probe.with_options(options), is_voter })
+    Ok(Serving { client: probe.with_options(options), facts, is_voter })
 }
 
 /// What the node of the unit says of itself. Fails if it has exited.

@@ -9,6 +9,8 @@ mod init;
 mod invitation;
 mod join;
 mod member;
+mod restore;
+mod standing_token;
 
 use std::cell::RefCell;
 use std::os::fd::OwnedFd;
@@ -28,7 +30,7 @@ use crate::cli::{Action, Arguments};
 use crate::machine::directory::Content;
 use crate::machine::settings::{Found, NodeSettings, Written, check_data_dir};
 use crate::machine::unit::Unit;
-use crate::machine::{Account, Machine, create_directories, not_written};
+use crate::machine::{Account, Machine, address, create_directories, not_written};
 use crate::output::failure::Failure;
 use crate::output::{Output, printable};
 
@@ -136,27 +138,73 @@ impl Enrolment {
     /// The settings that one of the commands has written. Fails if the machine is used otherwise.
     fn written(&self, unfinished: Option<&Written>) -> Result<Option<Written>, Failure> {
         match Found::on(&self.machine)? {
-            Found::Written(written) => Ok(Some(written)),
+            Found::Written(mut written) => {
+                // Another member may have recorded a new address for this node.
+                let member = Content::of(&written.settings.data_dir)?.member();
+                if let Some(recorded) = member.and_then(|mut it| it.addresses.remove(&it.node)) {
+                    address::host_of(&recorded).clone_into(&mut written.settings.host);
+                }
+                Ok(Some(written))
+            }
             // The unit may have run with these settings and further flags.
             Found::Unused => {
                 let data_dir = self.machine.default_data_dir();
                 let member = Content::of(&data_dir)?.member();
                 match member.filter(|_| !draft::names(unfinished, &data_dir)) {
-                    Some(member) if member.is_successor() => {
-                        Err(occupied(&data_dir, "restored data").advise(RESTORE_LATER))
-                    }
                     Some(_) => Err(occupied(&data_dir, "the data of a cluster")),
                     None => Ok(None),
                 }
             }
-            Found::ByHand => {
-                let file = self.machine.settings_file();
-                let message = format!("{} was edited, and is not replaced", file.display());
-                Err(Failure::new(ErrorCode::FileExists, message).advise(
-                    "Move that file aside and run this command again, or go on by hand as \
-                     docs/operating/install.md describes.",
-                ))
-            }
+            Found::ByHand => self.refuse_edited().map(|()| None),
+        }
+    }
+
+    fn refuse_edited(&self) -> Result<(), Failure> {
+        let Found::ByHand = Found::on(&self.machine)? else { return Ok(()) };
+        let file = self.machine.settings_file();
+        let message = format!("{} was edited, and is not replaced", file.display());
+        Err(Failure::new(ErrorCode::FileExists, message).advise(
+            "Move that file aside and run this command again, or go on by hand as \
+             docs/operating/install.md describes.",
+        ))
+    }
+
+    /// The host of the flag, or the `earlier` one while this machine has it, or the one that leads
+    /// to the `members`.
+    fn choose_host(
+        &self,
+        place: &Place,
+        earlier: Option<&str>,
+        members: &[String],
+    ) -> Result<String, Failure> {
+        let Some(host) = &place.advertise else {
+            let kept = earlier.filter(|it| address::is_local(it));
+            return kept.map_or_else(|| address::choose(members), |it| Ok(it.to_owned()));
+        };
+        address::check(host)?;
+        if !address::is_local(host) {
+            self.step(&format!(
+                "note: {host} is no address of this machine, so NAT must forward its ports"
+            ));
+        }
+        Ok(host.clone())
+    }
+
+    /// Fails unless the operator agrees that the data in a directory is set aside.
+    fn confirm_setting_aside(
+        &self,
+        data_dir: &Path,
+        remark: &str,
+        place: &Place,
+    ) -> Result<(), Failure> {
+        let text = format!(
+            "{} holds data, which would be moved into a subdirectory. {remark}",
+            data_dir.display()
+        );
+        match place.yes || self.output.can_ask && self.output.confirms(&format!("{text}\n")) {
+            true => Ok(()),
+            false => Err(Failure::new(ErrorCode::NotConfirmed, text)
+                .advise("Nothing was changed. To go on, add --yes.")),
         }
     }
 
@@ -186,6 +234,7 @@ impl Enrolment {
                 "--advertise (peer.advertise)",
                 place.advertise.as_ref().is_some_and(|it| *it != settings.host),
             ),
+            ("a port", settings.shared.ports.or_given(place) != settings.shared.ports),
             (
                 "--data-dir (data_dir)",
                 place.data_dir.as_ref().is_some_and(|it| *it != settings.data_dir),
@@ -234,17 +283,13 @@ impl Enrolment {
     }
 }
 
-const NO_ADDRESS: &str =
-    "Leave out --addr, -h, -p and -s. To choose its address, pass --advertise.";
-
-const RESTORE_LATER: &str = "A restore needs the address of this machine in the settings. Move the \
-                             directory aside and run `init`. Then restore the backup as \
-                             docs/operating/backup.md describes.";
+const NO_ADDRESS: &str = "Leave out --addr, -h and -s. To choose its address, pass --advertise.";
 
 fn occupied(data_dir: &Path, with: &str) -> Failure {
     let message = format!("{} holds {with}, and is not replaced", data_dir.display());
     Failure::new(ErrorCode::DataDirUnusable, message).advise(MOVE_ASIDE)
 }
 
-const MOVE_ASIDE: &str = "If you no longer need that data, run `sudo systemctl stop warlockd`, \
-                          move the directory aside, and run this command again.";
+const MOVE_ASIDE: &str = "If you no longer need that data, `join --yes` or `init --restore` sets it \
+                          aside. Or run `sudo systemctl stop warlockd`, move the directory aside, \
+                          and run this command again.";

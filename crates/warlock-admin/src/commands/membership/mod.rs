@@ -1,6 +1,7 @@
 //! `promote`, `remove`, `replace`, `readdress` and `leave`: asks the master for a membership
 //! change, and waits until it is in force.
 
+pub(super) mod moves;
 mod plan;
 
 use std::time::{Duration, Instant};
@@ -12,11 +13,12 @@ use warlock_node::status::MembershipFacts;
 
 use self::plan::{Members, Plan};
 use super::transfer::hand_over;
-use crate::cli::Consent;
+use crate::cli::{Consent, LoginFlags, Stored};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::{describe, parse, warlock};
 use crate::cluster::survey::{SETTLING_MAX, survey};
-use crate::machine::root_user;
+use crate::machine::unit::Unit;
+use crate::machine::{Machine, root_user};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -45,25 +47,8 @@ impl<'a> Change<'a> {
         self.carry_out(change, confirmed).await
     }
 
-    /// Gives `node` a new peer address. The master cannot check its own address, so it transfers
-    /// the leadership first, unless it is the only voter.
-    pub(super) async fn readdress(mut self, node: u16, peer: &str) -> Result<(), Failure> {
-        let (dry_run, output) = (self.consent.dry_run, self.output);
-        let is_alone = self.operator.membership().await?.seated("voter").len() == 1;
-        if self.operator.status().await?.master == Some(node) && !is_alone && !dry_run {
-            self.operator.require_access_beyond(node).await?;
-            hand_over(&mut self.operator, None, node).await?;
-        }
-        self.run(&["READDRESS", &node.to_string(), peer]).await?;
-        if !output.json {
-            let is = if dry_run { "would be" } else { "is" };
-            output.print_text(&format!("n{node} {is} reached at {peer}\n"));
-        }
-        Ok(())
-    }
-
     /// Removes the node that is asked. A master transfers the leadership first.
-    pub(super) async fn leave(mut self) -> Result<(), Failure> {
+    pub(super) async fn leave(mut self, login: &LoginFlags) -> Result<(), Failure> {
         // The operator's client moves on to the master.
         let leaving = self.operator.client().current_node().await?;
         let node = describe::<MembershipFacts>(&leaving, "MEMBERSHIP").await?.node;
@@ -80,7 +65,15 @@ impl<'a> Change<'a> {
             self.request(change, true, confirmed).await?;
             self.drain(&leaving).await?;
         }
-        self.carry_out(change, confirmed).await
+        self.carry_out(change, confirmed).await?;
+        let machine = Machine::this();
+        let is_own = matches!(login.stored, Stored::Used(_))
+            && machine.member().is_some_and(|(_, member)| member.node == node);
+        // Otherwise the unit would fail at each boot.
+        match is_own && !self.consent.dry_run {
+            true => Unit::on(&machine)?.map_or(Ok(()), Unit::disable),
+            false => Ok(()),
+        }
     }
 
     /// Asks a person at a terminal before the cluster survives fewer failures. Returns the view to
@@ -97,14 +90,13 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// Changes the `confirmed` view, or the current one, and prints the result.
-    async fn carry_out(
+    /// Changes the `confirmed` view, or the current one, and waits until that is in force.
+    async fn decide(
         &mut self,
         change: &[&str],
         mut confirmed: Option<u64>,
-    ) -> Result<(), Failure> {
+    ) -> Result<Plan, Failure> {
         let mut voters = self.operator.membership().await?.seated("voter");
-        let is_secured = self.is_secured().await;
         let plan = loop {
             let outrun = match self.request(change, self.consent.dry_run, confirmed).await {
                 Err(failure) if failure.code == ErrorCode::ViewChanged => failure,
@@ -124,6 +116,13 @@ impl<'a> Change<'a> {
             self.await_view(plan.after.view).await?;
         }
         self.output.progress_end();
+        Ok(plan)
+    }
+
+    /// The same, and prints the result.
+    async fn carry_out(&mut self, change: &[&str], confirmed: Option<u64>) -> Result<(), Failure> {
+        let is_secured = self.is_secured().await;
+        let plan = self.decide(change, confirmed).await?;
         self.output.show(&plan, &plan.to_string());
         if is_secured && plan.removes_a_node() {
             self.output.remark(&format!("note: {ROTATE}"), &json!({ "warning": ROTATE }));

@@ -40,7 +40,7 @@ pub(in crate::commands) async fn audit(
 }
 
 /// The texts of all acts on record, oldest first.
-pub(super) async fn acts(client: &Client) -> Result<Vec<String>, Failure> {
+pub(in crate::commands) async fn acts(client: &Client) -> Result<Vec<String>, Failure> {
     let records: Vec<Record> = parse(&client.call(&warlock("AUDIT")).await?, "AUDIT")?;
     Ok(records.into_iter().map(|it| it.act).collect())
 }

@@ -1,11 +1,13 @@
 //! `cert`: uses and replaces the built-in certificate authority.
 
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
 use warlock_client::{Client, Credentials};
 use warlock_errors::ErrorCode;
+use warlock_wal::KEYRING_FILE;
 
 use super::init::create;
 use super::report::Report;
@@ -16,7 +18,7 @@ use crate::cli::{Arguments, Stored};
 use crate::cluster::login::{credentials, login, unusable};
 use crate::cluster::operator::Operator;
 use crate::cluster::query::warlock;
-use crate::machine::root_user;
+use crate::machine::{Machine, root_user};
 use crate::output::Output;
 use crate::output::failure::Failure;
 
@@ -37,10 +39,34 @@ pub(in crate::commands) async fn cert(
         CertAction::Issue { user, ttl, out } => {
             issue(user, *ttl, out.as_deref(), arguments, operator.client(), output).await
         }
+        CertAction::SaveKey { file, data_dir } => save_key(file, data_dir.as_deref(), output),
         &CertAction::RotateCa { finish, force } => {
             rotate((finish, force), arguments, operator, output).await
         }
     }
+}
+
+/// Copies the node's keyring into a text file.
+fn save_key(file: &Path, data_dir: Option<&Path>, output: &Output) -> Result<(), Failure> {
+    let machine = Machine::this();
+    let own =
+        || machine.member().map_or(machine.default_data_dir(), |(it, _)| it.settings.data_dir);
+    let keyring = data_dir.map_or_else(own, Path::to_owned).join(KEYRING_FILE);
+    let digits = hex::encode(fs::read(&keyring).map_err(|error| {
+        Failure::new(
+            ErrorCode::DataDirUnusable,
+            format!("cannot read {}: {error}", keyring.display()),
+        )
+        .advise("Run it with sudo on a member of a secured cluster.")
+    })?);
+    let mut text =
+        "# The keys of a Warlock cluster, for --ca-key. Keep this file secret.\n".to_owned();
+    text.extend(digits.as_bytes().chunks(64).map(|it| format!("{}\n", it.escape_ascii())));
+    super::user::file::create_private(file, &text)?;
+    let name = file.display().to_string();
+    let text = format!("The key is in {name}. Keep it secret, and apart from the backups.\n");
+    output.show(&json!({ "file": name }), &text);
+    Ok(())
 }
 
 async fn authorities(client: &Client) -> Result<String, Failure> {
@@ -54,6 +80,10 @@ pub(super) async fn authority_for_clients(
     client: &Client,
 ) -> Result<Option<String>, Failure> {
     match report.authority {
+        // Root trusts the built-in authority, which applications do not get.
+        _ if report.own_certificate && matches!(arguments.login.stored, Stored::Used(_)) => {
+            Ok(None)
+        }
         _ if report.own_certificate => Ok(credentials(&arguments.login)?.ca),
         Some(_) => authorities(client).await.map(Some),
         None => Ok(None),

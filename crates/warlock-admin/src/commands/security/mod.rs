@@ -12,9 +12,10 @@ use serde_json::json;
 use warlock_client::{Client, Command, Value};
 use warlock_errors::ErrorCode;
 
-pub(super) use self::audit::audit;
+pub(super) use self::audit::{acts, audit};
 pub(super) use self::cert::cert;
-use self::report::{Report, Reports};
+pub(super) use self::report::Report;
+use self::report::Reports;
 pub(super) use self::user::user;
 use crate::cli::Arguments;
 use crate::cli::security::SecureAction;

@@ -17,9 +17,9 @@ use crate::output::{counted, printable};
 
 /// The reply of one node.
 #[derive(Debug, Deserialize)]
-pub(super) struct Report {
+pub(in crate::commands) struct Report {
     node: u16,
-    pub(super) authority: Option<String>,
+    pub(in crate::commands) authority: Option<String>,
     pub(super) next_authority: Option<String>,
     pub(super) secret: Option<String>,
     pub(super) waiting_for: Option<Vec<u16>>,
@@ -47,7 +47,7 @@ pub(super) struct Reports {
 }
 
 impl Report {
-    pub(super) async fn of(client: &Client) -> Result<Self, Failure> {
+    pub(in crate::commands) async fn of(client: &Client) -> Result<Self, Failure> {
         let reply = client.call(&warlock("SECURE").arg("STATUS")).await.map_err(|error| {
             let failure = Failure::from(error);
             match Phrase::UnknownSubcommand.is_in(&failure.message) {

@@ -30,7 +30,7 @@ type Made<T> = Result<T, Box<dyn Error>>;
 pub(super) async fn run(policy: BootstrapPolicy, shared: Arc<Shared>, router: Rc<Router>) {
     let keyring = Arc::clone(router.transport.credentials().keyring());
     let mut drafter = Drafter { policy, generator: KeyGenerator::new(keyring) };
-    let is_due = || shared.closure().is_some_and(|it| it.until != Until::Password);
+    let is_due = || shared.closure().is_some_and(|it| matches!(it.until, Until::Founded(_)));
     while is_due() {
         // Only the master knows that its state lacks the bootstrap policy because the log does.
         if shared.lease.held(clock::now).is_some() && is_due() {

@@ -132,6 +132,8 @@ fn hidden(
     output: &mut Output<'_>,
 ) -> io::Result<()> {
     let exported = &mut output.exported;
+    exported.has_access |=
+        table == PARTS && item.key() == ACCESS && !output.options.is_functions_only;
     match (table, records::record(table, item), content) {
         (PARTS, Some(LIBRARIES), Content::Small(value)) => {
             let mut sources = packed::elements(value).skip(1).step_by(2);
@@ -140,22 +142,29 @@ fn hidden(
         (PARTS, Some(LIBRARIES), Content::Large(runs)) => {
             return runs[0].each(spool, |element| output.library(field(element)?.1));
         }
+        (PARTS, _, Content::Small(value)) if item.key() == ACCESS => exported.note_access(value),
+        (PARTS, _, Content::Large(runs)) if item.key() == ACCESS => {
+            exported.note_access(&whole(&runs[0], spool)?);
+        }
         _ if output.options.is_functions_only => {}
         (PARTS, Some(SETTINGS), Content::Small(value)) => exported.note_settings(value),
         (PARTS, Some(SETTINGS), Content::Large(runs)) => {
-            let mut value = Vec::new();
-            runs[0].each(spool, |block| value.write_all(block))?;
-            exported.note_settings(&value);
+            exported.note_settings(&whole(&runs[0], spool)?);
         }
         (PARTS, Some(records::ETCD_KEYS), Content::Large(runs)) => {
             exported.etcd_keys = runs[0].count;
         }
-        (PARTS, ..) if item.key() == ACCESS => exported.has_access = true,
         (LOCKS, Some(LOCK_CLAIM), _) => exported.claims += 1,
         (LOCKS, Some(SESSION), _) => exported.sessions += 1,
         _ => {}
     }
     Ok(())
+}
+
+/// The bytes of a long string.
+fn whole(blocks: &Run, spool: &mut Spool<'_>) -> io::Result<Vec<u8>> {
+    let mut value = Vec::new();
+    blocks.each(spool, |block| value.write_all(block)).map(|()| value)
 }
 
 fn small(

@@ -37,6 +37,11 @@ pub struct ExportOptions {
     pub is_functions_only: bool,
 }
 
+impl ExportOptions {
+    /// All keys, in a format that has everything about them.
+    pub const COMPLETE: Self = Self { dialect: Dialect::Redis88, is_functions_only: false };
+}
+
 /// Writes the state in the `chunks` of a snapshot to `out`. The file gets its end only after the
 /// last chunk, so a failure never leaves one that a server would load.
 ///

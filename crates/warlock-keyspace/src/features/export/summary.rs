@@ -1,5 +1,7 @@
 //! What an export has written, and what an RDB file cannot hold.
 
+use warlock_data::access::{Access, Fingerprint};
+
 use crate::keyspace::settings::{
     BUDGET, ETCD_HISTORY, ETCD_RENEWAL, LOCK_BYTES, MODULE_COMMANDS, Settings,
 };
@@ -13,6 +15,8 @@ pub struct Exported {
     pub libraries: u64,
     /// Those of the keys that only a server with the same modules loads.
     pub module_keys: u64,
+    /// The certificate authorities of the cluster.
+    pub authorities: Vec<Fingerprint>,
     /// Streams on which Redis 8.8 and Valkey 9.1 would abort.
     pub padded_streams: u64,
     /// The first of their names.
@@ -51,6 +55,11 @@ impl Exported {
                 && settings.get(name) != usual.get(name)
         });
         self.settings = names.map(|name| format!("{name} {}", settings.get(name))).collect();
+    }
+
+    pub(super) fn note_access(&mut self, stored: &[u8]) {
+        let access: Access = wincode::deserialize_exact(stored).unwrap_or_default();
+        self.authorities = access.trust.authorities().map(|it| it.fingerprint).collect();
     }
 
     pub(super) fn note_padded_stream(&mut self, name: &[u8]) {

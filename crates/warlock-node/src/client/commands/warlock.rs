@@ -66,8 +66,8 @@ pub(super) const COMMANDS: &[Row] = &[
         .usage("<STATUS | INIT password-hash [user] | ROTATE | ENFORCE [FORCE]>"),
     security("warlock|cert", -3, cert::cert, "Use or replace the certificate authority")
         .usage("<CA | ISSUE user [TTL seconds] | ROTATE-CA [FINISH]>"),
-    security("warlock|audit", -2, audit, "Return the newest administrative acts as JSON")
-        .usage("[count]"),
+    security("warlock|audit", -2, audit, "Return the newest audit events, or add a note")
+        .usage("[count | NOTE text]"),
     security("warlock|token", -3, token::token, "Create, list or revoke join tokens")
         .usage("<CREATE [TTL seconds] [USES count] | LIST | REVOKE id>"),
     security("warlock|quota", -3, quota::quota, "").usage("<SET prefix bytes | DEL prefix | LIST>")
@@ -119,6 +119,10 @@ fn operate(call: &mut Call<'_>) -> Outcome {
 fn audit(call: &mut Call<'_>) -> Outcome {
     let most = match call.args.rest().collect::<Vec<_>>()[..] {
         [] => usize::MAX,
+        [verb, text] if verb.eq_ignore_ascii_case(b"NOTE") => {
+            call.node.require_users()?;
+            return call.act(format!("WARLOCK AUDIT NOTE {}", shown(text)), Vec::new());
+        }
         [count] => decimal::parse(count)
             .and_then(|it| usize::try_from(it).ok())
             .ok_or("ERR the count is not an integer or out of range")?,
@@ -145,6 +149,7 @@ fn status(call: &mut Call<'_>) -> Outcome {
             memory,
             etcd,
             etcd_request_bytes_max,
+            has_gateway: call.node.shared.counters.activity.gateway.get().is_some(),
             rollback,
             warnings,
             certificates,
@@ -164,6 +169,8 @@ struct StatusReply {
     etcd: Option<EtcdStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     etcd_request_bytes_max: Option<usize>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    has_gateway: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     rollback: Option<RollbackStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]

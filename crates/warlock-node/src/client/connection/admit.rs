@@ -104,6 +104,10 @@ fn is_open_too_early(login: &Login, turn: &Turn) -> bool {
 
 /// Whether a closed node runs a command of a client on its own machine.
 fn passes_locally(closure: Closure, command: Command, request: Request<'_>) -> bool {
+    if matches!(closure.until, Until::Addressed { .. }) {
+        let touches_data = command.is_on_data() || command.is(Kind::OnData);
+        return !touches_data && !command.is(Kind::AfterBootstrap);
+    }
     if command.is(Kind::AfterBootstrap) && closure.until != Until::Member {
         return false;
     }

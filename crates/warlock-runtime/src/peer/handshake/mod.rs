@@ -51,6 +51,8 @@ pub struct LocalIdentity {
     pub version: String,
     pub client_address: String,
     pub backend: String,
+    /// Its peer address, if an operator has confirmed one that the membership does not have yet.
+    pub(crate) moved_to: Option<String>,
 }
 
 type Nonce = [u8; 32];

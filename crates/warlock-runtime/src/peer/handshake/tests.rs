@@ -17,6 +17,7 @@ fn boots() -> BootReport {
 
 fn identity(node: u16) -> LocalIdentity {
     LocalIdentity {
+        moved_to: None,
         cluster: "blue".into(),
         node: NodeId::new(node),
         incarnation: incarnation_of(&Secret::new([7; 32])),

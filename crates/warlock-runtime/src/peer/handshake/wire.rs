@@ -8,6 +8,7 @@
 //!           | clock_error_per_mille u64 | software version | client address | backend
 //!           | purpose u8 | fields of the purpose | boots | worked_until u64
 //!           | membership, of length 0 if none | feature version u32, 1 if absent
+//!           | optional new peer address
 //! reply:    accept     0 u8 | incarnation u128 | software version | client address | lanes u8
 //!                      | boots | backend | lacks a certificate u8, 0 if absent
 //!           refuse     1 u8 | reason | rejection | optional membership
@@ -145,6 +146,7 @@ impl Hello {
             None => body.put_u16_le(0),
         }
         body.put_u32_le(self.feature_version);
+        self.identity.moved_to.iter().for_each(|address| put_string(&mut body, address));
         body
     }
 
@@ -191,6 +193,7 @@ impl Hello {
             version,
             client_address,
             backend,
+            moved_to: take_string(body).filter(|it| !it.is_empty()),
         };
         Some(Self { identity, to, purpose, boots, record, worked_until, feature_version })
     }

@@ -135,7 +135,11 @@ impl Embedder for Embedded<'_> {
             Fatal::Reset(below) => self.world.reset_node(self.index, below),
             Fatal::Recompute => self.world.recompute(self.index),
             // Only the daemon's own tasks find these.
-            Fatal::Retired | Fatal::Renamed | Fatal::NotAdmitted(_) | Fatal::Contested(_) => {}
+            Fatal::Retired
+            | Fatal::Renamed
+            | Fatal::Moved
+            | Fatal::NotAdmitted(_)
+            | Fatal::Contested(_) => {}
         }
     }
 }

@@ -44,10 +44,16 @@ pub(super) fn require_unfinished(
     }
 }
 
-/// Creates the file whole or not at all.
 pub(super) fn create(path: &Path, credentials: &Credentials) -> Result<(), Failure> {
-    let text = credentials.to_text().map_err(unusable)?;
-    let directory = path.parent().unwrap_or(path);
+    create_private(path, &credentials.to_text().map_err(unusable)?)
+}
+
+/// Creates a file whole or not at all, for the user who has run the command.
+pub(in crate::commands::security) fn create_private(
+    path: &Path,
+    text: &str,
+) -> Result<(), Failure> {
+    let directory = path.parent().filter(|it| *it != Path::new("")).unwrap_or(Path::new("."));
     let write = || -> io::Result<()> {
         let mut draft = tempfile::Builder::new().prefix(".credentials").tempfile_in(directory)?;
         if let Some((user, group)) = sudoer() {
@@ -61,7 +67,7 @@ pub(super) fn create(path: &Path, credentials: &Credentials) -> Result<(), Failu
     };
     write().map_err(|error| {
         if error.kind() == io::ErrorKind::AlreadyExists {
-            return exists(path, "was created by another program just now");
+            return exists(path, "is not replaced");
         }
         let message = format!("cannot create {}: {}", path.display(), error.kind());
         Failure::new(ErrorCode::FileNotWritable, message)

@@ -1,6 +1,6 @@
 //! `user add`: creates the user of an application, and its credentials file.
 
-mod file;
+pub(super) mod file;
 mod recipe;
 mod redis_cli;
 
@@ -71,12 +71,16 @@ pub(in crate::commands) async fn user(
     let node = client.current_node().await?.addresses().swap_remove(0);
     let has_tls = login(arguments)?.tls_for(&node).is_some();
     if has_tls && credentials.ca.is_none() {
-        note("the file has no CA: its clients need TLS with the system's authorities".to_owned());
+        note(
+            "the file has no CA: its clients need TLS, and must trust the CA of tls.cert_file"
+                .to_owned(),
+        );
     } else if let Err(failure) = try_login(&credentials, &node, client).await {
         note(format!("the file does not log in at {node}: {}", failure.message));
     }
-    let line =
-        redis_cli::line(&for_other_machines(node, client).await, &path, &credentials, has_tls);
+    let node = for_other_machines(node, client).await;
+    let line = redis_cli::line(&node, &path, &credentials, has_tls);
+    let url = redis_cli::url(&node, &path, &credentials, has_tls);
     let (name, file) = (&user.name, path.display().to_string());
     let text = match outcome {
         Outcome::Created => format!("Created the user {name}. Its credentials are in {file}"),
@@ -90,11 +94,14 @@ pub(in crate::commands) async fn user(
         "created": matches!(outcome, Outcome::Created | Outcome::Completed),
         "rules": Recipe::of(user).rules(),
         "redis_cli": line,
+        "redis_url": url,
     });
     output.show(&object, &format!("{text}\nTo connect with redis-cli:\n"));
     if !output.json {
         // A line that is wrapped could not be copied.
         output.print(format!("  {line}\n").as_bytes());
+        let trust = if credentials.ca.is_some() { ", with the same file as its CA" } else { "" };
+        output.print(format!("For an application{trust}:\n  {url}\n").as_bytes());
     }
     Ok(())
 }
